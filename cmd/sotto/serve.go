@@ -32,6 +32,7 @@ func serveCommand() *cli.Command {
 			"                   and ?page=FILE the page that browsers see\n" +
 			"  tcp://HOST:PORT  one dialect: ?dialect=brep or ?dialect=json\n" +
 			"  wss://, tls://   the same with TLS: ?cert=FILE&key=FILE or ?acme=DOMAIN\n" +
+			"                   ACME on port 443 also redirects port 80, unless ?http=off\n" +
 			"  udp://HOST:PORT  the json dialect\n\n" +
 			"SIGTERM and SIGINT drain the relay: it refuses new connections, notifies its clients\n" +
 			"and sends them what is queued. A second signal exits immediately. SIGHUP reloads\n" +

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/tcp"
@@ -271,6 +272,23 @@ func TestACME(t *testing.T) {
 	assert.Equal(t, 2, strings.Count(r.errOut.String(), "authority connects to port 443"))
 	_, err = tls.Dial("tcp", strings.TrimPrefix(r.url, "tls://"), &tls.Config{InsecureSkipVerify: true, ServerName: "other.example"})
 	assert.Error(t, err, "a name that is not ours is not asked for")
+}
+
+func TestACMERedirectsPlainHTTP(t *testing.T) {
+	t.Parallel()
+	address := testenv.FreeAddress(t)
+	listen := "wss://127.0.0.1:0?acme=relay.example&directory=http://127.0.0.1:1&http=" + address + "&cache=" +
+		filepath.Join(t.TempDir(), "acme")
+	runRelay(t, "--listen", listen)
+	get, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/demo/", nil)
+	require.NoError(t, err)
+	response, err := new(http.Transport).RoundTrip(get) // which follows no redirect
+	require.NoError(t, err)
+	defer response.Body.Close()
+	assert.Equal(t, "https://relay.example/demo/", response.Header.Get("Location"))
+
+	second := runRelay(t, "--listen", listen)
+	assert.Contains(t, second.errOut.String(), "cannot redirect http:// to https://")
 }
 
 func TestAuthorityRefuses(t *testing.T) {

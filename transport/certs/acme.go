@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"os"
 	"runtime"
 	"slices"
@@ -23,10 +24,11 @@ import (
 // ACME gets certificates from an authority that speaks ACME (RFC 8555), and
 // renews them. It proves that a host is ours with TLS-ALPN-01 (RFC 8737): within
 // a TLS handshake with the listener that the certificate is for, which must be
-// reachable at port 443 of the host. All methods may be called concurrently.
+// reachable at port 443 of the host. [ACME.HTTPHandler] adds a second way. All methods may be called concurrently.
 type ACME struct {
-	manager  *autocert.Manager
-	failures *failureLog
+	manager   *autocert.Manager
+	failures  *failureLog
+	firstHost string
 }
 
 // ACMEOptions are for NewACME.
@@ -74,7 +76,7 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 	failures := &failureLog{log: cmp.Or(o.Logger, slog.Default()).With("hosts", o.Hosts), logged: make(map[string]time.Time)}
 	client := *cmp.Or(o.HTTPClient, http.DefaultClient)
 	client.Transport = observedTransport{cmp.Or(client.Transport, http.DefaultTransport), failures}
-	return &ACME{failures: failures, manager: &autocert.Manager{
+	return &ACME{failures: failures, firstHost: o.Hosts[0], manager: &autocert.Manager{
 		Prompt:     autocert.AcceptTOS,
 		Cache:      observedCache{autocert.DirCache(o.CacheDir), failures},
 		HostPolicy: autocert.HostWhitelist(o.Hosts...),
@@ -90,6 +92,28 @@ func (a *ACME) Config() *tls.Config {
 	c := config(a.getCertificate)
 	c.NextProtos = append(c.NextProtos, acme.ALPNProto)
 	return c
+}
+
+// HTTPHandler returns a handler for port 80 of the hosts. It answers the authority's HTTP-01 challenges, and
+// redirects all other requests to HTTPS on port 443. From this call on, that challenge is tried if TLS-ALPN-01 fails.
+func (a *ACME) HTTPHandler() http.Handler {
+	handler := a.manager.HTTPHandler(http.HandlerFunc(a.redirect))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = r.Clone(r.Context())
+		r.Host = (&url.URL{Host: r.Host}).Hostname() // autocert refuses a host with a port
+		handler.ServeHTTP(w, r)
+	})
+}
+
+// redirect sends a request to HTTPS, and to a host that has a certificate.
+func (a *ACME) redirect(w http.ResponseWriter, r *http.Request) {
+	host, isOurs := a.ownHost(r.Host)
+	if !isOurs {
+		host, _ = a.ownHost(a.firstHost)
+	}
+	target := url.URL{Scheme: "https", Host: host, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
+	w.Header().Set("Location", target.String())
+	w.WriteHeader(http.StatusTemporaryRedirect)
 }
 
 func (a *ACME) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {

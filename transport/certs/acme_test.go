@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -63,6 +64,30 @@ func TestOtherHosts(t *testing.T) {
 		_, err := a.Config().GetCertificate(&tls.ClientHelloInfo{ServerName: name})
 		assert.Error(t, err, name)
 	}
+}
+
+func TestHTTPHandler(t *testing.T) {
+	cache := filepath.Join(t.TempDir(), "acme")
+	a, err := NewACME(ACMEOptions{
+		Hosts: []string{"a.example", "b.example"}, CacheDir: cache, HTTPClient: &http.Client{Transport: noNetwork{t}},
+	})
+	require.NoError(t, err)
+	get := func(url string) *httptest.ResponseRecorder {
+		w := httptest.NewRecorder()
+		a.HTTPHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, url, nil))
+		return w
+	}
+	for from, to := range map[string]string{
+		"http://b.example/demo/?a=b":       "https://b.example/demo/?a=b",
+		"http://B.example:8080/a%2Fb":      "https://b.example/a%2Fb",
+		"http://192.0.2.1/":                "https://a.example/",
+		"http://other.example//c.example/": "https://a.example//c.example/",
+	} {
+		assert.Equal(t, to, get(from).Header().Get("Location"))
+	}
+	require.NoError(t, os.WriteFile(filepath.Join(cache, "token+http-01"), []byte("answer"), 0o600))
+	assert.Equal(t, "answer", get("http://a.example:8080/.well-known/acme-challenge/token").Body.String())
+	assert.Equal(t, http.StatusNotFound, get("http://a.example/.well-known/acme-challenge/other").Code)
 }
 
 type noNetwork struct{ t *testing.T }

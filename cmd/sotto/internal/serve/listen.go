@@ -33,6 +33,7 @@ type endpoint struct {
 	acme         []string // domains
 	cache        string   // for ACME, or empty
 	directory    string   // the URL of an ACME authority; empty means Let's Encrypt
+	http         string   // the value of ?http=, or empty
 	samePort     bool     // port 0 stands for the port that the first listener got
 }
 
@@ -48,7 +49,7 @@ func parameters(scheme string) []string {
 	case "ws":
 		return []string{"root", "page"}
 	case "wss":
-		return []string{"root", "page", "cert", "key", "acme", "cache", "directory"}
+		return []string{"root", "page", "cert", "key", "acme", "cache", "directory", "http"}
 	case "tcp":
 		return []string{"dialect"}
 	case "tls":
@@ -115,7 +116,7 @@ func parseListen(raw, preferred string) (*endpoint, error) {
 		scheme: u.Scheme, host: u.Host, page: query.Get("page"),
 		dialect: input.Word(cmp.Or(query.Get("root"), query.Get("dialect"), preferred)),
 		cert:    query.Get("cert"), key: query.Get("key"), acme: query["acme"], cache: query.Get("cache"),
-		directory: query.Get("directory"),
+		directory: query.Get("directory"), http: input.Word(query.Get("http")),
 	}
 	for _, path := range []*string{&e.page, &e.cert, &e.key, &e.cache} {
 		if console.Exists(*path) { // such as an ACME cache in a directory named ~
@@ -140,6 +141,10 @@ func (e *endpoint) checkTLS() error {
 		return errors.New("a certificate needs both ?cert=FILE and &key=FILE; in a shell, put the URL in quotes")
 	case e.cache != "" && !hasACME:
 		return errors.New("?cache= requires ?acme=")
+	case e.http != "" && !hasACME:
+		return errors.New("?http= requires ?acme=")
+	case e.http != httpOff && checkHostPort("listen", e.http, "") != nil:
+		return errors.New("?http= must be off or HOST:PORT, such as :80")
 	case e.directory != "" && e.cache == "":
 		return errors.New("?directory= requires ?acme= and a ?cache= of its own, so that the certificates of different authorities stay apart")
 	case e.directory != "" && !isDirectoryURL(e.directory):
@@ -245,6 +250,9 @@ func (s *Service) loadTLS(e *endpoint, res *resources) (*tls.Config, error) {
 		}
 		if _, port, _ := net.SplitHostPort(e.host); port != "443" {
 			s.Log.Warn("the certificate authority connects to port 443; forward that port to this listener", "listener", e)
+		}
+		if e.plainAddress() != "" {
+			res.plainSites = append(res.plainSites, plainSite{endpoint: e, acme: acme})
 		}
 		return acme.Config(), nil
 	}

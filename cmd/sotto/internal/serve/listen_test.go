@@ -43,6 +43,7 @@ func TestInvalidDirectory(t *testing.T) {
 	for query, want := range map[string]string{
 		"directory=https://ca.example/":        "a ?cache= of its own",
 		"cache=c&directory=http://ca.example/": "must be the https:// URL",
+		"http=80":                              "?http= must be off or HOST:PORT",
 		"cache=c&directory=staging":            "must be the https:// URL",
 	} {
 		_, err := parseListen("wss://:443?acme=relay.example&"+query, "")
@@ -56,4 +57,19 @@ func TestLiteralCacheStaysInUse(t *testing.T) {
 	e, err := parseListen("wss://127.0.0.1:443?acme=relay.example&cache=~/certs", "")
 	require.NoError(t, err)
 	assert.Equal(t, "~/certs", e.cache)
+}
+
+func TestPlainAddress(t *testing.T) {
+	for raw, want := range map[string]string{
+		"wss://:443?acme=a.b":             ":80",
+		"wss://[::1]:443?acme=a.b":        "[::1]:80",
+		"wss://:443?acme=a.b&http=OFF":    "",
+		"wss://:8443?acme=a.b":            "",
+		"wss://:8443?acme=a.b&http=:8080": ":8080",
+		"tls://:443?acme=a.b":             "",
+	} {
+		e, err := parseListen(raw, "")
+		require.NoError(t, err, raw)
+		assert.Equal(t, want, e.plainAddress(), raw)
+	}
 }

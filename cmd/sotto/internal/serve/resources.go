@@ -36,6 +36,7 @@ type resources struct {
 	relays   *policy.KeyFile  // nil without --mesh-allow
 
 	collectors []prometheus.Collector // for --metrics
+	plainSites []plainSite            // one for each listener with ACME that also answers without TLS
 
 	reloaders []func() error // for SIGHUP
 	closers   []func() error // called in reverse order

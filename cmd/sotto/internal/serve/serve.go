@@ -78,6 +78,9 @@ func (s *Service) Run(ctx context.Context) (err error) {
 		return err
 	}
 
+	stopPlainSites := s.servePlainSites(res.plainSites) // after the node has bound its ports, of which 80 may be one
+	defer stopPlainSites()
+
 	r := &runningNode{Service: s, node: n, limitLog: limitLog, stopped: make(chan error, 2)}
 	r.tasks.Go(func() { r.stopped <- n.Run(context.Background()) })
 	if metricsListener != nil {
