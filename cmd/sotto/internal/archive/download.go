@@ -4,6 +4,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // This file has what a Stage does for a link, whose content is collected in one file until it has been verified.
@@ -30,7 +32,7 @@ func (s *Stage) OpenDownload(names [][]byte, leftovers []*Leftover) (*os.File, e
 			return nil, err
 		}
 	}
-	return root.OpenFile(file, os.O_RDWR|os.O_CREATE, 0o666)
+	return files.OpenIn(root, file, os.O_RDWR|os.O_CREATE, 0o666)
 }
 
 // WriterAt returns a writer that continues a download at an offset, and leaves little for the final sync.

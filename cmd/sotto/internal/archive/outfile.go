@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // An outFile is the file of a Tree that is being written. If it was kept from an earlier transfer, each of its
@@ -22,9 +24,9 @@ type outFile struct {
 
 // openKept opens the kept file, which has been moved to the folder, and gives it new permissions.
 func (f *outFile) openKept(folder *os.Root, perm fs.FileMode) (err error) {
-	f.file, err = folder.OpenFile(f.name, os.O_RDWR, 0)
+	f.file, err = files.OpenIn(folder, f.name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrPermission) && folder.Chmod(f.name, 0o600) == nil {
-		f.file, err = folder.OpenFile(f.name, os.O_RDWR, 0)
+		f.file, err = files.OpenIn(folder, f.name, os.O_RDWR, 0)
 	}
 	if err != nil {
 		return err

@@ -147,7 +147,7 @@ func (t *Tree) addFile(parent *os.Root, n *node, e *Entry) (err error) {
 		if n.name = name; f.claim != nil {
 			return renameNew(t.kept.stage, filepath.Join(keptDir, f.claim.key), filepath.Join(treeDir, n.path(stagedName)))
 		}
-		f.file, err = parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		f.file, err = files.OpenIn(parent, name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 		return err
 	})
 	if f.name = n.name; err == nil && f.claim != nil {
@@ -221,7 +221,7 @@ func (t *Tree) Has(path string, number int64, hash [sha256.Size]byte) bool {
 		// In a block that it has partly overwritten, the sender could guess a single byte.
 		return number*BlockSize >= t.file.offset && c.compare(t.file.file, number, hash, t.buffer)
 	}
-	f, err := t.kept.dir.Open(c.key)
+	f, err := files.OpenIn(t.kept.dir, c.key, os.O_RDONLY, 0)
 	if err != nil {
 		return false
 	}

@@ -61,7 +61,7 @@ func openPartial(ctx context.Context, dir string, k key, l layout) (*partial, er
 		p.close()
 		return nil, fmt.Errorf("client: %s is not a regular file", filepath.Join(dir, p.name))
 	}
-	p.file, err = root.OpenFile(p.name, os.O_RDWR|os.O_CREATE, 0o600)
+	p.file, err = files.OpenIn(root, p.name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err == nil {
 		err = p.resume(ctx, l)
 	}

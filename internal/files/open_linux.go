@@ -1,0 +1,5 @@
+package files
+
+import "syscall"
+
+const largeFile = syscall.O_LARGEFILE
