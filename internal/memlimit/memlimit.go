@@ -5,6 +5,7 @@ package memlimit
 
 import (
 	"math"
+	"math/bits"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
@@ -13,9 +14,17 @@ import (
 	auto "github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// hardLimit returns the limit of the control group or the memory of the machine,
-// whichever is smaller.
-var hardLimit = sync.OnceValue(func() int64 { return smallest(auto.FromCgroup, auto.FromSystem) })
+// hardLimit returns the smallest of the control group's limit, the memory of the machine and the address space.
+var hardLimit = sync.OnceValue(func() int64 { return smallest(auto.FromCgroup, auto.FromSystem, fromAddressSpace) })
+
+// fromAddressSpace limits a 32-bit process. Some kernels give it only 2 GiB of addresses. Half of those are left
+// for the program, for gaps in the heap, and for the garbage that exceeds the collector's soft limit.
+func fromAddressSpace() (uint64, error) {
+	if bits.UintSize > 32 {
+		return 0, auto.ErrNoLimit
+	}
+	return 1 << 30, nil
+}
 
 func smallest(providers ...auto.Provider) int64 {
 	limit := uint64(math.MaxInt64)
@@ -28,7 +37,7 @@ func smallest(providers ...auto.Provider) int64 {
 }
 
 // Limit returns the smallest of GOMEMLIMIT, the limit of the control group (v1 or v2,
-// including its ancestors) and the memory of the machine, in bytes.
+// including its ancestors) and the memory of the machine, in bytes. On 32 bits it is at most 1 GiB.
 func Limit() int64 { return min(debug.SetMemoryLimit(-1), hardLimit()) }
 
 // Share returns the limit divided by divisor, but at least 1 and at most ceiling.

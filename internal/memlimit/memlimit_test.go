@@ -37,3 +37,8 @@ func TestUsedIgnoresGarbage(t *testing.T) {
 	assert.InDelta(t, before+int64(len(sink)), Used(), 4<<20)
 	sink = nil
 }
+
+func TestLimitFitsTheAddressSpace(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(8 << 30))
+	assert.LessOrEqual(t, Limit(), int64(math.MaxInt/2+1))
+}
