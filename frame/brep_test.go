@@ -136,6 +136,8 @@ func TestNextBrep(t *testing.T) {
 	size := len(valid)
 	huge := append([]byte(nil), valid...)
 	binary.BigEndian.PutUint32(huge[4:], math.MaxUint32)
+	large := append([]byte(nil), valid...)
+	binary.BigEndian.PutUint32(large[4:], min(math.MaxUint32, math.MaxInt-BrepHeaderSize))
 	wrongVersion := []byte{0x58, 2}
 	cases := []struct {
 		name string
@@ -151,8 +153,8 @@ func TestNextBrep(t *testing.T) {
 		{"limit one byte below", valid, size - 1, size, ErrTooLarge},
 		{"limit known from the length alone", valid[:8], size - 1, size, ErrTooLarge},
 		{"length not there yet", valid[:7], 0, 0, nil},
-		{"length 2^32-1", huge, 4 << 20, BrepHeaderSize + math.MaxUint32, ErrTooLarge},
-		{"length 2^32-1, no limit", huge, math.MaxInt, 0, nil},
+		{"length 2^32-1", huge, 4 << 20, min(BrepHeaderSize+math.MaxUint32, math.MaxInt), ErrTooLarge},
+		{"the greatest length, no limit", large, math.MaxInt, 0, nil},
 		{"magic, from the first byte", []byte("G"), size, 0, ErrMalformed},
 		{"TLS", []byte{0x16, 3, 1}, size, 0, ErrMalformed},
 		{"version, from the second byte", wrongVersion, size, 0, ErrVersion},

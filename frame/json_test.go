@@ -102,16 +102,18 @@ func TestNextJSON(t *testing.T) {
 		{"\x00\x00\x00\x02{}\x00", 4, 2, true, nil},
 		{"\x00\x00\x00\x64" + strings.Repeat("x", 100), 4, 100, true, nil},
 		{"\x00\x00\x00\x65", 4, 101, false, ErrTooLarge},
-		{"\x80\x00\x00\x00", 4, 1 << 31, false, ErrTooLarge},
-		{"\xff\xff\xff\xff{}", 4, math.MaxUint32, false, ErrTooLarge},
+		{"\x80\x00\x00\x00", 4, min(1<<31, math.MaxInt), false, ErrTooLarge},
+		{"\xff\xff\xff\xff{}", 4, min(math.MaxUint32, math.MaxInt), false, ErrTooLarge},
 		{"GET / HTTP/1.1\r\n", 4, 0x47455420, false, ErrTooLarge},
 	} {
 		skip, n, whole, err := NextJSON([]byte(c.in), max)
 		assert.Equal(t, []any{c.skip, c.n, c.whole, c.err}, []any{skip, n, whole, err}, "%q", c.in)
 	}
 	assert.Equal(t, "x\x00\x01\x00\x00", string(AppendJSONHead([]byte("x"), 1<<16)))
-	assert.Equal(t, "\xff\xff\xff\xff", string(AppendJSONHead(nil, math.MaxUint32)))
-	assert.Panics(t, func() { AppendJSONHead(nil, math.MaxUint32+1) })
+	if largest := int64(math.MaxUint32); largest < math.MaxInt {
+		assert.Equal(t, "\xff\xff\xff\xff", string(AppendJSONHead(nil, int(largest))))
+		assert.Panics(t, func() { AppendJSONHead(nil, int(largest+1)) })
+	}
 }
 
 // FuzzNextJSON: a stream cut anywhere gives the same messages as one that comes as

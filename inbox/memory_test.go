@@ -213,7 +213,7 @@ func TestMemoryAllocs(t *testing.T) {
 }
 
 func BenchmarkMemory(b *testing.B) {
-	q := inbox.Quota{Messages: 1 << 40, Bytes: 1 << 50, PerSender: 1 << 40}
+	q := inbox.Quota{Messages: 1 << 30, Bytes: 1 << 50, PerSender: 1 << 30}
 	entry := func(i int) *inbox.Entry {
 		e := &inbox.Entry{To: address(i), From: alice, Data: make([]byte, 128), Expires: time.Now().Add(time.Hour)}
 		binary.BigEndian.PutUint64(e.ID[:], uint64(i+1))

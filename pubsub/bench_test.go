@@ -50,7 +50,7 @@ func hostile(n int) []string {
 	for i := range filters {
 		levels := make([]string, 32)
 		for j := range levels {
-			levels[j] = []string{"+", "a"}[i*0x9e3779b1>>j&1]
+			levels[j] = []string{"+", "a"}[uint64(i)*0x9e3779b1>>j&1]
 		}
 		levels[31] = "b"
 		filters[i] = strings.Join(levels, "/")

@@ -159,7 +159,7 @@ func parseEntry(body []byte) (h header, data []byte, err error) {
 	if h.kind&external == 0 {
 		data = r.take(h.size)
 	}
-	if r.short || len(r.b) > 0 || h.kind&^(external|counted) != 0 {
+	if r.short || len(r.b) > 0 || h.size < 0 || h.kind&^(external|counted) != 0 {
 		return h, nil, errDamaged
 	}
 	return h, data, nil
@@ -203,7 +203,7 @@ type reader struct {
 }
 
 func (r *reader) take(n int) []byte {
-	if n > len(r.b) {
+	if n < 0 || n > len(r.b) { // on 32 bits, a damaged length can be negative
 		r.b, r.short = nil, true
 		return nil
 	}

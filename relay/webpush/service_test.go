@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -69,7 +70,7 @@ func TestRequestIsSignedAndPadded(t *testing.T) {
 func TestPlaintextAlwaysFits(t *testing.T) {
 	sub := &core.Subscription{Title: strings.Repeat("\x01", pushwire.MaxTitle), URL: "https://a/" + strings.Repeat("\u2028", pushwire.MaxURL/3)}
 	m := &core.Message{Log: make([]byte, 32), Frame: make([]byte, core.MaxFrame)}
-	require.LessOrEqual(t, len(plaintext(sub, core.Key{}, m, 1<<60)), pushwire.MaxPlaintext)
+	require.LessOrEqual(t, len(plaintext(sub, core.Key{}, m, math.MaxInt)), pushwire.MaxPlaintext)
 	require.NotContains(t, string(plaintext(new(core.Subscription), core.Key{}, m, 1)), "frame", "or MaxFrame would drop frames that fit")
 }
 

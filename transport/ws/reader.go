@@ -1,6 +1,7 @@
 package ws
 
 import (
+	"math"
 	"time"
 	"unicode/utf8"
 
@@ -112,7 +113,7 @@ func (d *reader) nextFrame() error {
 	case h.length == 0 && d.empty >= maxEmptyFragments:
 		return &transport.CloseError{Code: transport.ClosePolicy, Reason: "too many fragments"}
 	default:
-		longest := uint64(d.limit) * 4
+		longest := min(uint64(d.limit)*4, math.MaxInt)
 		if h.length > longest || uint64(d.size) > longest-h.length {
 			if !d.lost {
 				d.lost = true

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -72,7 +73,7 @@ func BenchmarkDiskSend(b *testing.B) {
 	require.NoError(b, err)
 	b.Cleanup(func() { _ = db.State().Close() })
 	c, err := client.New(b.Context(), &client.Config{
-		Identity: testenv.Identity(b), Store: db.State(), StartOffline: true, PendingMessages: 1 << 30, PendingBytes: 1 << 40,
+		Identity: testenv.Identity(b), Store: db.State(), StartOffline: true, PendingMessages: 1 << 30, PendingBytes: math.MaxInt,
 		Dial: func(ctx context.Context) (transport.Conn, error) { <-ctx.Done(); return nil, ctx.Err() },
 	})
 	require.NoError(b, err)

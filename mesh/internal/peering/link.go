@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -172,7 +173,7 @@ func (l *Link) HandleLimit(payload []byte) error {
 	}
 	l.exec.Lock()
 	defer l.exec.Unlock()
-	l.peerLimit = int(binary.BigEndian.Uint32(payload))
+	l.peerLimit = int(min(binary.BigEndian.Uint32(payload), math.MaxInt32))
 	return nil
 }
 

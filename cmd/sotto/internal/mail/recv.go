@@ -244,7 +244,7 @@ type record struct {
 	Data       []byte `json:"data,omitempty"` // base64
 	Name       string `json:"name,omitempty"`
 	Path       string `json:"path,omitempty"`
-	Bytes      int    `json:"bytes"`
+	Bytes      int64  `json:"bytes"`
 
 	Suite crypto.Suite `json:"suite,omitempty"`
 	Time  time.Time    `json:"time,omitzero"`
@@ -255,7 +255,7 @@ func newRecord(l *client.Letter, path string) *record {
 		From:       l.From.String(),
 		ID:         hex.EncodeToString(l.ID[:]),
 		Protection: l.Protection.String(),
-		Bytes:      len(l.Data),
+		Bytes:      int64(len(l.Data)),
 		Suite:      l.Suite,
 		Time:       console.JSONTime(l.Time.Truncate(time.Millisecond)),
 	}

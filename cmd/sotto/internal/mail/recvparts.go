@@ -97,7 +97,7 @@ func (ds *downloads) record(r *receiver, e client.FileEvent) error {
 	if r.JSON {
 		return console.WriteJSON(r.Console.Stdout, &record{
 			From: e.From.String(), Contact: from.Name, ID: hex.EncodeToString(e.Transfer[:]), Type: "file",
-			Protection: client.ProtectionSealed.String(), Name: e.Name, Path: e.Path, Bytes: int(e.Size),
+			Protection: client.ProtectionSealed.String(), Name: e.Name, Path: e.Path, Bytes: e.Size,
 			Time: e.Time.UTC().Truncate(time.Millisecond),
 		})
 	}
