@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"time"
 
@@ -168,6 +169,9 @@ func adminCommand() *cli.Command {
 
 func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Action {
 	return func(cmd *cli.Context) (func(context.Context) error, error) {
+		if runtime.GOOS == "windows" {
+			return func(context.Context) error { return errNoAdminOnWindows }, nil
+		}
 		a, err := parseAdmin(cmd)
 		return func(ctx context.Context) error {
 			err := a.Run(ctx, subcommand, cmd.Name == "top" || cmd.Name == "backup")
@@ -178,6 +182,9 @@ func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Acti
 		}, err
 	}
 }
+
+var errNoAdminOnWindows = errors.New("sotto admin does not work on Windows, where a relay cannot restrict a socket to its owner; " +
+	"to make a backup, stop the relay and copy the directory of --data")
 
 // parseAdmin reads the flags of any subcommand. Those of the other subcommands are zero.
 func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {

@@ -46,7 +46,11 @@ func parseCluster(cmd *cli.Context) (*manage.ClusterOptions, error) {
 	case o.Cluster.URL == "":
 		return nil, errors.New("--cluster URL is required")
 	case cmd.Name == "import":
-		o.Dir = console.ArgumentPath(cmd.Args().First())
+		dir, err := console.ExpandPattern(cmd.Args().First())
+		if err != nil {
+			return nil, err
+		}
+		o.Dir = console.ArgumentPath(dir)
 	}
 	return o, nil
 }

@@ -62,7 +62,7 @@ func tokenFlag() cli.Flag {
 }
 
 func headerFlag() cli.Flag {
-	return cli.Secrets("header", "add this `'NAME: VALUE'` to HTTP requests, for a proxy in front of the relay; may be repeated, and SOTTO_HEADER takes one per line").Rare()
+	return cli.Secrets("header", "add this `\"NAME: VALUE\"` to HTTP requests, for a proxy in front of the relay; may be repeated, and SOTTO_HEADER takes one per line").Rare()
 }
 
 func relayKeyFlag() cli.Flag {

@@ -126,6 +126,7 @@ func TestDeletingACopyErasesNothing(t *testing.T) {
 }
 
 func TestOperatorErases(t *testing.T) {
+	needsUnix(t, "admin socket")
 	t.Parallel()
 	home(t)
 	socket := filepath.Join(t.TempDir(), "admin")

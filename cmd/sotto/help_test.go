@@ -22,6 +22,9 @@ func TestHelp(t *testing.T) {
 		assert.Empty(t, got.errOut, path)
 		assert.Regexp(t, `^sotto.* - .+\n(.+\n)?\nExamples:\n(  # .+\n)+  \w`, got.out, "it starts with an example")
 		for line := range strings.Lines(got.out) {
+			if onWindows && strings.HasPrefix(line, "  sotto ") {
+				continue // an example cannot be continued on the next line
+			}
 			assert.LessOrEqual(t, utf8.RuneCountInString(line), len("\n")+80, line)
 		}
 		for _, sub := range command.Commands {

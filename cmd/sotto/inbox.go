@@ -73,7 +73,11 @@ func parseInbox(cmd *cli.Context) (*manage.Store, error) {
 	case len(args) == 0:
 		return nil, wrong
 	default:
-		s.Data, args = console.ArgumentPath(args[0]), args[1:]
+		dir, err := console.ExpandPattern(args[0])
+		if err != nil {
+			return nil, err
+		}
+		s.Data, args = console.ArgumentPath(dir), args[1:]
 	}
 	switch {
 	case len(args) > 1, len(args) == 1 && to == "", len(args) == 0 && to == "TO":

@@ -17,7 +17,7 @@ func postCommand() *cli.Command {
 		Summary:   "post messages and files to a group",
 		ArgsUsage: "GROUP [FILE…]",
 		Examples: []cli.Example{
-			{Comment: "Post a text and a file.", Line: "sotto post team -m 'The minutes' minutes.pdf"},
+			{Comment: "Post a text and a file.", Line: `sotto post team -m "The minutes" minutes.pdf`},
 			{Comment: "Post each new line of a file.", Line: "tail -f app.log | sotto post team"},
 			{Comment: "Post a report, if there is one.", Line: "tail errors.log | sotto post team --subject Errors --quiet"},
 		},

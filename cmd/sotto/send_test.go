@@ -251,7 +251,7 @@ func TestSendFolder(t *testing.T) {
 		dir := filepath.Join(ann.dir, "photos")
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "empty"), 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "a"), []byte("content"), 0o600))
-		require.NoError(t, os.Symlink("../outside", filepath.Join(dir, "link")))
+		testenv.Symlink(t, "../outside", filepath.Join(dir, "link"))
 		ann.succeeds("send", bob.address, dir+"/.")
 		bob.succeeds("recv")
 		f, err := os.Open(filepath.Join(bob.dir, "photos.tar"))

@@ -21,7 +21,7 @@ func serveCommand() *cli.Command {
 			{Comment: "Try it out, with a chat page at http://127.0.0.1:8080/.", Line: "sotto serve --demo"},
 			{Comment: "Keep stored messages across restarts, and let sotto admin connect.", Line: "sotto serve --data relay-data --admin admin.sock"},
 			{Comment: "Run a private relay with TLS; see also sotto token.", Line: `sotto serve --data relay-data --tokens tokens.txt \
-    --listen 'wss://:443?acme=relay.example.org'`},
+    --listen "wss://:443?acme=relay.example.org"`},
 		},
 		Description: "Forwards messages between clients, and stores them for recipients who are offline.\n" +
 			"It speaks several protocols, called dialects. sotto's own commands and libraries use brep.\n" +

@@ -38,7 +38,7 @@ func shareCommand() *cli.Command {
 			cli.Bool("list", "list the links that you have made on this machine").NoEnv(),
 			cli.String("revoke", "", "erase the files of a link, given its private `CODE`, or the ID or link of one in --list").NoEnv(),
 			messageFlag(),
-			cli.Repeatable("exclude", "leave out what matches this `PATTERN`, such as '*.tmp', node_modules or docs/old").NoEnv(),
+			cli.Repeatable("exclude", "leave out what matches this `PATTERN`, such as \"*.tmp\", node_modules or docs/old").NoEnv(),
 			cli.Bool("local", "run a relay in this process, for a receiver on the same network"),
 			cli.String("listen", "", "with --local, listen on this `ADDRESS`: HOST:PORT, a host or a port (default: a free port on all addresses)").NoEnv(), // SOTTO_LISTEN belongs to serve
 			cli.Verbatim("name", "send the only PATH under this `NAME` (default: its own name, or stdin for -)").Rare().NoEnv(),
@@ -69,7 +69,10 @@ func transferFlags(own ...cli.Flag) []cli.Flag {
 }
 
 func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
-	o := &share.SendOptions{Paths: cmd.Args().Slice(), Name: cmd.String("name")}
+	o := &share.SendOptions{Name: cmd.String("name")}
+	if o.Paths, err = expandFiles(cmd.Args().Slice()); err != nil {
+		return nil, err
+	}
 	o.Text, o.ReadsText = messageText(cmd)
 	o.Local = cmd.Bool("local") && !cmd.Bool("link") && (cmd.Given("local") || !cmd.Given("relay"))
 	switch {

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 )
 
 // This file reads the arguments that can stand for standard input.
@@ -25,6 +27,10 @@ func messageText(cmd *cli.Context) (text string, isStdin bool) {
 
 // parseFiles checks the FILE arguments of send and post, and the --name that is given to them.
 func parseFiles(paths []string, name string, textIsStdin bool) ([]string, error) {
+	paths, err := expandFiles(paths)
+	if err != nil {
+		return nil, err
+	}
 	for i, path := range paths {
 		if path == "/dev/stdin" { // opening it fails for a socket, and rewinds a file
 			paths[i] = "-"
@@ -37,6 +43,15 @@ func parseFiles(paths []string, name string, textIsStdin bool) ([]string, error)
 		return nil, errors.New("--name requires exactly one FILE, or - for standard input")
 	case strings.Contains(name, "/") || name == "." || name == "..":
 		return nil, fmt.Errorf("--name must be a file name without a directory, not %q", name)
+	}
+	return paths, nil
+}
+
+// expandFiles expands the patterns among the arguments of a command that also takes text.
+func expandFiles(args []string) ([]string, error) {
+	paths, err := console.ExpandPatterns(args)
+	if err != nil {
+		return nil, cmp.Or(misplacedCode(args), fmt.Errorf("%w; the arguments are files, and text goes after -m", err))
 	}
 	return paths, nil
 }

@@ -14,7 +14,7 @@ func subCommand() *cli.Command {
 		Summary:   "subscribe to topics",
 		ArgsUsage: "FILTER…",
 		Examples: []cli.Example{
-			{Comment: "Print everything that is published below home/.", Line: "sotto sub 'home/#'"},
+			{Comment: "Print everything that is published below home/.", Line: `sotto sub "home/#"`},
 			{Comment: "Print one value as JSON, and exit.", Line: "sotto sub home/temperature --count 1 --json"},
 		},
 		Description: "Prints the retained values of the matching topics, then new publications until it is\n" +

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // filled makes a store with some messages in a directory.
@@ -238,6 +239,8 @@ func hold(dir string) {
 func TestSecondProcess(t *testing.T) {
 	dir := t.TempDir()
 	filled(t, dir)
+	link := filepath.Join(t.TempDir(), "link")
+	testenv.Symlink(t, dir, link)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), holderEnv+"="+dir)
 	in, err := cmd.StdinPipe()
@@ -251,8 +254,6 @@ func TestSecondProcess(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "open", string(line))
 
-	link := filepath.Join(t.TempDir(), "link")
-	require.NoError(t, os.Symlink(dir, link))
 	host, err := os.Hostname()
 	require.NoError(t, err)
 	for _, dir := range []string{dir, link} {

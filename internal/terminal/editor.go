@@ -27,7 +27,7 @@ type Editor struct {
 // On Ctrl-C or a signal to terminate, the Editor calls interrupt and closes itself. Reading a
 // terminal cannot be cancelled, so a program must not read from in afterwards.
 func Edit(in io.Reader, out io.Writer, interrupt func()) *Editor {
-	if !Is(in) || !Is(out) || os.Getenv("TERM") == "dumb" {
+	if !Is(in) || !EnableEscapes(out) {
 		return nil
 	}
 	signals := make(chan os.Signal, 1)

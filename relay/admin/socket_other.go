@@ -10,5 +10,6 @@ import (
 const maxSocketPath = 107
 
 func listenPrivately(string) (net.Listener, error) {
-	return nil, errors.New("this system cannot restrict a socket to its owner; run the relay without one")
+	return nil, errors.New("this system cannot restrict a socket to its owner; run the relay without one, " +
+		"and to make a backup, stop the relay and copy its data directory")
 }

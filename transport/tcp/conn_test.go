@@ -181,7 +181,7 @@ func TestIdleHoldsNothing(t *testing.T) {
 		server.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 		_, _, err = server.Read()
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-		if secure {
+		if secure || runtime.GOOS == "windows" { // where a read needs a buffer while it waits
 			assert.Len(t, server.in.B, 4<<10)
 		} else {
 			assert.Nil(t, server.in.B)

@@ -91,7 +91,7 @@ func TestEditingKeepsTheFile(t *testing.T) {
 	b, path, _ := bookWith(t, "")
 	target := filepath.Join(filepath.Dir(path), "..", "dotfile")
 	require.NoError(t, os.Remove(path))
-	require.NoError(t, os.Symlink("../dotfile", path))
+	testenv.Symlink(t, "../dotfile", path)
 	require.NoError(t, os.WriteFile(target, fmt.Appendf(nil, "# friends\n  ann %v # from school\nnonsense\ncy = %v", key1, key3), 0o600))
 	require.NoError(t, os.Chmod(target, 0o640))
 	ann := Contact{"Ann", key1, &crypto.Pairing{Key: key1, Host: "h"}}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func TestPatterns(t *testing.T) {
@@ -131,7 +133,7 @@ func TestListedFileThatBecomesSpecialIsMissing(t *testing.T) {
 func TestIrregularEntriesOfWindows(t *testing.T) {
 	dir := t.TempDir()
 	junction, placeholder := filepath.Join(dir, "junction"), filepath.Join(dir, "placeholder")
-	require.NoError(t, os.Symlink(dir, junction))
+	testenv.Symlink(t, dir, junction)
 	require.NoError(t, os.WriteFile(placeholder, nil, 0o600))
 	assert.Equal(t, Link, TypeOf(junction, fs.ModeIrregular))
 	assert.Equal(t, File, TypeOf(placeholder, fs.ModeIrregular))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -41,7 +42,11 @@ func helpText(fullName string, c *Command, flags []Flag) string {
 	b.WriteString(wrap(fullName+" - "+c.Summary, "", ""))
 	b.WriteString("\nExamples:\n")
 	for _, e := range c.Examples {
-		fmt.Fprintf(&b, "%s  %s\n", wrap(e.Comment, "  # ", "  # "), e.Line)
+		line := e.Line
+		if runtime.GOOS == "windows" { // where a backslash does not continue a line
+			line = strings.ReplaceAll(line, "\\\n    ", "")
+		}
+		fmt.Fprintf(&b, "%s  %s\n", wrap(e.Comment, "  # ", "  # "), line)
 	}
 
 	usage := fullName

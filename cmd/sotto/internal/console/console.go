@@ -43,7 +43,7 @@ func New(stdin io.Reader, stdout, stderr io.Writer) *Console {
 		Stdin: stdin, Stdout: &syncWriter{w: stdout}, Stderr: &syncWriter{w: stderr},
 		RawStdout: stdout, StdoutFile: regularFile(stdout), IsTerminal: terminal.Is(stderr),
 		LookupEnv: os.LookupEnv, UserConfigDir: os.UserConfigDir,
-		status: statusLine{terminal: stderr},
+		status: statusLine{terminal: stderr, isPlain: !terminal.EnableEscapes(stderr)},
 	}
 	if terminal.Is(stdout) {
 		c.Stdout = &syncWriter{w: statusClearer{c, stdout}}

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 	"unicode"
@@ -15,6 +16,7 @@ import (
 // A statusLine is the last line of the terminal, which is drawn again and again.
 type statusLine struct {
 	terminal io.Writer // only to ask for its width
+	isPlain  bool      // it does not understand escape sequences
 
 	mu     sync.Mutex
 	render func(columns int) string // nil if no line is shown
@@ -29,6 +31,13 @@ const (
 	// the next line erases what is below.
 	statusFormat = eraseLine + "\x1b[?7l%s\x1b[?7h\x1b[J\r"
 )
+
+// SetStatus shows printable text as the status line until ClearStatus, if Stderr is a terminal.
+func (c *Console) SetStatus(text string) {
+	if c.IsTerminal {
+		_ = c.showStatus(func(columns int) string { return clip(text, columns) })
+	}
+}
 
 // showStatus replaces the status line, and calls render again every second. Stderr must be a terminal.
 func (c *Console) showStatus(render func(columns int) string) error {
@@ -47,10 +56,25 @@ func (c *Console) showStatus(render func(columns int) string) error {
 	return c.drawStatus()
 }
 
-// drawStatus leaves the last column free, where some terminals wrap early. The caller holds the lock.
+// drawStatus draws the status line. The caller holds the lock.
 func (c *Console) drawStatus() error {
 	c.status.redraw.Reset(time.Second)
-	_, err := fmt.Fprintf(c.Stderr, statusFormat, c.status.render(terminal.Columns(c.status.terminal)-1))
+	columns := c.status.columns()
+	line := c.status.render(columns)
+	if c.status.isPlain {
+		return c.overwriteLine(line, columns)
+	}
+	_, err := fmt.Fprintf(c.Stderr, statusFormat, line)
+	return err
+}
+
+// columns leaves the last column free, where some terminals wrap early.
+func (s *statusLine) columns() int { return terminal.Columns(s.terminal) - 1 }
+
+// overwriteLine replaces the cursor's line without escape sequences.
+func (c *Console) overwriteLine(line string, columns int) error {
+	padding := strings.Repeat(" ", max(0, columns-displayWidth(line)))
+	_, err := fmt.Fprint(c.Stderr, "\r"+line+padding+"\r")
 	return err
 }
 
@@ -58,8 +82,13 @@ func (c *Console) drawStatus() error {
 func (c *Console) ClearStatus() {
 	c.status.mu.Lock()
 	defer c.status.mu.Unlock()
-	if c.status.render != nil {
-		c.status.render = nil
+	if c.status.render == nil {
+		return
+	}
+	c.status.render = nil
+	if c.status.isPlain {
+		_ = c.overwriteLine("", c.status.columns())
+	} else {
 		fmt.Fprint(c.Stderr, eraseLine)
 	}
 }

@@ -15,6 +15,7 @@ import (
 )
 
 func TestBarFollowsTheTerminal(t *testing.T) {
+	t.Setenv("TERM", "xterm")
 	outside, tty, err := pty.Open()
 	require.NoError(t, err)
 	defer outside.Close()
@@ -35,4 +36,20 @@ func TestBarFollowsTheTerminal(t *testing.T) {
 		require.NoError(t, err)
 		assert.Contains(t, got, fmt.Sprintf(statusFormat, c.want)+eraseLine+"output")
 	}
+}
+
+func TestStatusOnATerminalWithoutEscapeSequences(t *testing.T) {
+	t.Setenv("TERM", "dumb")
+	outside, tty, err := pty.Open()
+	require.NoError(t, err)
+	defer outside.Close()
+	defer tty.Close()
+	require.NoError(t, pty.Setsize(outside, &pty.Winsize{Rows: 24, Cols: 9}))
+	con := New(nil, tty, tty)
+	con.SetStatus("a long status")
+	con.SetStatus("写")
+	fmt.Fprintln(con.Stdout, "output")
+	got, err := bufio.NewReader(outside).ReadString('\n')
+	require.NoError(t, err)
+	assert.Equal(t, "\ra long …\r"+"\r写      \r"+"\r        \r"+"output\r\n", got)
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -50,14 +49,4 @@ func JSONTime(t time.Time) time.Time {
 		return time.Time{}
 	}
 	return t
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
-
-// ShellWord quotes s for a POSIX shell, if necessary.
-func ShellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(Printable(s), "'", `'\''`) + "'"
 }

@@ -37,7 +37,7 @@ func TestSaveNew(t *testing.T) {
 		require.Equal(t, c.want, string(data))
 	}
 	victim := filepath.Join(outside, "victim")
-	require.NoError(t, os.Symlink(victim, filepath.Join(dir, "link")))
+	testenv.Symlink(t, victim, filepath.Join(dir, "link"))
 	got, err := saveNew(dir, "link", strings.NewReader("x"))
 	require.NoError(t, err)
 	assert.Equal(t, "link (2)", got)

@@ -55,7 +55,7 @@ func (a *Admin) showTop(r *topReport, repeats bool) error {
 		return console.WriteJSON(a.Out, r)
 	}
 	var screen bytes.Buffer // written at once, so that it does not flicker
-	if term, _ := a.Console.LookupEnv("TERM"); repeats && terminal.Is(a.Console.RawStdout) && term != "dumb" {
+	if repeats && terminal.EnableEscapes(a.Console.RawStdout) {
 		screen.WriteString(clearScreen)
 	}
 	r.write(&screen)

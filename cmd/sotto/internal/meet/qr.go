@@ -29,7 +29,7 @@ func WriteQR(w io.Writer, text string) error {
 		return 1
 	}
 	start, end := "", "\n"
-	if terminal.Is(w) {
+	if terminal.EnableEscapes(w) {
 		start, end = "\x1b[97;40m", "\x1b[0m\n"
 	}
 	var b strings.Builder

@@ -236,14 +236,10 @@ func (b *BenchOptions) watch(finished <-chan struct{}, begin time.Time, n *count
 	for {
 		select {
 		case <-finished:
-			if b.Console.IsTerminal {
-				fmt.Fprint(b.Console.Stderr, "\r\x1b[K")
-			}
+			b.Console.ClearStatus()
 			return
 		case <-look.C:
-			if b.Console.IsTerminal {
-				fmt.Fprintf(b.Console.Stderr, "\r\x1b[K%v: %d messages", time.Since(begin).Round(often), n.received.Load())
-			}
+			b.Console.SetStatus(fmt.Sprintf("%v: %d messages", time.Since(begin).Round(often), n.received.Load()))
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -155,14 +156,29 @@ func TestResumedTransferEqualsTheLatestSource(t *testing.T) {
 	}
 }
 
+// readOnlyMode returns the mode of a read-only file, unless setting a file's date makes it writable, as Wine does.
+func readOnlyMode(t *testing.T) fs.FileMode {
+	path := filepath.Join(t.TempDir(), "probe")
+	require.NoError(t, os.WriteFile(path, nil, 0o400))
+	require.NoError(t, os.Chtimes(path, time.Now(), time.Now()))
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	if info.Mode()&0o200 != 0 {
+		t.Log("read-only files are not tested, because this system makes a file writable when its date is set")
+		return 0o600
+	}
+	return 0o400
+}
+
 func TestResumeSendsOnlyWhatIsMissing(t *testing.T) {
+	mode := readOnlyMode(t)
 	const size = 24 << 20 // more than is held back
 	source, target, data := t.TempDir(), t.TempDir(), make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	for i := range 100 {
-		require.NoError(t, os.WriteFile(filepath.Join(source, fmt.Sprint(i)), data[i:][:20_000], 0o400))
+		require.NoError(t, os.WriteFile(filepath.Join(source, fmt.Sprint(i)), data[i:][:20_000], mode))
 	}
-	require.NoError(t, os.WriteFile(filepath.Join(source, "large"), data[100*20_000:], 0o400))
+	require.NoError(t, os.WriteFile(filepath.Join(source, "large"), data[100*20_000:], mode))
 	total := 0
 	for _, limit := range []int{size / 20, size / 2, size / 5, size} {
 		arrived, err := copyOnce(t, source, target, limit)

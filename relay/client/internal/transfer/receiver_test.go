@@ -282,7 +282,7 @@ func TestFileDisk(t *testing.T) {
 
 		next()
 		name := filepath.Join(b.dir, PartialName(h.key, h.id))
-		require.NoError(t, os.Symlink("/dev/null", name))
+		testenv.Symlink(t, "/dev/null", name)
 		h.part(p[0])
 		require.True(t, h.cancelled)
 		e, _ = b.last()
