@@ -78,6 +78,11 @@ type Limits struct {
 	// memory limit, up to 1 GiB. A node that keeps them in a durable State gives them 1 GiB.
 	FileStoreBytes int64
 
+	// PublicFileByteRate and PublicFileTotalByteRate limit the bytes per second that one [Source], and all together, download
+	// without a session; see node.Config.PublicFileLinks. Defaults 4 MiB and 8 MiB, or with Unmetered no limits.
+	PublicFileByteRate      float64
+	PublicFileTotalByteRate float64
+
 	// PushBytes limits the memory for push subscriptions, of which each takes about 3 KiB. Default 1 GiB,
 	// but a Server defaults to no more than a sixteenth of the memory limit.
 	PushBytes int64
@@ -215,6 +220,10 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.LogTTL, 90*24*time.Hour)
 	def(&l.FileBytes, 2<<30)
 	def(&l.FileTTL, 90*24*time.Hour)
+	if !l.Unmetered {
+		def(&l.PublicFileByteRate, 4<<20)
+		def(&l.PublicFileTotalByteRate, 8<<20)
+	}
 	def(&l.PushBytes, 1<<30)
 	def(&l.RecordBytes, 1<<30)
 	def(&l.Aliases, 100_000)

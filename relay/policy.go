@@ -29,7 +29,8 @@ type Policy struct {
 	// Join for each group joined, and Subscribe for each topic filter. In RealmLog, Join is
 	// called for each read of a log or roster, and Publish for each change. In RealmFile, Join is
 	// called for each part of a stored file that is read. Publish is called when an upload begins, with
-	// a Size of zero if that is unknown, when it ends, and with a Size of zero for erasing.
+	// a Size of zero if that is unknown, when it ends, and with a Size of zero for erasing. From is zero for
+	// somebody without a session; see node.Config.PublicFileLinks.
 	//
 	// Send is also called, with a Size of zero, when a session starts watching whether To is online.
 	//

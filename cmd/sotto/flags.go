@@ -191,6 +191,7 @@ func parseRemote(cmd *cli.Context, what, url string, fromLink bool) (*account.Re
 			return nil, err
 		}
 	}
+	r.UseSavedToken(cmd.Console)
 	return r, nil
 }
 

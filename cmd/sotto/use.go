@@ -11,7 +11,9 @@ import (
 
 func useCommand() *cli.Command {
 	flags := clientFlags(
-		cli.Bool("forget", "forget the remembered relay").NoEnv(),
+		cli.Bool("forget", "forget the remembered relay, and its saved token").NoEnv(),
+		cli.Bool("save-token", "also store the token, for this relay only, in a file that only you can read").NoEnv(),
+		cli.Bool("forget-tokens", "delete the saved tokens of all relays").NoEnv(),
 		cli.Bool("direct", "make --direct the default of share, get, expose and connect, at any relay; --direct=false undoes that").NoEnv(),
 		timeoutFlag(),
 	)
@@ -21,12 +23,13 @@ func useCommand() *cli.Command {
 		ArgsUsage: "[URL]",
 		Examples: []cli.Example{
 			{Comment: "Use this relay from now on.", Line: "sotto use wss://relay.example.org"},
+			{Comment: "The same for a private relay, whose token is in SOTTO_TOKEN.", Line: "sotto use wss://relay.example.org --save-token"},
 			{Comment: "Allow direct paths from now on. They reveal your IP addresses to the peer.", Line: "sotto use --direct"},
 			{Comment: "Show which relay is used, and why.", Line: "sotto use"},
 		},
 		Description: "Logs in at the relay, and then makes it the default of all commands and identities.\n" +
 			"--relay and SOTTO_RELAY override it. --relay-key and the path of --ca are remembered\n" +
-			"with it, but tokens and headers are not.\n\n" +
+			"with it, a token only with --save-token, and headers never.\n\n" +
 			"You may edit the file, which is sotto/settings in the user's configuration directory.",
 		Flags:  slices.DeleteFunc(flags, func(f cli.Flag) bool { return f.Name == "relay" }),
 		Action: cli.Do(parseUse, account.Use),
@@ -35,6 +38,7 @@ func useCommand() *cli.Command {
 
 func parseUse(cmd *cli.Context) (o *account.UseOptions, err error) {
 	o = &account.UseOptions{Console: cmd.Console, Forget: cmd.Bool("forget"), EnvURL: cmd.FromEnv("relay"), JSON: cmd.Bool("json")}
+	o.SaveToken, o.ForgetTokens = cmd.Bool("save-token"), cmd.Bool("forget-tokens")
 	o.Direct = optional[bool](cmd, "direct")
 	if _, set := cmd.Console.LookupEnv(cli.Variable("direct")); set {
 		allowed, _ := input.Bool(cmd.FromEnv("direct")) // the commands that use it report a bad value
@@ -48,6 +52,8 @@ func parseUse(cmd *cli.Context) (o *account.UseOptions, err error) {
 		return nil, errors.New("use takes either one URL or --forget")
 	case cmd.NArg() == 0 && (cmd.Given("ca") || cmd.Given("relay-key")):
 		return nil, errors.New("--ca and --relay-key require the URL of the relay")
+	case o.SaveToken && (cmd.NArg() == 0 || o.ForgetTokens):
+		return nil, errors.New("--save-token requires the URL of the relay, and cannot be used with --forget-tokens")
 	case cmd.NArg() == 0:
 		return o, nil
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/internal/publicfiles"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/tcp"
 	"github.com/sotto-relay/sotto/transport/udp"
@@ -26,7 +28,8 @@ type entrances struct {
 	srv     *relay.Server
 	health  *health
 	hints   *hintLog
-	mailbox *mailboxRoute // a server may have only one
+	mailbox *trackedRoute // a server may have only one
+	files   *trackedRoute // nil without public links
 }
 
 func newEntrances(c *Config, srv *relay.Server, h *health) *entrances {
@@ -35,7 +38,12 @@ func newEntrances(c *Config, srv *relay.Server, h *health) *entrances {
 	if c.Contacts != nil {
 		handler = mailbox.Handler(srv, c.Contacts, &c.Mailbox)
 	}
-	return &entrances{config: c, srv: srv, health: h, hints: hints, mailbox: newMailboxRoute(handler)}
+	e := &entrances{config: c, srv: srv, health: h, hints: hints, mailbox: newTrackedRoute(handler)}
+	if c.PublicFileLinks {
+		host.OfServer(srv).Files.Outsiders.Served = true
+		e.files = newTrackedRoute(publicfiles.New(srv, c.Identity.Public(), c.TrustedProxies))
+	}
+	return e
 }
 
 // router returns the HTTP routes, with the dialect root at unnamed paths. The log calls it name.
@@ -48,6 +56,9 @@ func (e *entrances) router(name, scheme, root string) *router {
 	r := &router{
 		dialects: make(map[string]http.Handler), mailbox: e.mailbox, health: e.health, pages: missingPages(scheme, c.Remedy),
 		root: root, atRoot: ws.Handler(check.handler(e.srv.Speak(dialects[root])), options),
+	}
+	if e.files != nil {
+		r.files = e.files
 	}
 	for name, d := range dialects {
 		r.dialects[name] = ws.Handler(e.srv.Speak(d), options)

@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// A mailboxRoute tracks the requests of the mailbox, so that a shutdown can end its long polls and
-// wait for them even in an HTTP server that the Node does not own.
-type mailboxRoute struct {
+// A trackedRoute tracks the requests of the mailbox or for files, so that a shutdown can end long polls and
+// downloads, and wait for them even in an HTTP server that the Node does not own.
+type trackedRoute struct {
 	next    http.Handler
 	closing context.Context
 	close   context.CancelFunc
@@ -20,13 +20,13 @@ type mailboxRoute struct {
 	idle   chan struct{} // closed when the last request of a shutdown has ended
 }
 
-func newMailboxRoute(next http.Handler) *mailboxRoute {
-	m := &mailboxRoute{next: next, idle: make(chan struct{})}
+func newTrackedRoute(next http.Handler) *trackedRoute {
+	m := &trackedRoute{next: next, idle: make(chan struct{})}
 	m.closing, m.close = context.WithCancel(context.Background())
 	return m
 }
 
-func (m *mailboxRoute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m *trackedRoute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !m.enter() {
 		w.Header().Set("Retry-After", "1")
 		refuse(w, http.StatusServiceUnavailable, "the relay is shutting down")
@@ -39,7 +39,7 @@ func (m *mailboxRoute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.next.ServeHTTP(w, r.WithContext(ctx))
 }
 
-func (m *mailboxRoute) enter() bool {
+func (m *trackedRoute) enter() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closing.Err() != nil {
@@ -49,7 +49,7 @@ func (m *mailboxRoute) enter() bool {
 	return true
 }
 
-func (m *mailboxRoute) leave() {
+func (m *trackedRoute) leave() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.active--; m.active == 0 && m.closing.Err() != nil {
@@ -58,7 +58,7 @@ func (m *mailboxRoute) leave() {
 }
 
 // shutdown refuses new requests, cancels the others, and waits for them until ctx is done.
-func (m *mailboxRoute) shutdown(ctx context.Context) {
+func (m *trackedRoute) shutdown(ctx context.Context) {
 	m.mu.Lock()
 	m.close()
 	busy := m.active > 0

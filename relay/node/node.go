@@ -25,7 +25,8 @@ type Node struct {
 	dialects     map[string]relay.Dialect
 	mesh         *mesh.Mesh // nil if there is none
 	health       *health
-	mailbox      *mailboxRoute
+	mailbox      *trackedRoute
+	files        *trackedRoute // nil without public links
 	handler      http.Handler
 	listeners    []*listener
 	admin        *admin.Admin
@@ -79,7 +80,8 @@ func New(c Config) (*Node, error) {
 	n.alive, n.end = context.WithCancelCause(context.Background())
 	n.health = &health{load: n.srv.Load, joined: n.srv.Ready, bans: n.srv.CheckBans, store: c.Store}
 	e := newEntrances(&c, n.srv, n.health)
-	n.mailbox, n.handler = e.mailbox, e.router("the relay's handler", "ws", "brep")
+	n.mailbox, n.files = e.mailbox, e.files
+	n.handler = e.router("the relay's handler", "ws", "brep")
 	if n.mesh != nil {
 		n.start("the mesh", func() error { return n.mesh.Run(context.Background(), n.srv) })
 	}
@@ -107,6 +109,7 @@ func (n *Node) start(name string, task func() error) {
 //
 //	.../brep, .../json, .../blind   WebSocket, in that dialect
 //	.../relay/store and so on       the mailbox
+//	.../file/ID                     a stored file, with Config.PublicFileLinks
 //	.../healthz, .../readyz         see [Node.Health]
 //	.../demo/, .../file/            how to use a link, unless package demo serves its page in front
 //
@@ -206,6 +209,9 @@ func (n *Node) endRequests(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	n.mailbox.shutdown(ctx)
+	if n.files != nil {
+		n.files.shutdown(ctx)
+	}
 	for _, l := range n.listeners {
 		if l.web != nil {
 			_ = l.web.Shutdown(ctx)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/internal/httpconn"
+	"github.com/sotto-relay/sotto/relay/internal/publicfiles"
 )
 
 // A router picks the handler of a request by the end of its path, so it need not know its prefix.
@@ -14,6 +15,7 @@ type router struct {
 	root     string                  // the dialect of all other paths
 	atRoot   http.Handler
 	mailbox  http.Handler
+	files    http.Handler // nil without public links
 	health   http.Handler
 	pages    map[string]http.Handler // see missingPages
 }
@@ -40,6 +42,8 @@ func (t *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		t.health.ServeHTTP(w, r)
 	case isRead && !isRoot && t.pages[last] != nil: // before the mailbox, since the prefix may be /relay/
 		t.pages[last].ServeHTTP(w, r)
+	case t.files != nil && publicfiles.Matches(p):
+		t.files.ServeHTTP(w, r)
 	case mailboxAt >= 0:
 		t.mailbox.ServeHTTP(w, forMailbox(r, p[mailboxAt:]))
 	case isRead && isRoot:

@@ -64,7 +64,8 @@ var allowed = []struct {
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
 	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
-	{[]string{"relay/node"}, []string{"relay/internal/host"}},
+	{[]string{"relay/node"}, []string{"relay/internal/host", "relay/internal/publicfiles"}},
+	{[]string{"relay/internal/publicfiles"}, []string{"relay", "crypto", "relay/internal/host", "relay/internal/filestore"}},
 	{[]string{"relay/internal/brepletter"}, []string{"relay", "frame", "relay/internal/push"}},
 	{[]string{"relay/node", "relay/webpush", "relay/dialect/brep"}, []string{"relay/internal/brepletter"}},
 	{[]string{"relay/webhook", "relay/webpush"}, []string{"relay", "crypto"}},
@@ -209,6 +210,7 @@ func init() {
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)
 	linked["relay/client/history"], linked["relay/client/files"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
+	linked["relay/internal/publicfiles"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/state"] = append([]string{"github.com/gofrs/flock", "golang.org/x/sys"}, linked["crypto"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])

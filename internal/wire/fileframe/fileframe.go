@@ -17,6 +17,18 @@ const Feature = "files"
 // LinksFeature is listed by a relay that also serves the download page.
 const LinksFeature = "file-links"
 
+// PublicFeature is listed by a relay that accepts FinishLink, and serves such files by HTTP to anybody.
+const PublicFeature = "public-file-links"
+
+// PrivateFilesFeature is listed by a relay that stores files, and at which not everybody can log in.
+const PrivateFilesFeature = "private-files"
+
+// RelayHeader has the relay's key, in hex, in each HTTP response about a public file.
+const RelayHeader = "Sotto-Relay"
+
+// PublicChunks is how many chunks clients ask for in one HTTP request, and the relay loads at a time.
+const PublicChunks = 4
+
 // Sizes in bytes.
 const (
 	HeaderSize      = 1024
@@ -56,14 +68,15 @@ const (
 	Finish
 	Read
 	Erase
+	FinishLink // a Finish that marks the file as a link
 )
 
 // A Request is the payload of a FILE frame.
 type Request struct {
 	Op     Op
 	File   [16]byte // the ID for Read, otherwise the token; not for Data
-	Size   int64    // for Create and Finish
-	TTL    int64    // for Finish, in seconds
+	Size   int64    // for Create, Finish and FinishLink
+	TTL    int64    // for Finish and FinishLink, in seconds
 	Offset int64    // for Read; for Segment, a multiple of SegmentSize
 	Length int      // for Segment and Read
 	Data   []byte   // for Data
@@ -84,7 +97,7 @@ func (r *Request) Append(dst []byte) []byte {
 		return be.AppendUint64(dst, uint64(r.Size))
 	case Segment:
 		return be.AppendUint32(be.AppendUint32(dst, uint32(r.Offset/SegmentSize)), uint32(r.Length))
-	case Finish:
+	case Finish, FinishLink:
 		return be.AppendUint64(be.AppendUint64(dst, uint64(r.Size)), uint64(r.TTL))
 	case Read:
 		return be.AppendUint32(be.AppendUint64(dst, uint64(r.Offset)), uint32(r.Length))
@@ -109,7 +122,7 @@ func DecodeRequest(b []byte) (r Request, err error) {
 	case r.Op == Segment && len(b) == 8:
 		r.Offset, r.Length = int64(be.Uint32(b))*SegmentSize, int(be.Uint32(b[4:]))
 		valid = r.isWithinSegment()
-	case r.Op == Finish && len(b) == 16:
+	case (r.Op == Finish || r.Op == FinishLink) && len(b) == 16:
 		r.Size, r.TTL = int64(be.Uint64(b)), int64(be.Uint64(b[8:]))
 		valid = r.Size > 0
 	case r.Op == Read && len(b) == 12:

@@ -31,7 +31,7 @@ func TestFormatIsStable(t *testing.T) {
 		u.relay, err = connectedRelay(w.Context(), w.person(1).Client)
 		require.NoError(w, err)
 		require.NoError(w, u.send(w.Context()))
-		require.NoError(w, u.finish(w.Context(), time.Hour))
+		require.NoError(w, u.finish(w.Context(), &Options{TTL: time.Hour}))
 		assert.Equal(w, wantRef, Ref{u.ref}.String())
 
 		sealed := make([]byte, fileframe.SealedSize(u.ref.Size))

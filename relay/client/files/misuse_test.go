@@ -16,8 +16,10 @@ import (
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/internal/wire/fileref"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
@@ -201,4 +203,47 @@ func TestSegmentsInFlightCannotEvadeTheQuota(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOnlyItsUploadMakesAFileALink(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann := w.person(1)
+		isLink := func(token Token) bool {
+			_, err := host.OfServer(w.server.Load()).Files.LinkSize(w.Context(), fileref.IDOf(token))
+			return err == nil
+		}
+		ref, err := Put(w.Context(), ann.Client, stream(nil), &Options{Link: true})
+		require.NoError(w, err)
+		assert.False(w, isLink(ref.Token()), "a relay without the feature gets a plain FINISH")
+		require.NoError(w, ann.ask(fileframe.Request{Op: fileframe.FinishLink, File: ref.Token(), Size: fileframe.SealedSize(0)}))
+		assert.False(w, isLink(ref.Token()), "a complete file cannot become a link")
+
+		token := Token{1}
+		upload := func(finish fileframe.Op) {
+			require.NoError(w, ann.ask(fileframe.Request{Op: fileframe.Create, File: token}))
+			require.NoError(w, ann.storeSegment(token, 0, []byte("sealed")))
+			assert.False(w, isLink(token), "it is unfinished")
+			require.NoError(w, ann.ask(fileframe.Request{Op: finish, File: token, Size: 6, TTL: 100}))
+		}
+		upload(fileframe.FinishLink)
+		w.restart(0)
+		assert.True(w, isLink(token))
+
+		// An older release in the same cluster reads the record, and deletes it without its mark.
+		id := fileref.IDOf(token)
+		record, _, err := w.state.Get(w.Context(), "files", string(id[:]))
+		require.NoError(w, err)
+		assert.Equal(w, []byte{1, 2}, record[:2])
+		assert.Len(w, record, 34)
+		require.NoError(w, w.state.Delete(w.Context(), "files", string(id[:])))
+		ann = w.person(1)
+		upload(fileframe.Finish)
+		assert.False(w, isLink(token), "the mark was that of an earlier file")
+
+		require.NoError(w, w.state.Delete(w.Context(), "files", string(id[:])))
+		w.restart(0)
+		_, isMarked, err := w.state.Get(w.Context(), "file-links", string(id[:]))
+		require.NoError(w, err)
+		assert.False(w, isMarked, "the sweep deletes it")
+	})
 }

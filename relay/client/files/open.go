@@ -44,11 +44,15 @@ type File struct {
 // Open fetches the start of a file, which has its name and type. The rest is fetched as it is read. ctx applies
 // until the file is closed, which the caller must do.
 func Open(ctx context.Context, c *client.Client, ref Ref) (*File, error) {
+	return open(ctx, remote{extension.PartsOf(c).Links, ref.Relay()}, ref)
+}
+
+func open(ctx context.Context, relay sealedReader, ref Ref) (*File, error) {
 	if ref == (Ref{}) {
 		return nil, errors.New("files: the reference is empty")
 	}
 	f := &File{Size: ref.Size(), hash: initialHash, source: &source{
-		relay: remote{extension.PartsOf(c).Links, ref.Relay()}, ref: ref.ref, aead: newAEAD(ref.ref.Key), size: fileframe.SealedSize(ref.Size()),
+		relay: relay, ref: ref.ref, aead: newAEAD(ref.ref.Key), size: fileframe.SealedSize(ref.Size()),
 	}}
 	f.ctx, f.cancel = context.WithCancelCause(ctx)
 	f.request(1)
@@ -137,8 +141,7 @@ func (f *File) nextContent() ([]byte, error) {
 func (f *File) nextChunk() ([]byte, error) {
 	if len(f.fetched) == 0 {
 		for f.started && len(f.pending) < readAhead && f.requested < f.source.chunks() {
-			_, down := f.source.relay.windows()
-			f.request(int64(down.readChunks()))
+			f.request(int64(f.source.relay.readChunks()))
 		}
 		b := f.pending[0]
 		if b.done.Wait(); b.err != nil {
@@ -169,9 +172,15 @@ type batch struct {
 	err     error
 }
 
+// A sealedReader gets parts of a sealed file from its relay, in a session or by HTTP.
+type sealedReader interface {
+	read(context.Context, *fileframe.Request) ([]byte, error)
+	readChunks() int // how many the next read should ask for
+}
+
 // A source fetches and opens the chunks of a file. It is safe for concurrent use.
 type source struct {
-	relay remote
+	relay sealedReader
 	ref   fileref.Ref
 	aead  cipher.AEAD
 	size  int64 // sealed
@@ -182,11 +191,7 @@ func (s *source) chunks() int64 { return (s.size-1)/fileframe.SealedChunkSize + 
 func (s *source) fetch(ctx context.Context, b *batch, first, n int64) error {
 	offset := first * fileframe.SealedChunkSize
 	request := &fileframe.Request{Op: fileframe.Read, File: s.ref.ID, Offset: offset, Length: int(min(n*fileframe.SealedChunkSize, s.size-offset))}
-	var sealed []byte
-	err := s.relay.do(ctx, func(ctx context.Context, c *conn) (err error) {
-		sealed, err = c.read(ctx, request)
-		return err
-	})
+	sealed, err := s.relay.read(ctx, request)
 	if refusal, ok := errors.AsType[*client.RefusedError](err); ok && refusal.Code == frame.CodeMalformed || err == nil && len(sealed) != request.Length {
 		return ErrDamaged // it is shorter than its reference says
 	} else if err != nil {

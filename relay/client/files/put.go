@@ -31,6 +31,10 @@ type Options struct {
 	// TTL is how long the relay keeps the file, from the end of the upload. If it is zero or too long, the
 	// relay's limit applies, which is 90 days by default. [Ref.Expires] has the result.
 	TTL time.Duration
+
+	// Link marks the file as a link, if the relay lists the feature "public-file-links". Whoever has its reference
+	// can then fetch it with [OpenPublic], even if the relay is private. Leave it off for the attachments of chats.
+	Link bool
 }
 
 // Put encrypts and uploads what r yields. When it returns a reference, the relay has stored all of the file. After
@@ -52,7 +56,7 @@ func Put(ctx context.Context, c *client.Client, r io.Reader, o *Options) (Ref, e
 	rand.Read(u.ref.Token[:])
 	u.aead, u.ref.ID, u.ref.Relay = newAEAD(u.ref.Key), fileref.IDOf(u.ref.Token), u.relay.key
 	if err = u.send(ctx); err == nil {
-		err = u.finish(ctx, o.TTL)
+		err = u.finish(ctx, o)
 	}
 	if err != nil {
 		u.erase(ctx)
@@ -154,13 +158,21 @@ func (u *upload) store(ctx context.Context, s *segment) error {
 	return u.relay.do(ctx, func(ctx context.Context, c *conn) error { return c.store(ctx, request, s.data) })
 }
 
-func (u *upload) finish(ctx context.Context, ttl time.Duration) error {
+func (u *upload) finish(ctx context.Context, o *Options) error {
 	u.ref.Size = u.plaintext.size
 	request := fileframe.Request{Op: fileframe.Finish, File: u.ref.Token, Size: fileframe.SealedSize(u.ref.Size)}
-	if ttl > 0 {
-		request.TTL = int64((ttl-1)/time.Second) + 1
+	if o.TTL > 0 {
+		request.TTL = int64((o.TTL-1)/time.Second) + 1
 	}
-	result, err := u.relay.ask(ctx, request)
+	var result []byte
+	err := u.relay.do(ctx, func(ctx context.Context, c *conn) (err error) {
+		request.Op = fileframe.Finish // each connection may be to another node of a cluster, of another release
+		if o.Link && slices.Contains(c.link.Features, fileframe.PublicFeature) {
+			request.Op = fileframe.FinishLink
+		}
+		result, err = c.ask(ctx, &request)
+		return err
+	})
 	if err != nil {
 		return err
 	}

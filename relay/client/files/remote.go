@@ -18,6 +18,11 @@ import (
 // storePatience is how long a request is repeated after the relay's store has first failed.
 const storePatience = 30 * time.Second
 
+var (
+	errInterrupted = errors.New("files: the request was interrupted")
+	errNoToken     = errors.New("files: the reference has no token; only the result of Put, or its StringWithToken, can erase a file")
+)
+
 // A remote is the relay of a file, across a client's connections.
 type remote struct {
 	links *exchange.Table
@@ -47,11 +52,19 @@ func (r remote) check(link *exchange.Link) error {
 
 // do calls f until it neither loses its connection nor gets a temporary refusal.
 func (r remote) do(ctx context.Context, f func(context.Context, *conn) error) error {
+	return repeat(ctx, func() error {
+		return r.links.Retry(ctx, func(link *exchange.Link) error { return r.try(ctx, link, f) })
+	})
+}
+
+// repeat calls try, with growing pauses, until it returns neither errInterrupted nor a temporary refusal.
+func repeat(ctx context.Context, try func() error) error {
 	var failedAt time.Time
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
-		err := r.links.Retry(ctx, func(link *exchange.Link) error { return r.try(ctx, link, f) })
+		err := try()
 		refusal, ok := errors.AsType[*client.RefusedError](err)
 		switch {
+		case err == errInterrupted:
 		case !ok || refusal.Code != frame.CodeOverloaded && refusal.Code != frame.CodeInternal:
 			return err
 		case refusal.Code == frame.CodeOverloaded:
@@ -90,6 +103,19 @@ func (r remote) ask(ctx context.Context, request fileframe.Request) (result []by
 	return result, err
 }
 
+func (r remote) read(ctx context.Context, request *fileframe.Request) (sealed []byte, err error) {
+	err = r.do(ctx, func(ctx context.Context, c *conn) (err error) {
+		sealed, err = c.read(ctx, request)
+		return err
+	})
+	return sealed, err
+}
+
+func (r remote) readChunks() int {
+	_, down := r.windows()
+	return down.readChunks()
+}
+
 // windows returns copies of the present connection's windows.
 func (r remote) windows() (up, down *window) {
 	if link := r.links.Current(); link != nil {
@@ -102,7 +128,7 @@ func (r remote) windows() (up, down *window) {
 // that has expired, or is at another relay, the error wraps [ErrNotFound].
 func Erase(ctx context.Context, c *client.Client, token Token) error {
 	if token == (Token{}) {
-		return errors.New("files: the reference has no token; only the result of Put, or its StringWithToken, can erase a file")
+		return errNoToken
 	}
 	relay, err := connectedRelay(ctx, c)
 	if err == nil {

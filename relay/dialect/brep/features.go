@@ -21,6 +21,7 @@ const (
 	reasonFilesOff    = "files are turned off by --limit file-ttl=0 or brep.Dialect.NoFiles"
 	reasonNoFileStore = "there is no store for files; start a cluster with --files, or set node.Config.Files or relay.Server.Files"
 	reasonNoFilePage  = "there is no download page; start the relay with --file-links, or set brep.Dialect.FileLinks"
+	reasonNotPublic   = "links are not public; see --public-file-links or node.Config.PublicFileLinks"
 	reasonPushOff     = "pushes are not set up; start the relay with --push-contact, or set node.Config.Push"
 	reasonNoMesh      = "there is no mesh; see --peer or node.Config.Mesh"
 	reasonNotDurable  = "the inbox is not durable; see --data or node.Config.Store"
@@ -60,6 +61,11 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 	addDependent(logs.LeavingFeature, logs.Feature, "")
 	add(fileframe.Feature, c.whyNoFiles())
 	addDependent(fileframe.LinksFeature, fileframe.Feature, unless(c.dialect.FileLinks, reasonNoFilePage))
+	outsiders := c.outsiders()
+	addDependent(fileframe.PublicFeature, fileframe.Feature, unless(outsiders.Served, reasonNotPublic))
+	if outsiders.AreLockedOut {
+		add(fileframe.PrivateFilesFeature, "")
+	}
 	add(pushwire.Feature, unless(c.pushes() != nil, reasonPushOff))
 }
 
@@ -80,6 +86,15 @@ func (c *peerConn) whyNoFiles() string {
 	}
 	server, _ := host.Of(c.port)
 	return unless(server.Files != nil, reasonNoFileStore)
+}
+
+// outsiders returns how the relay treats those who have a file's link, but no session.
+func (c *peerConn) outsiders() *host.Outsiders {
+	if !c.keepsFiles() {
+		return new(host.Outsiders)
+	}
+	server, _ := host.Of(c.port)
+	return server.Files.Outsiders
 }
 
 func (c *peerConn) whyNoDeletions() string {

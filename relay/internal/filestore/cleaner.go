@@ -103,7 +103,10 @@ func (c *cleaner) pass() {
 		return
 	}
 	c.nextSweep = time.Now().Add(sweepEvery)
-	c.records.config.Tasks.Go(func() { c.failed(c.sweep()) })
+	c.records.config.Tasks.Go(func() {
+		c.failed(c.sweepMarks())
+		c.failed(c.sweep())
+	})
 }
 
 // add queues files for cleaning.
@@ -159,7 +162,10 @@ func (c *cleaner) clean(id fileframe.ID) error {
 		}
 		return nil
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return c.deleteMark(ctx, id)
 }
 
 // sweep deletes the segments in this relay's folder that belong to no file. A crash can leave those, and so does

@@ -189,8 +189,9 @@ func (k *Keeper) settling() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(k.cleaner.ctx, settleTime)
 }
 
-// Finish completes an upload, and returns when the file expires, in Unix seconds. ttl is in seconds too.
-func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64) (expires int64, err error) {
+// Finish completes an upload, and returns when the file expires, in Unix seconds. ttl is in seconds too. isLink
+// marks the file as a link, unless it is already complete.
+func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64, isLink bool) (expires int64, err error) {
 	r, err := k.records.get(ctx, id)
 	if err == nil && r.is(uploading) {
 		err = checkSegments(ctx, k.config.Store, r.folderOf(id), size)
@@ -210,6 +211,9 @@ func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64) (
 			return nil
 		case r.is(uploading) && checked && size <= r.size:
 			r.stage, r.size, r.expires = complete, size, time.Now().Add(time.Second-1).Unix()+ttl
+			if isLink { // before the record, so that no failure leaves a complete file without its mark
+				return k.config.State.Put(ctx, linkBucket, string(id[:]), r.linkMark())
+			}
 			return nil
 		case r.is(complete):
 			return errTaken

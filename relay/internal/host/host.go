@@ -6,6 +6,8 @@ package host
 import (
 	"context"
 	"iter"
+	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -73,6 +75,34 @@ type Files struct {
 	// The parts of the transit budget for segments that are being received or stored, for replies that are being
 	// loaded or wait for their connections, and for the requests themselves. Logs do not use these, so a slow blob store cannot delay them.
 	Uploads, SlowUploads, Downloads, Requests *budget.Pool
+
+	Outsiders *Outsiders
+}
+
+// Outsiders holds what is needed to serve files without a session.
+type Outsiders struct {
+	// Served says that the node has a route for them. It is set before the first connection.
+	Served bool
+
+	AreLockedOut bool // not everybody can log in
+
+	SourceRate, TotalRate float64 // in bytes per second; unlimited if not positive
+	WriteTimeout          time.Duration
+	Memory                *budget.Pool // not shared with sessions
+
+	// These return a *msg.Refusal or nil. CheckSource applies the bans and blocks.
+	CheckSource func(netip.Prefix) error
+	AskPolicy   func(context.Context, Outsider) error
+
+	Limited func(limit string)
+}
+
+// An Outsider is a request for a file from somebody who has no session.
+type Outsider struct {
+	Remote net.Addr
+	Value  func(key any) any // see relay.ConnInfo
+	File   [16]byte
+	Erases bool
 }
 
 // A Shortage counts the effects of a limit.

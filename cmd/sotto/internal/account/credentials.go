@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/httpconn"
@@ -18,10 +19,11 @@ import (
 
 // credentials are what a client presents to a private relay, or to a proxy in front of it.
 type credentials struct {
-	Token    string
-	Header   http.Header
-	withheld []string // environment variables that are set, but meant for another relay
-	foreign  bool     // the environment's credentials, set or not, are meant for another relay
+	Token     string
+	tokenFile string // where Token was saved; empty if it was given
+	Header    http.Header
+	withheld  []string // environment variables that are set, but meant for another relay
+	foreign   bool     // the environment's credentials, set or not, are meant for another relay
 }
 
 // A Credential is a token or a header as the user gave it.
@@ -129,6 +131,9 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		return fmt.Sprintf("does not accept the token any longer (%q)", closed.Reason), "get a new one"
 	case closed.Code == frame.CodeDenied && strings.HasSuffix(closed.Reason, "by the operator"): // sotto admin
 		return fmt.Sprintf("has ended the connection (%q)", closed.Reason), "ask its operator why"
+	case closed.Code == frame.CodeNotAuthenticated && r.tokenFile != "":
+		problem = fmt.Sprintf("does not accept the token that is saved in %s (%q)", r.tokenFile, closed.Reason)
+		remedy = "ask the relay's operator for a new one, set SOTTO_TOKEN to it, and run " + r.UseCommand() + " --save-token"
 	case closed.Code == frame.CodeNotAuthenticated && r.HasToken():
 		problem = fmt.Sprintf("does not accept the token (%q)", closed.Reason)
 		remedy = "check that --token or SOTTO_TOKEN has the whole token, or ask the relay's operator for a new one"
@@ -160,6 +165,9 @@ func (r *Remote) ExplainRefusal(err error, keyRemedy string) error {
 	problem, remedy := r.Refusal(err, keyRemedy)
 	if problem == "" {
 		return nil
+	}
+	if r.tokenFile != "" { // a proxy may repeat the request, and the console knows only the tokens that were given
+		problem = console.MaskTokens(problem, []string{r.Token})
 	}
 	return fmt.Errorf("the relay at %s %s; %s", r.Address, problem, remedy)
 }

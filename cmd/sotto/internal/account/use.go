@@ -3,6 +3,7 @@ package account
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -19,6 +20,9 @@ type UseOptions struct {
 	EnvURL  string // the value of SOTTO_RELAY
 	JSON    bool
 	Timeout time.Duration
+
+	SaveToken    bool // that of Account
+	ForgetTokens bool // those of all relays
 
 	Direct    *bool // the setting to remember; nil to keep it
 	EnvDirect *bool // the value of SOTTO_DIRECT; nil if there is none
@@ -51,6 +55,11 @@ func Use(ctx context.Context, o *UseOptions) error {
 		o.Console.Warnf("warning: SOTTO_RELAY names another relay, and overrides this one until you unset it")
 	}
 	fields, lines := map[string]any{"relay": r.Address, "source": source}, console.Printable(r.Address+" ("+text+")")
+	r.UseSavedToken(o.Console)
+	if r.tokenFile != "" {
+		fields["token_saved"] = true
+		lines += "\ntoken: saved in " + console.Printable(r.tokenFile)
+	}
 	if direct, origin := o.direct(saved); origin != "" {
 		fields["direct"] = direct
 		lines += fmt.Sprintf("\ndirect paths: %s (%s)", map[bool]string{true: "on", false: "off"}[direct], console.Printable(origin))
@@ -89,6 +98,9 @@ func (o *UseOptions) change(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := o.changeTokens(ctx); err != nil {
+		return err
+	}
 	if o.Direct != nil {
 		values["direct"] = "" // older releases warn of the line, so it is there only when needed
 		if *o.Direct {
@@ -99,6 +111,22 @@ func (o *UseOptions) change(ctx context.Context) error {
 		return nil
 	}
 	return writeSettings(ctx, o.Console, values)
+}
+
+// changeTokens stores or deletes tokens. It comes after the login, and before the settings change.
+func (o *UseOptions) changeTokens(ctx context.Context) error {
+	switch {
+	case o.SaveToken:
+		return saveToken(ctx, o.Console, o.Account.Remote)
+	case o.ForgetTokens:
+		return forgetTokens(ctx, o.Console, nil)
+	case o.Forget:
+		saved, _ := ReadSettings(o.Console) // --forget also repairs settings that cannot be read
+		if r, err := ParseRemote("", saved.Relay, ""); err == nil {
+			return forgetTokens(ctx, o.Console, r)
+		}
+	}
+	return nil
 }
 
 // UseCommand returns the command line that would make this relay the default.
@@ -113,6 +141,10 @@ func (r *Remote) UseCommand() string {
 // addRelay logs in, and then adds to values what that took, except for credentials.
 func (o *UseOptions) addRelay(ctx context.Context, values map[string]string) error {
 	a := o.Account
+	if o.SaveToken && a.tokenToSave() == "" {
+		return errors.New("--save-token found no token for this relay; set SOTTO_TOKEN, " +
+			"and unset SOTTO_RELAY if it names another relay")
+	}
 	err := a.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
 		if _, err := RelayLimits(ctx, c); err != nil {
 			return a.Explain(ctx, err)
@@ -122,7 +154,19 @@ func (o *UseOptions) addRelay(ctx context.Context, values map[string]string) err
 	if err != nil {
 		return err
 	}
+	a.warnOfUnsaved(o.SaveToken)
 	return a.describeRelay(values)
+}
+
+// warnOfUnsaved tells the user of the credentials that other commands will lack.
+func (a *Account) warnOfUnsaved(savesToken bool) {
+	switch {
+	case a.HasToken() && !savesToken && a.tokenFile == "":
+		a.Console.Warnf("tokens and headers are not remembered; other commands need them in SOTTO_TOKEN and SOTTO_HEADER; "+
+			"to store the token, run: %s --save-token", a.UseCommand())
+	case len(a.Header) > 0:
+		a.Console.Warnf("headers are not remembered; other commands need them in SOTTO_HEADER")
+	}
 }
 
 // AdoptRelay makes the relay at which the account has logged in the default, unless the user has chosen another. envURL is
@@ -141,6 +185,7 @@ func (a *Account) AdoptRelay(ctx context.Context, envURL string) {
 		return
 	default:
 		values := map[string]string{"relay-key": "", "ca": ""}
+		a.warnOfUnsaved(false)
 		err = a.describeRelay(values)
 		if err == nil {
 			err = writeSettings(ctx, a.Console, values)
@@ -166,9 +211,6 @@ func (a *Account) describeRelay(values map[string]string) (err error) {
 		if values["ca"], err = filepath.Abs(a.ca); err != nil {
 			return err
 		}
-	}
-	if len(a.Secrets()) > 0 {
-		a.Console.Warnf("tokens and headers are not remembered; other commands need them in SOTTO_TOKEN and SOTTO_HEADER")
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ type userFile struct {
 	entries    []input.Line // as read, without comments and the version
 	lines      []string     // all of them, each with its line end; set changes these
 	hasVersion bool
+	isSecret   bool        // set by an edit, so that only the user can read the result
 	source     fs.FileInfo // nil if the file is missing
 }
 
@@ -122,6 +123,10 @@ func editUserFile(ctx context.Context, con *console.Console, name string, edit f
 		return err
 	}
 	after := strings.Join(f.lines, "")
+	if f.isSecret {
+		mode = 0o600
+		_ = os.Chmod(target, mode) // also if nothing has changed
+	}
 	if after == before {
 		return nil
 	}

@@ -166,6 +166,14 @@ func commonLimits() []limit {
 		{"file-bytes", "size of one stored file", func(l *Limits) any { return &l.Relay.FileBytes }},
 		{"file-ttl", "the longest that a file is stored; 0 turns files off, and lets the stored ones expire unread", func(l *Limits) any { return &l.Relay.FileTTL }},
 		{"file-store-bytes", "bytes of stored files in total; by default half of the disk with --data, 64 GiB with --files, or else a sixteenth of the memory up to 1 GiB", func(l *Limits) any { return &l.Relay.FileStoreBytes }},
+		{
+			"public-file-byte-rate", "bytes per second that one source downloads with --public-file-links",
+			func(l *Limits) any { return &l.Relay.PublicFileByteRate },
+		},
+		{
+			"public-file-total-byte-rate", "the same for all sources together; keep it below what the server's network can send",
+			func(l *Limits) any { return &l.Relay.PublicFileTotalByteRate },
+		},
 		{"push-bytes", "memory for push subscriptions, of which each takes about 3 KiB, for up to eight devices of a key; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.PushBytes }},
 		{
 			"record-bytes",

@@ -9,11 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
 	"time"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/archive"
 	local "github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/wire/label"
@@ -30,7 +32,8 @@ type downloader struct {
 	*receiver
 	directory *directory // nil for standard output
 	notices   *noticeBoard
-	client    *client.Client
+	client    *client.Client // nil for an outsider
+	web       *http.Client   // only for an outsider
 	file      *files.File
 	offer     *offer // has one item, the stored file
 }
@@ -46,15 +49,40 @@ func (r *receiver) download(ctx context.Context) (err error) {
 		urls = relayURLs(r.URL)
 	}
 	for _, r.URL = range urls {
-		if err = runStored(ctx, r.Options, d.run); !errors.Is(err, transport.ErrRejected) || r.Status().Logins > 0 {
+		err = runStored(ctx, r.Options, func(ctx context.Context, c *client.Client) error {
+			d.client = c
+			return d.run(ctx)
+		})
+		if !errors.Is(err, transport.ErrRejected) || r.Status().Logins > 0 {
 			break
 		}
+	}
+	if account.IsRefusedLogin(err) && d.client == nil && r.IsWeb() {
+		return d.runAsOutsider(ctx, err)
 	}
 	return err
 }
 
-func (d *downloader) run(ctx context.Context, c *client.Client) error {
-	d.client = c
+// runAsOutsider fetches the file by HTTP. refusal says why the relay has not let the user in.
+func (d *downloader) runAsOutsider(ctx context.Context, refusal error) error {
+	ctx, stop := d.Console.UntilHangUp(ctx, 0)
+	defer stop()
+	return d.RunWithoutLogin(ctx, d.Timeout, func(ctx context.Context, web *http.Client) error {
+		d.web = web
+		err := d.run(ctx)
+		switch {
+		case errors.Is(err, files.ErrNotPublic):
+			return refusal
+		case err == errNotForOutsiders:
+			return fmt.Errorf("%w; ask for a new link, or log in: %w", err, refusal)
+		}
+		return explainStored(ctx, d.Options, err)
+	})
+}
+
+var errNotForOutsiders = errors.New("the file was erased, or is only for the relay's users")
+
+func (d *downloader) run(ctx context.Context) error {
 	err := d.transfer(ctx)
 	if d.file != nil {
 		d.file.Close()
@@ -66,6 +94,8 @@ func (d *downloader) run(ctx context.Context, c *client.Client) error {
 		return fmt.Errorf("%s; run this again, and %s", slip.reason, slip.remedy)
 	case errors.Is(err, files.ErrNotFound) && time.Now().After(d.Ref.Expires()):
 		return fmt.Errorf("the link expired on %s; ask for a new one", formatExpiry(*d.Ref))
+	case errors.Is(err, files.ErrNotFound) && d.web != nil:
+		return errNotForOutsiders
 	case errors.Is(err, files.ErrNotFound):
 		return fmt.Errorf("the relay no longer has the file (%s); ask for a new link", strings.TrimPrefix(err.Error(), files.ErrNotFound.Error()+": "))
 	case err != nil:
@@ -74,7 +104,7 @@ func (d *downloader) run(ctx context.Context, c *client.Client) error {
 	case d.notices.missing.Load() > 0:
 		d.Console.Warnf("the link is for one download, but stays valid because entries are missing")
 	default:
-		if err := erase(ctx, c, *d.Ref); err != nil && !errors.Is(err, files.ErrNotFound) {
+		if err := eraseWith(ctx, d.erase); err != nil && !errors.Is(err, files.ErrNotFound) {
 			d.Console.Warnf("the link is for one download, but its file could not be erased (%v); ask the sender to revoke it", err)
 		}
 	}
@@ -85,8 +115,19 @@ func (d *downloader) run(ctx context.Context, c *client.Client) error {
 func (d *downloader) open(ctx context.Context) (err error) {
 	d.Watchdog.Reset()
 	defer d.Watchdog.Allow(untimed)
-	d.file, err = files.Open(ctx, d.client, *d.Ref)
+	if d.web != nil {
+		d.file, err = files.OpenPublic(ctx, d.web, d.URL.String(), *d.Ref)
+	} else {
+		d.file, err = files.Open(ctx, d.client, *d.Ref)
+	}
 	return err
+}
+
+func (d *downloader) erase(ctx context.Context) error {
+	if d.web != nil {
+		return files.ErasePublic(ctx, d.web, d.URL.String(), *d.Ref)
+	}
+	return files.Erase(ctx, d.client, d.Ref.Token())
 }
 
 func (d *downloader) transfer(ctx context.Context) error {

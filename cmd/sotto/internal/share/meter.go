@@ -38,7 +38,9 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 			_ = progress.Report(title, peer, done, size, start) // the transfer does not depend on it
 		}
 	})
-	running.Go(func() { watchRate(ctx, o.Account, c, l) })
+	if c != nil { // an outsider's download has no client
+		running.Go(func() { watchRate(ctx, o.Account, c, l) })
+	}
 	return func() {
 		cancel()
 		running.Wait()

@@ -26,20 +26,25 @@ func runStored(ctx context.Context, o *meet.Options, do func(context.Context, *c
 	ctx, stop := o.Console.UntilHangUp(ctx, 0)
 	defer stop()
 	return o.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
-		switch err := do(ctx, c); {
-		case err == nil:
-			return nil
-		case account.TimedOut(ctx):
-			return fmt.Errorf("no answer from %s within --timeout; check the network and the relay, and repeat the command", o.Address)
-		case errors.Is(err, files.ErrUnsupported):
-			return fmt.Errorf("the relay at %s stores no files, so links do not work there; %s; meanwhile, use sotto share with a code",
-				o.Address, unsupported.Cause(err))
-		case errors.Is(err, files.ErrDamaged), errors.Is(err, files.ErrNotFound), errors.Is(err, files.ErrOtherRelay):
-			return errors.New(strings.TrimPrefix(err.Error(), "files: "))
-		default:
-			return o.Explain(ctx, err)
-		}
+		return explainStored(ctx, o, do(ctx, c))
 	})
+}
+
+// explainStored says what an error, which may be nil, means for the user.
+func explainStored(ctx context.Context, o *meet.Options, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case account.TimedOut(ctx):
+		return fmt.Errorf("no answer from %s within --timeout; check the network and the relay, and repeat the command", o.Address)
+	case errors.Is(err, files.ErrUnsupported):
+		return fmt.Errorf("the relay at %s stores no files, so links do not work there; %s; meanwhile, use sotto share with a code",
+			o.Address, unsupported.Cause(err))
+	case errors.Is(err, files.ErrDamaged), errors.Is(err, files.ErrNotFound), errors.Is(err, files.ErrOtherRelay):
+		return errors.New(strings.TrimPrefix(err.Error(), "files: "))
+	default:
+		return o.Explain(ctx, err)
+	}
 }
 
 // awaitTurns keeps --timeout from ending a transfer that waits for its turn at a relay that still answers.
@@ -81,9 +86,13 @@ const eraseTime = 15 * time.Second
 
 // erase erases a file, also after an interrupt.
 func erase(ctx context.Context, c *client.Client, ref files.Ref) error {
+	return eraseWith(ctx, func(ctx context.Context) error { return files.Erase(ctx, c, ref.Token()) })
+}
+
+func eraseWith(ctx context.Context, request func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTime)
 	defer cancel()
-	if err := files.Erase(ctx, c, ref.Token()); !errors.Is(err, context.DeadlineExceeded) {
+	if err := request(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	return errors.New("the relay does not answer")

@@ -78,9 +78,15 @@ func (u *uploader) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	now := time.UnixMilli(relay.Time).Add(time.Since(start))
+	if u.Status().Logins > 1 { // the upload may have ended at another node, or after a restart with other settings
+		if current, err := c.Capabilities(ctx); err == nil {
+			relay = current
+		}
+	}
 	id := u.keep(ctx, ref)
 	if err = ctx.Err(); err == nil {
-		err = u.print(ref, id)
+		err = u.print(ref, id, relay)
 	}
 	if err != nil {
 		if id != "" {
@@ -89,7 +95,7 @@ func (u *uploader) run(ctx context.Context, c *client.Client) error {
 		_ = erase(ctx, c, ref) // nobody has its key, and it expires in any case
 		return err
 	}
-	u.advise(ref, id, relay, time.UnixMilli(relay.Time).Add(time.Since(start)))
+	u.advise(ref, id, relay, now)
 	return nil
 }
 
@@ -115,7 +121,7 @@ func (u *uploader) put(ctx context.Context, c *client.Client) (files.Ref, error)
 func (u *uploader) describe() (_ *files.Options, atLeast int64) {
 	const tarHeader = 512
 	first := u.offer.Items[0]
-	o := &files.Options{Name: strings.ToValidUTF8(string(first.Name), "_"), TTL: u.Expire}
+	o := &files.Options{Name: strings.ToValidUTF8(string(first.Name), "_"), TTL: u.Expire, Link: true}
 	switch size, entries := u.offer.totals(); {
 	case len(u.offer.Items) > 1:
 		o.Name = "files"
@@ -194,7 +200,7 @@ func (u *uploader) revokeCommand(ref files.Ref) string {
 }
 
 // print writes the link to standard output. id is its ID in the user's list, or empty.
-func (u *uploader) print(ref files.Ref, id string) (err error) {
+func (u *uploader) print(ref files.Ref, id string, relay *frame.Capabilities) (err error) {
 	url := formatLink(u.URL, ref.String())
 	if u.Once {
 		url = formatLink(u.URL, ref.StringWithToken())
@@ -202,6 +208,9 @@ func (u *uploader) print(ref files.Ref, id string) (err error) {
 	if u.JSON {
 		line := map[string]any{"type": "link", "link": url, "size": ref.Size(),
 			"expires": ref.Expires().UTC(), "code": ref.Token().String(), "revoke": u.revokeCommand(ref)}
+		if u.isPrivate(relay) {
+			line["outsiders"] = u.admitsOutsiders(relay)
+		}
 		if id != "" {
 			line["id"] = id
 		}
@@ -231,6 +240,15 @@ func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, n
 	if !u.IsWeb() || !slices.Contains(relay.Features, fileframe.LinksFeature) {
 		u.Console.Warnf("the link works only with sotto get; a browser needs a ws:// or wss:// relay that runs with --file-links")
 	}
+	switch {
+	case !u.isPrivate(relay):
+	case u.admitsOutsiders(relay):
+		u.Console.Warnf("anybody who has the link can download the file, also without access to the relay")
+	case slices.Contains(relay.Features, fileframe.PublicFeature):
+		u.Console.Warnf("the link works only for the relay's users; for others, make it with the relay's ws:// or wss:// URL")
+	default:
+		u.Console.Warnf("the link works only for the relay's users; for others, its operator must run it with --public-file-links")
+	}
 	if u.IsLoopback() {
 		u.Console.Warnf("the link works only on this machine, because its relay is at %s; choose one that others reach with --relay or sotto use", u.URL.Host)
 	}
@@ -238,4 +256,14 @@ func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, n
 		u.Console.Warnf("sotto share --list shows the link as %s; on this machine, that ID or the link can replace the code below", id)
 	}
 	u.Console.Warnf("to erase the file earlier, run this, and keep its code private: %s", u.revokeCommand(ref))
+}
+
+// isPrivate reports whether not everybody can log in at the relay. Of an older one, only the user's token suggests that.
+func (u *uploader) isPrivate(relay *frame.Capabilities) bool {
+	isOlder := !slices.Contains(relay.Features, fileframe.PublicFeature) && relay.Unavailable[fileframe.PublicFeature] == ""
+	return slices.Contains(relay.Features, fileframe.PrivateFilesFeature) || isOlder && u.HasToken()
+}
+
+func (u *uploader) admitsOutsiders(relay *frame.Capabilities) bool {
+	return u.IsWeb() && slices.Contains(relay.Features, fileframe.PublicFeature)
 }

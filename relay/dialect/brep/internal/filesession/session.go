@@ -153,9 +153,9 @@ func (s *Session) serve(r *request) {
 		err = s.call(func(ctx context.Context) error { return s.files.Create(ctx, r.file, s.source, r.Size) })
 	case fileframe.Segment:
 		err = s.store(r)
-	case fileframe.Finish:
+	case fileframe.Finish, fileframe.FinishLink:
 		err = s.call(func(ctx context.Context) error {
-			expires, err := s.files.Finish(ctx, r.file, r.Size, r.TTL)
+			expires, err := s.files.Finish(ctx, r.file, r.Size, r.TTL, r.Op == fileframe.FinishLink)
 			result = binary.BigEndian.AppendUint64(nil, uint64(expires))
 			return err
 		})

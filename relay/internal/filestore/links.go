@@ -1,0 +1,73 @@
+package filestore
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+)
+
+// linkBucket has a mark for each file that was uploaded as a link. Marks are kept apart from the records, because
+// releases up to b8e068f6 cannot read a longer record, and may run in the same cluster.
+const linkBucket = "file-links"
+
+const markVersion = 1
+
+// linkMark returns the mark of a complete file. Older releases leave a mark behind when they delete its file, so it
+// has the expiry, and does not fit a later file with the same id.
+func (r record) linkMark() []byte {
+	return binary.BigEndian.AppendUint64([]byte{markVersion}, uint64(r.expires))
+}
+
+// LinkSize returns the size of a complete file that was uploaded as a link. For any other id, the error is ErrNotFound.
+func (k *Keeper) LinkSize(ctx context.Context, id fileframe.ID) (int64, error) {
+	mark, isMarked, err := k.config.State.Get(ctx, linkBucket, string(id[:]))
+	if err != nil {
+		return 0, err
+	}
+	if !isMarked {
+		return 0, ErrNotFound
+	}
+	r, err := k.records.get(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	if !r.is(complete) || !bytes.Equal(mark, r.linkMark()) {
+		return 0, ErrNotFound
+	}
+	return r.size, nil
+}
+
+// deleteMark deletes the mark of a file, if it has one and is gone.
+func (c *cleaner) deleteMark(ctx context.Context, id fileframe.ID) error {
+	state := c.records.config.State
+	_, isMarked, err := state.Get(ctx, linkBucket, string(id[:]))
+	if !isMarked || err != nil {
+		return err
+	}
+	r, err := c.records.get(ctx, id)
+	if err != nil || !r.isGone() {
+		return err
+	}
+	return state.Delete(ctx, linkBucket, string(id[:]))
+}
+
+// sweepMarks deletes the marks that a crash or an older release has left behind.
+func (c *cleaner) sweepMarks() error {
+	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
+	defer cancel()
+	for item, err := range c.records.config.State.Range(ctx, linkBucket, "") {
+		if err != nil {
+			return err
+		}
+		if len(item.Key) != len(fileframe.ID{}) {
+			continue
+		}
+		err = c.deleteMark(ctx, fileframe.ID([]byte(item.Key)))
+		if err != nil && err != errRecord { // counting reports such a record
+			return err
+		}
+	}
+	return nil
+}
