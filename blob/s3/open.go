@@ -172,5 +172,18 @@ func (s *Store) check(ctx context.Context) (err error) {
 	if !listed || !bytes.Equal(got, []byte(folder[1:])) {
 		return s.explain(ctx, "use", errors.New("an object that was just written is missing or differs; use a service with read-after-write consistency"))
 	}
-	return nil
+	return s.checkMissing(ctx, folder+"/1")
+}
+
+// checkMissing verifies that the service reports an object as missing. Each upload asks for its segments before it stores them.
+func (s *Store) checkMissing(ctx context.Context, name string) error {
+	err := s.Get(ctx, name, 0, make([]byte, 1))
+	switch {
+	case errors.Is(err, blob.ErrNotFound):
+		return nil
+	case errors.Is(err, ErrUnreachable), err != nil && ctx.Err() != nil:
+		return err
+	}
+	return s.explain(ctx, "use", errors.New("the service does not answer 404 for a missing object, so no upload would work; "+
+		"S3 answers 403 instead unless the credentials have s3:ListBucket for the whole bucket, without a condition on the prefix"))
 }

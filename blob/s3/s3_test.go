@@ -176,6 +176,7 @@ func TestOpenTriesEveryOperation(t *testing.T) {
 	for fault, want := range map[string]string{
 		"read": "cannot read from", "list": "cannot list", "delete": "cannot delete from",
 		"range": "ignores the Range header", "unlisted": "is missing", "cut": ErrUnreachable.Error(),
+		"hidden": "does not answer 404 for a missing object",
 	} {
 		var object atomic.Pointer[[2]string] // key and content
 		var deleted atomic.Bool
@@ -194,6 +195,10 @@ func TestOpenTriesEveryOperation(t *testing.T) {
 				fmt.Fprint(w, "<ListBucketResult/>")
 			case listing:
 				fmt.Fprintf(w, "<ListBucketResult><Contents><Key>%s</Key></Contents></ListBucketResult>", object.Load()[0])
+			case r.URL.Path != "/bucket/"+object.Load()[0] && fault == "hidden":
+				refuse(w, 403, "AccessDenied")
+			case r.URL.Path != "/bucket/"+object.Load()[0]:
+				refuse(w, 404, "NoSuchKey")
 			case fault == "cut":
 				w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 				w.Header().Set("Content-Range", "bytes 1-99/100")
