@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv/netns"
 )
@@ -128,6 +129,12 @@ var comparisons = []comparison{
 	{fileTable, "MB/s", shareLargeFile, []row{
 		{"stored file, upload of 1 GiB", withLink(1, uploadRate)},
 		{"stored file, download of 1 GiB", withLink(1, downloadRate)},
+	}},
+	{fileTable, "MB/s", withBucket(time.Millisecond, downloadRate), []row{
+		{"stored file, download from a distant bucket", withBucket(150*time.Millisecond, downloadRate)},
+	}},
+	{fileTable, "MB/s", withBucket(time.Millisecond, uploadRate), []row{
+		{"stored file, upload to a distant bucket", withBucket(150*time.Millisecond, uploadRate)},
 	}},
 	{fileTable, "bytes", nil, []row{
 		{"stored file, written to disk for each byte", withLink(1, bytesWritten)},

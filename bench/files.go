@@ -31,6 +31,15 @@ type linkTrip struct {
 
 // withLink returns a measurement that shares the large file, or a part of it, by a link.
 func withLink(divisor int, pick func(linkTrip) sample) measurement {
+	return withLinkAt(func(*trial) []string { return []string{"--limits", "off"} }, divisor, pick)
+}
+
+// withBucket is like withLink, at default limits and with the files in a bucket that answers after a delay.
+func withBucket(delay time.Duration, pick func(linkTrip) sample) measurement {
+	return withLinkAt(func(t *trial) []string { return []string{"--files", startBucket(t, delay)} }, 4, pick)
+}
+
+func withLinkAt(relayFlags func(*trial) []string, divisor int, pick func(linkTrip) sample) measurement {
 	return func(t *trial) (sample, error) {
 		var trip linkTrip
 		file := source{files: 1, size: t.shareSize / divisor}
@@ -57,7 +66,7 @@ func withLink(divisor int, pick func(linkTrip) sample) measurement {
 		}
 		var err error
 		trip.download, err = file.measureCopy(t, megabytes, func(dir string) (func() time.Duration, error) {
-			if err := startSotto(t, "ws", "", "--data", "data", "--limits", "off"); err != nil {
+			if err := startSotto(t, "ws", "", append(relayFlags(t), "--data", "data")...); err != nil {
 				return nil, err
 			}
 			var link strings.Builder

@@ -251,8 +251,26 @@ func isPart(s blob.Segment, size int64) bool {
 	return err == nil && s.Size == min(size-index*fileframe.SegmentSize, fileframe.SegmentSize)
 }
 
-// Read fills buf from one segment of a complete file.
+// Size returns the size of a complete file.
+func (k *Keeper) Size(ctx context.Context, id fileframe.ID) (int64, error) {
+	r, err := k.records.get(ctx, id)
+	if err == nil && !r.is(complete) {
+		return 0, ErrNotFound
+	}
+	return r.size, err
+}
+
+// Read fills buf from one segment of a complete file, and counts it as downloaded.
 func (k *Keeper) Read(ctx context.Context, id fileframe.ID, offset int64, buf []byte) error {
+	err := k.Load(ctx, id, offset, buf)
+	if err == nil {
+		k.Downloaded.Add(int64(len(buf)))
+	}
+	return err
+}
+
+// Load is like Read, but counts nothing.
+func (k *Keeper) Load(ctx context.Context, id fileframe.ID, offset int64, buf []byte) error {
 	r, err := k.records.get(ctx, id)
 	switch {
 	case err != nil:
@@ -263,9 +281,6 @@ func (k *Keeper) Read(ctx context.Context, id fileframe.ID, offset int64, buf []
 		return errRange
 	}
 	err = k.config.Store.Get(ctx, r.segmentAt(id, offset), offset%fileframe.SegmentSize, buf)
-	if err == nil {
-		k.Downloaded.Add(int64(len(buf)))
-	}
 	if !errors.Is(err, blob.ErrNotFound) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return err
 	}

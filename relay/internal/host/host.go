@@ -76,6 +76,10 @@ type Files struct {
 	// loaded or wait for their connections, and for the requests themselves. Logs do not use these, so a slow blob store cannot delay them.
 	Uploads, SlowUploads, Downloads, Requests *budget.Pool
 
+	// ReadAhead is for segments that nobody has asked for yet. It is used only while HasSpareMemory returns true.
+	ReadAhead      *budget.Pool
+	HasSpareMemory func() bool
+
 	Outsiders *Outsiders
 }
 

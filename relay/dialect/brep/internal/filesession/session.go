@@ -26,9 +26,15 @@ import (
 
 const (
 	maxRequests  = 32      // of one session at a time
-	maxLoads     = 4       // READs of one session that use the store at a time
 	requestCost  = 8 << 10 // the memory of a request's goroutine
 	storeTimeout = 30 * time.Second
+)
+
+// The READs of one session that use the store at a time have up to maxLoadBytes, and each counts as at least a
+// sixteenth of that. A client's whole window fits, since it would take a queue here for congestion.
+const (
+	maxLoadBytes = 4 * fileframe.SegmentSize
+	minLoadCost  = maxLoadBytes / 16
 )
 
 var (
@@ -46,7 +52,8 @@ type Session struct {
 	conn   host.Conn
 	relay  crypto.PublicKey
 	source filestore.Source
-	loads  chan struct{} // a semaphore
+	loads  *budget.Pool // only a semaphore; the memory is held in files.Downloads
+	ahead  *readAhead
 
 	slowAbove atomic.Int64 // the length from which segments are expected to be slow, or zero
 
@@ -68,7 +75,8 @@ func New(port *relay.Port, identity *crypto.Identity) *Session {
 	server, conn := host.Of(port)
 	s := &Session{
 		server: server, files: server.Files, conn: conn, relay: identity.Public(),
-		loads: make(chan struct{}, maxLoads), requests: make(map[[16]byte]*request),
+		loads: budget.New(maxLoadBytes, nil).NewPool(budget.PoolOptions{Limit: maxLoadBytes}),
+		ahead: newReadAhead(server, conn), requests: make(map[[16]byte]*request),
 	}
 	if server.LimitSources && conn.Source().IsValid() {
 		s.source = filestore.Source(logsource.Of(identity, conn.Source()))
@@ -210,12 +218,11 @@ func (s *Session) hold(ctx context.Context, pool *budget.Pool, size int) (budget
 // read answers a READ, unless it returns an error.
 func (s *Session) read(r *request) error {
 	ctx := s.conn.Context()
-	select {
-	case s.loads <- struct{}{}:
-		defer func() { <-s.loads }()
-	case <-ctx.Done():
-		return ctx.Err()
+	turn, err := s.loads.Hold(ctx, s.conn.Source(), nil, max(r.Length, minLoadCost))
+	if err != nil {
+		return err
 	}
+	defer turn.Release()
 	if !s.conn.WaitForRoom() {
 		return ctx.Err()
 	}
@@ -224,7 +231,7 @@ func (s *Session) read(r *request) error {
 		return err
 	}
 	body := make([]byte, r.Length)
-	if err := s.call(func(ctx context.Context) error { return s.files.Read(ctx, r.file, r.Offset, body) }); err != nil {
+	if err := s.call(func(ctx context.Context) error { return s.ahead.read(ctx, r.file, r.Offset, body) }); err != nil {
 		hold.Release()
 		return err
 	}

@@ -1,0 +1,90 @@
+package files
+
+import (
+	"context"
+	"io"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// The tests in this file are about a store that takes long to answer.
+
+const distance = 150 * time.Millisecond
+
+// delayStore makes the store's answers take some time, and returns the counter of its requests.
+func (w *world) delayStore(delay time.Duration) *atomic.Int64 {
+	requests := new(atomic.Int64)
+	w.store.setFault(func(ctx context.Context) error {
+		requests.Add(1)
+		select {
+		case <-time.After(delay):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
+	return requests
+}
+
+func TestDownloadFromADistantStore(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		content := w.content(24 * mib)
+		ref := w.person(1).put(content)
+		secondsAt := func(delay time.Duration) float64 {
+			bob, link := w.person(2), relaytest.Faults{Bandwidth: 12 * mib, Delay: time.Millisecond, Buffer: mib}
+			bob.network.Set(link, link)
+			w.delayStore(delay)
+			began := time.Now()
+			bob.expect(ref, content)
+			return time.Since(began).Seconds()
+		}
+		near := secondsAt(time.Millisecond)
+		assert.Greater(w, near/secondsAt(distance), 0.7)
+
+		host.OfServer(w.server.Load()).Files.HasSpareMemory = func() bool { return false }
+		assert.Greater(w, near/secondsAt(distance), 0.45, "the window grows also without reading ahead")
+	})
+}
+
+func TestReadingAheadIsBounded(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ann := w.person(1)
+		ref := ann.put(w.content(12 * mib))
+		requests := w.delayStore(distance)
+		read := func(p *person, offset int64) error {
+			_, err := p.conn().read(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Offset: offset, Length: 1})
+			return err
+		}
+		for i := range int64(12) {
+			require.NoError(w, read(ann, i*fileframe.SegmentSize))
+		}
+		assert.EqualValues(w, 12, requests.Load())
+		time.Sleep(time.Minute)
+		require.NoError(w, read(ann, 1))
+		assert.EqualValues(w, 13, requests.Load(), "tiny reads earn no more segments")
+
+		bob, slow := w.person(2), relaytest.Faults{Bandwidth: 250_000, Delay: 25 * time.Millisecond, Buffer: 8 * mib}
+		bob.network.Set(slow, slow)
+		requests.Store(0)
+		f, err := Open(w.Context(), bob.Client, ref)
+		require.NoError(w, err)
+		defer f.Close()
+		for range 16 {
+			_, err = io.CopyN(io.Discard, f, 64<<10)
+			require.NoError(w, err)
+			assert.Less(w, bob.roundTrip(), 900*time.Millisecond)
+		}
+		assert.LessOrEqual(w, requests.Load(), int64(8), "a slow reader is not far behind the loads")
+
+		require.NoError(w, Erase(w.Context(), ann.Client, ref.Token()))
+		assert.ErrorIs(w, read(bob, 2*fileframe.SegmentSize), ErrNotFound, "what is loaded does not outlast an erasure")
+	})
+}
