@@ -26,11 +26,11 @@ async function connect(at) {
 }
 
 /** Stores content(size), and returns its reference. */
-function put(size, { once = false, name = 'report.pdf', type = 'text/html' } = {}, page = uploader) {
+function put(size, { once = false, link = false, name = 'report.pdf', type = 'text/html' } = {}, page = uploader) {
   return page.evaluate(async (o) => {
-    const ref = await sotto.putFile(client, new File([new Uint8Array(o.size).map((_, i) => i % 251)], o.name, { type: o.type }));
+    const ref = await sotto.putFile(client, new File([new Uint8Array(o.size).map((_, i) => i % 251)], o.name, { type: o.type }), { link: o.link });
     return o.once ? ref.toStringWithToken() : String(ref);
-  }, { size, once, name, type });
+  }, { size, once, link, name, type });
 }
 
 const exists = (ref) => uploader.evaluate((text) => sotto.openFile(client, text).then(() => true, (err) => err.code !== 'not-found'), ref);
@@ -76,7 +76,7 @@ async function visit(t, ref, prepare, at = relay) {
   const page = await chromium.newPage({ viewport: { width: 390, height: 700 } });
   const faults = [];
   page.on('pageerror', (err) => faults.push(err.message));
-  page.on('console', (m) => m.type() === 'error' && !/WebSocket connection/.test(m.text()) && faults.push(m.text()));
+  page.on('console', (m) => m.type() === 'error' && !/WebSocket connection|status of 40[04]/.test(m.text()) && faults.push(m.text()));
   t.after(() => page.close().then(() => assert.deepEqual(faults, [])));
   await page.addInitScript(prepare);
   await page.goto(`${at.url}file#${ref}`);
@@ -196,5 +196,33 @@ describe('stored files', { skip: !existsSync(browser), timeout: 300_000 }, () =>
     await click(page, 'Download');
     const [download] = await Promise.all([page.waitForEvent('download'), home.start()]);
     assert.deepEqual([download.suggestedFilename(), readFileSync(await download.path())], ['report.pdf', content(5)]);
+  });
+
+  const skip = !process.env.TEST_FULL_SIZE;
+  test("an outsider downloads a public link, and a user's page takes the messenger's token", { skip }, async (t) => {
+    const tokens = join(scratch(), 'tokens');
+    writeFileSync(tokens, token, { mode: 0o600 });
+    const home = new Relay(relay.program, ['--public-file-links', '--tokens', tokens]);
+    await home.start();
+    t.after(() => home.stop());
+    const member = await connect(home);
+    const outsider = await visit(t, await put(600_000, { link: true, once: true }, member), noPicker, home);
+    const [download] = await Promise.all([outsider.waitForEvent('download'), click(outsider, 'Download')]);
+    assert.ok(readFileSync(await download.path()).equals(content(600_000)));
+    await click(outsider, 'erase it from the relay');
+    await sees(outsider, 'This link no longer works');
+    assert.deepEqual(await outsider.evaluate(() => indexedDB.databases()), []);
+    await outsider.reload();
+    await sees(outsider, 'may have been used');
+
+    const user = await visit(t, await put(5, {}, member), noPicker, home);
+    await sees(user, 'only for the users of this private relay');
+    const link = user.url();
+    await user.goto(`${home.url}demo/`);
+    await user.getByLabel('Access token').fill(token);
+    await user.keyboard.press('Enter');
+    await user.getByLabel('Access token').waitFor({ state: 'hidden' });
+    await user.goto(link);
+    await sees(user, 'report.pdf');
   });
 });

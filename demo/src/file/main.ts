@@ -1,12 +1,13 @@
 // The download page (spec files.md, "The download page"). It may share its origin with the demo's identity, so it
 // never shows a file, and never gives one a type that a browser would show.
 
-import { eraseFile, type FileRef, openFile, parseRef } from '../../../sdk/js/src/files/index.js';
-import { Client, Identity, type SottoError } from '../../../sdk/js/src/index.js';
+import { type FileRef, parseRef } from '../../../sdk/js/src/files/index.js';
+import { Identity, type SottoError } from '../../../sdk/js/src/index.js';
 import { browserProblem } from '../browser.js';
 import { byID } from '../dom.js';
 import { messageOf, size } from '../text.js';
-import { date, explain, explainLink, needsDialog } from './problems.js';
+import { type Access, asOutsider, logIn, messengersToken } from './access.js';
+import { date, explain, explainLink, needsDialog, notForOutsiders } from './problems.js';
 import { chosenTarget, hasSaveDialog, joinParts, type Target, temporaryTarget, TooLarge } from './targets.js';
 
 /** How long a temporary copy is kept for the browser to save it, in ms. */
@@ -32,33 +33,33 @@ function askForToken(problem: string): Promise<string> {
   }, { once: true }));
 }
 
-/** Logs in, with a token if the relay wants one, and returns the file's name. */
-async function connect(ref: FileRef, identity: Identity): Promise<{ client: Client; name: string }> {
-  const url = new URL('../brep', location.href).href; // beside the page, also behind a proxy that has a path
-  for (let token: string | undefined; ;) {
-    show({ status: 'Looking for the file…' });
-    const client = new Client({ url, relay: ref.relay, identity, secondary: true, token, backoff: { max: 5000 } });
-    client.on('connected', () => {
-      byID('offline').textContent = '';
-      client.erase().catch(() => undefined); // or each visit would leave a card at the relay
-    });
-    client.on('disconnected', ({ retryIn }) => {
-      byID('offline').textContent = retryIn === undefined ? '' : 'The relay cannot be reached. Check your connection; this page keeps trying.';
-    });
-    try {
-      await client.connect();
-      const { name, stream } = await openFile(client, ref);
-      await stream.cancel();
-      // Invisible characters and long gaps could hide the extension.
-      return { client, name: name.replace(/(?!\p{Join_Control})\p{Cf}/gu, '').replace(/[\s\u2800\u3164]+/g, ' ').trim() || 'file' };
-    } catch (err) {
-      await client.close();
-      if (!['not-authenticated', 'denied'].includes((err as SottoError).code)) throw err;
-    }
-    token = await askForToken(token === undefined
-      ? 'This relay is private. Enter an access token from its operator.'
-      : 'This relay does not accept that token for downloads. It may be mistyped, expired or revoked; enter another one.');
+/** Returns undefined if the relay refuses the login or the download. */
+function unlessRefused(attempt: Promise<Access>): Promise<Access | undefined> {
+  return attempt.catch((err: unknown) => {
+    if (['not-authenticated', 'denied'].includes((err as SottoError).code)) return undefined;
+    throw err;
+  });
+}
+
+/** Logs in, with the messenger's token if there is one. Otherwise it tries as an outsider, and only then asks for a token. */
+async function connect(ref: FileRef, identity: Identity): Promise<Access> {
+  show({ status: 'Looking for the file…' });
+  let access = await unlessRefused(logIn(ref, identity, await messengersToken()));
+  let problem = 'This relay is private. Enter an access token from its operator.';
+  try {
+    access ??= await unlessRefused(asOutsider(ref));
+  } catch (err) {
+    const { code } = err as SottoError;
+    if (code === 'not-found' && ref.expires > Date.now()) problem = notForOutsiders(ref);
+    else if (code !== 'unsupported-version' && code !== 'disconnected') throw err;
   }
+  while (access === undefined) {
+    const token = await askForToken(problem);
+    show({ status: 'Looking for the file…' });
+    access = await unlessRefused(logIn(ref, identity, token));
+    problem = 'This relay does not accept that token for downloads. It may be mistyped, expired or revoked; enter another one.';
+  }
+  return access;
 }
 
 const warnOfLeaving = (e: Event): void => e.preventDefault();
@@ -68,7 +69,7 @@ class Download {
   /** Set once the user has been told that the file must go through the save dialog. */
   private usesDialog = false;
 
-  constructor(private readonly client: Client, private readonly ref: FileRef, private readonly name: string) {
+  constructor(private readonly access: Access, private readonly ref: FileRef) {
     byID('download').addEventListener('click', () => void this.run());
     byID('cancel').addEventListener('click', () => this.stop?.abort());
     byID('erase').addEventListener('click', () => void this.erase());
@@ -80,7 +81,7 @@ class Download {
     show({ status: this.usesDialog ? 'Choose a new name for the file.' : 'Preparing the download…' });
     addEventListener('beforeunload', warnOfLeaving);
     try {
-      target = await (this.usesDialog ? chosenTarget(this.name) : temporaryTarget(this.ref.size));
+      target = await (this.usesDialog ? chosenTarget(this.access.name) : temporaryTarget(this.ref.size));
       if (target === undefined) return this.offerAgain({});
       await this.transfer(target, signal);
       if (target.content) await this.handOver(target.content(), target.discard);
@@ -116,7 +117,7 @@ class Download {
     onProgress(0);
     show({ status: 'Downloading. Keep this page open.', control: 'transfer' });
     byID('cancel').focus();
-    const { stream } = await openFile(this.client, this.ref, { signal, onProgress });
+    const { stream } = await this.access.open({ signal, onProgress });
     await (this.usesDialog ? stream.pipeThrough(joinParts()) : stream).pipeTo(target.stream, { signal });
   }
 
@@ -125,7 +126,7 @@ class Download {
     await content.slice(-1).arrayBuffer(); // a Blob for which the browser had no room fails only when it is read
     const link = byID<HTMLAnchorElement>('again');
     link.href = URL.createObjectURL(content);
-    link.download = this.name;
+    link.download = this.access.name;
     link.hidden = false;
     link.click();
     setTimeout(() => {
@@ -139,7 +140,7 @@ class Download {
   private async erase(): Promise<void> {
     show({ status: 'The file was saved. Erasing it from the relay…' });
     try {
-      await eraseFile(this.client, this.ref, { signal: AbortSignal.timeout(15_000) });
+      await this.access.erase(AbortSignal.timeout(15_000));
     } catch (err) {
       const why = err instanceof DOMException ? 'The relay does not answer.' : `(${messageOf(err)})`;
       const problem = `The file was saved, but could not be erased, so the link may still work. ${why}`;
@@ -151,7 +152,7 @@ class Download {
 
   offer(): void {
     const { ref } = this;
-    byID('name').textContent = this.name;
+    byID('name').textContent = this.access.name;
     byID('facts').textContent = `${size(ref.size)} · available until ${date(ref.expires)}`;
     byID('facts').hidden = false;
     byID('once').hidden = ref.token === undefined;
@@ -173,8 +174,7 @@ async function start(): Promise<void> {
   if (problem !== undefined) return show({ problem: `${problem} The command “sotto get LINK” also fetches the file.` });
   const identity = await Identity.generate(); // it is never stored
   try {
-    const { client, name } = await connect(ref, identity);
-    new Download(client, ref, name).offer();
+    new Download(await connect(ref, identity), ref).offer();
   } catch (err) {
     show({ problem: explain(err, ref) });
   }

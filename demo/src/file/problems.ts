@@ -13,6 +13,12 @@ export const needsDialog = 'This window has no room for a temporary copy. Click 
 
 export const date = (ms: number): string => new Date(ms).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' });
 
+/** The relay does not tell an outsider which of these it is. */
+export function notForOutsiders(ref: FileRef): string {
+  const gone = ref.token ? 'This link was for one download, and may have been used' : 'This file may have been erased';
+  return `${gone}, or it is only for the users of this private relay. Ask the sender for a new link, or enter an access token.`;
+}
+
 /** Explains an error of parseRef. */
 export function explainLink(err: unknown): string {
   if ((err as SottoError).code === 'unsupported-version') return 'This link is of a newer kind than this page knows. Fetch it with a current “sotto get LINK”.';

@@ -8,7 +8,7 @@ import { newFrame, Type } from '../wire/frame.js';
 import { childOf, Gate, over } from './waiting.js';
 import { Window } from './window.js';
 
-export const Op = { create: 1, segment: 2, data: 3, finish: 4, read: 5, erase: 6 } as const;
+export const Op = { create: 1, segment: 2, data: 3, finish: 4, read: 5, erase: 6, finishLink: 7 } as const;
 
 export const encodeRequest = (op: number, ...fields: Bytes[]): Bytes => concat(Uint8Array.of(op), ...fields);
 
@@ -53,6 +53,11 @@ export class Conn {
   static of(link: LogLink): Conn {
     if (!conns.has(link)) conns.set(link, new Conn(link));
     return conns.get(link)!;
+  }
+
+  /** Whether the relay accepts FINISH_LINK. */
+  get hasPublicLinks(): boolean {
+    return this.link.offers('public-file-links');
   }
 
   /** Lets `send` send the frames of a request, and returns the result in the last reply. */

@@ -1,5 +1,6 @@
 export { openFile, type OpenFileOptions, type StoredFile } from './open.js';
 export type { FileContent } from './plaintext.js';
+export { erasePublicFile, openPublicFile } from './public.js';
 export { putFile, type PutFileOptions } from './put.js';
 export { type FileRef, parseRef } from './ref.js';
 export { eraseFile } from './remote.js';

@@ -49,9 +49,28 @@ const readAhead = 12;
  * reconnect. It rejects with `not-found` if the file has expired or was erased, and with `not-here` at another relay.
  */
 export async function openFile(client: Client, ref: FileRef | string, options: OpenFileOptions = {}): Promise<StoredFile> {
-  checkOptions(options, { onProgress: aFunction, signal: aSignal });
   const fields = decodeRef(ref);
-  const download = new Download(new Remote(client, hex(fields.relay)), fields, childOf(options.signal ?? undefined));
+  const remote = new Remote(client, hex(fields.relay));
+  const reader: SealedReader = {
+    get readChunks() {
+      return remote.conn!.down.readChunks;
+    },
+    read: (offset, length, signal) => remote.run(signal, (conn, attempt) => conn.read(fields.id, offset, length, attempt)),
+  };
+  return openFrom(reader, fields, options);
+}
+
+/** @internal Gets parts of a sealed file from its relay, in a session or by HTTP. */
+export interface SealedReader {
+  /** How many chunks the next read should ask for. */
+  readonly readChunks: number;
+  read(offset: number, length: number, signal: AbortSignal): Promise<Bytes>;
+}
+
+/** @internal */
+export async function openFrom(reader: SealedReader, fields: RefFields, options: OpenFileOptions): Promise<StoredFile> {
+  checkOptions(options, { onProgress: aFunction, signal: aSignal });
+  const download = new Download(reader, fields, childOf(options.signal ?? undefined));
   const { name, type } = await download.header();
   const stream = download.stream((done) => options.onProgress?.(done, fields.size));
   const { size } = fields;
@@ -78,7 +97,7 @@ class Download {
   private taken = 0;
   private hash = initialHash(); // of the chunks that were taken
 
-  constructor(private readonly remote: Remote, private readonly ref: RefFields, private readonly life: AbortController) {
+  constructor(private readonly reader: SealedReader, private readonly ref: RefFields, private readonly life: AbortController) {
     this.key = importKey(ref.key);
     this.count = chunkCount(ref.size);
   }
@@ -141,7 +160,7 @@ class Download {
 
   private request(): void {
     const first = this.requested;
-    const n = Math.min(this.remote.conn!.down.readChunks, this.count - first, segmentChunks - (first % segmentChunks));
+    const n = Math.min(this.reader.readChunks, this.count - first, segmentChunks - (first % segmentChunks));
     const chunks = this.fetch(first, n);
     chunks.catch(() => undefined); // it is reported in its turn
     this.pending.push(chunks);
@@ -151,7 +170,7 @@ class Download {
   private async fetch(first: number, n: number): Promise<Chunk[]> {
     const offset = first * sealedChunkSize;
     const length = Math.min(n * sealedChunkSize, sealedSize(this.ref.size) - offset);
-    const sealed = await this.remote.run(this.life.signal, (conn, signal) => conn.read(this.ref.id, offset, length, signal)).catch((err: unknown) => {
+    const sealed = await this.reader.read(offset, length, this.life.signal).catch((err: unknown) => {
       throw err instanceof SottoError && err.byRelay && err.code === 'malformed' ? damaged() : err; // it is shorter than its reference says
     });
     if (sealed.length !== length) throw damaged();

@@ -1,5 +1,5 @@
 import { type Bytes, fromHex, random, u64, view } from '../bytes.js';
-import { aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../check.js';
+import { aBoolean, aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../check.js';
 import type { Client } from '../client.js';
 import { untilAborted } from '../outbox.js';
 import { pauseIfBusy } from '../pause.js';
@@ -24,6 +24,11 @@ export interface PutFileOptions {
    * limit applies, which is 90 days by default. The reference's `expires` has the result.
    */
   ttl?: number;
+  /**
+   * Marks the file as a link, if the relay has public links. Whoever has its reference can then fetch it with
+   * `openPublicFile`, even if the relay is private. Leave it off for the attachments of chats.
+   */
+  link?: boolean;
   /** Called with the number of bytes that have reached the relay, which never falls, and the total if that is known. */
   onProgress?(done: number, size: number | undefined): void;
   /** An abort cancels the upload. */
@@ -41,7 +46,9 @@ const eraseTime = 3000;
  * and erases what it has uploaded; if it is not connected then, the relay does so a day later.
  */
 export async function putFile(client: Client, content: FileContent, options: PutFileOptions = {}): Promise<FileRef> {
-  checkOptions(options, { name: aString, type: aString, size: aSize, ttl: anAmount, onProgress: aFunction, signal: aSignal });
+  checkOptions(options, {
+    name: aString, type: aString, size: aSize, ttl: anAmount, link: aBoolean, onProgress: aFunction, signal: aSignal,
+  });
   const remote = new Remote(client);
   const inherited = (field: 'name' | 'type') => (aString.test((content as File)?.[field]) ? (content as File)[field] : '');
   const header = encodeHeader(options.name ?? inherited('name'), options.type ?? inherited('type'));
@@ -150,7 +157,10 @@ class Upload {
   private async finish(): Promise<FileRef> {
     const { token, key, hash, plaintext: { size } } = this;
     const ttl = Math.min(Math.ceil(Number(this.options.ttl ?? 0) / 1000), maxNumber);
-    const result = await this.remote.ask(encodeRequest(Op.finish, token, u64(BigInt(sealedSize(size))), u64(BigInt(ttl))), this.life.signal);
+    const result = await this.remote.run(this.life.signal, (conn, signal) => {
+      const op = this.options.link && conn.hasPublicLinks ? Op.finishLink : Op.finish; // each connection may be to another node
+      return conn.ask(encodeRequest(op, token, u64(BigInt(sealedSize(size))), u64(BigInt(ttl))), signal);
+    });
     const expiry = result.length === 8 ? Number(view(result).getBigUint64(0)) : Infinity;
     if (expiry > maxNumber) throw invalidReply();
     return new FileRef({ relay: fromHex(this.remote.key!, 32)!, id: idOf(token), token, key, hash, size, expiry });

@@ -16,7 +16,10 @@ import { decodeRef, type FileRef } from './ref.js';
 import { childOf, over } from './waiting.js';
 
 /** How long a request is repeated after the relay's store has first failed, in ms. */
-const storePatience = 30_000;
+export const storePatience = 30_000;
+
+export const noToken = (): SottoError =>
+  malformed('the reference has no token; only the result of putFile, its token or its toStringWithToken can erase a file');
 
 export class Remote {
   /** The connection that was used last. */
@@ -75,6 +78,6 @@ export async function eraseFile(client: Client, file: FileRef | string, options:
   checkOptions(options, { signal: aSignal });
   const bare = typeof file === 'string' ? fromHex(unwrap(file).toLowerCase(), 16) : undefined;
   const { token, relay } = bare ? { token: bare, relay: undefined } : decodeRef(file);
-  if (token === undefined) throw malformed('the reference has no token; only the result of putFile, its token or its toStringWithToken can erase a file');
+  if (token === undefined) throw noToken();
   await new Remote(client, relay && hex(relay)).ask(encodeRequest(Op.erase, token), options.signal ?? new AbortController().signal);
 }
