@@ -143,7 +143,7 @@ func TestPresetBrainstorm(t *testing.T) {
 func TestPresetMerk(t *testing.T) {
 	t.Parallel()
 	size := 100<<20 + 400
-	if race.Enabled {
+	if race.Enabled || onWindows { // where the many small reads are slow, above all in Wine
 		size = 5 << 20
 	}
 	dial := ws.Dialer(runRelay(t, "--preset", "merk").url, nil)
