@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/pubsub"
+	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -30,6 +31,10 @@ type Credentials struct {
 	X25519Key [32]byte
 
 	Token string // may be empty
+
+	// Invited says that the peer is a guest or has a pass, so it may be admitted although Authenticate refuses it. A pass is
+	// not passed as Token. See Server.AuthenticateSponsor.
+	Invited bool
 }
 
 // A Permit holds the terms on which [Server.Authenticate] admits a peer.
@@ -55,6 +60,12 @@ type Permit struct {
 	// Basis is stored with the peer's push subscription, so that Policy.Push can tell whether the peer would still be
 	// admitted. Its format is up to Authenticate. It must not reveal the token.
 	Basis string
+
+	// Sponsor, if not empty, lets the peer invite guests. It names the credential that they are counted against and end with,
+	// and is stored for Server.AuthenticateSponsor. It must not reveal the token, or begin with "sotto-".
+	Sponsor string
+
+	guest guests.Standing // zero unless an invitation has admitted the peer
 }
 
 // TopicPermissions lists topic filters. An empty list allows nothing.
@@ -110,12 +121,17 @@ var (
 	errNarrowed    = &Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the permissions have changed"}
 )
 
-// authenticate calls Server.Authenticate, which must be set, through a variant of consult.
-func (s *Server) authenticate(c Credentials, call func(func(context.Context, Credentials) error, Credentials) *Refusal) (*Permit, *Refusal) {
+// An authenticator is Server.Authenticate, or a function that extends it to guests.
+type authenticator = func(context.Context, Credentials) (Permit, error)
+
+// authenticate calls hook through a variant of consult.
+func (s *Server) authenticate(
+	hook authenticator, c Credentials, call func(func(context.Context, Credentials) error, Credentials) *Refusal,
+) (*Permit, *Refusal) {
 	c.Address, c.Token = owned(c.Address), strings.Clone(c.Token)
 	permit := new(Permit) // not read after a timeout, when the hook may still write it
 	r := call(func(ctx context.Context, c Credentials) (err error) {
-		*permit, err = s.Authenticate(ctx, c)
+		*permit, err = hook(ctx, c)
 		return err
 	}, c)
 	switch {
@@ -137,8 +153,15 @@ func (s *Server) authenticate(c Credentials, call func(func(context.Context, Cre
 func (s *Server) Reauthenticate() (ended int) {
 	s.init()
 	s.router.SignalWatchers()
+	return s.reauthenticate(func(*Port) bool { return true })
+}
+
+func (s *Server) reauthenticate(selected func(*Port) bool) (ended int) {
 	var closing sync.WaitGroup
 	for _, p := range s.conns.list() {
+		if !selected(p) {
+			continue
+		}
 		if r := p.auth.recheck(); r != nil {
 			ended++
 			closing.Go(func() {
@@ -173,6 +196,7 @@ func (p *Port) CheckCredentials(c Credentials) error {
 // nil, and allows everything, on a server without Authenticate.
 type authentication struct {
 	port   *Port
+	hook   authenticator          // changed only before the first claim
 	permit atomic.Pointer[Permit] // nil until the session has been admitted
 
 	// mu is held during calls of the hook, so that a revocation cannot miss a login that is under way.
@@ -183,7 +207,7 @@ type authentication struct {
 
 func (a *authentication) ask(c Credentials) (*Permit, *Refusal) {
 	c.Conn = a.port.Info()
-	return a.port.server.authenticate(c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+	return a.port.server.authenticate(a.hook, c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
 		return consultFor(a.port, hook, c)
 	})
 }
@@ -260,7 +284,7 @@ func (a *authentication) recheck() *Refusal {
 	switch {
 	case r == nil:
 		return a.apply(permit)
-	case r.Code == CodeNotAuthenticated, r.Code == CodeDenied:
+	case isRejection(r):
 		return r
 	}
 	return nil // the hook could not decide
@@ -272,6 +296,9 @@ func (a *authentication) apply(permit *Permit) *Refusal {
 	a.stopTimer()
 	if !permit.Expires.IsZero() && a.port.ctx.Err() == nil {
 		a.expiry = time.AfterFunc(time.Until(permit.Expires), func() { a.port.End(errExpired) })
+	}
+	if old := a.permit.Load(); old != nil && (old.guest.Stage == guests.Applicant) != (permit.guest.Stage == guests.Applicant) {
+		return errAdded // the session keeps its permit until it has ended
 	}
 	if old := a.permit.Swap(permit); old != nil && !(permit.Topics.keepsSubscriptions(old.Topics) && permit.Groups.keeps(old.Groups)) {
 		return errNarrowed
@@ -293,6 +320,13 @@ func (a *authentication) close() {
 		defer a.mu.Unlock()
 		a.stopTimer()
 	}
+}
+
+// settled is current, but waits for a login that is under way. It also returns the address for which the permit is.
+func (a *authentication) settled() (Permit, Address) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.current(), a.credentials.Address
 }
 
 // current returns the session's permit, which is zero if there is none.

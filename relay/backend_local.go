@@ -31,6 +31,7 @@ func (n localNode) start() {
 	s.bans.loadOrRetry()
 	s.loadPush()
 	s.loadRecords()
+	s.guests.loadOrRetry()
 }
 
 func (n localNode) drain(ctx context.Context) error { return n.server.Drain(ctx) }
@@ -42,6 +43,7 @@ func (n localNode) banWritten(item inbox.Item) {
 	s := n.server
 	s.applyBan(s.admission.Bans(), item, item.Value == nil)
 	s.router.SignalWatchers()
+	s.guests.recheckAll()
 }
 
 type localClaims struct{}

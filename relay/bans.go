@@ -226,6 +226,7 @@ func (e *clusterEvents) WatchBans(ctx context.Context, m *membership.Membership)
 	err := m.Watches.Watch(ctx, admit.BanBucket, func(item inbox.Item, deleted bool) {
 		if s.applyBan(table, item, deleted); loaded.Load() && !deleted {
 			m.Go(s.router.SignalWatchers) // so that the mailbox's streams check again
+			s.guests.recheckAll()
 		}
 	})
 	if err == nil {

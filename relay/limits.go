@@ -91,6 +91,9 @@ type Limits struct {
 	// defaults to no more than a quarter of the memory limit or, with a State in memory, of StateBytes.
 	RecordBytes int64
 
+	// Guests is how many guests one sponsor may have; see Server.AuthenticateSponsor. Default 100.
+	Guests int
+
 	// Aliases is how many names of groups may be aliases at a time (Port.Move).
 	// Default 100,000.
 	Aliases int
@@ -226,6 +229,7 @@ func (l Limits) WithDefaults() Limits {
 	}
 	def(&l.PushBytes, 1<<30)
 	def(&l.RecordBytes, 1<<30)
+	def(&l.Guests, 100)
 	def(&l.Aliases, 100_000)
 	def(&l.PurgeInterval, time.Minute)
 	def(&l.HookTimeout, 5*time.Second)

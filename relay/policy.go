@@ -58,7 +58,8 @@ type PushInfo struct {
 	Log Address // of the entry, in RealmLog; zero for a letter
 
 	// Permit has the Subject, TokenID and Basis with which the subscriber's device has last logged in. It is nil if
-	// that login was at a release that did not store them.
+	// that login was at a release that did not store them. The Basis of a guest is "sotto-guest-v1", and the server has
+	// already checked that it is still admitted.
 	Permit *Permit
 
 	// WasPublic says that the server had no Authenticate at that login. The Permit is then empty.

@@ -62,9 +62,16 @@ func (s *Server) allowsPush(ctx context.Context, to push.Key, a *push.Admission,
 	if m.Log != nil {
 		info.Log = Address{Realm: RealmLog, Name: string(m.Log)}
 	}
-	switch r := consult(ctx, s, "brep", s.Policy.Push, info); {
+	var r *Refusal
+	if a != nil && a.Basis == guestBasis && s.Authenticate != nil {
+		r = consult(ctx, s, "brep", s.guests.checkPush, info)
+	}
+	if r == nil {
+		r = consult(ctx, s, "brep", s.Policy.Push, info)
+	}
+	switch {
 	case r == nil:
-	case r.Code == CodeDenied, r.Code == CodeNotAuthenticated:
+	case isRejection(r):
 		return false, nil
 	default:
 		return false, fmt.Errorf("the policy has failed: %w", r)

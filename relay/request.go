@@ -40,7 +40,7 @@ func (r *Request) Authenticate(ctx context.Context, a Address) error {
 	}
 	if s.Authenticate != nil {
 		c.Token, _ = r.identity.conn.Value(transport.TokenKey).(string)
-		_, refusal := s.authenticate(c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+		_, refusal := s.authenticate(s.Authenticate, c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
 			return consult(ctx, s, r.identity.dialect, hook, c)
 		})
 		if refusal != nil {

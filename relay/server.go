@@ -69,6 +69,12 @@ type Server struct {
 	// and repeatedly with the same credentials; see [Server.Reauthenticate].
 	Authenticate func(context.Context, Credentials) (Permit, error)
 
+	// AuthenticateSponsor, if not nil, lets a private relay admit guests: keys that Authenticate refuses, but that one of its
+	// users has invited by a link (docs/spec/guests.md). It is called like Authenticate, with the [Permit.Sponsor] of that user,
+	// and must refuse one who would no longer be admitted. Otherwise the guest gets the terms of the result, but cannot invite.
+	// Guests are kept in the State, and can use only brep with handshake v2. The Policy applies to them as to others.
+	AuthenticateSponsor func(ctx context.Context, sponsor string) (Permit, error)
+
 	// Policy decides what sessions may do. The zero value allows everything.
 	Policy Policy
 
@@ -137,6 +143,7 @@ type Server struct {
 	node      *clustered.Node // nil without a Cluster
 	waker     *wake.Waker     // nil without Wake
 	bans      bans
+	guests    *guestDoor  // nil without AuthenticateSponsor
 	host      host.Server // what other packages of the relay may use
 
 	serverHandle // leads to host
@@ -191,6 +198,7 @@ func (s *Server) build() {
 	s.buildFiles()
 	s.buildPush()
 	s.buildRecords()
+	s.buildGuests()
 	s.backend = newBackend(s)
 	s.backend.node.start()
 }
@@ -205,6 +213,9 @@ func (s *Server) begin() error {
 	s.startOnce.Do(func() {
 		s.tasks.Repeat(loadInterval, s.checkLoad)
 		s.tasks.Repeat(recordSweepInterval, s.sweepRecords)
+		if s.guests != nil {
+			s.tasks.Repeat(guestSweepInterval, s.guests.sweep)
+		}
 		if s.Inbox != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)

@@ -5,8 +5,9 @@
 //	n, err := node.New(node.Config{Identity: id, Access: members})
 //
 // After changing a file, call the node's Reload, which ends the sessions that are no longer admitted.
-// Without a node, set [Authenticator.Authenticate] as relay.Server.Authenticate, and
-// [Authenticator.CheckPush] as relay.Policy.Push.
+// Without a node, set [Authenticator.Authenticate] as relay.Server.Authenticate,
+// [Authenticator.CheckPush] as relay.Policy.Push and, to admit guests, [Authenticator.AuthenticateSponsor] as the
+// server's field of that name.
 //
 // The package issues no tokens. Neither its errors nor its log contain any.
 package access
@@ -137,7 +138,7 @@ func (a *Authenticator) Reload() error {
 // no token would help.
 func (a *Authenticator) Authenticate(ctx context.Context, c relay.Credentials) (relay.Permit, error) {
 	permit, err := a.decide(ctx, &c)
-	if err != nil {
+	if err != nil && !c.Invited {
 		a.refusals.Do(func() {
 			a.log.Info("refused a client; at most one refusal is logged every 10 seconds", "dialect", c.Conn.Dialect, "reason", relay.AsRefusal(err).Sentence())
 		})
@@ -148,7 +149,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, c relay.Credentials) (
 func (a *Authenticator) decide(ctx context.Context, c *relay.Credentials) (relay.Permit, error) {
 	switch {
 	case a.listsKey(ctx, c):
-		return relay.Permit{Basis: listedKey}, nil
+		return relay.Permit{Basis: listedKey, Sponsor: sponsorOfKey(c.Address)}, nil
 	case a.tokens == nil && a.jwts == nil:
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "this relay is private, and admits only listed keys"}
 	case c.Token == "" && a.keys != nil:

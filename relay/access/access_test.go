@@ -77,7 +77,7 @@ func TestTokenFile(t *testing.T) {
 	}
 	permit, err := a.Authenticate(t.Context(), relay.Credentials{Token: "bob#1"})
 	require.NoError(t, err)
-	assert.Equal(t, relay.Permit{Subject: "token on line 4", TokenID: TokenID("bob#1"), Basis: permit.Basis}, permit)
+	assert.Equal(t, relay.Permit{Subject: "token on line 4", TokenID: TokenID("bob#1"), Basis: permit.Basis, Sponsor: permit.Sponsor}, permit)
 	assert.Contains(t, log.String(), "short enough to be guessed")
 	assert.Equal(t, 1, strings.Count(log.String(), "refused a client"))
 

@@ -36,14 +36,23 @@ type tokenList struct {
 
 func (l *tokenList) lookup(token string) (relay.Permit, bool) {
 	hash := sha256.Sum256([]byte(token))
-	line, ok := (*l.set.Load())[hash]
+	subject, ok := l.subject(hash)
 	if !ok {
 		return relay.Permit{}, false
 	}
+	hashText, id := hex.EncodeToString(hash[:]), TokenID(token)
 	return relay.Permit{
-		Subject: fmt.Sprintf("token on line %d%s", line, l.suffix), TokenID: TokenID(token),
-		Basis: basis{Token: hex.EncodeToString(hash[:])}.encode(),
+		Subject: subject, TokenID: id, Basis: basis{Token: hashText}.encode(), Sponsor: tokenSponsor + hashText + ":" + id,
 	}, true
+}
+
+// subject names the token with a hash, if that is listed.
+func (l *tokenList) subject(hash [sha256.Size]byte) (string, bool) {
+	line, ok := (*l.set.Load())[hash]
+	if !ok {
+		return "", false
+	}
+	return fmt.Sprintf("token on line %d%s", line, l.suffix), true
 }
 
 func (l *tokenList) reload() error {

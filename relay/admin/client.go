@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -54,6 +55,23 @@ func (c Client) Bans(ctx context.Context) ([]relay.Ban, error) {
 // DiscardUnreadableBans calls [Admin.DiscardUnreadableBans].
 func (c Client) DiscardUnreadableBans(ctx context.Context) (discarded int, err error) {
 	return call[int](ctx, c, "discard-bans", struct{}{})
+}
+
+// Guests calls [Admin.Guests].
+func (c Client) Guests(ctx context.Context) ([]Guest, error) {
+	return call[[]Guest](ctx, c, "guests", struct{}{})
+}
+
+// RemoveGuest calls [Admin.RemoveGuest].
+func (c Client) RemoveGuest(ctx context.Context, key crypto.PublicKey) error {
+	_, err := call[struct{}](ctx, c, "remove-guest", key)
+	return err
+}
+
+// PromoteGuest calls [Admin.PromoteGuest].
+func (c Client) PromoteGuest(ctx context.Context, key crypto.PublicKey) error {
+	_, err := call[struct{}](ctx, c, "promote-guest", key)
+	return err
 }
 
 // Inboxes calls [Admin.Inboxes].

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -34,6 +35,13 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "unban", a.Unban)
 	route(mux, "bans", func(ctx context.Context, _ struct{}) ([]relay.Ban, error) { return a.Bans(ctx) })
 	route(mux, "discard-bans", func(ctx context.Context, _ struct{}) (int, error) { return a.DiscardUnreadableBans(ctx) })
+	route(mux, "guests", func(ctx context.Context, _ struct{}) ([]Guest, error) { return a.Guests(ctx) })
+	route(mux, "remove-guest", func(ctx context.Context, key crypto.PublicKey) (struct{}, error) {
+		return struct{}{}, a.RemoveGuest(ctx, key)
+	})
+	route(mux, "promote-guest", func(ctx context.Context, key crypto.PublicKey) (struct{}, error) {
+		return struct{}{}, a.PromoteGuest(ctx, key)
+	})
 	route(mux, "inboxes", a.Inboxes)
 	route(mux, "messages", a.Messages)
 	route(mux, "purge", a.Purge)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/transport"
@@ -121,6 +123,9 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	}
 	r.role.set(roleUnknown)
 	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)
+	if closedWith(err, frame.CodeGoingAway) && slices.Contains(s.link.Features, passwire.ApplicantFeature) {
+		return fmt.Errorf("client: %w, probably as a guest: %w", retry.ErrDeliberate, err)
+	}
 	return err
 }
 

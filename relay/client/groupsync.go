@@ -37,6 +37,7 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 		}
 	}
 	c.groups.driver.Accepted.Settle(ctx)
+	c.groups.driver.Report(c.groups.links.SyncPasses(ctx))
 	for range syncFlush / syncPoll {
 		if !slices.ContainsFunc(c.Pending(), func(p Pending) bool { return p.Status == Queued }) {
 			break

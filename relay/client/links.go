@@ -49,6 +49,17 @@ func ParseLink(text string) (*Link, error) {
 // not a URL, but only the value of the fragment.
 func (l *Link) URL() string { return *cmp.Or(l.text, new(string)) }
 
+// Pass returns an access token for a newcomer who has no other; see Config.Token. A private relay that admits guests then lets
+// it call [Client.JoinGroup]. Once the maker has added it, the identity is a guest there, and needs no token on any device.
+// A public relay ignores a pass. It does not reveal the link, but give it only to the link's relay (spec guests.md).
+func (l *Link) Pass() string {
+	parsed, err := invite.ParseLink(l.URL())
+	if err != nil {
+		return ""
+	}
+	return parsed.Pass()
+}
+
 // LinkOptions are the terms of a link. The zero value admits one key within 7 days.
 type LinkOptions struct {
 	Name     string        // of the group, for the newcomer; at most 255 bytes
@@ -64,6 +75,8 @@ type LinkOptions struct {
 // it, and it waits for a connection. The link is kept in Config.Store and in the identity's records at the relay.
 // Whichever of the identity's Clients is not secondary answers the requests, also those that came while it was offline.
 // If the relay cannot keep the link, only a Client with this Store does; see [LinkStatus].
+//
+// At a private relay, the link admits its holder too if [Client.Capabilities] lists the feature "passes"; see [Link.Pass].
 //
 // Removing any member ends all earlier links of the group, and so does the maker's demotion. A member's own leaving does not.
 func (g *Group) NewLink(ctx context.Context, o LinkOptions) (*Link, error) {

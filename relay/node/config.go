@@ -87,6 +87,10 @@ type Config struct {
 	// request, in addition to Contacts and Policy. The Mesh must then not be open to all relays.
 	Access Access
 
+	// Guests lets invitation links admit their holders to a private relay; see relay.Server.AuthenticateSponsor.
+	// The Access must have a method of that name, as *access.Authenticator has.
+	Guests bool
+
 	// Contacts enables the mailbox dialect for these keys; mailbox.Open{} admits every key. If
 	// nil, the mailbox is off.
 	Contacts mailbox.Contacts
@@ -219,6 +223,7 @@ func (c *Config) check() error {
 }
 
 func (c *Config) checkFields() error {
+	_, admitsGuests := c.Access.(sponsorChecker)
 	switch store := c.Store.Inbox(); {
 	case c.Identity == nil:
 		return errors.New("Config.Identity is required; see crypto.LoadOrCreateIdentity")
@@ -226,6 +231,8 @@ func (c *Config) checkFields() error {
 		return errors.New("Config.Store has no inbox")
 	case c.Durable && !inbox.IsDurable(store, true):
 		return errors.New("Config.Durable is set, but the inbox does not survive a crash; use a Store such as that of package inbox/disk")
+	case c.Guests && !admitsGuests:
+		return errors.New("Config.Guests requires a Config.Access with the method AuthenticateSponsor; see package access")
 	case c.Mailbox.Strict && c.Contacts == nil:
 		return errors.New("Config.Mailbox.Strict requires Config.Contacts")
 	case c.PublicFileLinks && (c.Files == nil || c.Brep.NoFiles):

@@ -93,6 +93,9 @@ func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	if c.Access != nil {
 		srv.Authenticate = c.Access.Authenticate
 	}
+	if c.Guests {
+		srv.AuthenticateSponsor = c.Access.(sponsorChecker).AuthenticateSponsor
+	}
 	if access, ok := c.Access.(pushChecker); ok {
 		srv.Policy.Push = checkPushes(access, c.Policy.Push)
 	}
@@ -105,6 +108,11 @@ func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	m := mesh.New(c.Mesh)
 	srv.Mesh, c.Brep.Mesh = m, m
 	return srv, m
+}
+
+// A sponsorChecker is an Access that can admit guests.
+type sponsorChecker interface {
+	AuthenticateSponsor(ctx context.Context, sponsor string) (relay.Permit, error)
 }
 
 // A pushChecker is an Access that also decides on pushes.

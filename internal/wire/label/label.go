@@ -53,6 +53,8 @@ const (
 	Notice         = "sotto notice v1\x00"
 	Pairing        = "sotto pairing v1\x00"
 	PairingConfirm = "sotto pairing confirm v1\x00"
+	Pass           = "sotto pass v1\x00"
+	PassID         = "sotto pass id v1\x00"
 	RecordID       = "sotto record id v1\x00"
 	RecordKey      = "sotto record key v1\x00"
 	RecoveryKey    = "sotto-recovery-v1\x00" // of a checksum; it is also how the key begins

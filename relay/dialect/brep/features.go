@@ -5,6 +5,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay"
@@ -67,6 +68,10 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 		add(fileframe.PrivateFilesFeature, "")
 	}
 	add(pushwire.Feature, unless(c.pushes() != nil, reasonPushOff))
+	if server, conn := host.Of(c.port); !conn.Admission().Public {
+		add(passwire.GuestsFeature, unless(server.Guests != nil, reasonGuestsOff))
+		add(passwire.PassesFeature, c.whyNoPasses())
+	}
 }
 
 func (c *peerConn) keepsLogs() bool  { return c.whyNoLogs() == "" }

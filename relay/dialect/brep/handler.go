@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
@@ -23,6 +24,7 @@ type requestHandler struct {
 	state     *requestState
 	secondary bool // the session does not consume the inbox at present
 	standby   bool
+	applicant bool
 	reader    *session // nil unless the session can hold back pushes
 }
 
@@ -101,6 +103,10 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.getRecord
 	case recordwire.PutVerb:
 		return requestHandler.putRecord
+	case passwire.PutVerb:
+		return requestHandler.putPasses
+	case passwire.AddGuestVerb:
+		return requestHandler.addGuest
 	case "erase":
 		return requestHandler.erase
 	}
@@ -115,13 +121,24 @@ func (h requestHandler) handle(ctx context.Context, f *frame.Brep) {
 		h.replyError(f.ID, r.Code, r.Sentence())
 		return
 	}
-	err = errUnknownVerb
-	if do := methodFor(q.verb); do != nil {
-		err = do(h, ctx, q)
-	}
+	err = h.carryOut(ctx, q)
 	if err != nil {
 		h.refuse(q, err)
 	}
+}
+
+func (h requestHandler) carryOut(ctx context.Context, q *request) error {
+	if h.applicant {
+		err := checkApplicantVerb(q.verb)
+		if err != nil {
+			return err
+		}
+	}
+	do := methodFor(q.verb)
+	if do == nil {
+		return errUnknownVerb
+	}
+	return do(h, ctx, q)
 }
 
 // refuse answers a request with an error.
@@ -191,12 +208,14 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 }
 
 func (h requestHandler) capabilities(ctx context.Context, q *request) error {
-	if err := h.greetDevice(ctx, q); err != nil {
-		return err
-	}
-	err := h.listenIfAsked(q)
-	if err != nil {
-		return err
+	if !h.applicant {
+		err := h.greetDevice(ctx, q)
+		if err == nil {
+			err = h.listenIfAsked(q)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	l := h.port.Limits()
 	c := frame.Capabilities{
@@ -232,7 +251,9 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 		c.Limits.PublicationsPerSecond, c.Limits.PublicationBurst = l.PublicationRate, l.PublicationBurst
 	}
 	h.listFeatures(&c)
-	if p := h.pushes(); p != nil {
+	if h.applicant {
+		restrictFeatures(&c)
+	} else if p := h.pushes(); p != nil {
 		c.PushKey = p.Sender.PublicKey()
 	}
 	h.respond(q, c.Append(nil))

@@ -21,16 +21,17 @@ type session struct {
 	peerConn
 	requests requestState
 
-	acceptor  *handshake.Acceptor // nil once the peer is authenticated
-	form      uint8
-	options   uint8           // the flags of the client's answer in the handshake
-	heard     bool            // a frame has arrived; see life
-	number    uint32          // in the memory; zero in a legacy session
-	life      *life           // nil unless the relay sends PINGs
-	keepalive *keepalive      // nil without Dialect.Keepalive
-	sent      *sent           // by the peer, before; nil in a legacy session
-	msg       relay.Message   // the one that is being sent, so that none is allocated
-	secondary *secondaryState // nil unless this is a secondary or standby session
+	acceptor    *handshake.Acceptor // nil once the peer is authenticated
+	form        uint8
+	options     uint8           // the flags of the client's answer in the handshake
+	heard       bool            // a frame has arrived; see life
+	isApplicant bool            // see applicant.go
+	number      uint32          // in the memory; zero in a legacy session
+	life        *life           // nil unless the relay sends PINGs
+	keepalive   *keepalive      // nil without Dialect.Keepalive
+	sent        *sent           // by the peer, before; nil in a legacy session
+	msg         relay.Message   // the one that is being sent, so that none is allocated
+	secondary   *secondaryState // nil unless this is a secondary or standby session
 }
 
 var (
@@ -59,6 +60,8 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	}
 	s.heard = true
 	switch {
+	case s.isApplicant:
+		return s.receiveFromApplicant(ctx, &f, msg)
 	case f.Type == frame.TypeHandshake:
 		return &relay.Refusal{Code: relay.CodeDenied, Reason: "the handshake is over"}
 	case f.Type == frame.TypeNodeInfo:
@@ -129,7 +132,8 @@ func (s *session) receiveFile(f *frame.Brep) {
 // handler returns the handler of the session's requests.
 func (s *session) handler() requestHandler {
 	h := requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
-	if s.form == formExtended && s.readsLetters() {
+	h.applicant = s.isApplicant
+	if s.form == formExtended && s.readsLetters() && !s.isApplicant {
 		h.reader = s
 	}
 	return h
@@ -244,13 +248,15 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	if s.StandbyRank() == standby.Yielding {
 		claim.Selects = s.selectsWhileYielding
 	}
-	if err := s.port.Claim(claim); err != nil {
+	if err := s.claimAsUserOrGuest(claim); err != nil {
 		return err
 	}
 	s.rememberLogin(ctx)
 	if peer.Version == 2 {
-		s.connectPush(ctx)
-		s.renewRecords(ctx)
+		if !s.isApplicant {
+			s.connectPush(ctx)
+			s.renewRecords(ctx)
+		}
 		s.watchLife()
 		if s.dialect.Keepalive > 0 {
 			s.keepalive = startKeepalive(s)

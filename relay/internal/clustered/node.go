@@ -95,6 +95,9 @@ type Server interface {
 	// WatchRecords is like WatchBans, for the records of identities.
 	WatchRecords(context.Context, *membership.Membership) error
 
+	// WatchGuests is like WatchBans, for passes and guests.
+	WatchGuests(context.Context, *membership.Membership) error
+
 	// Observer returns nil, or the function that must be told which local members of a group in the
 	// realm a publication from another node has reached. It must not block.
 	Observer(msg.Realm) func(*msg.Message, []*fanout.Member)
@@ -211,6 +214,10 @@ func (n *Node) load(p *Parts) error {
 		return err
 	}
 	err := n.config.Server.WatchRecords(n.ctx, p.Membership)
+	if err != nil {
+		return err
+	}
+	err = n.config.Server.WatchGuests(n.ctx, p.Membership)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -20,6 +21,13 @@ type Conn interface {
 	// These return what the session's token allows for logs, and for stored files.
 	Permissions() (read, write bool)
 	FilePermissions() (read, write bool)
+
+	// AdmitGuests lets the session's claim succeed for a guest or an applicant, whom the dialect must then restrict. pass is
+	// the session's token if that is a pass, or else empty like its ID. It may be called only before the claim.
+	AdmitGuests(pass, passID string)
+
+	// Invitation returns the standing by which the session was admitted, if any, and its relay.Permit.Sponsor.
+	Invitation() (standing guests.Standing, sponsor string)
 
 	// ClaimRole gives the role to a standby session (see package standby), and returns when the peer's notice has been
 	// queued. It may be called only during Receive.

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
+	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
@@ -43,6 +44,7 @@ type Server struct {
 	Push  *push.Scheduler // nil if it sends no pushes
 
 	Records *recordstore.Table
+	Guests  *Guests // nil if it admits none
 
 	// Appending is called before an entry that is not quiet is stored. Unless its result is nil, that must
 	// be called afterwards, so that absent members are told. Neither blocks.
@@ -107,6 +109,14 @@ type Outsider struct {
 	Value  func(key any) any // see relay.ConnInfo
 	File   [16]byte
 	Erases bool
+}
+
+// Guests holds the passes and guests of a private relay.
+type Guests struct {
+	*guests.Table
+
+	// Sponsor returns the subject of a guest's sponsor. The error is guests.ErrEnded if that is no longer admitted.
+	Sponsor func(context.Context, guests.Entry) (subject string, err error)
 }
 
 // A Shortage counts the effects of a limit.

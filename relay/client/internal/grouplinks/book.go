@@ -119,12 +119,17 @@ func (b *book) storedOffers(ctx context.Context) (kept []*invite.Offer, _ error)
 	return kept, err
 }
 
+// allOffers returns the identity's links. It does not ask the relay.
+func (b *book) allOffers(ctx context.Context) ([]*invite.Offer, error) {
+	stored, err := b.storedOffers(ctx)
+	isForgotten := func(o *invite.Offer) bool { return o.IsForgotten(b.cfg.Driver.Clock.Now()) }
+	return slices.DeleteFunc(invite.MergeAll(stored, b.copied()), isForgotten), err
+}
+
 // offers returns a group's links in the order of their expiry. It does not ask the relay.
 func (b *book) offers(ctx context.Context, n groupdriver.Name) ([]*invite.Offer, error) {
-	stored, err := b.storedOffers(ctx)
-	found := slices.DeleteFunc(invite.MergeAll(stored, b.copied()), func(o *invite.Offer) bool {
-		return n != NameOf(&o.Link) || o.IsForgotten(b.cfg.Driver.Clock.Now())
-	})
+	all, err := b.allOffers(ctx)
+	found := slices.DeleteFunc(all, func(o *invite.Offer) bool { return n != NameOf(&o.Link) })
 	slices.SortStableFunc(found, func(a, b *invite.Offer) int { return cmp.Compare(a.Expires, b.Expires) })
 	return found, err
 }
@@ -289,19 +294,4 @@ func (b *book) share(ctx context.Context) error {
 		return nil
 	}
 	return err
-}
-
-// run calls share after each login, until the client ends. That also moves the links of earlier releases into the record.
-func (b *book) run() {
-	for {
-		link, err := b.cfg.Connections.Link(b.cfg.Life)
-		if err != nil {
-			return
-		}
-		err = b.share(link.Context)
-		if link.Context.Err() == nil {
-			b.cfg.Driver.Report(err)
-		}
-		<-link.Context.Done()
-	}
 }

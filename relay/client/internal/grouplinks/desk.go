@@ -37,6 +37,7 @@ type Desk struct {
 	cfg     *Config
 	driver  *groupdriver.Driver
 	book    *book
+	passes  *passKeeper
 	joins   *Joiner
 	letters chan *deskLetter // holds more than the relay's window
 	open    atomic.Int32     // letters that are queued or being handled, and departures that are being sent
@@ -79,6 +80,26 @@ func (d *Desk) queue(l *deskLetter) {
 	default:
 		l.in.Skip()
 		d.open.Add(-1)
+	}
+}
+
+// SyncPasses tells a relay that admits guests which links have ended, unless it knows.
+func (d *Desk) SyncPasses(ctx context.Context) error { return d.passes.sync(ctx) }
+
+// keepRelayCurrent shares the links after each login and then keeps their passes up to date, until the client ends. That also
+// moves the links of earlier releases into the record.
+func (d *Desk) keepRelayCurrent() {
+	for {
+		link, err := d.cfg.Connections.Link(d.cfg.Life)
+		if err != nil {
+			return
+		}
+		err = d.book.share(link.Context)
+		if link.Context.Err() == nil {
+			d.driver.Report(err)
+		}
+		d.passes.follow(link)
+		<-link.Context.Done()
 	}
 }
 
@@ -235,8 +256,12 @@ func (d *Desk) carryOut(ctx context.Context, o *invite.Offer, s *groups.State, d
 }
 
 func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key crypto.PublicKey, a invite.Applicant) error {
+	err := d.passes.addGuest(ctx, o, key) // first, so that no member is left outside the relay
+	if err != nil {
+		return err
+	}
 	n := NameOf(&o.Link)
-	err := d.driver.Call(ctx, n, groups.Call{Op: groups.Add, Keys: []crypto.PublicKey{key}, Epoch: o.LastEpoch()})
+	err = d.driver.Call(ctx, n, groups.Call{Op: groups.Add, Keys: []crypto.PublicKey{key}, Epoch: o.LastEpoch()})
 	if !d.driver.Table.Get(n).Has(key) || err == groups.ErrNewEpoch {
 		return cmp.Or(err, groups.ErrNewEpoch)
 	}
@@ -250,6 +275,9 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 		o.Put(key, a)
 		return nil
 	})
+	if err == nil {
+		d.driver.Report(d.passes.sync(ctx))
+	}
 	return err
 }
 
@@ -275,7 +303,11 @@ func (d *Desk) outlast(ctx context.Context, n groupdriver.Name, from, to uint32)
 	if err != nil {
 		return err
 	}
-	return d.book.share(ctx)
+	err = d.book.share(ctx)
+	if err != nil {
+		return err
+	}
+	return d.passes.sync(ctx)
 }
 
 // Departed implements groupdriver.Links. It moves the client's own links to the new epoch, and tells the admins.

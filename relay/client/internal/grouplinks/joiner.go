@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -48,6 +49,15 @@ func (j *Joiner) change(ctx context.Context, f func() error) error {
 	return f()
 }
 
+// isApplicant reports whether a pass has admitted the client (spec guests.md). Even a member has to ask then.
+func (j *Joiner) isApplicant() bool {
+	link := j.cfg.Connections.Current()
+	return link != nil && slices.Contains(link.Features, passwire.ApplicantFeature)
+}
+
+// isIn reports whether the client has a group's key, and may use the relay.
+func (j *Joiner) isIn(v *groupdriver.View) bool { return v.HasKey() && !j.isApplicant() }
+
 // Refusal returns why a request has failed, or nil.
 func (j *Joiner) Refusal(r *invite.Join) error {
 	if r.Refusal == 0 && r.Link.IsForgotten(j.cfg.Driver.Clock.Now()) {
@@ -69,14 +79,14 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	_, _ = rand.Read(r.Nonce[:]) // never fails
 	if conn.Relay != l.RelayKey {
 		err = fmt.Errorf("%w, whose key is %v", ErrRelay, l.RelayKey)
-	} else if j.cfg.Driver.Table.Get(n).IsJoined() { // unless it was removed while it was away
+	} else if j.cfg.Driver.Table.Get(n).IsJoined() && !j.isApplicant() { // unless it was removed while it was away
 		_, err = j.cfg.compare(ctx, n)
 	}
 	s := j.cfg.Driver.Table.Get(n).State
 	switch {
 	case err != nil:
 		return nil, err
-	case s.IsJoined():
+	case s.IsJoined() && !j.isApplicant():
 		return r, nil
 	case r.Made.After(l.Expiry()):
 		return nil, ErrExpired
@@ -103,7 +113,7 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 // Pending returns the requests for groups whose key the client lacks.
 func (j *Joiner) Pending(ctx context.Context) ([]*invite.Join, error) {
 	all, err := j.stored.Joins(ctx)
-	return slices.DeleteFunc(all, func(r *invite.Join) bool { return j.cfg.Driver.Table.Get(NameOf(&r.Link)).HasKey() }), err
+	return slices.DeleteFunc(all, func(r *invite.Join) bool { return j.isIn(j.cfg.Driver.Table.Get(NameOf(&r.Link))) }), err
 }
 
 // Wait returns nil as soon as the client has a group's key, and an error if the request ends otherwise.
@@ -116,18 +126,18 @@ func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
 		}
 		v, changed := j.cfg.Driver.Table.Watch(n)
 		switch {
-		case v.HasKey():
+		case j.isIn(v):
 			return nil
 		case err != nil:
 			return err
-		case v.IsJoined():
+		case v.IsJoined() && (r == nil || !j.isApplicant()):
 		case r == nil:
 			return ErrCanceled
 		case j.Refusal(r) != nil:
 			return j.Refusal(r)
 		}
 		var poll <-chan time.Time
-		if j.cfg.Secondary {
+		if j.cfg.Secondary || v.HasKey() {
 			poll = time.After(time.Second)
 		}
 		select {
@@ -231,7 +241,8 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 	j.hasAny.Store(len(all) > 0 || err != nil)
 	var waiting []*invite.Join
 	for _, r := range all {
-		if v := j.cfg.Driver.Table.Get(NameOf(&r.Link)); v.IsJoined() && v.Epoch() > r.Left { // another process may have left
+		v := j.cfg.Driver.Table.Get(NameOf(&r.Link))
+		if v.IsJoined() && v.Epoch() > r.Left && !j.isApplicant() { // another process may have left
 			j.report(j.stored.DeleteJoin(j.cfg.Life, r.Link.Owner, r.Link.Group))
 		} else if j.Refusal(r) == nil {
 			waiting = append(waiting, r)

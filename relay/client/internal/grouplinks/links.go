@@ -73,8 +73,10 @@ func New(ctx context.Context, cfg *Config) (Links, error) {
 	joiner := &Joiner{cfg: cfg, stored: cfg.Invitations, turn: groupdriver.NewLock()}
 	joiner.hasAny.Store(len(requests) > 0)
 	joiner.notify()
+	book := newBook(cfg)
 	desk := &Desk{
-		cfg: cfg, driver: cfg.Driver, book: newBook(cfg), joins: joiner,
+		cfg: cfg, driver: cfg.Driver, book: book, joins: joiner,
+		passes:  &passKeeper{cfg: cfg, book: book, turn: groupdriver.NewLock()},
 		letters: make(chan *deskLetter, 2*cfg.Window), turn: groupdriver.NewLock(),
 	}
 	return Links{desk, joiner}, nil
@@ -84,7 +86,7 @@ func New(ctx context.Context, cfg *Config) (Links, error) {
 func (l Links) Start() {
 	cfg := l.Desk.cfg
 	cfg.Driver.Tasks.Start(l.Desk.run)
-	cfg.Driver.Tasks.Start(l.Desk.book.run)
+	cfg.Driver.Tasks.Start(l.Desk.keepRelayCurrent)
 	if !cfg.Secondary {
 		cfg.Driver.Tasks.Start(l.Joiner.run)
 	}

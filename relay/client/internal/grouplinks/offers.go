@@ -112,6 +112,9 @@ func (d *Desk) NewLink(ctx context.Context, n groupdriver.Name, o Options, addre
 		return nil, err
 	}
 	err = d.book.share(ctx)
+	if err == nil {
+		err = d.passes.sync(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +189,7 @@ func (d *Desk) finishRevoking(ctx context.Context, secret invite.Secret) error {
 			return err
 		}
 	}
-	return nil
+	return d.passes.sync(ctx)
 }
 
 // Waiting returns the requests that wait for approval, oldest first.

@@ -1,0 +1,154 @@
+package brep
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
+	"github.com/sotto-relay/sotto/internal/wire/role"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/guests"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// An applicant is a session that a pass has admitted, and that may only ask the pass's maker to join (spec guests.md).
+// This file lists what it may do, so that whatever is added to the dialect later is closed to it.
+
+// maxRequestLetter is more than the payload of any request to join.
+const maxRequestLetter = 1024
+
+const reasonApplicant = "you can only ask to join until the maker of your invitation link has let you in"
+
+var (
+	errApplicant = &relay.Refusal{Code: relay.CodeDenied, Reason: reasonApplicant}
+	errPassV1    = &relay.Refusal{Code: relay.CodeNotAuthenticated, Reason: passwire.RefusalPrefix + "link works only with handshake v2"}
+	errNoGuests  = &relay.Refusal{
+		Code:   relay.CodeNotAuthenticated,
+		Reason: passwire.RefusalPrefix + "link is not enough for this relay, which admits no guests; ask its operator for a token",
+	}
+	errStandingChanged = &relay.Refusal{Code: relay.CodeGoingAway, RetryAfter: time.Millisecond}
+)
+
+// claimAsUserOrGuest is Port.Claim for a client that may be a guest, or have a pass as its token.
+func (s *session) claimAsUserOrGuest(claim relay.Claim) error {
+	server, conn := host.Of(s.port)
+	connectionToken, _ := s.port.Info().Value(transport.TokenKey).(string)
+	var pass, passID string
+	if token := cmp.Or(claim.Token, connectionToken); passwire.IsPass(token) {
+		pass, passID = token, passwire.ID(token)
+	}
+	if server.Guests != nil && !claim.Weak {
+		conn.AdmitGuests(pass, passID)
+		if pass != "" || server.Guests.StageOf(s.key) == guests.Applicant {
+			claim.Selects = s.selectsForApplicant(claim.Selects)
+		}
+	}
+	err := s.port.Claim(claim)
+	if err == nil {
+		s.isApplicant = s.standing().Stage == guests.Applicant
+		return nil
+	}
+	switch {
+	case pass == "" || !isRejection(err):
+		return err
+	case server.Guests == nil:
+		return errNoGuests
+	case claim.Weak:
+		return errPassV1
+	}
+	return err
+}
+
+// isRejection reports whether a login has failed for want of credentials, rather than by a ban or a failure.
+func isRejection(err error) bool { return relay.AsRefusal(err).Code == relay.CodeNotAuthenticated }
+
+func (c *peerConn) standing() guests.Standing {
+	_, conn := host.Of(c.port)
+	standing, _ := conn.Invitation()
+	return standing
+}
+
+// selectsForApplicant leaves the letters of everybody but the maker in an applicant's inbox. selects may be nil.
+func (s *session) selectsForApplicant(selects func(*relay.Message) bool) func(*relay.Message) bool {
+	return func(m *relay.Message) bool {
+		standing := s.standing()
+		if standing.Stage == guests.Applicant && m.From.Name != string(standing.Inviter[:]) {
+			return false
+		}
+		return selects == nil || selects(m)
+	}
+}
+
+// receiveFromApplicant takes a frame after the handshake.
+func (s *session) receiveFromApplicant(ctx context.Context, f *frame.Brep, msg []byte) error {
+	switch f.Type {
+	case frame.TypePing, frame.TypePong, frame.TypeAck, frame.TypeSkip:
+		return s.receiveExtended(ctx, f, msg)
+	case frame.TypeNodeInfo: // clients ask for other relays by themselves
+		return nil
+	}
+	server, _ := host.Of(s.port)
+	if server.Guests.StageOf(s.key) != guests.Applicant { // a refusal would make the client give up what it may do now
+		return errStandingChanged
+	}
+	switch f.Type {
+	case frame.TypeRequest:
+		s.handler().handle(ctx, f)
+	case frame.TypeSealed:
+		return s.forwardRequestToJoin(f, msg)
+	default:
+		s.replyError(f.ID, errApplicant.Code, errApplicant.Reason)
+	}
+	return nil
+}
+
+// forwardRequestToJoin forwards a letter that could be a request to join, as far as the relay can tell.
+func (s *session) forwardRequestToJoin(f *frame.Brep, msg []byte) error {
+	server, _ := host.Of(s.port)
+	standing, err := server.Guests.Standing(s.key)
+	sealed, decodeErr := frame.DecodeSealed(f.Payload)
+	isRequest := decodeErr == nil && sealed.KeyID == [8]byte{} && len(f.Payload) <= maxRequestLetter &&
+		f.Flags&frame.FlagEphemeral == 0 && [32]byte(f.Payload) == standing.Inviter
+	switch {
+	case err != nil:
+		s.replyError(f.ID, relay.CodeDenied, err.Error())
+	case !isRequest:
+		s.replyError(f.ID, errApplicant.Code, errApplicant.Reason)
+	case !server.Guests.AllowLetter(s.key):
+		s.replyError(f.ID, relay.CodeQuota, "you have asked to join too often; wait for the maker of your invitation link")
+	default:
+		return s.forwardSealed(f, msg)
+	}
+	return nil
+}
+
+// checkApplicantVerb returns nil if an applicant may use a verb. It needs its cards, so that the maker can seal the group's
+// key to them.
+func checkApplicantVerb(verb string) error {
+	switch verb {
+	case "capabilities", "put_card", logs.PutLastingVerb, role.ClaimVerb:
+		return nil
+	case "attach": // clients send it by themselves, and take this answer silently
+		return unavailable(reasonApplicant)
+	}
+	return errApplicant
+}
+
+// restrictFeatures removes the features that an applicant cannot use.
+func restrictFeatures(answer *frame.Capabilities) {
+	offered := answer.Features
+	answer.Features, answer.Unavailable = nil, make(map[string]string)
+	for _, feature := range offered {
+		switch feature {
+		case "receipts", "cards", "durable":
+			answer.Features = append(answer.Features, feature)
+		default:
+			answer.Unavailable[feature] = reasonApplicant
+		}
+	}
+	answer.Features = append(answer.Features, passwire.ApplicantFeature)
+}

@@ -1,0 +1,284 @@
+package relay
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/guests"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// This file admits the keys that Server.Authenticate has refused, but that a user has invited (spec guests.md). Only a
+// dialect that restricts applicants can ask for that, through host.Conn.AdmitGuests.
+
+const (
+	guestSweepInterval = time.Hour
+	guestRetryInterval = time.Second // while the State cannot be read
+
+	// applicantGrace is how long an applicant stays connected after its pass has ended. The maker's answer may be under way.
+	applicantGrace = 5 * time.Second
+
+	guestBasis      = "sotto-guest-v1" // the Permit.Basis of every key that the table admits
+	promotedSponsor = "sotto-user-v1:" // followed by a promoted user's key in hex
+)
+
+// errAdded makes a client log in again, and repeat what it could not do as an applicant.
+var errAdded = &Refusal{Code: CodeGoingAway, Reason: "the invitation has changed; log in again", RetryAfter: time.Millisecond}
+
+// guestDoor decides on guests and applicants, and ends their sessions when they are no longer admitted.
+type guestDoor struct {
+	server *Server
+	table  *guests.Table
+}
+
+func (s *Server) buildGuests() {
+	if s.Authenticate == nil || s.AuthenticateSponsor == nil {
+		return
+	}
+	d := &guestDoor{server: s}
+	d.table = guests.NewTable(guests.Config{
+		State: s.State, Limit: s.limits.Guests, Log: s.log,
+		Sync:       func() error { return s.backend.node.syncBans() },
+		KeyChanged: d.keyChanged, PassChanged: d.recheckApplicants,
+	})
+	s.guests = d
+	s.host.Guests = &host.Guests{Table: d.table, Sponsor: d.describeSponsor}
+}
+
+// loadOrRetry reads the guests of a single server, and keeps trying in the background if that fails. d may be nil.
+func (d *guestDoor) loadOrRetry() {
+	if d == nil {
+		return
+	}
+	s := d.server
+	err := d.table.Load(s.ctx, nil)
+	if err == nil {
+		return
+	}
+	s.log.Error("cannot read the guests from the state store; none is admitted until that succeeds", "err", err)
+	s.tasks.Repeat(guestRetryInterval, func(time.Duration) {
+		if err != nil {
+			err = d.table.Load(s.ctx, nil)
+		}
+	})
+}
+
+// WatchGuests loads the guests for a new membership, and follows their changes.
+func (e *clusterEvents) WatchGuests(ctx context.Context, m *membership.Membership) error {
+	if e.guests == nil {
+		return nil
+	}
+	return e.guests.table.Load(ctx, m.Watches.Watch)
+}
+
+func (d *guestDoor) sweep(time.Duration) {
+	err := d.table.Sweep(d.server.ctx)
+	if err != nil {
+		d.server.host.StoreFailed(fmt.Errorf("cannot delete expired passes: %w", err))
+	}
+}
+
+// An invitation is what a session that may be a guest's has presented.
+type invitation struct {
+	pass   string // the token, if that is a pass
+	passID string
+}
+
+// hook returns the function that is consulted in place of Server.Authenticate.
+func (d *guestDoor) hook(in invitation) authenticator {
+	return func(ctx context.Context, c Credentials) (Permit, error) {
+		key, _ := c.Address.Key()
+		if c.Token == in.pass {
+			c.Token = ""
+		}
+		_, err := d.table.Standing(key)
+		c.Invited = in.passID != "" || err != guests.ErrStranger
+		permit, err := d.server.Authenticate(ctx, c)
+		if err == nil || !c.Invited || !isRejection(AsRefusal(err)) {
+			return permit, err
+		}
+		permit, guestErr := d.admit(ctx, key, in.passID)
+		if guestErr == guests.ErrStranger || c.Token != "" && isGuestRefusal(guestErr) {
+			return Permit{}, err
+		}
+		return permit, guestRefusal(guestErr)
+	}
+}
+
+// isRejection reports whether a refusal is a decision, rather than a failure to decide.
+func isRejection(r *Refusal) bool { return r.Code == CodeNotAuthenticated || r.Code == CodeDenied }
+
+func isGuestRefusal(err error) bool { return errors.As(err, new(guests.Refusal)) }
+
+// guestRefusal returns an error of the table as the peer may see it.
+func guestRefusal(err error) error {
+	switch {
+	case err == nil || errors.As(err, new(*Refusal)):
+		return err
+	case isGuestRefusal(err):
+		return &Refusal{Code: CodeNotAuthenticated, Reason: err.Error()}
+	case errors.Is(err, inbox.ErrStorageFull):
+		return &Refusal{Code: CodeStorageFull, Reason: "the relay has no room to store another guest"}
+	}
+	return &Refusal{Code: CodeOverloaded, Close: transport.CloseTryLater, Reason: "the relay cannot check its guests now", Err: err}
+}
+
+// admit returns the permit of a key that may have presented the pass with an ID. A guest needs no pass.
+func (d *guestDoor) admit(ctx context.Context, key guests.Key, passID string) (Permit, error) {
+	seen := d.table.StageOf(key)
+	permit, err := d.permitOfEntry(ctx, key)
+	isOut := err == guests.ErrStranger || isGuestRefusal(err)
+	if passID == "" || !isOut && permit.guest.Stage != guests.Applicant {
+		return permit, err
+	}
+	offered, err := d.table.Offer(key, passID)
+	if err == nil {
+		_, err = d.permit(ctx, key, offered)
+	}
+	if err == nil {
+		err = d.table.Present(ctx, key, passID, seen)
+	}
+	if err != nil {
+		return Permit{}, err
+	}
+	return d.permitOfEntry(ctx, key)
+}
+
+func (d *guestDoor) permitOfEntry(ctx context.Context, key guests.Key) (Permit, error) {
+	standing, err := d.table.Standing(key)
+	if err != nil {
+		return Permit{}, err
+	}
+	return d.permit(ctx, key, standing)
+}
+
+// permit returns the terms for a standing. A guest has those of its sponsor, except that it cannot invite.
+func (d *guestDoor) permit(ctx context.Context, key guests.Key, standing guests.Standing) (Permit, error) {
+	if standing.Stage == guests.User {
+		permit := promotedPermit(key)
+		permit.guest = standing
+		return permit, nil
+	}
+	permit, err := d.checkSponsor(ctx, standing.Sponsor, standing.Inviter)
+	if err != nil {
+		return Permit{}, err
+	}
+	permit.Subject = string(standing.Stage) + " of " + permit.Subject
+	permit.Sponsor, permit.Basis, permit.guest = "", guestBasis, standing
+	if standing.Stage == guests.Applicant {
+		if d.server.admission.Bans().HasAddress(KeyAddress(standing.Inviter)) {
+			return Permit{}, guests.ErrEnded
+		}
+		permit.Topics, permit.Groups = new(TopicPermissions), new(GroupPermissions)
+		permit.Logs, permit.Files = new(LogPermissions), new(FilePermissions)
+	}
+	return permit, nil
+}
+
+func promotedPermit(key guests.Key) Permit {
+	return Permit{Basis: guestBasis, Sponsor: promotedSponsor + hex.EncodeToString(key[:])}
+}
+
+// checkSponsor returns the present permit of the credential with which a key has invited somebody, or guests.ErrEnded.
+func (d *guestDoor) checkSponsor(ctx context.Context, sponsor string, inviter guests.Key) (permit Permit, err error) {
+	if strings.HasPrefix(sponsor, promotedSponsor) {
+		if d.table.StageOf(inviter) != guests.User {
+			return Permit{}, guests.ErrEnded
+		}
+		permit = promotedPermit(inviter)
+	} else {
+		permit, err = d.server.AuthenticateSponsor(ctx, sponsor)
+	}
+	if err != nil && !isRejection(AsRefusal(err)) {
+		return Permit{}, err
+	}
+	bans := d.server.admission.Bans()
+	isKeyBanned := permit.TokenID == "" && bans.HasAddress(KeyAddress(inviter)) // the key is the credential then
+	hasExpired := !permit.Expires.IsZero() && !time.Now().Before(permit.Expires)
+	if err != nil || isKeyBanned || hasExpired || bans.HasPermit(permit.Subject, permit.TokenID) {
+		return Permit{}, guests.ErrEnded
+	}
+	if permit.Subject == "" {
+		permit.Subject = "key " + hex.EncodeToString(inviter[:4])
+	}
+	return permit, nil
+}
+
+// describeSponsor implements host.Guests.Sponsor.
+func (d *guestDoor) describeSponsor(ctx context.Context, e guests.Entry) (subject string, err error) {
+	permit, err := d.checkSponsor(ctx, e.Sponsor, guests.Key(e.Inviter))
+	return permit.Subject, err
+}
+
+// checkPush refuses a push to a device that was admitted as a guest, unless it still would be. d may be nil.
+func (d *guestDoor) checkPush(ctx context.Context, info PushInfo) error {
+	if d == nil {
+		return &Refusal{Code: CodeDenied}
+	}
+	key, _ := info.To.Key()
+	permit, err := d.permitOfEntry(ctx, key)
+	if err == guests.ErrStranger || permit.guest.Stage == guests.Applicant {
+		return &Refusal{Code: CodeDenied}
+	}
+	return guestRefusal(err)
+}
+
+func (d *guestDoor) keyChanged(key guests.Key, was guests.Stage) {
+	if was == guests.User {
+		d.recheckAll() // its guests end with it
+		return
+	}
+	d.recheck(0, func(_ guests.Stage, a Address) bool { return a == KeyAddress(key) })
+	d.recheckApplicants() // the sponsor may have no room for them now
+}
+
+func (d *guestDoor) recheckApplicants() {
+	d.recheck(applicantGrace, func(stage guests.Stage, _ Address) bool { return stage == guests.Applicant })
+}
+
+// recheckAll is also called after each new ban, which may be that of a sponsor. d may be nil.
+func (d *guestDoor) recheckAll() {
+	if d != nil {
+		d.recheck(0, func(guests.Stage, Address) bool { return true })
+	}
+}
+
+// recheck asks about the selected sessions of guests and applicants again, after a delay and in the background.
+func (d *guestDoor) recheck(delay time.Duration, selected func(guests.Stage, Address) bool) {
+	s := d.server
+	if !s.tasks.Begin() {
+		return
+	}
+	go func() {
+		defer s.tasks.End()
+		select {
+		case <-time.After(delay):
+		case <-s.tasks.Closed():
+			return
+		}
+		s.reauthenticate(func(p *Port) bool {
+			permit, address := p.auth.settled()
+			return permit.guest.Stage != "" && selected(permit.guest.Stage, address)
+		})
+	}()
+}
+
+// AdmitGuests implements host.Conn.
+func (c hostConn) AdmitGuests(pass, passID string) {
+	if c.server.guests != nil {
+		c.auth.hook = c.server.guests.hook(invitation{pass, passID})
+	}
+}
+
+// Invitation implements host.Conn.
+func (c hostConn) Invitation() (standing guests.Standing, sponsor string) {
+	permit := c.auth.current()
+	return permit.guest, permit.Sponsor
+}
