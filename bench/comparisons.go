@@ -36,11 +36,12 @@ var (
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
+	privateTable = &table{"", "A private relay", "server", "token"}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
 		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
-		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable, deviceTable, ntfyTable,
+		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable, deviceTable, ntfyTable, privateTable,
 	}
 )
 
@@ -210,6 +211,9 @@ var comparisons = []comparison{
 	}},
 	{routingTable, "logins/s", logins(rawNATS{nkeys: true}), []row{
 		{"WebSocket logins, against NKeys", logins(rawBrep{})},
+	}},
+	{privateTable, "logins/s", privateLogins(false), []row{
+		{"logins as a guest", privateLogins(true)},
 	}},
 	{routingTable, latencyUnit, latency(rawNATS{}, 0.5), []row{
 		{"latency, median", latency(rawBrep{}, 0.5)},

@@ -77,6 +77,12 @@ func adminCommand() *cli.Command {
 			Flags:  []cli.Flag{cli.Bool("discard-unreadable", "first delete any damaged bans; while there are some, the relay admits nobody").Rare()},
 			Action: adminAction((*manage.Admin).Bans),
 		}, {
+			Name: "guests", Summary: "list, remove or promote those whom invitation links have admitted",
+			Examples: []cli.Example{
+				{Comment: "Show the guests of a relay that runs with --guests.", Line: "sotto admin guests list --admin admin.sock"},
+			},
+			Commands: guestCommands(),
+		}, {
 			Name: "inbox", Summary: "list or delete stored messages",
 			Examples: []cli.Example{
 				{Comment: "Show who has stored messages.", Line: "sotto admin inbox list --admin admin.sock"},
@@ -211,4 +217,28 @@ func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 	}
 	a.Timeout, err = timeout(cmd)
 	return a, err
+}
+
+func guestCommands() []*cli.Command {
+	return []*cli.Command{{
+		Name: "list", Aliases: []string{"ls"}, Summary: "list the guests, oldest first",
+		Examples: []cli.Example{
+			{Comment: "Show who was invited, and by whom.", Line: "sotto admin guests list --admin admin.sock"},
+		},
+		Description: "A guest has ended if its sponsor, which is its inviter's token or key, is banned or no longer listed.",
+		Action:      adminAction((*manage.Admin).ListGuests),
+	}, {
+		Name: "remove", Aliases: []string{"rm"}, Summary: "forget a guest, and end its sessions", ArgsUsage: "KEY",
+		Examples: []cli.Example{
+			{Comment: "Remove the guest whose address is $KEY.", Line: `sotto admin guests remove "$KEY" --admin admin.sock`},
+		},
+		Description: "It stays in its groups, and an open link can admit it again, unless you ban it.",
+		Action:      adminAction((*manage.Admin).RemoveGuest),
+	}, {
+		Name: "promote", Summary: "make a guest a full user, who needs no sponsor and can invite", ArgsUsage: "KEY",
+		Examples: []cli.Example{
+			{Comment: "Promote the guest whose address is $KEY.", Line: `sotto admin guests promote "$KEY" --admin admin.sock`},
+		},
+		Action: adminAction((*manage.Admin).PromoteGuest),
+	}}
 }

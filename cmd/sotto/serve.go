@@ -137,6 +137,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 	if o.Log, err = console.NewLogger(cmd.Console.Stderr, cmd.String("log-level"), cmd.String("log-format")); err != nil {
 		return o, err
 	}
+	o.Guests = cmd.Bool("guests")
 	if o.Access, err = parseAccess(cmd, o.Log); err != nil {
 		return o, err
 	}

@@ -30,6 +30,9 @@ func parseAccess(cmd *cli.Context, log *slog.Logger) (config *access.Config, err
 	if !takesJWTs && jwt != (access.JWTConfig{}) {
 		return nil, errors.New("--jwt-claim, --jwt-deny-unlisted, --jwt-issuer and --jwt-audience require --jwt-key, --jwt-secret or --jwks")
 	}
+	if cmd.Bool("guests") && len(files.Keys)+len(files.Tokens) == 0 {
+		return nil, errors.New("--guests requires --tokens or --allow, because only users with a listed token or key can invite guests")
+	}
 	if takesJWTs || len(files.Keys)+len(files.Tokens) > 0 {
 		config = &access.Config{More: &files, JWT: jwt, Logger: log}
 	}

@@ -100,6 +100,7 @@ func accessFlags() []cli.Flag {
 		cli.Repeatable("jwt-audience", "admit only JWTs whose audience (aud) includes `NAME` (default: only those without an audience)"),
 		cli.Repeatable("jwt-claim", "admit only JWTs with the claim `NAME=VALUE`; values for the same NAME are alternatives").Merged(), // one more condition must not remove those of --config
 		cli.Bool("jwt-deny-unlisted", "let a JWT use only the topics, rooms, games and blind keys that it lists"),
+		cli.Bool("guests", "let the invitation links of users with a listed key or token admit their holders"),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -127,6 +128,12 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		remedy = "check --token, any --header that the proxy requires, and the URL in " + r.Source
 	case closed == nil:
 		return "", ""
+	case closed.Code == frame.CodeNotAuthenticated && strings.HasPrefix(closed.Reason, passwire.RefusalPrefix):
+		cause, remedy, _ := strings.Cut(closed.Reason, "; ")
+		if strings.HasSuffix(remedy, "a token") {
+			remedy += "; " + r.tokenRemedy()
+		}
+		return "does not let you in: " + cause, cmp.Or(remedy, "ask for a new link")
 	case closed.Code == frame.CodeNotAuthenticated && strings.HasSuffix(closed.Reason, "has expired"):
 		return fmt.Sprintf("does not accept the token any longer (%q)", closed.Reason), "get a new one"
 	case closed.Code == frame.CodeDenied && strings.HasSuffix(closed.Reason, "by the operator"): // sotto admin
@@ -139,12 +146,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		remedy = "check that --token or SOTTO_TOKEN has the whole token, or ask the relay's operator for a new one"
 	case closed.Code == frame.CodeNotAuthenticated:
 		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
-		remedy = "give a token with --token"
-		if !r.foreign {
-			remedy += " or SOTTO_TOKEN"
-		} else if len(r.withheld) == 0 {
-			remedy += ", or in SOTTO_TOKEN together with SOTTO_RELAY=" + r.Address
-		}
+		remedy = r.tokenRemedy()
 		if !strings.HasSuffix(closed.Reason, "; a token is required") { // which says that the relay lists no keys
 			remedy += ", or " + keyRemedy
 		}
@@ -158,6 +160,17 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 			strings.Join(r.withheld, ", "), r.Address, remedy)
 	}
 	return problem, remedy
+}
+
+// tokenRemedy says how to give the relay a token.
+func (r *Remote) tokenRemedy() string {
+	remedy := "give a token with --token"
+	if !r.foreign {
+		remedy += " or SOTTO_TOKEN"
+	} else if len(r.withheld) == 0 {
+		remedy += ", or in SOTTO_TOKEN together with SOTTO_RELAY=" + r.Address
+	}
+	return remedy
 }
 
 // ExplainRefusal is like Refusal, but returns an error, or nil.

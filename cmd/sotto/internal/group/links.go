@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -53,11 +56,22 @@ func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
 		if s.account.IsLoopback() {
 			s.Console.Warnf("the link works only on this machine, because the relay's address is %s", s.account.Address)
 		}
-		if s.account.HasToken() {
-			s.Console.Warnf("the link has no token for the relay; newcomers need one of their own")
-		}
+		s.checkPass(ctx)
 		return s.print(linkResult{l.URL(), l.ID, linkStatus[nil], l.Expires.UTC(), terms.Uses, 0, l.Approval}, "%s", l.URL())
 	})
+}
+
+// checkPass warns if a new link does not let its holder into a private relay.
+func (s *session) checkPass(ctx context.Context) {
+	const problem = "the link has no token for the relay; newcomers need one of their own"
+	capabilities, err := s.client.Capabilities(ctx)
+	switch {
+	case err == nil && slices.Contains(capabilities.Features, passwire.PassesFeature):
+	case err == nil && capabilities.Unavailable[passwire.PassesFeature] != "":
+		s.Console.Warnf("%s, because %s", problem, capabilities.Unavailable[passwire.PassesFeature])
+	case s.account.HasToken():
+		s.Console.Warnf(problem)
+	}
 }
 
 // Links prints the links that the user has made. If revoke is not empty, it ends the link with that ID, and prints only that.
@@ -116,45 +130,62 @@ func Decide(ctx context.Context, o *Options, newcomer string, approve bool) erro
 	})
 }
 
-// Join presents a link. Unless wait is set, it returns soon even if there is no answer.
+// Join presents a link. Unless wait is set, it returns soon even if there is no answer. If a private relay refuses
+// the login, it tries again with the link's pass.
 func Join(ctx context.Context, o *Options, link *client.Link, wait bool) error {
 	s, err := o.newSession()
 	if err != nil {
 		return err
 	}
 	s.relay, s.relayKey = link.Relay, link.RelayKey
-	return s.run(ctx, func(ctx context.Context, s *session) error {
-		join, err := s.client.JoinGroup(ctx, link, s.As)
-		if err != nil {
-			return err
+	join := func(ctx context.Context, s *session) error { return s.join(ctx, link, wait) }
+	err = s.run(ctx, join)
+	if s.client != nil || !account.IsRefusedLogin(err) || s.account.HasToken() && s.account.Token == "" {
+		return err
+	}
+	hadToken := s.account.HasToken()
+	s.account, s.prepare = nil, func(a *account.Account) { a.Token = link.Pass() }
+	passErr := s.run(ctx, join)
+	if s.client == nil && account.IsRefusedLogin(passErr) && (hadToken || !isAboutInvitation(passErr)) {
+		return err
+	}
+	return passErr
+}
+
+// isAboutInvitation reports whether a relay that knows of passes has given its reason for refusing one.
+func isAboutInvitation(err error) bool { return strings.Contains(err.Error(), passwire.RefusalPrefix) }
+
+func (s *session) join(ctx context.Context, link *client.Link, wait bool) error {
+	join, err := s.client.JoinGroup(ctx, link, s.As)
+	if err != nil {
+		return err
+	}
+	if s.record, err = s.shelf.add(s.account, link.Owner, link.Group, naming{title: link.Name, as: s.As}); err != nil {
+		return err
+	}
+	for s.group == nil {
+		s.account.Watchdog.Allow(answerWait + s.Timeout)
+		brief, cancel := context.WithTimeout(ctx, answerWait)
+		s.group, err = join.Wait(brief)
+		cancel()
+		if err == nil {
+			break
+		} else if brief.Err() != context.DeadlineExceeded || ctx.Err() != nil {
+			return cmp.Or(ctx.Err(), err)
 		}
-		if s.record, err = s.shelf.add(s.account, link.Owner, link.Group, naming{title: link.Name, as: s.As}); err != nil {
+		switch request, err := s.pendingJoin(ctx, s.record); {
+		case err != nil:
 			return err
-		}
-		for s.group == nil {
-			s.account.Watchdog.Allow(answerWait + s.Timeout)
-			brief, cancel := context.WithTimeout(ctx, answerWait)
-			s.group, err = join.Wait(brief)
-			cancel()
-			if err == nil {
-				break
-			} else if brief.Err() != context.DeadlineExceeded || ctx.Err() != nil {
-				return cmp.Or(ctx.Err(), err)
-			}
-			switch request, err := s.pendingJoin(ctx, s.record); {
-			case err != nil:
+		case request == nil: // another session has the answer, and this one is still fetching the group
+			if s.group, err = join.Wait(ctx); err != nil {
 				return err
-			case request == nil: // another session has the answer, and this one is still fetching the group
-				if s.group, err = join.Wait(ctx); err != nil {
-					return err
-				}
-			case !wait:
-				s.Console.Warnf("the request is kept until the link's maker answers; sotto group list shows the result")
-				return s.printGroup(s.record, "waiting", "")
 			}
+		case !wait:
+			s.Console.Warnf("the request is kept until the link's maker answers; sotto group list shows the result")
+			return s.printGroup(s.record, "waiting", "")
 		}
-		return s.arrive(ctx)
-	})
+	}
+	return s.arrive(ctx)
 }
 
 // Accept joins a group to which the user has been added.

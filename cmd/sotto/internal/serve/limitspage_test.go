@@ -224,6 +224,7 @@ var limitTests = map[string]string{
 	"public-file-byte-rate":           "relay/node/TestOutsidersShareTheRates",
 	"public-file-total-byte-rate":     "relay/node/TestOutsidersShareTheRates",
 	"requests of outsiders for files": "relay/node/TestOutsidersCannotStarveMembers",
+	"guests":                          "relay/node/TestGuestsAreCountedAgainstTheirSponsor",
 	"push-bytes":                      "relay/webpush/TestSourcesShareTheTable",
 	"record-bytes":                    "relay/dialect/brep/TestSourcesShareTheRoomForRecords",
 	"log-ttl":                         "relay/dialect/brep/TestLogsExpire",

@@ -180,6 +180,7 @@ func commonLimits() []limit {
 			"room for the records of all identities; by default at most a quarter of the memory, or a 64th without --data",
 			func(l *Limits) any { return &l.Relay.RecordBytes },
 		},
+		{"guests", "guests of one listed key or token, with --guests", func(l *Limits) any { return &l.Relay.Guests }},
 		{"aliases", "rotated routing keys that lead to others", func(l *Limits) any { return &l.Relay.Aliases }},
 		{"purge-interval", "interval between purges of expired messages", func(l *Limits) any { return &l.Relay.PurgeInterval }},
 		{"hook-timeout", "time a policy may take to decide", func(l *Limits) any { return &l.Relay.HookTimeout }},

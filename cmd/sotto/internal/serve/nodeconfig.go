@@ -109,6 +109,7 @@ func (s *Service) configureAccess(c *node.Config) (err error) {
 	if s.Access == nil {
 		return nil
 	}
+	c.Guests = s.Guests
 	if c.Access, err = access.Open(*s.Access); err == nil {
 		s.Log.Info("the relay is private")
 	}

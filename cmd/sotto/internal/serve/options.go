@@ -68,6 +68,7 @@ type Options struct {
 	Audit                             string
 
 	Access *access.Config // nil for a public relay
+	Guests bool
 	Mesh   MeshOptions
 	Limits string   // on or off
 	Limit  []string // each is NAME=VALUE
