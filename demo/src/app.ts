@@ -41,6 +41,8 @@ export class App {
   readonly invites: Invites;
   readonly tables: Tables;
   readonly tokens: Tokens;
+  /** That of the invitation link which the page shows. It is presented only once a relay has refused the client. */
+  private pass: { token: string; relay: string; isInUse: boolean } | undefined;
   private readonly watchers = new Set<Partial<Watcher>>();
 
   private constructor(
@@ -121,7 +123,28 @@ export class App {
   /** Connects to the selected relay with an access token, which is remembered for it. */
   async useToken(token: string): Promise<void> {
     await this.tokens.set(this.url, token);
+    this.pass = undefined;
     this.connect();
+  }
+
+  /** Lets the client log in with an invitation link's pass, if the relay is private and it has nothing better. */
+  offerPass(token: string, relay: string): void {
+    if (this.pass?.token === token) return;
+    this.pass = { token, relay, isInUse: false };
+    if (this.link === 'ended') queueMicrotask(() => this.link === 'ended' && this.tryPass(this.why));
+  }
+
+  /** Starts again with the pass after a refusal, unless that has been tried. It reports whether it does. */
+  private tryPass(why: Error | undefined): boolean {
+    const { pass } = this;
+    const code = (why as { code?: string } | undefined)?.code;
+    if (pass === undefined || pass.isInUse || (code !== 'not-authenticated' && code !== 'denied')) return false;
+    // The page's own relay has served the page that holds the link.
+    const relays = [this.allowed.home, pass.relay].filter((url) => url.startsWith('ws') && URL.canParse(url));
+    if (!relays.some((url) => sameRelay(url, this.url))) return false;
+    [pass.isInUse, pass.relay] = [true, this.url];
+    this.start();
+    return true;
   }
 
   /** Adds a relay to the list if it is new, and connects to it. */
@@ -149,7 +172,7 @@ export class App {
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
       acceptGroup: (owner, id) => this.groups.accepts(owner, id),
-      token: (relay) => this.tokens.get(relay),
+      token: (relay) => (this.pass?.isInUse && this.pass.relay === relay ? this.pass.token : this.tokens.get(relay)),
       lateReceipts: true,
       secondary: false, // the page itself runs in one tab at a time
     }));
@@ -165,6 +188,7 @@ export class App {
     });
     client.on('disconnected', ({ error, retryIn }) => {
       if (client !== this.client || retryIn === Infinity) return;
+      if (retryIn === undefined && this.tryPass(error)) return;
       log.add(`${error.message}${retryIn === undefined ? '' : `; next attempt in ${(retryIn / 1000).toFixed(1)} s`}`, true);
       this.setLink(retryIn === undefined ? 'ended' : 'offline', error);
       return this.leaveForbiddenRelay();

@@ -54,3 +54,39 @@ test('the page asks for a token, remembers it, and gives it to no other relay', 
   });
   assert.match(refusal, /option headers needs a WebSocket/);
 });
+
+test('one link lets a fresh browser into a private relay, and then admits nobody else', options, async (t) => {
+  const token = 's3cret-0123456789abcdef';
+  const tokens = join(scratch(), 'tokens');
+  writeFileSync(tokens, token, { mode: 0o600 });
+  const relay = new Relay(buildSotto(), ['--tokens', tokens, '--guests']);
+  const [chromium] = await Promise.all([launch(), relay.start()]);
+  t.after(() => chromium.close().then(() => relay.stop()));
+  const visit = async (url) => {
+    const page = await chromium.newPage({ viewport: { width: 390, height: 760 } });
+    await page.goto(url);
+    return page;
+  };
+  const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
+
+  const ann = await visit(`${relay.url}#/groups`);
+  await ann.getByLabel('Access token').fill(token);
+  await click(ann, 'Connect');
+  await ann.getByLabel('Group name').fill('Family');
+  await click(ann, 'Create');
+  await click(ann, 'Make a link');
+  const link = await ann.getByRole('status', { name: 'Invitation link' }).textContent();
+
+  const bob = await visit(link);
+  await bob.getByLabel('Your name').first().fill('Bob');
+  await click(bob, 'Join');
+  await bob.getByLabel('Message', { exact: true }).fill('hello');
+  await bob.keyboard.press('Enter');
+  await ann.getByText('hello').first().waitFor({ state: 'attached' });
+  assert.equal(await bob.locator('#alerts').textContent(), '');
+  await bob.reload();
+  await bob.locator('#link[data-link="connected"]').waitFor();
+
+  const late = await visit(link);
+  await late.getByText('The invitation link has been used up; ask for a new one.').waitFor();
+});

@@ -1,6 +1,6 @@
 // The newcomer's side of invitation links: the question before joining, and the requests that wait or were refused.
 
-import { JoinError, type Link, parseLink, type PendingJoin } from '../../../sdk/js/src/links/index.js';
+import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey } from '../text.js';
@@ -67,6 +67,7 @@ export class JoinView {
       return h('section', { class: 'card stack' }, h('h2', {}, 'This link does not work'), problem, button('Dismiss', () => this.forget(), { class: 'quiet' }));
     }
     this.link = link;
+    this.app.offerPass(passOf(link), link.relay);
     const name = h('input', { id: 'join-as', required: true, autocomplete: 'nickname', maxlength: 40, value: groups.name });
     const submit = (e: Event): void => {
       e.preventDefault();

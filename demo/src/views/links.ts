@@ -15,6 +15,7 @@ export class LinksView {
   readonly element: HTMLElement;
   readonly requests = h('ul', { class: 'people', 'aria-label': 'Requests to join' });
   private readonly list = h('ul', { class: 'stack links', 'aria-label': 'Invitation links' });
+  private readonly warning = h('p', { class: 'problem', role: 'status' });
   private revision = -1;
   private listed = '';
 
@@ -26,13 +27,16 @@ export class LinksView {
     const make = async () => {
       await app.groups.connectedClient();
       const page = location.origin + location.pathname;
-      return app.invites.links.create(chat.group!, { name: chat.record.title, uses: +uses.value, lifetime: +days.value * day, approval: approval.checked, page });
+      const terms = { name: chat.record.title, uses: +uses.value, lifetime: +days.value * day, approval: approval.checked, page };
+      await app.invites.links.create(chat.group!, terms);
+      const reason = await app.invites.links.whyNoPass();
+      this.warning.textContent = reason === undefined ? '' : `The link works only for people who can already use this relay: ${reason}.`;
     };
     this.element = h('div', { class: 'stack' }, h('h3', {}, 'Invite by link'),
       h('p', { class: 'actions' }, uses, days, h('span', { class: 'composer-row' }, approval, h('label', { for: 'approval' }, 'Ask me first')),
         button('Make a link', () => attempt(make), { class: 'primary' })),
       h('p', { class: 'muted small' }, 'People get in when this page is next open, and see the earlier messages. Removing a member ends all links.'),
-      this.list);
+      this.warning, this.list);
   }
 
   async draw(): Promise<void> {

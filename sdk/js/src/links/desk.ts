@@ -8,6 +8,7 @@ import { admins, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../
 import { parseGroupName } from '../groups/name.js';
 import type { Book } from './book.js';
 import { encodeLinkLetter, type LinkLetter } from './format.js';
+import type { Passes } from './passes.js';
 import { idOf } from './record.js';
 import {
   added, type Applicant, applicantOf, isAhead, type JoinRequest, judge, maxDelay, type Offer, type Refusal, type Verdict,
@@ -47,6 +48,7 @@ export class Desk {
   constructor(
     private readonly client: Client,
     private readonly book: Book,
+    private readonly passes: Passes,
     private readonly onRequest: (r: JoinRequest, admitted: boolean) => void,
   ) {}
 
@@ -105,6 +107,7 @@ export class Desk {
     this.book.checkRevokedForAll(offer);
     const state = this.stateOf(offer.terms.group);
     for (const a of waiting) if (!has(state, a.key)) await this.refuse(offer, a, 'revoked');
+    await this.passes.sync();
   }
 
   /** Stores a verdict before acting on it. After a crash, the repeated request gets the same. */
@@ -137,12 +140,14 @@ export class Desk {
 
   /** Adds a key, unless the group has left the epoch in which that was decided. */
   private async admit(offer: Offer, a: Applicant, inEpoch: number): Promise<void> {
+    await this.passes.addGuest(offer, a.key); // first, so that no member is left outside the relay
     const group = parseGroupName(offer.terms.group);
     const { err, failures } = await this.client.groupKeys.request(group, { op: 'add', keys: [a.key], epoch: inEpoch });
     if (reasonOf(err) === 'newEpoch') throw new InDoubt();
     if (err !== undefined) throw err;
     for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
     await this.book.change(offer, (o) => withApplicant(o, added(a)));
+    await this.passes.sync().catch((err: unknown) => this.client.groupKeys.report(err));
   }
 }
 

@@ -54,7 +54,8 @@ export class Joiner {
     if (relay !== terms.relayKey) throw new SottoError('not-here', `the invitation link is for another relay, whose key is ${terms.relayKey}; connect to the one that it names`);
     const join: Join = { version: 1, terms: { ...terms, expires: terms.expires.getTime() }, name, nonce: random(8), made: client.groupKeys.login.now() };
     // It may have been removed while it was away.
-    if (isJoined(this.stateOf(terms.group)) && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
+    const isListed = isJoined(this.stateOf(terms.group)) && !this.isApplicant();
+    if (isListed && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
     if (join.made > join.terms.expires) throw new JoinError('expired');
     await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
     await this.share(terms.group, true, signal);
@@ -89,7 +90,7 @@ export class Joiner {
       let isChanged = await edit?.();
       const joins = new Map<string, Join>();
       for (const [name, stored] of (await storage.list(prefix)) as [string, Join][]) {
-        const hasJoined = hasKey(this.stateOf(stored.terms.group));
+        const hasJoined = this.isIn(stored.terms.group);
         const join: Join = !stored.refusal && isForgotten(stored, this.client.groupKeys.login.now()) ? { ...stored, refusal: 'expired' } : stored;
         if (hasJoined || join !== stored) await (hasJoined ? storage.delete(name) : storage.set(name, join));
         if (!hasJoined) joins.set(join.terms.group, join);
@@ -143,6 +144,16 @@ export class Joiner {
     return this.client.groupKeys.options.send(maker, encodeLinkLetter({ kind: 'request', group, nonce, secret, name }), { id, toIdentity: true, quiet: isRepeat });
   }
 
+  /** Reports whether a pass has admitted the client (spec guests.md). Even a member has to ask then. */
+  private isApplicant(): boolean {
+    return this.client.links.link?.offers('applicant') === true;
+  }
+
+  /** Reports whether the client has a group's key, and may use the relay. */
+  private isIn(group: string): boolean {
+    return hasKey(this.stateOf(group)) && !this.isApplicant();
+  }
+
   private stateOf(group: string) {
     return this.client.groupKeys.table.get(parseGroupName(group))?.state;
   }
@@ -160,7 +171,7 @@ export class Joiner {
   }
 
   private async wait(group: string, signal?: AbortSignal): Promise<Group> {
-    while (!hasKey(this.stateOf(group))) {
+    while (!this.isIn(group)) {
       const [join, stopped] = [this.joins?.get(group), this.client.logPort.stopped()];
       if (join === undefined) throw new SottoError('cancelled', 'the request to join was cancelled');
       if (join.refusal) throw new JoinError(join.refusal);

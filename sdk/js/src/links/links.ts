@@ -15,10 +15,12 @@ import { readKey, readURL } from '../input.js';
 import { sleep } from '../pacer.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
+import { whyUnavailable } from '../unsupported.js';
 import { Book } from './book.js';
 import { compare, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
 import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf, withSecret } from './format.js';
 import { Joiner, type PendingJoin } from './joiner.js';
+import { Passes } from './passes.js';
 import { idOf } from './record.js';
 import {
   isKnownToHaveEnded, JoinError, type JoinRequest, type Offer, type Refusal, type StoredOffer, termsOf, used,
@@ -85,6 +87,7 @@ export class Links extends Emitter<LinkEvents> {
   private readonly book: Book;
   private readonly desk: Desk;
   private readonly joiner: Joiner;
+  private readonly passes: Passes;
   private readonly turns = new Turns();
   private readonly stopped = new AbortController();
 
@@ -98,14 +101,17 @@ export class Links extends Emitter<LinkEvents> {
       this.emit('change', undefined);
     };
     this.book = new Book(client, change, this.stopped.signal);
-    this.desk = new Desk(client, this.book, (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r));
+    this.passes = new Passes(client, this.book);
+    this.desk = new Desk(client, this.book, this.passes, (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r));
     this.joiner = new Joiner(client, { change, joined: (group) => this.emit('joined', group), refused: (join) => this.emit('refused', join) });
     const review = (): Promise<void> => this.joiner.review().catch((err: unknown) => client.groupKeys.report(err));
     channel?.addEventListener('message', () => void review().then(() => this.emit('change', undefined)));
     this.on('error', (err) => client.groupKeys.report(err));
     client.on('connected', review);
-    client.on('connected', () => this.book.inBackground(this.book.share()));
-    if (client.connected) this.book.inBackground(this.book.share());
+    const share = (): void => this.book.inBackground(this.book.share().then(() => this.passes.sync()));
+    client.on('connected', share);
+    if (client.connected) share();
+    this.on('change', () => this.book.inBackground(this.passes.sync()));
     client.on('group', review);
     for (const event of ['groupMembers', 'groupRemoved'] as const) client.on(event, () => this.emit('change', undefined));
     client.on('disconnected', ({ error, retryIn }) => {
@@ -125,6 +131,7 @@ export class Links extends Emitter<LinkEvents> {
   /**
    * Makes a link, and waits for the relay. It rejects with `denied` unless this client is the owner or an admin. Removing any
    * member ends all earlier links of the group, and so does the maker's demotion. A member's own leaving does not.
+   * At a private relay, the link admits its holder too, unless `whyNoPass` gives a reason.
    */
   async create(group: Group, options: LinkOptions = {}): Promise<Link> {
     check('the group', group, aGroup);
@@ -148,7 +155,16 @@ export class Links extends Emitter<LinkEvents> {
     };
     await this.book.save(offer, []);
     await this.book.share(options.signal);
+    await this.passes.sync(options.signal);
     return linkOf(termsOf(offer), offer.page);
+  }
+
+  /**
+   * Asks a private relay why a new link would not admit a newcomer who has no token. The result is undefined if it would (see
+   * `passOf`), and also at a public relay or one of an earlier release. It is the relay's text, so do not trust it.
+   */
+  async whyNoPass(signal?: AbortSignal): Promise<string | undefined> {
+    return whyUnavailable(await this.client.requests.ask('capabilities', {}, signal), 'passes') || undefined;
   }
 
   /** Returns the links that this identity has made for a group, in the order of their expiry. Each is forgotten 30 days after that. */
