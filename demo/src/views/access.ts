@@ -28,7 +28,7 @@ export class AccessForm {
     this.entry.hidden = code === 'denied' && !hadToken;
     if (this.element.hidden) this.reason.textContent = '';
     else if (code === 'denied') this.reason.textContent = `This relay does not let you in (${messageOf(app.why)}).`;
-    else if (messageOf(app.why).startsWith('the invitation ')) this.reason.textContent = sentenceOf(app.why);
+    else if (sentenceOf(app.why).startsWith('The invitation ')) this.reason.textContent = sentenceOf(app.why);
     else if (hadToken) this.reason.textContent = 'This relay does not accept your token. It may be mistyped, expired or revoked; enter another one.';
     else this.reason.textContent = 'This relay is private. Open an invitation link, or enter an access token from its operator.';
   }

@@ -10,7 +10,7 @@ import { decodeLink } from '../src/links/format.js';
 import { type Link, Links, passOf } from '../src/links/index.js';
 import { passID } from '../src/links/passes.js';
 import { collect, Disk } from './helpers.js';
-import { closeClients, idleClient, type Relay, scratch, startRelay } from './relay.js';
+import { closeClients, idleClient, next, type Relay, scratch, startRelay } from './relay.js';
 import { root } from './vectors.js';
 
 const token = 'Qm7vXk2pLr9sTz4wNc8dHf3jYb6gUa5e';
@@ -54,6 +54,7 @@ test('a link is enough, and the guest needs no token on another device', async (
   const ann = await owner();
   const link = await ann.links.create(ann.group);
   assert.equal(await ann.links.whyNoPass(), undefined);
+  const admitted = next((f) => ann.links.on('admitted', f));
   const bob = await newcomer(link);
   await (await openLog(bob.client, bob.group, 'chat')).append('hello');
   assert.match((await bob.links.whyNoPass())!, /only users with a listed key or token/);
@@ -61,7 +62,7 @@ test('a link is enough, and the guest needs no token on another device', async (
 
   const second = await person({ identity: bob.identity, secondary: true });
   await second.client.send(ann.client.key, 'from the second device');
-  await ann.links.list(ann.group); // the maker has finished with the request by then
+  await admitted;
   await isRefused(link, /has been used up; ask for a new one$/);
 });
 
