@@ -55,6 +55,11 @@ type CapabilitiesLimits struct {
 	PublicationBurst      int     `json:"publication_burst,omitempty"`
 	InboxSenderBytes      int64   `json:"inbox_sender_bytes,omitempty"`    // from one sender in one inbox
 	InboxSenderMessages   int     `json:"inbox_sender_messages,omitempty"` // likewise; zero means 1,000
+
+	// LogSeconds is how long the entries of logs are kept, and FileSeconds the longest that a stored file is. Each
+	// is zero if the relay lacks that feature, or is of a release that does not report it.
+	LogSeconds  int64 `json:"log_seconds,omitempty"`
+	FileSeconds int64 `json:"file_seconds,omitempty"`
 }
 
 // Append appends {"t":"capabilities","version":…,"dialect":…,"transports":[…],

@@ -85,3 +85,21 @@ func TestSlowHandlerIsNoTimeout(t *testing.T) {
 		assert.Equal(t, []string{"one", "two"}, postsIn(t, out.String()))
 	})
 }
+
+func TestReadSaysThatMessagesHaveExpired(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann := newMember(t, runRelay(t, "--limit", "log-ttl=1s").url)
+	ann.runs("group create team")
+	ann.runs("post team -m hello")
+	for ann.runs("read team --last 5").out != "" {
+		time.Sleep(100 * time.Millisecond)
+	}
+	for _, line := range []string{"read team --last 5", "read team"} {
+		assert.Contains(t, ann.runs(line).errOut, "any earlier messages in team have expired or were lost; the relay keeps them for 1s", line)
+	}
+
+	bob := newMember(t, runRelay(t, "--limit", "log-ttl=100y").url)
+	bob.runs("group create crew")
+	assert.Empty(t, bob.runs("read crew --last 5").errOut)
+}

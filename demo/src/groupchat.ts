@@ -64,6 +64,8 @@ export class GroupChat {
   problem = '';
   /** Why earlier messages could not be loaded. */
   pageProblem = '';
+  /** How long the relay keeps messages, in ms, if it has said so. */
+  lifetime: number | undefined;
   /** This browser lacks the group's key. */
   waiting = false;
   /** The user is leaving, and needs no notice of the removal. */
@@ -266,6 +268,7 @@ export class GroupChat {
     if (this.cursor === '') {
       const page = await log.latest(pageSize, signal);
       [this.page, this.entry, record.cursor, record.shortened] = [page, undefined, page.cursor, page.more];
+      record.expired = page.expired;
       for (const entry of page.entries) this.take(entry);
       this.changed();
     }
@@ -295,15 +298,24 @@ export class GroupChat {
   /** Sends what has waited. Whatever an earlier visit did get stored has been read by now. */
   private caughtUp(log: Log): void {
     this.log = log;
+    this.askLifetime().catch(() => undefined); // it is then not shown
     this.groups.recallName(this.record.names[this.self]);
     this.outgoing.flush();
     this.updateName();
     if (this.note !== undefined || this.record.noteUnsent) this.openNote().catch(() => undefined); // its view shows the error
   }
 
+  private async askLifetime(): Promise<void> {
+    const { options } = this.groups;
+    const { logs } = await options.client().lifetimes();
+    this.lifetime = logs;
+    options.onChange();
+  }
+
   /** Applies the entry that follows the lines. */
   private take(entry: Entry): void {
     const { record } = this;
+    if (entry.expired && record.lines.length === 0) record.expired = true;
     if (entry.gap) this.page = undefined; // the log may have been replaced
     if (entry.gap && record.lines.at(-1)?.from !== '') record.lines.push(newGap());
     if (entry.deleted !== '') this.remove(entry.deleted);
@@ -332,6 +344,7 @@ export class GroupChat {
       if (entry.gap) markGap();
     }
     [this.page, record.shortened] = [page, page.more];
+    record.expired = page.expired;
     return record.lines.length - before;
   }
 

@@ -38,6 +38,8 @@ export interface GroupRecord {
   last: number; // the latest activity, ms since 1970
   /** The log may have messages before the first line. */
   shortened?: boolean;
+  /** Any messages before the first line have expired at the relay. */
+  expired?: boolean;
   removed?: boolean;
   muted?: boolean;
   /** The user has asked to join. */

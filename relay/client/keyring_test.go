@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
@@ -64,6 +65,35 @@ func TestKeysErasedOnceTaken(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, 2, stored())
 	})
+}
+
+// A relay can keep a letter for longer than a card and its keys usually last.
+func TestLetterOpensAfterLongAbsence(t *testing.T) {
+	for name, store := range map[string]inbox.State{"store": inbox.NewMemoryState(nil), "no store": nil} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, r *rig) {
+				r.stop()
+				r.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxTTL: 100 * 365 * day}}
+				r.start()
+				bob := testenv.NumberedIdentity(2)
+				set := func(c *Config) { c.Store = store }
+				b := r.client(bob, set)
+				synctest.Wait()
+				require.NoError(t, b.Close())
+				a := r.client(testenv.NumberedIdentity(1), func(*Config) {})
+				send(t, a, bob, "first")
+				require.NoError(t, a.Close())
+				r.stopFor(99 * 365 * day)
+				r.start()
+
+				b = r.client(bob, set)
+				time.Sleep(time.Minute)
+				require.NoError(t, b.Close()) // before it has read the letter
+				b = r.client(bob, set)
+				require.Equal(t, "first", next(t, b).Text())
+			})
+		})
+	}
 }
 
 // TestKeysSurvive: what waits in the inbox opens for the next Client, with a store and

@@ -109,15 +109,15 @@ func isLetter(t frame.Type) bool {
 
 // openLetter returns the letter in a frame for which isLetter holds. It shares no memory with the
 // frame.
-func openLetter(keys *e2ee.Keyring, f *frame.Brep) (*Letter, error) {
-	c, protection, err := keys.Open(f)
+func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, error) {
+	c, protection, err := keys.OpenSent(f, sent)
 	switch {
 	case err != nil:
 		return nil, err
 	case c.Type > invite.ContentType: // only SEALED can carry the types above File
 		return nil, errContentType
 	}
-	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(protection)}
+	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(protection), Time: sent}
 	if f.Type == frame.TypeSealed {
 		head, _ := frame.DecodeSealed(f.Payload) // Open has checked it
 		l.Suite = crypto.Suite(head.Suite)
@@ -133,11 +133,10 @@ func openPushed(keys *e2ee.Keyring, f *frame.Brep) *Letter {
 	if !isLetter(f.Type) {
 		return nil
 	}
-	l, err := openLetter(keys, f)
+	l, err := openLetter(keys, f, time.Now())
 	if err != nil || l.Type > crypto.File {
 		return nil
 	}
-	l.Time = time.Now()
 	return l
 }
 

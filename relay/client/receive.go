@@ -33,7 +33,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	if ok && r.in.dropDuplicate(s, f, k) {
 		return
 	}
-	l, err := openLetter(r.keys, f)
+	l, err := openLetter(r.keys, f, at)
 	switch {
 	case !r.takesAll() && (err != nil || !r.takes(l)):
 		s.Skip(f) // it is for a primary session that reads letters
@@ -46,7 +46,6 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 		ackUnread(s, f)
 		return
 	}
-	l.Time = at
 	extended := s.Relay().Version > 1
 	a := &arrival{
 		letter: l, key: k, keyed: ok, session: s, frame: *f, overheard: !r.takesAll(),

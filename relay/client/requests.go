@@ -51,7 +51,8 @@ func (c *Client) Erase(ctx context.Context) error {
 	return err
 }
 
-// Capabilities returns the limits, features and load that the relay reports.
+// Capabilities returns the limits, features and load that the relay reports. The limits InboxSeconds, LogSeconds and
+// FileSeconds say how long it keeps waiting letters, the entries of logs, and stored files.
 func (c *Client) Capabilities(ctx context.Context) (*frame.Capabilities, error) {
 	return getCapabilities(ctx, c.requests)
 }

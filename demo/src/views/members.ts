@@ -5,7 +5,7 @@ import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { apartFromUser, nameOf } from '../names.js';
-import { shortKey } from '../text.js';
+import { duration, shortKey } from '../text.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
 import { LinksView } from './links.js';
 
@@ -18,6 +18,7 @@ export class MembersView {
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly namesakes: () => Set<Key>;
   private readonly others = h('p', { class: 'muted small' }, 'Only the owner and admins can add and remove people.');
+  private readonly lifetime = h('p', { class: 'muted small' });
   private readonly links: LinksView;
   private readonly tools: HTMLElement;
   private drawn = '';
@@ -31,13 +32,15 @@ export class MembersView {
         h('label', { for: 'member-key' }, 'Pairing link or key'),
         h('div', { class: 'composer-row' }, this.who, h('button', { class: 'quiet' }, 'Add'))));
     this.element = h('div', { class: 'pane stack', tabindex: 0, role: 'group', 'aria-label': 'People' },
-      this.links.requests, this.count, this.members, this.problem, this.others, this.tools);
+      this.links.requests, this.count, this.members, this.problem, this.others, this.tools, this.lifetime);
   }
 
   draw(): void {
     const { members, record, isAdmin, group } = this.chat;
     [this.tools.hidden, this.others.hidden] = [!isAdmin, isAdmin];
     void this.links.draw();
+    const { lifetime } = this.chat;
+    this.lifetime.textContent = lifetime === undefined ? '' : `The relay keeps this group’s messages for ${duration(lifetime)}.`;
     const contacts = this.app.book.list().filter((c) => c.known);
     const state = JSON.stringify([members, group?.admins, record.names, contacts.map((c) => [c.key, c.name])]);
     if (state === this.drawn) return;

@@ -90,6 +90,7 @@ export class MessagesView {
   private describeStart(): string {
     const { record, problem, pageProblem, isCurrent } = this.chat;
     if (this.chat.waiting) return '';
+    if (!record.shortened && record.expired) return 'Any earlier messages have expired, or the relay has lost them.';
     if (!record.shortened && (isCurrent || record.cursor !== '')) return 'This is the start of the history.';
     if (record.removed || problem !== '') return 'Earlier messages cannot be loaded.';
     if (!isCurrent) return 'Waiting for the relay…';

@@ -187,6 +187,7 @@ const (
 	CaughtUp                    // the log had no later entry; for Before, no earlier one
 	SnapshotWanted              // the relay asks this reader for a snapshot
 	SnapshotChanged             // the reply has only Reply.Snapshot; never combined with other flags
+	Outlived                    // the reply begins a feed whose earlier entries, if it had any, have expired or were lost
 )
 
 // A Reply is the payload of a LOG_REPLY frame.

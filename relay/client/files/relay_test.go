@@ -23,6 +23,21 @@ import (
 
 // The tests in this file are about the relay's side.
 
+func TestLongLifetime(t *testing.T) {
+	const year = 365 * day
+	inWorld(t, func(w *world) { w.limits.FileTTL = 100 * year }, func(w *world) {
+		ann, content := w.person(1), w.content(100)
+		said, err := ann.Capabilities(w.Context())
+		require.NoError(w, err)
+		assert.EqualValues(w, 100*year/time.Second, said.Limits.FileSeconds)
+		ref, err := Put(w.Context(), ann.Client, bytes.NewReader(content), nil)
+		require.NoError(w, err)
+		assert.WithinDuration(w, time.Now().Add(100*year), ref.Expires(), time.Second)
+		w.restart(99 * year)
+		w.person(2).expect(ref, content)
+	})
+}
+
 func TestExpiry(t *testing.T) {
 	inWorld(t, func(w *world) { w.limits.FileTTL = 10 * day }, func(w *world) {
 		ann, content := w.person(1), w.content(mib+1)

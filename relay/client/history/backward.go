@@ -35,6 +35,7 @@ func (l *Log) backward(ctx context.Context, w *walk, upTo uint64, n int, err *er
 				if *err != nil {
 					return
 				}
+				w.outlived = b.outlived
 			}
 			rest := max(0, len(b.entries)-max(n, 1))
 			o := &opener{log: l.id, view: b.view}
@@ -53,10 +54,11 @@ func (l *Log) backward(ctx context.Context, w *walk, upTo uint64, n int, err *er
 
 // A batch is the last entries up to a seq.
 type batch struct {
-	upTo    uint64
-	entries []logs.Entry // the oldest first
-	atStart bool         // the log has no earlier one
-	view    *extension.View
+	upTo     uint64
+	entries  []logs.Entry // the oldest first
+	atStart  bool         // the log has no earlier one
+	outlived bool         // see logs.Outlived
+	view     *extension.View
 
 	// These are for a log that has to be read from its start.
 	after   logs.Anchor // see consumer
@@ -89,6 +91,7 @@ func (l *Log) fetch(ctx context.Context, link *exchange.Link, b *batch, n int) e
 			continue
 		}
 		b.entries, b.atStart = reply.Entries, reply.Flags&logs.CaughtUp != 0
+		b.outlived = reply.Flags&logs.Outlived != 0
 		if reply.Code == 0 && !b.isPlausible() {
 			return errBatch
 		}

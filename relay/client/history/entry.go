@@ -26,6 +26,10 @@ type Entry struct {
 	Former   bool // the author is no longer a member
 	CaughtUp bool // the log had no later entry
 
+	// Expired is set on the first Entry that Read yields from the start of a feed, if the group is older than the relay
+	// keeps entries, or the relay has lost it: any earlier ones are gone. If all are, that Entry has no items.
+	Expired bool
+
 	// SnapshotWanted asks the reader of a document to call Log.Snapshot with this entry's cursor.
 	SnapshotWanted bool
 

@@ -21,6 +21,10 @@ type Page struct {
 
 	More bool // the log goes further back, so Earlier may find entries
 
+	// Expired says that the log begins with this page, and that the group is older than the relay keeps entries: any earlier
+	// ones have expired. It tells a chat whose entries have all expired from that of a new group.
+	Expired bool
+
 	log    *Log
 	cursor Cursor
 	before uint64 // the seq up to which the earlier page goes, or zero
@@ -100,6 +104,7 @@ func (l *Log) page(ctx context.Context, n int, last logs.Anchor, t trail) (*Page
 		p = s.page(l.id, last, t.unverified)
 	}
 	p.log = l
+	p.Expired = !p.More && t.walk.outlived
 	p.trail.walk = t.walk.next()
 	return p, nil
 }

@@ -152,6 +152,7 @@ type reader struct {
 
 	caughtUp bool // that has been reported on this connection
 	wanted   bool // a snapshot is due when the reader has next caught up
+	expired  bool // the next entry has to report that
 }
 
 func (r *reader) readOn(ctx context.Context, link *exchange.Link) error {
@@ -164,6 +165,9 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 	var last *Entry
 	if len(page.Entries) > 0 {
 		r.log.foundEmpty.Store(false)
+	}
+	if page.Flags&logs.Outlived != 0 {
+		r.expired = true
 	}
 	o := &opener{log: r.log.id, view: view}
 	for _, stored := range verifyAll(page.Entries) {
@@ -190,8 +194,9 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 		if e == nil {
 			continue
 		}
-		if last != nil && !r.yield(last, nil) {
-			return errStopped
+		err = r.emit(last)
+		if err != nil {
+			return err
 		}
 		if err := ctx.Err(); err != nil {
 			return err
@@ -222,7 +227,12 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 }
 
 func (r *reader) emit(e *Entry) error {
-	if e != nil && !r.yield(e, nil) {
+	if e == nil {
+		return nil
+	}
+	e.Expired = r.expired
+	r.expired = false
+	if !r.yield(e, nil) {
 		return errStopped
 	}
 	return nil

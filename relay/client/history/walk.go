@@ -24,6 +24,8 @@ const maxRemembered = 1 << 14 // entries whose copies a walk recognizes
 
 // A walk counts the entries that a reader passes on its way to a result. It does no I/O.
 type walk struct {
+	outlived bool // the latest batch had the flag logs.Outlived
+
 	limits  readLimits
 	entries int
 	bytes   int

@@ -1,6 +1,8 @@
 package brep
 
 import (
+	"time"
+
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
@@ -71,6 +73,18 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 	if server, conn := host.Of(c.port); !conn.Admission().Public {
 		add(passwire.GuestsFeature, unless(server.Guests != nil, reasonGuestsOff))
 		add(passwire.PassesFeature, c.whyNoPasses())
+	}
+}
+
+// listLifetimes fills in how long the relay keeps logs and files, rounded up to seconds.
+func (c *peerConn) listLifetimes(limits *frame.CapabilitiesLimits) {
+	seconds := func(d time.Duration) int64 { return int64((d-1)/time.Second) + 1 }
+	server, _ := host.Of(c.port)
+	if c.keepsLogs() {
+		limits.LogSeconds = seconds(server.TTL)
+	}
+	if c.keepsFiles() {
+		limits.FileSeconds = seconds(server.Files.Lifetime())
 	}
 }
 

@@ -251,6 +251,7 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 		c.Limits.PublicationsPerSecond, c.Limits.PublicationBurst = l.PublicationRate, l.PublicationBurst
 	}
 	h.listFeatures(&c)
+	h.listLifetimes(&c.Limits)
 	if h.applicant {
 		restrictFeatures(&c)
 	} else if p := h.pushes(); p != nil {

@@ -71,6 +71,9 @@ func New(c Config) *Keeper {
 	return k
 }
 
+// Lifetime returns the longest that a file is kept.
+func (k *Keeper) Lifetime() time.Duration { return k.config.TTL }
+
 // Clean is called periodically. It deletes what has expired, and counts the rest.
 func (k *Keeper) Clean() { k.cleaner.pass() }
 

@@ -12,6 +12,21 @@ export interface ClockSkew {
   message: string;
 }
 
+/** How long a relay keeps things, in ms. A value is undefined if the relay lacks the feature, or is too old to say. */
+export interface Lifetimes {
+  /** A letter that waits for its recipient. Infinity if there is no limit. */
+  letters: number;
+  /** An entry of a group's log, such as a message in a chat. */
+  logs: number | undefined;
+  /** A stored file, at most. */
+  files: number | undefined;
+}
+
+export function lifetimesOf(answer: Answer): Lifetimes {
+  const ifTold = (name: string): number | undefined => (limitOf(answer, name) < Infinity ? limitOf(answer, name) * 1000 : undefined);
+  return { letters: limitOf(answer, 'inbox_seconds') * 1000, logs: ifTold('log_seconds'), files: ifTold('file_seconds') };
+}
+
 /** Returns a limit from an answer to `capabilities`, or Infinity if there is none. */
 export function limitOf(answer: Answer, name: string): number {
   const limit = (answer.limits as Answer | undefined)?.[name];

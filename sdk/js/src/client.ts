@@ -2,7 +2,7 @@ import { Acks } from './acks.js';
 import { aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
-import { Capabilities, knowsPresence, knowsSkipping } from './capabilities.js';
+import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
 import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, optional } from './check.js';
 import { Connection } from './connection.js';
@@ -597,6 +597,11 @@ export class Client extends Emitter<ClientEvents> {
   /** Returns the relay's limits, features and load: see `capabilities` in docs/spec/json.md. */
   capabilities(): Promise<Answer> {
     return this.requests.ask('capabilities');
+  }
+
+  /** Returns how long the relay keeps letters, logs and stored files. */
+  async lifetimes(): Promise<Lifetimes> {
+    return lifetimesOf(await this.capabilities());
   }
 
   /** Renews the authorization of the connection with a token. */

@@ -1,5 +1,6 @@
 export { Client } from './client.js';
 export type { ClientEvents, ClientOptions } from './options.js';
+export type { Lifetimes } from './capabilities.js';
 export { fingerprint } from './crypto/fingerprint.js';
 export { Identity, type IdentityKeys, type Key } from './crypto/identity.js';
 export { parseKey, readURL as parseRelayURL } from './input.js';

@@ -48,6 +48,7 @@ export class Keyring {
   private readonly names = new Set<string>(); // of the records that were read or written
   private derived: OwnCard[] = []; // this period's first
   private period = NaN; // the number of derived[0]
+  private earlier: { period: number; cards: Promise<OwnCard[]> } | undefined; // see earlierCards
   private adopted: Card | undefined; // a card with derived keys under another serial
   private setAnswered!: () => void;
   private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
@@ -64,12 +65,21 @@ export class Keyring {
     this.derivedKey = derivedOpenKey(identity);
   }
 
-  /** Returns the keys to open with what is sealed to the key with this id. */
-  async openKeys(id: Bytes): Promise<OpenKey[]> {
+  /** Returns the keys to open with what is sealed to the key with this id. `sent` is when the relay accepted it. */
+  async openKeys(id: Bytes, sent = Date.now()): Promise<OpenKey[]> {
     if (id.every((x) => x === 0)) return [this.derivedKey];
     const all = () => [...this.stored, ...this.derived];
-    if (!all().some(({ card }) => equal(card.id, id))) await this.tend();
-    return all().flatMap((own) => own.keys);
+    const isKnown = () => all().some(({ card }) => equal(card.id, id));
+    if (!isKnown()) await this.tend();
+    const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
+    return [...all(), ...earlier].flatMap((own) => own.keys);
+  }
+
+  /** Returns the derived cards for the letters of a period that has passed. Letters come in order, so one result is kept. */
+  private async earlierCards(period: number): Promise<OwnCard[]> {
+    if (period >= this.period || period < 2) return [];
+    if (this.earlier?.period !== period) this.earlier = { period, cards: this.deriveAround(period) };
+    return this.earlier.cards;
   }
 
   /** Returns the serial of our current card, which may not have reached the relay yet. */
@@ -188,10 +198,10 @@ export class Keyring {
       if (!this.storage.persistent) return;
       await this.load();
       if (this.role.secondary) return;
-      await this.erase(Date.now());
-      if (this.sharedIdentity) return;
       const newest = this.stored.at(-1)?.card;
-      if (newest === undefined || !isFresh(newest, Date.now())) await this.renew(newest?.serial ?? 0n);
+      const isDue = newest === undefined || !isFresh(newest, Date.now());
+      if (isDue && !this.sharedIdentity) await this.renew(newest?.serial ?? 0n);
+      await this.erase(Date.now());
     });
   }
 
@@ -220,8 +230,13 @@ export class Keyring {
     this.stored.sort((a, b) => (a.card.serial < b.card.serial ? -1 : 1));
   }
 
+  /** After a long absence, keyTime counts from the return, because a relay may have kept letters until then. */
   private async erase(now: number): Promise<void> {
-    for (const old of this.stored.filter(({ card }) => card.notAfter + keyTime < now)) {
+    const obsolete = this.stored.filter(({ card }, i) => {
+      const later = this.stored.slice(i + 1);
+      return card.notAfter + keyTime < now && (later.length === 0 || later.some((next) => next.card.notBefore + keyTime < now));
+    });
+    for (const old of obsolete) {
       await this.storage.delete(this.name(old.card));
       this.stored = this.stored.filter((own) => own !== old);
     }
@@ -246,25 +261,35 @@ export class Keyring {
     return this.prefix + String(card.serial).padStart(20, '0');
   }
 
-  /**
-   * Derives the cards for a time: number n begins n half lives after 1970, and
-   * a time of the identity's own later, so that not everybody's begin at once.
-   */
+  /** Period n begins n half lives after 1970, and this much later, so that not everybody's begin at once. */
+  private get shift(): number {
+    return Number(view(this.identity.public).getBigUint64(0) % BigInt(cardRenew));
+  }
+
+  private periodAt(time: number): number {
+    return Math.floor((time - this.shift) / cardRenew);
+  }
+
+  /** Derives the cards for a time. */
   private async derive(now: number): Promise<void> {
-    const shift = Number(view(this.identity.public).getBigUint64(0) % BigInt(cardRenew));
-    const current = Math.floor((now - shift) / cardRenew);
+    const current = this.periodAt(now);
     if (current === this.period) return;
+    this.derived = await this.deriveAround(current);
+    this.period = current;
+  }
+
+  /** Returns the cards to which a letter of a period may be sealed, its own first. */
+  private async deriveAround(current: number): Promise<OwnCard[]> {
     const cards: OwnCard[] = [];
     // Two back until their keyTime is over, and one ahead for a holder whose clock is.
     for (const number of [current, current - 1, current - 2, current + 1]) {
       await pauseIfBusy();
-      const from = number * cardRenew + shift;
+      const from = number * cardRenew + this.shift;
       const secret = await this.identity.cardSecret(BigInt(number));
       const card = await newCard(this.identity, BigInt(from), from, from + maxCardLife, secret);
       cards.push({ card, keys: (await openKeysOf(card, secret)).map((key) => ({ ...key, reused: true })) });
     }
-    this.derived = cards;
-    this.period = current;
+    return cards;
   }
 }
 

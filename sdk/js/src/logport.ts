@@ -12,6 +12,8 @@ export interface LogReply {
   last: boolean;
   caughtUp: boolean;
   snapshotWanted: boolean;
+  /** The reply begins a feed whose earlier entries, if it had any, have expired or were lost. */
+  outlived?: boolean;
   /** The id of the relay's roster, or zeros if this client is not on it. */
   roster: Bytes;
   /** Set in a refusal, which is always the last reply. A malformed reply counts as one. */

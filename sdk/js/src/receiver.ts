@@ -91,7 +91,7 @@ export class Receiver {
   decrypt(f: Frame): Promise<Opened> {
     const { identity, keyring } = this.options;
     if (f.type !== Type.sealed) return openFrame(identity, [], f);
-    return keyring.openKeys(decodeSealed(f.payload).keyID).then((keys) => openFrame(identity, keys, f));
+    return keyring.openKeys(decodeSealed(f.payload).keyID, f.time).then((keys) => openFrame(identity, keys, f));
   }
 
   private unreadable(f: Frame, why: string): undefined {

@@ -290,3 +290,20 @@ test('a deletion whose confirmation is lost is resent as the same entry', async 
   await expect(anns, '', '1 DELETED 2 3');
   assert.deepEqual(await pages(anns, 1), ['3', '2', '1']);
 });
+
+test('a reader is told when all entries have expired, and can ask for the lifetimes', async (t) => {
+  const w = await World.start(t, '--limit', 'log-ttl=100y', '--limit', 'file-ttl=2y', '--limit', 'brep-inbox-ttl=3w');
+  const day = 24 * 3600 * 1000;
+  assert.deepEqual(await w.ann.client.lifetimes(), { letters: 21 * day, logs: 36_500 * day, files: 730 * day });
+  const log = await open(w.ann);
+  const flags = async (): Promise<boolean[]> => {
+    for await (const entry of log.read()) return [entry.expired, (await log.latest(5)).expired];
+    return [];
+  };
+  assert.deepEqual(await flags(), [false, false]);
+
+  await w.restart(w.data, '--limit', 'log-ttl=1s');
+  await write(log, 'old');
+  while ((await log.latest(5)).entries.length > 0) await wait(100);
+  assert.deepEqual(await flags(), [true, true]);
+});

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { fromBase64, view } from '../src/bytes.js';
+import { equal, fromBase64, view } from '../src/bytes.js';
 import { decodeCard } from '../src/crypto/card.js';
 import { derivedSealKey, type SealKey } from '../src/crypto/seal.js';
 import { Identity, MemoryStorage, type SottoError, type WebSocketClass } from '../src/index.js';
@@ -60,6 +60,26 @@ test('a card is renewed at half time, and its keys are erased when nothing seale
   keyring.close();
   assert.deepEqual(errors, []);
 });
+
+for (const [name, storage] of [['random', new Disk()], ['derived', new MemoryStorage()]] as const) {
+  test(`${name} keys open a letter that has waited for years`, async () => {
+    const sent = 1_800_000_000_000;
+    mock.timers.enable({ apis: ['Date', 'setInterval'], now: sent });
+    const identity = await Identity.generate();
+    const visit = async (): Promise<Keyring> => {
+      const keyring = new Keyring(identity, storage, 'card/', new FakeRequests(() => undefined), (e) => assert.fail(e));
+      await keyring.announce();
+      keyring.close();
+      return keyring;
+    };
+    const { id } = await (await visit()).announced();
+    const hasKey = async (): Promise<boolean> => (await (await visit()).openKeys(id, sent)).some((key) => equal(key.id, id));
+    mock.timers.setTime(sent + 99 * 365 * day);
+    assert.ok(await hasKey());
+    mock.timers.setTime(Date.now() + 15 * day);
+    assert.equal(await hasKey(), name === 'derived', 'random keys are erased after the return');
+  });
+}
 
 test('without a storage that lasts, the keys are the same for every page', async () => {
   const now = 1_800_000_000_000;

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	disk "github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
@@ -46,6 +47,8 @@ type reader struct {
 	keeps    bool      // the position is remembered
 	unsaved  int       // entries since it was last written
 	missed   int       // files that could not be saved
+
+	notedExpiry bool
 }
 
 // A line is the JSON form of a message, a file, a deletion or a gap.
@@ -98,6 +101,9 @@ func (r *reader) readOn(ctx context.Context, log *history.Log, follows bool) err
 			err = r.readFormer(ctx)
 		}
 		isFirst, r.after = false, nil
+		if err == nil && e.Expired && !e.Gap {
+			r.noteExpiry(ctx)
+		}
 		if err == nil {
 			err = r.show(ctx, e, 0)
 		}
@@ -217,6 +223,9 @@ func (r *reader) showLast(ctx context.Context, log *history.Log, n int) error {
 				entries, n = append(entries, e), n-len(spoken(e))
 			}
 		}
+		if page.Expired && n > 0 {
+			r.noteExpiry(ctx)
+		}
 		if r.account.Watchdog.Reset(); n <= 0 || !page.More {
 			break
 		}
@@ -231,6 +240,20 @@ func (r *reader) showLast(ctx context.Context, log *history.Log, n int) error {
 		r.position = latest.Cursor()
 	}
 	return err
+}
+
+// noteExpiry tells the user once that the chat does not go back to the group's start.
+func (r *reader) noteExpiry(ctx context.Context) {
+	if r.notedExpiry {
+		return
+	}
+	r.notedExpiry = true
+	lifetime := "a limited time"
+	said, err := r.client.Capabilities(ctx)
+	if err == nil {
+		lifetime = input.FormatDuration(time.Duration(said.Limits.LogSeconds) * time.Second)
+	}
+	r.Console.Warnf("any earlier messages in %s have expired or were lost; the relay keeps them for %s", r.name(), lifetime)
 }
 
 // spoken returns the messages of an entry that are not introductions.

@@ -30,6 +30,11 @@ func (p period) start() time.Time {
 	return time.UnixMilli(p.number*periodMillis + shift)
 }
 
+// neighbors returns the numbers of the periods to whose cards a message that is sent in this one may be sealed.
+func (p period) neighbors() []int64 {
+	return []int64{p.number, p.number - 1, p.number - 2, p.number + 1}
+}
+
 func (p period) keys() (*crypto.CardKeys, error) { return p.identity.CardKeys(uint64(p.number)) }
 
 // card returns the period's card. Its serial is its start, or the given one if that is higher.
@@ -122,12 +127,20 @@ func (r *Keyring) reissue(theirs *crypto.Card) error {
 }
 
 // derivedAs yields the derived keys of a suite under an unknown key id, which may be that of a
-// reissued card. It includes the next period's key, in case our clock is slow.
-func (r *Keyring) derivedAs(suite crypto.Suite, id crypto.KeyID) iter.Seq[*crypto.OpenKey] {
+// reissued card. It includes the next period's key, in case our clock is slow, and those of the time at which
+// the message was sent, unless that is zero.
+func (r *Keyring) derivedAs(suite crypto.Suite, id crypto.KeyID, sent time.Time) iter.Seq[*crypto.OpenKey] {
 	return func(yield func(*crypto.OpenKey) bool) {
-		current := periodAt(r.identity, r.now())
-		for _, offset := range []int64{0, -1, -2, 1} {
-			keys, err := period{r.identity, current.number + offset}.keys()
+		numbers := periodAt(r.identity, r.now()).neighbors()
+		if !sent.IsZero() {
+			for _, number := range periodAt(r.identity, sent).neighbors() {
+				if !slices.Contains(numbers, number) {
+					numbers = append(numbers, number)
+				}
+			}
+		}
+		for _, number := range numbers {
+			keys, err := period{r.identity, number}.keys()
 			if err != nil {
 				return
 			}

@@ -44,9 +44,12 @@ func newOwnCard(card *crypto.Card, keys *crypto.CardKeys) (ownCard, error) {
 	return ownCard{card, open}, err
 }
 
-// isObsolete reports whether no message sealed to the card can arrive any more.
-func (o ownCard) isObsolete(now time.Time) bool {
-	return now.After(o.card.NotAfter().Add(KeyRetention))
+// isObsolete reports whether no message sealed to a card can arrive any more. later are the cards that were issued after it.
+// After a long absence, the time counts from the return, because a relay may have kept messages until then.
+func (o ownCard) isObsolete(now time.Time, later []ownCard) bool {
+	hasPassed := func(t time.Time) bool { return now.After(t.Add(KeyRetention)) }
+	isSettled := func(successor ownCard) bool { return hasPassed(successor.card.NotBefore()) }
+	return hasPassed(o.card.NotAfter()) && (len(later) == 0 || slices.ContainsFunc(later, isSettled))
 }
 
 // Issuing says which cards a Keyring with a store issues. It opens what is sealed to stored cards in any case.
@@ -238,8 +241,9 @@ func (r *Keyring) maintain(ctx context.Context) error {
 	if !r.isPublished() {
 		return nil
 	}
-	for _, old := range r.random {
-		if !old.isObsolete(now) {
+	cards := r.random // which is replaced, and never modified
+	for i, old := range cards {
+		if !old.isObsolete(now, cards[i+1:]) {
 			continue
 		}
 		if err := r.stored.Delete(ctx, old.card.Serial()); err != nil {

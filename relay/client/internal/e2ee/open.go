@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -36,9 +37,14 @@ var (
 // Open verifies and decrypts a frame of type DATA, SIGNED_DATA, ENCRYPTED_DATA or SEALED. The
 // content shares no memory with the frame.
 func (r *Keyring) Open(f *frame.Brep) (crypto.Content, Protection, error) {
+	return r.OpenSent(f, time.Time{})
+}
+
+// OpenSent is like Open for a frame that may have waited long. sent is when the relay accepted it, or zero if that is unknown.
+func (r *Keyring) OpenSent(f *frame.Brep, sent time.Time) (crypto.Content, Protection, error) {
 	switch f.Type {
 	case frame.TypeSealed:
-		c, err := r.openSealed(f)
+		c, err := r.openSealed(f, sent)
 		return c, Sealed, err
 	case frame.TypeEncryptedData:
 		c, err := crypto.OpenEncrypted(r.identity, f.Sender, &f.Signature, f.Payload)
@@ -59,7 +65,7 @@ func (r *Keyring) isRecipient(f *frame.Brep) bool {
 	return bytes.HasPrefix(f.Payload, self[:])
 }
 
-func (r *Keyring) openSealed(f *frame.Brep) (crypto.Content, error) {
+func (r *Keyring) openSealed(f *frame.Brep, sent time.Time) (crypto.Content, error) {
 	open := func(keys ...*crypto.OpenKey) (crypto.Content, error) {
 		return crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, keys...)
 	}
@@ -71,13 +77,13 @@ func (r *Keyring) openSealed(f *frame.Brep) (crypto.Content, error) {
 	if malformed != nil || !r.isRecipient(f) {
 		return c, err
 	}
-	for key := range r.derivedAs(crypto.Suite(head.Suite), head.KeyID) {
+	for key := range r.derivedAs(crypto.Suite(head.Suite), head.KeyID, sent) {
 		if c, err := open(key); !errors.Is(err, crypto.ErrOpen) {
 			return c, err
 		}
 	}
 	if r.reload() {
-		return r.openSealed(f)
+		return r.openSealed(f, sent)
 	}
 	return c, fmt.Errorf("%w: %w; %s", ErrUnreadable, err, UnreadableRemedy)
 }

@@ -21,6 +21,7 @@ const maxBatchBytes = 32 << 20; // that are kept of a log that has to be read fr
 interface Batch {
   entries: LogReply['entries']; // the oldest first
   atStart: boolean; // the log has no earlier one
+  outlived?: boolean | undefined; // see LogReply
   roster: RosterView;
 }
 
@@ -40,6 +41,7 @@ export async function* backward(
       batch = await source.port.retry((link) => (link.offers('pages') ? select(source, link, bound, count, signal) : scan(source, link, bound, signal)), signal);
     }
     const { entries, roster, atStart } = batch;
+    walk.outlived = batch.outlived === true;
     const records = await Promise.all(entries.splice(-Math.max(n, 1)).map((stored) => openRecord(roster, source.id, stored)));
     for (let r = records.pop(); r !== undefined; r = records.pop()) {
       upTo = r.seq - 1n;
@@ -54,12 +56,12 @@ async function select(source: Source, link: LogLink, upTo: bigint, n: number, si
   await untilAborted(source.view(link), signal);
   const anchor = concat(u64(BigInt.asUintN(64, upTo + 1n)), new Uint8Array(16));
   for (let repaired = false; ; repaired = true) {
-    const { entries, error, caughtUp, roster: seen } = await link.call(readFrame(source.id, Mode.before, anchor, n), signal);
+    const { entries, error, caughtUp, outlived, roster: seen } = await link.call(readFrame(source.id, Mode.before, anchor, n), signal);
     const roster = await untilAborted(source.view(link, seen), signal);
     if (error?.code === 'not-in-room' && !repaired) continue; // view has presented the roster
     if (error !== undefined) throw error;
     if (entries.some((e, i) => e.seq <= (entries[i - 1]?.seq ?? 0n) || e.seq > upTo) || (entries.length === 0 && !caughtUp)) throw unasked();
-    return { entries, atStart: caughtUp, roster };
+    return { entries, atStart: caughtUp, outlived, roster };
   }
 }
 

@@ -16,6 +16,11 @@ export interface Page {
   cursor: string;
   /** The log goes further back, so `earlier` may find entries. */
   more: boolean;
+  /**
+   * The log begins with this page, and the group is older than the relay keeps entries: any earlier ones have expired. This
+   * tells a chat whose entries have all expired from that of a new group.
+   */
+  expired: boolean;
   /** Returns the n entries before this page. */
   earlier(n: number, signal?: AbortSignal): Promise<Page>;
 }
@@ -62,7 +67,9 @@ export async function readPage(
   }
   const { entries, cursor, unverified } = content;
   const rest: PageEnd = { seq: before, unverified, deleted, walk };
-  return { entries, cursor, more: before !== 0n, earlier: (count, stop) => readPage(source, ready, rest, count, stop) };
+  const more = before !== 0n;
+  const expired = !more && walk.outlived;
+  return { entries, cursor, more, expired, earlier: (count, stop) => readPage(source, ready, rest, count, stop) };
 }
 
 /**

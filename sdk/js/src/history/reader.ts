@@ -26,6 +26,7 @@ export class Reader {
   private readonly sequence: Sequencer;
   private caughtUp = false; // that has been reported on this connection
   private wanted = false; // a snapshot is due when the reader has next caught up
+  private expired = false; // the next entry has to report that
   private skipped = new Walk(); // since the last entry that was certainly new
   private lastSnapshot: Promise<Bytes> = Promise.resolve(new Uint8Array(16)); // the id of the last one that was read
 
@@ -52,6 +53,8 @@ export class Reader {
       for (;;) {
         for (const entry of await this.source.port.retry(nextPage, this.signal)) {
           this.signal?.throwIfAborted();
+          entry.expired = this.expired;
+          this.expired = false;
           yield entry;
         }
       }
@@ -64,6 +67,7 @@ export class Reader {
   private async readPage(link: LogLink, roster: RosterView, page: LogReply): Promise<Entry[]> {
     const { source, sequence } = this;
     const entries: Entry[] = [];
+    if (page.outlived) this.expired = true;
     if (page.snapshotID !== undefined) await this.checkSnapshot(page.snapshotID);
     const records = await Promise.all(page.entries.map((stored) => openRecord(roster, source.id, stored)));
     for (const [i, r] of records.entries()) {

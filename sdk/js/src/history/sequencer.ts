@@ -24,6 +24,11 @@ export interface Entry {
   deleted: string;
   /** Entries may be missing before this one. */
   gap: boolean;
+  /**
+   * Set on the first entry that `read` yields from the start of a feed, if the group is older than the relay keeps entries, or
+   * the relay has lost it: any earlier ones are gone. If all are, that entry has no items.
+   */
+  expired: boolean;
   /** The only item is a document's state, which stands for all earlier entries. */
   snapshot: boolean;
   /** The author is no longer a member. */
@@ -113,7 +118,7 @@ export class Sequencer {
     const { cursor, gap } = this;
     this.gap = false;
     return {
-      id, from, time, items, deleted, snapshot, former, gap, caughtUp: false, snapshotWanted: false,
+      id, from, time, items, deleted, snapshot, former, gap, expired: false, caughtUp: false, snapshotWanted: false,
       get texts() {
         return items.map((item) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(item));
       },

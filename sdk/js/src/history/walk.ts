@@ -26,6 +26,8 @@ export function checkHeld(n: number): void {
 
 /** Counts the entries that a reader passes on its way to a result. It does no I/O. */
 export class Walk {
+  /** The latest batch had that flag of a reply. */
+  outlived = false;
   entries = 0;
   private bytes = 0;
   private repeats = 0; // in a row

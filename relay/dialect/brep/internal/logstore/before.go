@@ -77,5 +77,8 @@ func (r *read) onlyPage(m *turnMemory) (*logs.Reply, error) {
 	if reply != nil {
 		reply.Flags |= logs.Last
 	}
+	if reply != nil && reply.Flags&logs.CaughtUp != 0 {
+		reply.Flags |= r.tail.group.outlivedFlag(r.tail.log)
+	}
 	return reply, err
 }

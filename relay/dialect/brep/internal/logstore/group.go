@@ -43,6 +43,7 @@ type storedRoster struct {
 	seq     uint64
 	size    int
 	expires time.Time
+	since   time.Time // see keeper.groupStart
 }
 
 func newGroup(k *keeper, address logs.Group) *group {
@@ -118,7 +119,7 @@ func (g *group) load(ctx context.Context) error {
 			return err
 		}
 		r.Encoded, r.KeyBlock = nil, nil
-		g.roster.Store(&storedRoster{*r, e.Seq, len(e.Data), e.Expires})
+		g.roster.Store(&storedRoster{*r, e.Seq, len(e.Data), e.Expires, e.Stored})
 		g.cataloged.Store(false)
 	case err == nil && old != nil && mayBeGone:
 		var n int
@@ -222,6 +223,28 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority
 // rosterExpiry returns when a roster that is stored now expires. It outlasts the group's entries, or a
 // removed member could present an old roster and get them.
 func (k *keeper) rosterExpiry() time.Time { return time.Now().Add(k.TTL).Add(k.TTL / 4) }
+
+// groupStart returns since when a group may have had entries. That is stored as the time of each roster that follows old,
+// which may be nil. A repair without a predecessor brings back a group whose roster has expired or was lost, with its entries.
+func (k *keeper) groupStart(old *storedRoster, isRepair bool) time.Time {
+	switch {
+	case old != nil:
+		return old.since
+	case isRepair:
+		const earliest = 1 // stores take no time before 1970
+		return time.Unix(max(time.Now().Add(-k.TTL).Unix(), earliest), 0)
+	}
+	return time.Now()
+}
+
+// outlivedFlag returns logs.Outlived for a feed of a group that is older than the lifetime of entries, and otherwise zero.
+func (g *group) outlivedFlag(log logs.ID) uint8 {
+	r := g.roster.Load()
+	if r != nil && log.Kind() == logs.KindFeed && time.Since(r.since) >= g.keeper.TTL {
+		return logs.Outlived
+	}
+	return 0
+}
 
 // needsRenewal reports whether a roster could expire before an entry that is appended now.
 func (k *keeper) needsRenewal(expires time.Time) bool { return time.Until(expires) <= k.TTL }

@@ -242,6 +242,7 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	if reply == nil {
 		return nil, err
 	}
+	isStart := r.after == logs.Anchor{} && !r.live
 	r.after, r.credit, r.live = p.next, r.credit-p.bytes, r.live || p.atEnd
 	if r.mode == logs.Watch && p.isSnapshot() {
 		r.snapshot = snapshotHash(p.entries[0].Frame)
@@ -260,5 +261,8 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 		return nil, nil
 	}
 	r.reported = p.atEnd
+	if isStart {
+		reply.Flags |= g.outlivedFlag(log)
+	}
 	return reply, nil
 }

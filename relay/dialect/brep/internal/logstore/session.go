@@ -224,7 +224,9 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 				priority = logspace.Removal
 			}
 		}
-		err = s.replace(ctx, g, newEntry(id, s.key, encoded, s.keeper.rosterExpiry()), oldSize, priority)
+		e := newEntry(id, s.key, encoded, s.keeper.rosterExpiry())
+		e.Stored = s.keeper.groupStart(old, repair)
+		err = s.replace(ctx, g, e, oldSize, priority)
 		s.announceRoster(old, r) // it may have been stored in spite of an error
 		if err != nil {
 			return err
