@@ -49,10 +49,11 @@ func TestDoctor(t *testing.T) {
 	t.Parallel()
 	config := home(t)
 	cert := newCert(t, t.TempDir(), "relay", 365*24*time.Hour)
-	r := runRelay(t, "--listen", "wss://127.0.0.1:0"+cert.params(), "--listen", "tcp://127.0.0.1:0", "--listen", "tls://localhost:0"+cert.params())
+	r := runRelay(t, "--demo", "--file-links",
+		"--listen", "wss://127.0.0.1:0"+cert.params(), "--listen", "tcp://127.0.0.1:0", "--listen", "tls://localhost:0"+cert.params())
 	for i, want := range []string{
-		"name connect tls clock ready login key live inbox request ack card topic logs files stun close",
-		"name connect tls expiry clock ready login key live inbox request ack card topic logs files stun close",
+		"name connect tls clock ready login key live inbox request ack card topic logs files invites links stun close",
+		"name connect tls expiry clock ready login key live inbox request ack card topic logs files invites links stun close",
 		"name connect tls login key live inbox request ack card topic logs files stun close",
 		"name connect tls expiry login key live inbox request ack card topic logs files stun close",
 	} {
@@ -247,4 +248,24 @@ func TestDoctorNamesDroppedUpgrade(t *testing.T) {
 			assert.Regexp(t, "must pass the Upgrade and Connection headers on.*for nginx", found["login"].Advice, header+path)
 		}
 	}
+}
+
+func TestDoctorNoticesLinksThatDoNotOpen(t *testing.T) {
+	t.Parallel()
+	home(t)
+	code, found := doctor(t, runRelay(t, "--limit", "log-ttl=100y").url)
+	assert.Zero(t, code)
+	assert.Contains(t, found["invites"].Advice, "--demo")
+	assert.Contains(t, found["links"].Advice, "--file-links")
+	assert.Contains(t, found["logs"].Text, "kept for 100y")
+	assert.Contains(t, found["files"].Text, "kept for 90d")
+
+	_, found = doctor(t, runRelay(t, "--demo", "--file-links", "--origin", "other.example").url)
+	assert.Contains(t, found["invites"].Advice, "--origin")
+
+	token, tokens := strings.TrimSpace(sotto(t, "token").out), filepath.Join(t.TempDir(), "tokens")
+	require.NoError(t, os.WriteFile(tokens, []byte(token), 0o600))
+	_, found = doctor(t, "--token", token, runRelay(t, "--demo", "--file-links", "--tokens", tokens).url)
+	assert.Contains(t, found["invites"].Advice, "--guests")
+	assert.Contains(t, found["links"].Advice, "--public-file-links")
 }

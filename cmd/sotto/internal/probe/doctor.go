@@ -98,6 +98,8 @@ func (d *doctor) checks() []check {
 		{name: "topic", run: (*doctor).checkTopic},
 		{name: "logs", run: (*doctor).checkLogs, skip: (*doctor).lacksLogs},
 		{name: "files", run: (*doctor).checkFiles, skip: (*doctor).lacksFiles},
+		{name: "invites", run: (*doctor).checkInvitations, skip: func(d *doctor) bool { return notWeb(d) || d.lacksLogs() }},
+		{name: "links", run: (*doctor).checkFileLinks, skip: func(d *doctor) bool { return notWeb(d) || d.lacksFiles() }},
 		{name: "push", run: (*doctor).checkPush, skip: (*doctor).lacksPush},
 		{name: "stun", run: (*doctor).checkSTUN, skip: func(d *doctor) bool { return d.capabilities == nil }},
 		{name: "close", run: (*doctor).checkClose},

@@ -24,7 +24,8 @@ func (d *doctor) checkFiles(ctx context.Context) (status, text, advice string) {
 	start := time.Now()
 	err := d.sender.tryFile(ctx)
 	if err == nil {
-		return statusOK, fmt.Sprintf("a file is stored, read and erased in %v", since(start)), ""
+		lifetime := keptFor("files", d.capabilities.Limits.FileSeconds)
+		return statusOK, fmt.Sprintf("a file is stored, read and erased in %v%s", since(start), lifetime), ""
 	}
 	var code frame.Code
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok {

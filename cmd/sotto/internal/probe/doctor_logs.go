@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"time"
 
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
@@ -34,5 +36,13 @@ func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
 		return statusWarn, "this address has used up its share of the room for logs, so it can add only to small ones",
 			remedy + "; behind a reverse proxy, set --trusted-proxy"
 	}
-	return statusOK, "the logs of groups have room", ""
+	return statusOK, "the logs of groups have room" + keptFor("entries", d.capabilities.Limits.LogSeconds), ""
+}
+
+// keptFor returns a clause with a lifetime, or "" if the relay has not reported it.
+func keptFor(what string, seconds int64) string {
+	if seconds <= 0 {
+		return ""
+	}
+	return "; " + what + " are kept for " + input.FormatDuration(time.Duration(seconds)*time.Second)
 }
