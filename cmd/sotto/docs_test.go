@@ -51,6 +51,8 @@ func TestDocsNameFlags(t *testing.T) {
 			assert.True(t, known[m[1]], "%s: %s", file, m[1])
 		}
 	}
-	_, err := serveFlag(t, "config", nil, "--config", "../../deploy/sotto.conf")
+	_, err := serveFlag(t, "config", nil, "--config", "../../deploy/private.conf")
+	require.NoError(t, err)
+	_, err = serveFlag(t, "config", nil, "--config", "../../deploy/sotto.conf")
 	assert.NoError(t, err)
 }
