@@ -147,7 +147,7 @@ export class Desk {
     if (err !== undefined) throw err;
     for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
     await this.book.change(offer, (o) => withApplicant(o, added(a)));
-    await this.passes.sync().catch((err: unknown) => this.client.groupKeys.report(err));
+    await this.passes.sync().catch((failure: unknown) => this.client.groupKeys.report(failure));
   }
 }
 
