@@ -1,1 +1,1 @@
-import{a as r,d as o,q as t}from"./chunk-XHW6L6M5.js";import"./chunk-QRP2KMBD.js";import"./chunk-NORGOMJ3.js";import{Ta as e}from"./chunk-KPBL3BIQ.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{a as r,d as o,q as t}from"./chunk-UYW4TZUX.js";import"./chunk-4TUCEU5W.js";import"./chunk-BSROI5TJ.js";import{Ta as e}from"./chunk-QXCMUNU7.js";export{r as CallError,o as Channels,t as Client,e as Identity};
