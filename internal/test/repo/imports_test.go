@@ -263,6 +263,7 @@ type pkg struct {
 
 var goList = sync.OnceValues(func() ([]byte, error) {
 	cmd := exec.Command("go", "list", "-json=ImportPath,Doc,Imports,Deps,Module", "-deps", "./...")
+	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=1") // the tables are for this platform
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	return cmd.Output()
 })
