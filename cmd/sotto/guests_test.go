@@ -44,6 +44,11 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 	assert.Contains(t, newMember(t, "").exits(1, "group join", link).errOut,
 		"does not let you in: the invitation link has been used up; ask for a new one")
 
+	laptop := &member{t: t, env: environment{"SOTTO_IDENTITY": filepath.Join(t.TempDir(), "identity"), "SOTTO_RELAY": r.url}}
+	assert.Contains(t, laptop.exits(1, "device join --yes 4821-harbor-corn").errOut, "sotto device recovery-key")
+	require.Zero(t, sottoIn(t, bob.runs("device recovery-key").out, laptop.env, "device", "restore").code)
+	assert.Contains(t, laptop.runs("read team --last 1").out, "hello")
+
 	manage := func(code int, args ...string) result {
 		t.Helper()
 		return start(t, append([]string{"admin", "--admin", socket}, args...)...).exits(code)

@@ -100,6 +100,10 @@ func Join(ctx context.Context, o *LinkOptions) error {
 		o.Temporary, o.Identity = false, slot.Current // without its state directory, which is about to be moved
 		err = o.Meeting.RunClient(ctx, receive)
 	}
+	if account.IsRefusedLogin(err) && !o.HasToken() { // only those who can make passes can let another key in
+		return fmt.Errorf("%w; a guest needs no token if it uses sotto device recovery-key on the other device, "+
+			"and sotto device restore here", err)
+	}
 	if err != nil {
 		return err
 	}
