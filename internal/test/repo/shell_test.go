@@ -39,6 +39,8 @@ var (
 	sectionStart = regexp.MustCompile(`(?m)^## `)
 	codeBlock    = regexp.MustCompile("(?ms)^```(sh|text) ?(\\w*)\n(.*?)^```$")
 	sottoCommand = regexp.MustCompile(`(?m)(?:^ *|\| )sotto (.*?)(?: &)?$|'sotto ([^']*)'`)
+	plainWords   = regexp.MustCompile(`^((?:[^<>|;&'"]|'[^']*'|"[^"]*")*?)(?:(?: \d)?[<>|;&]|$)`)
+	substitution = regexp.MustCompile("\\$\\(.*\\)|`.*`")
 	placeholder  = regexp.MustCompile(`\b(\w+_KEY|KEY\w*|ADDRESS)\b`)
 	examplePort  = regexp.MustCompile(`\b(808\d|8090|8443|9090)\b`)
 )
@@ -72,16 +74,42 @@ func walkthroughs(t *testing.T, page, text string) []*walkthrough {
 			case mode == "background":
 				w.script += "background " + code
 			case mode == "norun":
-				code = placeholder.ReplaceAllString(strings.ReplaceAll(code, "\\\n", ""), testenv.NumberedIdentity(1).Public().String())
-				for _, args := range sottoCommand.FindAllStringSubmatch(code, -1) {
-					w.script += "parse " + args[1] + args[2] + "\n"
-				}
+				w.script += parseOnly(code)
 			default:
 				t.Errorf("%s: unknown kind of block: sh %s", page, mode)
 			}
 		}
 	}
 	return all
+}
+
+// parseOnly returns a script that checks the arguments of a block's sotto commands, and has no other effect. It leaves out
+// redirections, further commands on the line, and command substitutions.
+func parseOnly(code string) string {
+	code = placeholder.ReplaceAllString(strings.ReplaceAll(code, "\\\n", ""), testenv.NumberedIdentity(1).Public().String())
+	script := ""
+	for _, match := range sottoCommand.FindAllStringSubmatch(code, -1) {
+		args := substitution.ReplaceAllString(match[1]+match[2], "output")
+		args, _, _ = strings.Cut(args, " #")
+		script += "parse " + plainWords.FindStringSubmatch(args)[1] + "\n"
+	}
+	return script
+}
+
+func TestBlocksThatAreNotRunHaveNoEffect(t *testing.T) {
+	for code, want := range map[string]string{
+		"sotto token > /etc/sotto/tokens":       "parse token",
+		"sotto recv 2>>log":                     "parse recv",
+		"sotto post team <notes":                "parse post team",
+		"sotto id | tee id":                     "parse id",
+		"sotto id && rm id":                     "parse id",
+		"sotto id; rm id":                       "parse id",
+		`sotto get "$(rm link)" --yes`:          `parse get "output" --yes`,
+		"sotto get `rm link`":                   "parse get output",
+		`sotto pub news -m 'a > b' # Bob's; ok`: `parse pub news -m 'a > b'`,
+	} {
+		assert.Equal(t, want, strings.TrimSpace(parseOnly(code)))
+	}
 }
 
 // run runs the script in an empty home directory, on free ports, and returns what it has printed.
