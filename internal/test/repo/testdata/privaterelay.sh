@@ -51,21 +51,31 @@ systemctl() {
 		mkdir -p /var/lib/private/sotto /var/cache/sotto /run/sotto
 		ln -sfn private/sotto /var/lib/sotto
 		cp "$SSL_CERT_FILE" /run/sotto/roots.pem
-		chown -R 61234:61234 /var/lib/private/sotto /var/cache/sotto /run/sotto
+		chown -R 61234:61234 /var/cache/sotto /run/sotto
+		# Like systemd, it looks no further if the directory itself has the right owner.
+		[ "$(stat -c %u /var/lib/private/sotto)" = 61234 ] || chown -R 61234:61234 /var/lib/private/sotto
 		rm -f /run/sotto/ready
 		SSL_CERT_FILE=/run/sotto/roots.pem SOTTO_READY=/run/sotto/ready HOME=/ \
 			"${as_user[@]}" env -u SOTTO_TOKEN $(command_of sotto.service) >>"$work/relay.log" 2>&1 &
-		relay=$!
+		echo $! >"$work/relay.pid"
 		until [ -e /run/sotto/ready ]; do
-			kill -0 $relay
+			kill -0 $!
 			sleep 0.05
 		done
 		;;
-	'stop sotto.service') kill $relay && wait $relay ;;
+	'stop sotto.service' | 'stop sotto-backup.service sotto.service')
+		relay=$(cat "$work/relay.pid")
+		kill "$relay"
+		while kill -0 "$relay" 2>/dev/null; do sleep 0.05; done
+		;;
 	'start sotto-backup.service') "${as_user[@]}" env -i $(command_of sotto-backup.service) ;;
 	*) return 1 ;;
 	esac
 }
+# Scripts find it as a program.
+printf '#!/bin/bash -e\nwork=%q\n%s\nsystemctl "$@"\n' "$work" "$(declare -f command_of systemctl)" >"$work/systemctl"
+chmod +x "$work/systemctl"
+unset -f systemctl
 
 . "$work/configure.sh"
 systemd-analyze verify /etc/systemd/system/sotto{.service,-backup.service,-backup.timer} 2>&1 | tee "$work/verify.log"
@@ -93,7 +103,35 @@ link=$(sotto share --link "$work/photo" --expire 100y)
 . "$work/backup.sh"
 sotto post family -m 'after the backup'
 kill $authority # the certificate must come from the cache now
-. "$work/restore.sh"
+backups=/var/lib/sotto/backups
+first=$(ls $backups)
+. "$work/backup.sh"
+second=$(ls $backups | tail -n 1)
+
+# restore runs the guide's command for the backup with this name.
+restore() { sed "s/sotto-[0-9T-]*Z/$1/" "$work/restore.sh" | bash -e; }
+
+# A missing or a damaged backup leaves the relay running.
+running=$(cat "$work/relay.pid")
+mkdir $backups/damaged
+cp "$backups/$first/identity" $backups/damaged
+for name in missing damaged; do
+	if restore $name; then exit 1; fi
+done
+kill -0 "$running"
+[ "$(ls /var/lib/private)" = sotto ]
+rm -r $backups/damaged
+
+# Backups that were copied back belong to root. A restore can be repeated, and the next backup works.
+chown -R root: $backups
+restore "$second"
+sotto read family --last 5 | tee "$work/read.log"
+grep -q 'after the backup' "$work/read.log"
+restore "$first"
+rm -r /var/lib/private/sotto.old-*
+. "$work/backup.sh"
+[ "$(ls $backups | wc -l)" = 3 ]
+sotto inbox check "$backups/$second"
 guest read family --last 5 --relay "wss://$DOMAIN" | tee "$work/read.log"
 grep -q 'first message' "$work/read.log"
 [ "$(grep -c 'after the backup' "$work/read.log")" = 0 ]
