@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -49,7 +50,7 @@ func (s *Server) buildGuests() {
 		KeyChanged: d.keyChanged, PassChanged: d.recheckApplicants,
 	})
 	s.guests = d
-	s.host.Guests = &host.Guests{Table: d.table, Sponsor: d.describeSponsor}
+	s.host.Guests = &host.Guests{Table: d.table, Sponsor: d.describeSponsor, SponsorOf: d.sponsorOf}
 }
 
 // loadOrRetry reads the guests of a single server, and keeps trying in the background if that fails. d may be nil.
@@ -215,6 +216,20 @@ func (d *guestDoor) checkSponsor(ctx context.Context, sponsor string, inviter gu
 func (d *guestDoor) describeSponsor(ctx context.Context, e guests.Entry) (subject string, err error) {
 	permit, err := d.checkSponsor(ctx, e.Sponsor, guests.Key(e.Inviter))
 	return permit.Subject, err
+}
+
+// sponsorOf implements host.Guests.SponsorOf.
+func (d *guestDoor) sponsorOf(ctx context.Context, key guests.Key, token string) (string, error) {
+	s := d.server
+	conn := ConnInfo{Dialect: "brep", Remote: &net.UnixAddr{Net: "unix"}, Opened: time.Now(), Value: func(any) any { return nil }}
+	c := Credentials{Conn: conn, Address: KeyAddress(key), Token: token}
+	permit, r := s.authenticate(d.hook(invitation{}), c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+		return consult(ctx, s, conn.Dialect, hook, c)
+	})
+	if r != nil {
+		return "", r
+	}
+	return permit.Sponsor, nil
 }
 
 // checkPush refuses a push to a device that was admitted as a guest, unless it still would be. d may be nil.

@@ -77,7 +77,7 @@ func adminCommand() *cli.Command {
 			Flags:  []cli.Flag{cli.Bool("discard-unreadable", "first delete any damaged bans; while there are some, the relay admits nobody").Rare()},
 			Action: adminAction((*manage.Admin).Bans),
 		}, {
-			Name: "guests", Summary: "list, remove or promote those whom invitation links have admitted",
+			Name: "guests", Summary: "list, remove, promote or move those whom invitation links have admitted",
 			Examples: []cli.Example{
 				{Comment: "Show the guests of a relay that runs with --guests.", Line: "sotto admin guests list --admin admin.sock"},
 			},
@@ -240,5 +240,16 @@ func guestCommands() []*cli.Command {
 			{Comment: "Promote the guest whose address is $KEY.", Line: `sotto admin guests promote "$KEY" --admin admin.sock`},
 		},
 		Action: adminAction((*manage.Admin).PromoteGuest),
+	}, {
+		Name: "move", Summary: "restore the ended guests of an inviter who has a new token", ArgsUsage: "INVITER",
+		Examples: []cli.Example{
+			{
+				Comment: "Count the guests of $KEY against the token in a file.",
+				Line:    `sotto admin guests move "$KEY" --admin admin.sock < new-token`,
+			},
+		},
+		Description: "INVITER is a key from the column INVITED BY. Standard input has its new token, which the relay\n" +
+			"must already admit, or nothing if the key is listed or promoted.",
+		Action: adminAction((*manage.Admin).MoveGuests),
 	}}
 }

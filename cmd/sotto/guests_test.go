@@ -34,10 +34,13 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 	assert.NotContains(t, invited.errOut, "token")
 	link := strings.TrimSpace(invited.out)
 
-	admitting := ann.start("recv", "--follow")
-	joined := bob.runs("group join --wait --as Bob", link)
-	assert.NotContains(t, joined.errOut, "connect")
-	admitting.end()
+	joining := bob.start("group", "join", "--wait", "--as", "Bob", link)
+	require.Eventually(t, func() bool {
+		members := ann.runs("group members team")
+		assert.NotContains(t, members.errOut, "post-quantum")
+		return strings.Contains(members.out, bob.address[:8])
+	}, wait, tick)
+	assert.NotContains(t, joining.exits(0).errOut, "connect")
 	bob.runs("post team -m hello")
 	assert.Contains(t, bob.runs("group create own --relay", r.url).out, "own")
 	assert.Contains(t, bob.runs("group invite own").errOut, "only users with a listed key or token can invite guests")
@@ -62,12 +65,24 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 		assert.Regexp(t, bob.address+` +guest .* `+ann.address[:8]+` +"token on line 1"`, manage(0, "guests", "list").out)
 	}
 
-	manage(0, "guests", "promote", bob.address)
+	const newToken = "Zt3nWq8yKd5mRv2xJh7cFs4bLp9gEu6a"
+	require.Zero(t, r.end())
+	r = runRelay(t, "--tokens", fileWith(t, newToken), "--guests", "--admin", socket, "--data", data)
+	assert.Contains(t, bob.exits(1, "pub news hello --relay", r.url).errOut, "no longer admitted")
+	move := func(token string) result {
+		return sottoIn(t, token, nil, "admin", "--admin", socket, "guests", "move", ann.address[:8])
+	}
+	assert.Contains(t, move(sponsorToken).errOut, "could not log in with that token")
+	assert.Contains(t, move(newToken+"\n"+sponsorToken).errOut, "several tokens")
+	assert.Equal(t, "ended guests moved: 1\n", move(newToken+" # Ann\n").out)
+	bob.runs("pub news hello --relay", r.url)
+
+	manage(0, "guests", "promote", bob.address[:8])
 	assert.Contains(t, manage(0, "guests", "list", "--json").out, `"status":"promoted"`)
 	manage(0, "guests", "remove", bob.address)
 	assert.Contains(t, bob.exits(1, "pub news hello --relay", r.url).errOut, "this relay is private")
 	assert.Contains(t, manage(1, "guests", "remove", bob.address).errOut, "no guest of this relay")
-	assert.Contains(t, manage(2, "guests", "remove", "192.0.2.1").errOut, "must be a whole key")
+	assert.Contains(t, manage(2, "guests", "remove", "192.0.2.1").errOut, "give a key from")
 }
 
 func TestAPassOpensNoOtherEntrance(t *testing.T) {

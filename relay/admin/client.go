@@ -74,6 +74,11 @@ func (c Client) PromoteGuest(ctx context.Context, key crypto.PublicKey) error {
 	return err
 }
 
+// MoveGuests calls [Admin.MoveGuests].
+func (c Client) MoveGuests(ctx context.Context, inviter crypto.PublicKey, token string) (moved int, err error) {
+	return call[int](ctx, c, "move-guests", moveRequest{inviter, token})
+}
+
 // Inboxes calls [Admin.Inboxes].
 func (c Client) Inboxes(ctx context.Context, n int) (InboxList, error) {
 	return call[InboxList](ctx, c, "inboxes", n)

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 )
@@ -23,6 +25,7 @@ type Guest struct {
 
 	Promoted bool // it is a full user, and can invite
 	Ended    bool // it is not admitted, because its sponsor is not
+	Banned   bool // its own key is
 }
 
 var (
@@ -52,12 +55,17 @@ func (a *Admin) Guests(ctx context.Context) ([]Guest, error) {
 	if err != nil {
 		return nil, err
 	}
+	bans, err := a.srv.Bans()
+	if err != nil {
+		return nil, err
+	}
 	var all []Guest
 	for key, e := range entries {
 		if e.Stage == guests.Applicant {
 			continue
 		}
 		g := Guest{Key: key, Inviter: crypto.PublicKey(e.Inviter), Since: time.Unix(e.Since, 0), Promoted: e.Stage == guests.User}
+		g.Banned = slices.ContainsFunc(bans, func(b relay.Ban) bool { return b.Address == relay.KeyAddress(key) })
 		if !g.Promoted {
 			g.Sponsor, err = table.Sponsor(ctx, e)
 			g.Ended = err == guests.ErrEnded
@@ -80,6 +88,40 @@ func (a *Admin) RemoveGuest(ctx context.Context, key crypto.PublicKey) error {
 // PromoteGuest makes a guest a full user, who no longer depends on a sponsor, and can invite guests.
 func (a *Admin) PromoteGuest(ctx context.Context, key crypto.PublicKey) error {
 	return a.changeGuest(ctx, key, (*guests.Table).Promote, "admin: promoted a guest")
+}
+
+// MoveGuests restores the ended guests that a key has invited, for example after its token was replaced. They are then counted
+// against the credential with which that key would log in now: the token, which is empty for a listed or promoted key.
+// It returns how many it has moved, also after an error.
+func (a *Admin) MoveGuests(ctx context.Context, inviter crypto.PublicKey, token string) (moved int, err error) {
+	table, err := a.guests()
+	if err != nil {
+		return 0, err
+	}
+	sponsor, err := table.SponsorOf(ctx, inviter, token)
+	if err != nil {
+		return 0, fmt.Errorf("the inviter could not log in with that token: %s; list it, and reload the relay",
+			relay.AsRefusal(err).Sentence())
+	}
+	if sponsor == "" {
+		return 0, errors.New("only a listed key or token can have guests; give the inviter's new token")
+	}
+	all, err := a.Guests(ctx)
+	for _, g := range all {
+		if g.Inviter != inviter || !g.Ended {
+			continue
+		}
+		err = table.Move(ctx, g.Key, sponsor)
+		if err != nil {
+			err = fmt.Errorf("only %d guests were moved: %w", moved, err)
+			break
+		}
+		moved++
+	}
+	if moved > 0 {
+		a.log.Info("admin: moved guests to another sponsor", "inviter", inviter.String(), "guests", moved)
+	}
+	return moved, err
 }
 
 type guestChange func(*guests.Table, context.Context, guests.Key) error

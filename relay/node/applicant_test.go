@@ -101,7 +101,7 @@ func TestAPassAllowsOnlyAskingToJoin(t *testing.T) {
 		a := h.rawApplicant(link)
 
 		for _, verb := range verbs {
-			code := a.try(frame.Brep{Type: frame.TypeRequest, Payload: fmt.Appendf(nil, `{"t":%q,"req":1}`, verb)})
+			code := a.try(frame.Brep{Type: frame.TypeRequest, Payload: fmt.Appendf(nil, `{"t":%q,"key":"%v","req":1}`, verb, maker)})
 			if !slices.Contains([]string{"capabilities", "put_card", "attach"}, verb) {
 				assert.Equal(t, frame.CodeDenied, code, verb)
 			}

@@ -359,6 +359,7 @@ func TestABannedGuestStaysOut(t *testing.T) {
 		_, err := h.node.Admin().Ban(t.Context(), admin.Target{Address: relay.KeyAddress(id.Public())}, 0)
 		require.NoError(t, err)
 		requireEnds(t, c, "banned")
+		assert.True(t, h.guests()[0].Banned)
 		assert.Contains(t, h.refusal(id, h.link(h.group, client.LinkOptions{}).Pass()), "banned")
 	})
 }
@@ -366,24 +367,52 @@ func TestABannedGuestStaysOut(t *testing.T) {
 func TestAMemberWhoseSponsorHasEndedReturnsByANewLink(t *testing.T) {
 	inHome(t, func(t *testing.T, h *home) {
 		id, store := testenv.Identity(t), inbox.NewMemoryState(nil)
-		withStore := func(c *client.Config) { c.Store = store }
-		join := func(link *client.Link) *client.Client {
-			c := h.mustConnect(id, link.Pass(), withStore)
-			g, err := h.ask(c, link).Wait(testContext(t))
-			require.NoError(t, err)
-			_, err = history.Open(testContext(t), g, "chat", nil)
-			require.NoError(t, err)
-			return c
+		ask := func(link *client.Link) (*client.Client, *client.PendingJoin) {
+			c := h.mustConnect(id, link.Pass(), func(c *client.Config) { c.Store = store })
+			join := h.ask(c, link)
+			time.Sleep(5 * time.Second)
+			return c, join
 		}
-		c := join(h.link(h.group, client.LinkOptions{}))
+		waiting := func(g *client.Group) int {
+			requests, err := g.JoinRequests(t.Context())
+			require.NoError(t, err)
+			return len(requests)
+		}
+		c, _ := ask(h.link(h.group, client.LinkOptions{Approval: true}))
+		require.NoError(t, c.Close())
+		c, _ = ask(h.link(h.group, client.LinkOptions{}))
+		assert.Zero(t, waiting(h.group), "another link has admitted it since")
 		h.write(h.tokens, bobsToken)
 		require.NoError(t, h.node.Reload())
 		requireEnds(t, c, "the invitation")
 
 		ann := h.mustConnect(h.annID, bobsToken)
 		require.NoError(t, ann.SyncGroups(t.Context()))
-		join(h.link(ann.Groups()[0], client.LinkOptions{}))
+		group := ann.Groups()[0]
+		_, join := ask(h.link(group, client.LinkOptions{Approval: true}))
+		require.Equal(t, 1, waiting(group))
+		require.NoError(t, group.Approve(t.Context(), id.Public()))
+		g, err := join.Wait(testContext(t))
+		require.NoError(t, err)
+		_, err = history.Open(testContext(t), g, "chat", nil)
+		require.NoError(t, err)
 		assert.False(t, h.guests()[0].Ended)
+	})
+}
+
+func TestMovingGuestsLeavesThoseOfAThiefOut(t *testing.T) {
+	inHome(t, func(t *testing.T, h *home) {
+		id, _ := h.guest()
+		thief, accomplice := h.mustConnect(testenv.Identity(t), annsToken), testenv.Identity(t)
+		h.joinAs(accomplice, h.link(h.createGroup(thief), client.LinkOptions{}))
+		h.write(h.tokens, bobsToken)
+		require.NoError(t, h.node.Reload())
+
+		moved, err := h.node.Admin().MoveGuests(t.Context(), h.ann.Key(), bobsToken)
+		require.NoError(t, err)
+		assert.Equal(t, 1, moved)
+		h.mustConnect(id, "")
+		assert.Contains(t, h.refusal(accomplice, ""), "no longer admitted")
 	})
 }
 

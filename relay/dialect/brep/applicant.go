@@ -126,12 +126,16 @@ func (s *session) forwardRequestToJoin(f *frame.Brep, msg []byte) error {
 	return nil
 }
 
-// checkApplicantVerb returns nil if an applicant may use a verb. It needs its cards, so that the maker can seal the group's
-// key to them.
-func checkApplicantVerb(verb string) error {
-	switch verb {
+// checkApplicantRequest returns nil if an applicant may make a request. It needs its cards, so that the maker can seal
+// the group's key to them.
+func (h requestHandler) checkApplicantRequest(q *request) error {
+	switch q.verb {
 	case "capabilities", "put_card", logs.PutLastingVerb, role.ClaimVerb:
 		return nil
+	case "get_card": // some clients publish a card only if the relay has none
+		if key, _ := q.key(); key == h.key {
+			return nil
+		}
 	case "attach": // clients send it by themselves, and take this answer silently
 		return unavailable(reasonApplicant)
 	}

@@ -129,7 +129,7 @@ func (h requestHandler) handle(ctx context.Context, f *frame.Brep) {
 
 func (h requestHandler) carryOut(ctx context.Context, q *request) error {
 	if h.applicant {
-		err := checkApplicantVerb(q.verb)
+		err := h.checkApplicantRequest(q)
 		if err != nil {
 			return err
 		}

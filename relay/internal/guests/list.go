@@ -209,6 +209,19 @@ func (l *list) accept(maker Key, id string, key Key, now time.Time) (Entry, erro
 	return Entry{Format: format, Stage: Guest, Sponsor: p.Sponsor, Inviter: p.Maker, Since: now.Unix()}, nil
 }
 
+// move returns the entry of a guest with another sponsor.
+func (l *list) move(key Key, sponsor string) (Entry, error) {
+	e := l.entries[key]
+	switch {
+	case e.Stage != Guest:
+		return Entry{}, ErrStranger
+	case e.Sponsor != sponsor && !l.hasRoom(sponsor):
+		return Entry{}, ErrGuestLimit
+	}
+	e.Sponsor = sponsor
+	return e, nil
+}
+
 // allowLetter reports whether an applicant may send another letter, and counts it.
 func (l *list) allowLetter(key Key, now time.Time) bool {
 	id := l.entries[key].Pass

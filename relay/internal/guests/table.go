@@ -260,6 +260,17 @@ func (t *Table) Promote(ctx context.Context, key Key) error {
 	})
 }
 
+// Move counts a guest against another sponsor. The error is ErrStranger unless it is a guest, or ErrGuestLimit.
+func (t *Table) Move(ctx context.Context, key Key, sponsor string) error {
+	return t.change(ctx, func(ctx context.Context) error {
+		e, err := view(t, func(l *list, _ time.Time) (Entry, error) { return l.move(key, sponsor) })
+		if err != nil {
+			return err
+		}
+		return t.write(ctx, KeyBucket, string(key[:]), e)
+	})
+}
+
 func (t *Table) entry(key Key) (Entry, error) {
 	return view(t, func(l *list, _ time.Time) (Entry, error) {
 		e, ok := l.entries[key]

@@ -117,6 +117,9 @@ type Guests struct {
 
 	// Sponsor returns the subject of a guest's sponsor. The error is guests.ErrEnded if that is no longer admitted.
 	Sponsor func(context.Context, guests.Entry) (subject string, err error)
+
+	// SponsorOf returns the relay.Permit.Sponsor that a key would get by logging in with a token, which may be empty.
+	SponsorOf func(ctx context.Context, key guests.Key, token string) (string, error)
 }
 
 // A Shortage counts the effects of a limit.

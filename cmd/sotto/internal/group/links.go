@@ -49,7 +49,11 @@ func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
 		if err != nil {
 			return err
 		}
-		s.Console.Warnf("link %s admits up to %d until %s; newcomers are let in when you next run sotto recv, post, read or group", l.ID, terms.Uses, l.Expires.Format(minuteLayout))
+		next := "newcomers are let in when you next run sotto recv, post, read or group"
+		if l.Approval {
+			next = "sotto group members shows who asks, and sotto group approve lets them in"
+		}
+		s.Console.Warnf("link %s admits up to %d until %s; %s", l.ID, terms.Uses, l.Expires.Format(minuteLayout), next)
 		if terms.Page == "" {
 			s.checkPage(ctx, l.URL())
 		}

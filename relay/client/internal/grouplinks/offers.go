@@ -196,9 +196,13 @@ func (d *Desk) finishRevoking(ctx context.Context, secret invite.Secret) error {
 func (d *Desk) Waiting(ctx context.Context, n groupdriver.Name) (all []Request, _ error) {
 	s := d.driver.Table.Get(n).State
 	offers, err := d.book.currentOffers(ctx, n)
+	membersMayWait := admitsGuests(d.cfg.Connections.Current()) // to be let into the relay
 	for _, o := range offers {
 		for key, a := range o.Applicants {
-			if a.Waiting && !o.IsKnownToHaveEnded(s) && !s.Has(key) {
+			if !a.Waiting || o.IsKnownToHaveEnded(s) {
+				continue
+			}
+			if !s.Has(key) || membersMayWait && !invite.IsAdmittedSince(offers, key, a.Asked) {
 				all = append(all, requestOf(o, key, a))
 			}
 		}

@@ -1,6 +1,10 @@
 package invite
 
 import (
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
@@ -24,4 +28,12 @@ func (o *Offer) PassState(s *groups.State) string {
 		return passwire.UsedUp
 	}
 	return passwire.Open
+}
+
+// IsAdmittedSince reports whether one of the links has admitted a key for a request that is not older than asked.
+func IsAdmittedSince(offers []*Offer, key crypto.PublicKey, asked time.Time) bool {
+	return slices.ContainsFunc(offers, func(o *Offer) bool {
+		a := o.Applicants[key]
+		return a.Counted && !a.Asked.Before(asked)
+	})
 }
