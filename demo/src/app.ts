@@ -10,7 +10,7 @@ import { Groups, restoredPlace } from './groups.js';
 import { Invites } from './invites.js';
 import { Log } from './log.js';
 import { AllowedRelays, sameRelay } from './relays.js';
-import { messageOf, shortKey } from './text.js';
+import { messageOf, sentenceOf, shortKey } from './text.js';
 import { Tokens } from './tokens.js';
 
 export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'ended';
@@ -82,6 +82,11 @@ export class App {
 
   get key(): Key {
     return this.identity.key;
+  }
+
+  /** Whether the relay has refused the client with a reason about its invitation (spec guests.md). */
+  get refusesInvitation(): boolean {
+    return this.link === 'ended' && sentenceOf(this.why).startsWith('The invitation ');
   }
 
   /** The URL of the selected relay. */

@@ -39,7 +39,8 @@ export function plainName(name: string): string {
 }
 
 export function messageOf(err: unknown): string {
-  return err instanceof Error ? err.message : String(err);
+  const message = err instanceof Error ? err.message : String(err);
+  return message.replace(/; set the option token .*/, ''); // the SDK's advice is for programmers
 }
 
 /** Returns an error as a sentence, without its code. */

@@ -89,4 +89,5 @@ test('one link lets a fresh browser into a private relay, and then admits nobody
 
   const late = await visit(link);
   await late.getByText('The invitation link has been used up; ask for a new one.').waitFor();
+  await late.getByRole('button', { name: 'Join', exact: true }).waitFor({ state: 'hidden' });
 });

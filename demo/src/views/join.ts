@@ -39,6 +39,7 @@ export class JoinView {
       [this.shown, this.link, this.joining, this.problem.textContent] = [text, undefined, undefined, ''];
       this.question.replaceChildren(...(text === null ? [] : [this.ask(text)]));
     }
+    this.question.hidden = this.link !== undefined && this.app.refusesInvitation; // the form for a token says why
     const hasAgreed = sessionStorage.getItem(agreedPlace) !== null;
     const status = hasAgreed ? 'Your request will be sent once the relay answers. Keep this page open until then.' : '';
     if (this.status.textContent !== status) this.status.textContent = status;
@@ -89,9 +90,9 @@ export class JoinView {
   private async join(link: Link): Promise<void> {
     const { signal } = (this.joining = new AbortController());
     try {
-      await this.app.invites.join(link, signal);
+      const waits = await this.app.invites.join(link, signal);
       if (!signal.aborted) this.forget();
-      if (this.isMember(link)) location.hash = `#/groups/${link.group}`;
+      if (!waits && this.isMember(link)) location.hash = `#/groups/${link.group}`;
     } catch (err) {
       if (signal.aborted) return;
       sessionStorage.removeItem(agreedPlace);

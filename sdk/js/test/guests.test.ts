@@ -92,3 +92,16 @@ test('a pass ends with its link', async () => {
   await ann.links.create(ann.group); // waits for the earlier changes of passes
   await isRefused(open, /has ended/);
 });
+
+test('a member that the relay does not admit can be approved', async () => {
+  const [ann, identity] = [await owner(), await Identity.generate()];
+  await ann.client.invite(ann.group, identity.key);
+  const link = await ann.links.create(ann.group, { approval: true });
+  const asked = next((f) => ann.links.on('request', f));
+  const bob = await person({ identity, token: passOf(link) });
+  const request = await bob.links.join(link);
+  await asked;
+  assert.deepEqual((await ann.links.requests()).map(({ from }) => from), [identity.key]);
+  await ann.links.approve(ann.group, identity.key);
+  await (await openLog(bob.client, await request.wait(), 'chat')).append('hello');
+});

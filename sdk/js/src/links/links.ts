@@ -20,10 +20,10 @@ import { Book } from './book.js';
 import { compare, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
 import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf, withSecret } from './format.js';
 import { Joiner, type PendingJoin } from './joiner.js';
-import { Passes } from './passes.js';
+import { isAdmittedSince, Passes } from './passes.js';
 import { idOf } from './record.js';
 import {
-  isKnownToHaveEnded, JoinError, type JoinRequest, type Offer, type Refusal, type StoredOffer, termsOf, used,
+  type Applicant, isKnownToHaveEnded, JoinError, type JoinRequest, type Offer, type Refusal, type StoredOffer, termsOf, used,
 } from './rules.js';
 
 /** The terms of a link. By default it admits one key within 7 days. */
@@ -194,10 +194,13 @@ export class Links extends Emitter<LinkEvents> {
   /** Returns the requests that wait for this identity's approval, in a group or in all, the oldest first. A link holds up to 256. */
   async requests(group?: Group): Promise<JoinRequest[]> {
     const all: JoinRequest[] = [];
-    for (const o of await (group === undefined ? this.book.currentOffers() : this.offersOf(group))) {
+    const offers = await (group === undefined ? this.book.currentOffers() : this.offersOf(group));
+    const membersMayWait = this.client.links.link?.offers('guests') === true; // to be let into the relay
+    for (const o of offers) {
       const state = this.desk.stateOf(o.terms.group);
       if (isKnownToHaveEnded(o, state)) continue;
-      all.push(...o.applicants.filter((a) => a.waiting && !has(state, a.key)).map((a) => requestOf(o, a)));
+      const isOutside = (a: Applicant): boolean => !has(state, a.key) || (membersMayWait && !isAdmittedSince(offers, o, a));
+      all.push(...o.applicants.filter((a) => a.waiting && isOutside(a)).map((a) => requestOf(o, a)));
     }
     all.sort((a, b) => a.time.getTime() - b.time.getTime());
     return all;

@@ -11,7 +11,7 @@ import type { LogLink } from '../logport.js';
 import { Turns } from '../turns.js';
 import type { Book } from './book.js';
 import { decodeLink, type Link, type Terms } from './format.js';
-import { isKnownToHaveEnded, type Offer, used } from './rules.js';
+import { type Applicant, applicantOf, isKnownToHaveEnded, type Offer, used } from './rules.js';
 
 /** The most passes in one request. */
 const maxPasses = 256;
@@ -44,6 +44,14 @@ function passState(offer: Offer, group: State | undefined): PassState {
   if (isKnownToHaveEnded(offer, group)) return 'ended';
   const isAdding = offer.applicants.some((a) => a.counted && a.rested === 0);
   return used(offer) >= offer.uses && !isAdding ? 'used-up' : 'open';
+}
+
+/** Reports whether a link to the same group has admitted an applicant for a request that is not older than this one. */
+export function isAdmittedSince(offers: Offer[], { terms }: Offer, { key, asked }: Applicant): boolean {
+  return offers.some((offer) => {
+    const other = applicantOf(offer, key);
+    return offer.terms.group === terms.group && other?.counted === true && other.asked >= asked;
+  });
 }
 
 export class Passes {
