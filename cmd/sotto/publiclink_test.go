@@ -65,6 +65,7 @@ func TestOutsiderGetsAPublicLink(t *testing.T) {
 	}) + "/family/brep"
 	link, advice := shareAsMember(t, relayURL, "--once", "--name", "notes.txt")
 	assert.Contains(t, advice, "also without access to the relay")
+	assert.Contains(t, advice, "when its reader erases the file")
 	assert.NotContains(t, advice, "only with sotto get")
 
 	blocksPosts.Store(true)
@@ -81,7 +82,7 @@ func TestOutsiderGetsAPublicLink(t *testing.T) {
 
 	got = sotto(t, "get", link, "--yes", "--stdout")
 	assert.Equal(t, cli.ExitFailed, got.code)
-	assert.Contains(t, got.errOut, "was erased, or is only for the relay's users")
+	assert.Regexp(t, "^sotto: the file has probably expired or been erased; ask for a new link.* token", got.errOut)
 }
 
 func TestLinkOfAPrivateRelayIsForItsUsers(t *testing.T) {

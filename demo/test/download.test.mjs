@@ -213,7 +213,7 @@ describe('stored files', { skip: !existsSync(browser), timeout: 300_000 }, () =>
     await sees(outsider, 'This link no longer works');
     assert.deepEqual(await outsider.evaluate(() => indexedDB.databases()), []);
     await outsider.reload();
-    await sees(outsider, 'may have been used');
+    await sees(outsider, 'This file has probably expired or been erased. The link was for one download');
 
     const user = await visit(t, await put(5, {}, member), noPicker, home);
     await sees(user, 'only for the users of this private relay');

@@ -7,7 +7,7 @@ import { browserProblem } from '../browser.js';
 import { byID } from '../dom.js';
 import { messageOf, size } from '../text.js';
 import { type Access, asOutsider, logIn, messengersToken } from './access.js';
-import { date, explain, explainLink, needsDialog, notForOutsiders } from './problems.js';
+import { date, erasedAfterDialog, explain, explainLink, needsDialog, notForOutsiders } from './problems.js';
 import { chosenTarget, hasSaveDialog, joinParts, type Target, temporaryTarget, TooLarge } from './targets.js';
 
 /** How long a temporary copy is kept for the browser to save it, in ms. */
@@ -90,6 +90,7 @@ class Download {
     } catch (err) {
       if (err instanceof TooLarge && hasSaveDialog && !this.usesDialog) {
         this.usesDialog = true;
+        byID('once').textContent = erasedAfterDialog;
         return this.offerAgain({ problem: needsDialog });
       }
       await target?.stream.abort().catch(() => undefined);

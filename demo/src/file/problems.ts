@@ -11,12 +11,16 @@ const tooLarge = 'This file is too large for this browser or window. Open the li
 export const needsDialog = 'This window has no room for a temporary copy. Click Download again to write straight to a file. ' +
   'Choose a new name for it: the browser empties an existing file at once, even if the download then fails.';
 
+export const erasedAfterDialog =
+  'This link is for one download. Once the file is verified and saved, it is erased from the relay.';
+
 export const date = (ms: number): string => new Date(ms).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' });
 
 /** The relay does not tell an outsider which of these it is. */
 export function notForOutsiders(ref: FileRef): string {
-  const gone = ref.token ? 'This link was for one download, and may have been used' : 'This file may have been erased';
-  return `${gone}, or it is only for the users of this private relay. Ask the sender for a new link, or enter an access token.`;
+  const once = ref.token ? ' The link was for one download, and may have been used.' : '';
+  return `This file has probably expired or been erased.${once} Ask the sender for a new link. ` +
+    'If the file is only for the users of this private relay instead, and you are one, enter your access token.';
 }
 
 /** Explains an error of parseRef. */

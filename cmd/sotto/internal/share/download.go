@@ -74,13 +74,13 @@ func (d *downloader) runAsOutsider(ctx context.Context, refusal error) error {
 		case errors.Is(err, files.ErrNotPublic):
 			return refusal
 		case err == errNotForOutsiders:
-			return fmt.Errorf("%w; ask for a new link, or log in: %w", err, refusal)
+			return fmt.Errorf("%w; ask for a new link. If it is only for the relay's users instead, log in: %w", err, refusal)
 		}
 		return explainStored(ctx, d.Options, err)
 	})
 }
 
-var errNotForOutsiders = errors.New("the file was erased, or is only for the relay's users")
+var errNotForOutsiders = errors.New("the file has probably expired or been erased")
 
 func (d *downloader) run(ctx context.Context) error {
 	err := d.transfer(ctx)

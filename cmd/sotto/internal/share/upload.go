@@ -228,7 +228,7 @@ func (u *uploader) print(ref files.Ref, id string, relay *frame.Capabilities) (e
 func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, now time.Time) {
 	expiry := "the link expires on " + formatExpiry(ref)
 	if u.Once {
-		expiry += ", or when it has been downloaded"
+		expiry += ", or when its reader erases the file: sotto get does that after the download, and a browser offers it"
 	}
 	if lifetime := ref.Expires().Sub(now); lifetime < u.Expire-u.Expire/1000-5*time.Second {
 		expiry += fmt.Sprintf("; the relay has shortened the %s that were asked for", input.FormatDuration(u.Expire))
