@@ -54,7 +54,7 @@ func misplacedCode(args []string) error {
 
 // parseMeeting reads the flags of a command that redeems code or, if that is nil, makes one. The relay is
 // the code's, unless it names none or --relay is on the command line. If temporary is set, the account
-// has a throw-away identity unless --identity is given.
+// prefers a throw-away identity unless --identity is given.
 func parseMeeting(cmd *cli.Context, code *pairing.Code, temporary bool) (_ *meet.Options, err error) {
 	o := &meet.Options{Code: code, Expire: cmd.Duration("expire"), QR: cmd.Bool("qr"), JSON: cmd.Bool("json")}
 	if code == nil && o.Expire <= 0 {
@@ -70,7 +70,9 @@ func parseMeeting(cmd *cli.Context, code *pairing.Code, temporary bool) (_ *meet
 	if err != nil {
 		return nil, err
 	}
-	o.Temporary = temporary && o.IdentityFile == ""
+	if temporary {
+		o.PreferTemporary()
+	}
 	o.AnyRelayKey = fromCode && o.IsAnonymous() // there is nothing to entrust to this relay
 	o.Timeout, err = timeout(cmd)
 	return o, err

@@ -79,7 +79,8 @@ func revokeAction(cmd *cli.Context) (func(context.Context) error, error) {
 		if o.Account, err = parseAccountAt(cmd, sent.Relay, true); err != nil {
 			return nil, err
 		}
-		o.Source, o.Temporary = sent.Source, o.IdentityFile == ""
+		o.Source = sent.Source
+		o.PreferTemporary()
 	}
 	if sent != nil && !cmd.Given("relay-key") {
 		o.RelayKey, o.KeySource, o.AnyRelayKey = &sent.RelayKey, sent.Source, true
@@ -153,7 +154,7 @@ func parseDownload(cmd *cli.Context, o *share.GetOptions, relay string, ref file
 		return errors.New("the link is for a relay with another key than --relay-key; check which is right, or leave out --relay-key")
 	}
 	o.RelayKey, o.KeySource, o.AnyRelayKey = new(ref.Relay()), account.KeyInLink, true
-	o.Temporary = o.IdentityFile == ""
+	o.PreferTemporary()
 	o.Timeout, err = timeout(cmd)
 	return err
 }

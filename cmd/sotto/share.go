@@ -65,7 +65,7 @@ func shareAction(cmd *cli.Context) (func(context.Context) error, error) {
 func transferFlags(own ...cli.Flag) []cli.Flag {
 	flags := slices.DeleteFunc(clientFlags(own...), func(f cli.Flag) bool { return f.Name == "identity" || f.Name == "state" })
 	return append(flags, directFlag(), peerTimeoutFlag(),
-		identityFlag("log in with this identity `FILE`, for a private relay (default: a throw-away identity)").Rare().NoEnv())
+		identityFlag("log in with this identity `FILE` (default: a throw-away identity, or yours if your relay refuses that)").Rare().NoEnv())
 }
 
 func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {

@@ -56,6 +56,8 @@ type Account struct {
 
 	Watchdog Watchdog // runs only within RunWithTimeout
 
+	triesOwnIdentity bool // see PreferTemporary
+
 	conns    connTracker
 	suite    atomic.Uint32                    // see Suite
 	cardless atomic.Pointer[crypto.PublicKey] // a recipient whose message is not post-quantum

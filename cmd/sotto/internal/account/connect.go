@@ -3,6 +3,7 @@ package account
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -33,6 +34,24 @@ func (e *connError) Error() string { return e.err.Error() }
 // returns at once. Whenever the connection fails, now or later, the client retries if persist returns
 // true for the reason; otherwise cancel is called with a connError. The caller must call closeClient.
 func (a *Account) Connect(ctx context.Context, cancel context.CancelCauseFunc, persist func(error) bool, offline bool) (_ *client.Client, closeClient func(), err error) {
+	c, closeClient, err := a.connect(ctx, cancel, persist, offline)
+	if !IsRefusedLogin(err) || ctx.Err() != nil {
+		return c, closeClient, err
+	}
+	switched, identityErr := a.switchToOwnIdentity()
+	if identityErr != nil {
+		return nil, nil, fmt.Errorf("%w; your own identity cannot be read: %w", err, identityErr)
+	}
+	if !switched {
+		return nil, nil, err
+	}
+	return a.connect(ctx, cancel, persist, offline)
+}
+
+// connect is Connect with one identity.
+func (a *Account) connect(
+	ctx context.Context, cancel context.CancelCauseFunc, persist func(error) bool, offline bool,
+) (_ *client.Client, closeClient func(), err error) {
 	id, err := a.identity()
 	if err != nil {
 		return nil, nil, err

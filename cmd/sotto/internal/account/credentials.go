@@ -175,7 +175,15 @@ func (r *Remote) tokenRemedy() string {
 
 // ExplainRefusal is like Refusal, but returns an error, or nil.
 func (r *Remote) ExplainRefusal(err error, keyRemedy string) error {
-	problem, remedy := r.Refusal(err, keyRemedy)
+	return r.refusalError(r.Refusal(err, keyRemedy))
+}
+
+// ExplainTemporaryRefusal is like TemporaryRefusal, but returns an error, or nil.
+func (r *Remote) ExplainTemporaryRefusal(err error) error {
+	return r.refusalError(r.TemporaryRefusal(err))
+}
+
+func (r *Remote) refusalError(problem, remedy string) error {
 	if problem == "" {
 		return nil
 	}
@@ -184,6 +192,3 @@ func (r *Remote) ExplainRefusal(err error, keyRemedy string) error {
 	}
 	return fmt.Errorf("the relay at %s %s; %s", r.Address, problem, remedy)
 }
-
-// TemporaryKeyRemedy is the keyRemedy of commands that log in with new identities.
-const TemporaryKeyRemedy = "ask the relay's operator for a token (serve --tokens), since --allow cannot list the temporary keys that this command uses"

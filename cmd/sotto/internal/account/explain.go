@@ -61,7 +61,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		err = cause
 	}
 	if refusal := a.ExplainRefusal(err, a.keyRemedy()); refusal != nil {
-		return refusedLogin{refusal}
+		return refusedLogin{a.withIdentityRemedy(refusal)}
 	}
 	status := a.Status()
 	switch lost := status.Lost; {

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -120,7 +119,7 @@ func (b *BenchOptions) connectAll(ctx context.Context, dial transport.Dialer) (p
 		case err != nil && ctx.Err() != nil:
 			return pairs, console.ErrInterrupted
 		case err != nil:
-			return pairs, cmp.Or(b.ExplainRefusal(err, account.TemporaryKeyRemedy), fmt.Errorf("pair %d of %d: %w", len(pairs)+1, b.Pairs, err))
+			return pairs, cmp.Or(b.ExplainTemporaryRefusal(err), fmt.Errorf("pair %d of %d: %w", len(pairs)+1, b.Pairs, err))
 		}
 		pairs = append(pairs, p)
 	}

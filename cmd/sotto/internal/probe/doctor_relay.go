@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
@@ -40,7 +39,7 @@ func (d *doctor) checkLogin(ctx context.Context) (status, text, advice string) {
 	start := time.Now()
 	d.sender, err = d.logIn(ctx, id)
 	var mismatch *handshake.KeyMismatchError
-	switch problem, remedy := d.Refusal(err, account.TemporaryKeyRemedy); {
+	switch problem, remedy := d.TemporaryRefusal(err); {
 	case problem != "":
 		return statusFail, "the relay " + problem, remedy
 	case err == nil:
