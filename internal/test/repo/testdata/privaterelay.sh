@@ -68,6 +68,7 @@ systemctl() {
 		kill "$relay"
 		while kill -0 "$relay" 2>/dev/null; do sleep 0.05; done
 		;;
+	'reload sotto') kill -HUP "$(cat "$work/relay.pid")" ;;
 	'start sotto-backup.service') "${as_user[@]}" env -i $(command_of sotto-backup.service) ;;
 	*) return 1 ;;
 	esac
@@ -137,6 +138,13 @@ grep -q 'first message' "$work/read.log"
 [ "$(grep -c 'after the backup' "$work/read.log")" = 0 ]
 mkdir "$work/outsider"
 (cd "$work/outsider" && env -u SOTTO_TOKEN HOME="$PWD" sotto get --yes "$link" && cmp photo ../photo)
+
+# A new token ends the guest, until it is moved.
+. "$work/replace.sh"
+while guest pub news hello --relay "wss://$DOMAIN"; do sleep 0.05; done
+inviter=$(sotto admin guests list --admin /run/sotto/admin.sock | grep -oE " [0-9a-f]{8} " | tr -d " ")
+sed "s/INVITER/$inviter/" "$work/move.sh" | bash -e
+guest pub news hello --relay "wss://$DOMAIN"
 
 # The HTTP challenge serves if the authority cannot use TLS.
 systemctl stop sotto.service
