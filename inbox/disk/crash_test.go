@@ -41,6 +41,7 @@ func TestKill(t *testing.T) {
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
+	seed -= seed % 1e6 // a child numbers its messages by the last digits, which must fit an int of 32 bits
 	t.Logf("-crash-seed=%d to repeat this run", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	dir := t.TempDir()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"iter"
 	"strings"
+	"sync"
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
@@ -17,7 +18,7 @@ import (
 // loads no contents. A size is stored before its content and deleted after it, so every content can be found.
 const (
 	contentBucket = "file-contents"
-	sizeBucket    = "file-sizes" // version:1 size:4; the size is zero while the content is being stored
+	sizeBucket    = "file-sizes" // version:1 size:4; the size is zero while the first content is being stored
 	sizeVersion   = 1
 )
 
@@ -36,6 +37,8 @@ type InState struct {
 	state   inbox.State
 	durable bool
 	loads   chan struct{}
+
+	announcing sync.Mutex
 }
 
 // NewInState returns the store of the segments in a State.
@@ -53,7 +56,7 @@ func (s *InState) Put(ctx context.Context, name string, data []byte) error {
 			return blob.ErrFull
 		}
 	}
-	err := s.putSize(ctx, name, 0)
+	err := s.announce(ctx, name)
 	if err == nil {
 		err = s.state.Put(ctx, contentBucket, name, data)
 	}
@@ -64,6 +67,17 @@ func (s *InState) Put(ctx context.Context, name string, data []byte) error {
 		return fmt.Errorf("%w: %w", blob.ErrFull, err)
 	}
 	return err
+}
+
+// announce stores the size zero for a new segment. One that is being replaced keeps its size, and so stays readable.
+func (s *InState) announce(ctx context.Context, name string) error {
+	s.announcing.Lock()
+	defer s.announcing.Unlock()
+	_, exists, err := s.state.Get(ctx, sizeBucket, name)
+	if exists || err != nil {
+		return err
+	}
+	return s.putSize(ctx, name, 0)
 }
 
 func (s *InState) putSize(ctx context.Context, name string, size int) error {

@@ -65,3 +65,13 @@ func FuzzDecodeSize(f *testing.F) {
 		require.Equal(t, value, encoded)
 	})
 }
+
+func TestInStateKeepsASegmentWhoseReplacementFails(t *testing.T) {
+	for puts := range 2 {
+		state := inbox.NewMemoryState(nil)
+		s := NewInState(state, true)
+		require.NoError(t, s.Put(t.Context(), "a/b", []byte("data")))
+		require.Error(t, NewInState(&crashingState{state, puts}, true).Put(t.Context(), "a/b", []byte("data")))
+		require.NoError(t, s.Get(t.Context(), "a/b", 0, make([]byte, 4)))
+	}
+}
