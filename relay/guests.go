@@ -139,7 +139,11 @@ func (d *guestDoor) admit(ctx context.Context, key guests.Key, passID string) (P
 	if passID == "" || !isOut && permit.guest.Stage != guests.Applicant {
 		return permit, err
 	}
+	hasEnded := seen == guests.Guest
 	offered, err := d.table.Offer(key, passID)
+	if hasEnded && isGuestRefusal(err) { // it may still present the pass with which it has joined
+		return Permit{}, guests.ErrEnded
+	}
 	if err == nil {
 		_, err = d.permit(ctx, key, offered)
 	}

@@ -244,8 +244,8 @@ func guestCommands() []*cli.Command {
 		Name: "move", Summary: "restore the ended guests of an inviter who has a new token", ArgsUsage: "INVITER",
 		Examples: []cli.Example{
 			{
-				Comment: "Count the guests of $KEY against the token in a file.",
-				Line:    `sotto admin guests move "$KEY" --admin admin.sock < new-token`,
+				Comment: "Count the guests of $KEY against the last token in a file.",
+				Line:    `tail -n 1 tokens | sotto admin guests move "$KEY" --admin admin.sock`,
 			},
 		},
 		Description: "INVITER is a key from the column INVITED BY. Standard input has its new token, which the relay\n" +

@@ -187,6 +187,7 @@ export class App {
     this.setLink('connecting');
     client.on('connected', (relay) => {
       this.relay = relay;
+      if (this.pass?.isInUse) this.pass = undefined; // the relay knows the key from now on
       log.add(`connected to ${relay.url}${relay.firstContact ? ', for the first time' : ''}`);
       this.setLink('connected');
       for (const { key } of this.book.list()) this.chat.sendWaiting(key);

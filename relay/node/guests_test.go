@@ -384,7 +384,7 @@ func TestAMemberWhoseSponsorHasEndedReturnsByANewLink(t *testing.T) {
 		assert.Zero(t, waiting(h.group), "another link has admitted it since")
 		h.write(h.tokens, bobsToken)
 		require.NoError(t, h.node.Reload())
-		requireEnds(t, c, "the invitation")
+		requireEnds(t, c, "no longer admitted")
 
 		ann := h.mustConnect(h.annID, bobsToken)
 		require.NoError(t, ann.SyncGroups(t.Context()))
