@@ -63,12 +63,15 @@ systemctl() {
 			sleep 0.05
 		done
 		;;
-	'stop sotto.service' | 'stop sotto-backup.service sotto.service')
+	'stop sotto.service' | 'stop --quiet sotto-backup.service sotto.service')
 		relay=$(cat "$work/relay.pid")
 		kill "$relay"
 		while kill -0 "$relay" 2>/dev/null; do sleep 0.05; done
 		;;
-	'reload sotto') kill -HUP "$(cat "$work/relay.pid")" ;;
+	'restart sotto')
+		systemctl stop sotto.service
+		systemctl start sotto.service
+		;;
 	'start sotto-backup.service') "${as_user[@]}" env -i $(command_of sotto-backup.service) ;;
 	*) return 1 ;;
 	esac
@@ -116,7 +119,7 @@ restore() { sed "s/sotto-[0-9T-]*Z/$1/" "$work/restore.sh" | bash -e; }
 running=$(cat "$work/relay.pid")
 mkdir $backups/damaged
 cp "$backups/$first/identity" $backups/damaged
-for name in missing damaged; do
+for name in missing damaged ..; do
 	if restore $name; then exit 1; fi
 done
 kill -0 "$running"
