@@ -16,10 +16,10 @@ const (
 
 	// The segments that are loaded beyond the one that is being read. The maximum also holds for all files of a session.
 	minAhead = 2
-	maxAhead = 28
+	maxAhead = 48
 
 	// Beyond its first few segments, a session is loaded at most this many bytes for each one that it has read.
-	loadsPerRead = 8
+	loadsPerRead = 16
 )
 
 // A readAhead loads the next segments of the files that a session reads from a slow store. A client's window is
@@ -120,22 +120,23 @@ func (a *readAhead) readLoaded(ctx context.Context, file fileframe.ID, offset in
 }
 
 // plan starts to load a segment and those after it, as far as it may, and returns the first or nil. The depth
-// doubles whenever the reader has caught up with the loads, so a slow reader takes little memory.
+// rises only when the reader has caught up with the loads, so a slow reader takes little memory.
 func (a *readAhead) plan(key segmentKey) *loadedSegment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if g := a.segments[key]; g != nil && !g.awaited {
-		g.awaited = true
-		if g.data == nil && g.hold.Size() > 0 {
-			a.depth = min(2*a.depth, maxAhead)
-		}
+	if g := a.segments[key]; g != nil && !g.awaited && g.data == nil && g.hold.Size() > 0 {
+		a.depth = maxAhead
 	}
 	for next := key; a.isSlow && next.index <= key.index+a.depth && next.index*fileframe.SegmentSize < key.size; next.index++ {
 		if a.segments[next] == nil && !a.start(next) {
 			break
 		}
 	}
-	return a.segments[key]
+	g := a.segments[key]
+	if g != nil {
+		g.awaited = true // also if this call has started it, which says nothing of the reader's speed
+	}
+	return g
 }
 
 // start begins to load a segment, unless a limit forbids that. The caller holds the mutex.
