@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -23,7 +24,7 @@ const (
 	guestSweepInterval = time.Hour
 	guestRetryInterval = time.Second // while the State cannot be read
 
-	// applicantGrace is how long an applicant stays connected after its pass has ended. The maker's answer may be under way.
+	// applicantGrace is how long an applicant may stay connected after its pass has ended. The maker's answer may be under way.
 	applicantGrace = 5 * time.Second
 
 	guestBasis      = "sotto-guest-v1" // the Permit.Basis of every key that the table admits
@@ -37,6 +38,8 @@ var errAdded = &Refusal{Code: CodeGoingAway, Reason: "the invitation has changed
 type guestDoor struct {
 	server *Server
 	table  *guests.Table
+
+	applicantsDue atomic.Bool // they will be checked again within applicantGrace
 }
 
 func (s *Server) buildGuests() {
@@ -227,9 +230,10 @@ func (d *guestDoor) sponsorOf(ctx context.Context, key guests.Key, token string)
 	s := d.server
 	conn := ConnInfo{Dialect: "brep", Remote: &net.UnixAddr{Net: "unix"}, Opened: time.Now(), Value: func(any) any { return nil }}
 	c := Credentials{Conn: conn, Address: KeyAddress(key), Token: token}
-	permit, r := s.authenticate(d.hook(invitation{}), c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+	call := func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
 		return consult(ctx, s, conn.Dialect, hook, c)
-	})
+	}
+	permit, r := s.authenticate(d.hook(invitation{}), c, call)
 	if r != nil {
 		return "", r
 	}
@@ -254,39 +258,48 @@ func (d *guestDoor) keyChanged(key guests.Key, was guests.Stage) {
 		d.recheckAll() // its guests end with it
 		return
 	}
-	d.recheck(0, func(_ guests.Stage, a Address) bool { return a == KeyAddress(key) })
+	d.start(func() { d.recheck(func(_ guests.Stage, a Address) bool { return a == KeyAddress(key) }) })
 	d.recheckApplicants() // the sponsor may have no room for them now
 }
 
+// recheckApplicants lets all changes within applicantGrace share one check, since one request can change hundreds of passes.
 func (d *guestDoor) recheckApplicants() {
-	d.recheck(applicantGrace, func(stage guests.Stage, _ Address) bool { return stage == guests.Applicant })
+	if d.applicantsDue.Swap(true) {
+		return
+	}
+	d.start(func() {
+		select {
+		case <-time.After(applicantGrace):
+			d.applicantsDue.Store(false)
+			d.recheck(func(stage guests.Stage, _ Address) bool { return stage == guests.Applicant })
+		case <-d.server.tasks.Closed():
+		}
+	})
 }
 
 // recheckAll is also called after each new ban, which may be that of a sponsor. d may be nil.
 func (d *guestDoor) recheckAll() {
 	if d != nil {
-		d.recheck(0, func(guests.Stage, Address) bool { return true })
+		d.start(func() { d.recheck(func(guests.Stage, Address) bool { return true }) })
 	}
 }
 
-// recheck asks about the selected sessions of guests and applicants again, after a delay and in the background.
-func (d *guestDoor) recheck(delay time.Duration, selected func(guests.Stage, Address) bool) {
-	s := d.server
-	if !s.tasks.Begin() {
-		return
+// start runs f as a task of the server, unless that is shutting down.
+func (d *guestDoor) start(f func()) {
+	if tasks := d.server.tasks; tasks.Begin() {
+		go func() {
+			defer tasks.End()
+			f()
+		}()
 	}
-	go func() {
-		defer s.tasks.End()
-		select {
-		case <-time.After(delay):
-		case <-s.tasks.Closed():
-			return
-		}
-		s.reauthenticate(func(p *Port) bool {
-			permit, address := p.auth.settled()
-			return permit.guest.Stage != "" && selected(permit.guest.Stage, address)
-		})
-	}()
+}
+
+// recheck asks about the selected sessions of guests and applicants again.
+func (d *guestDoor) recheck(selected func(guests.Stage, Address) bool) {
+	d.server.reauthenticate(func(p *Port) bool {
+		permit, address := p.auth.settled()
+		return permit.guest.Stage != "" && selected(permit.guest.Stage, address)
+	})
 }
 
 // AdmitGuests implements host.Conn.

@@ -235,6 +235,10 @@ func TestPassesThatAdmitNobody(t *testing.T) {
 		require.NoError(t, h.group.RevokeLink(t.Context(), revoked.ID))
 		assert.Contains(t, refusal(revoked.Pass()), "was revoked")
 		requireEnds(t, applicant, "was revoked")
+		later := h.link(h.group, client.LinkOptions{})
+		applicant = h.mustConnect(testenv.Identity(t), later.Pass())
+		require.NoError(t, h.group.RevokeLink(t.Context(), later.ID))
+		requireEnds(t, applicant, "was revoked") // by another check than the first
 
 		time.Sleep(2 * time.Minute)
 		assert.Contains(t, refusal(brief.Pass()), "has expired")
