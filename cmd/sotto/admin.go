@@ -161,7 +161,10 @@ func adminCommand() *cli.Command {
 			Name: "backup", Summary: "write a copy of the store and the identity, for serve --data DIR", ArgsUsage: "DIR",
 			Examples: []cli.Example{
 				{Comment: "Back up a relay that runs with --data.", Line: "sotto admin backup relay-backup --admin admin.sock"},
-				{Comment: "Add a dated backup, check it, and keep the last seven.", Line: "sotto admin backup backups --keep 7 --admin admin.sock"},
+				{
+					Comment: "Add a dated backup, check it, and keep the last seven.",
+					Line:    "sotto admin backup backups --keep 7 --admin admin.sock",
+				},
 			},
 			Description: "DIR must be new or empty, except with --keep. The relay's process writes it, and keeps serving\n" +
 				"meanwhile. The bucket of serve --files is not included.",
@@ -189,7 +192,8 @@ func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Acti
 	}
 }
 
-var errNoAdminOnWindows = errors.New("sotto admin does not work on Windows, where a relay cannot restrict a socket to its owner; " +
+var errNoAdminOnWindows = errors.New("sotto admin does not work on Windows, " +
+	"where a relay cannot restrict a socket to its owner; " +
 	"to make a backup, stop the relay and copy the directory of --data")
 
 // parseAdmin reads the flags of any subcommand. Those of the other subcommands are zero.

@@ -23,7 +23,10 @@ func useCommand() *cli.Command {
 		ArgsUsage: "[URL]",
 		Examples: []cli.Example{
 			{Comment: "Use this relay from now on.", Line: "sotto use wss://relay.example.org"},
-			{Comment: "The same for a private relay, whose token is in SOTTO_TOKEN.", Line: "sotto use wss://relay.example.org --save-token"},
+			{
+				Comment: "The same for a private relay, whose token is in SOTTO_TOKEN.",
+				Line:    "sotto use wss://relay.example.org --save-token",
+			},
 			{Comment: "Allow direct paths from now on. They reveal your IP addresses to the peer.", Line: "sotto use --direct"},
 			{Comment: "Show which relay is used, and why.", Line: "sotto use"},
 		},

@@ -49,7 +49,9 @@ export function explain(err: unknown): string {
     return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
   }
   if (code === 'not-authenticated') return 'The relay does not let you in at present.';
-  if (/you can only ask to join/.test(messageOf(err))) return 'Groups work once the maker of your invitation link has let you in.';
+  if (/you can only ask to join/.test(messageOf(err))) {
+    return 'Groups work once the maker of your invitation link has let you in.';
+  }
   if (code === 'unsupported-version' && /keeps no rosters/.test(messageOf(err))) {
     return `This relay keeps no group history, so groups do not work here. Tell its operator: ${messageOf(err)}.`;
   }

@@ -48,7 +48,9 @@ export function sentenceOf(err: unknown): string {
   return `${messageOf(err).replace(/^(?:[a-z-]+: )?(.)/, (_, first: string) => first.toUpperCase())}.`.replace(/([?.])\.$/, '$1');
 }
 
-const timeUnits = [['year', 365 * 86_400_000], ['day', 86_400_000], ['hour', 3_600_000], ['minute', 60_000], ['second', 1000]] as const;
+const timeUnits = [
+  ['year', 365 * 86_400_000], ['day', 86_400_000], ['hour', 3_600_000], ['minute', 60_000], ['second', 1000],
+] as const;
 
 /** Returns a duration in ms in the largest unit that divides it or fits three times, rounded down: "90 days". */
 export function duration(ms: number): string {

@@ -30,7 +30,9 @@ export class LinksView {
       const terms = { name: chat.record.title, uses: +uses.value, lifetime: +days.value * day, approval: approval.checked, page };
       await app.invites.links.create(chat.group!, terms);
       const reason = await app.invites.links.whyNoPass();
-      this.warning.textContent = reason === undefined ? '' : `The link works only for people who can already use this relay: ${reason}.`;
+      this.warning.textContent = reason === undefined
+        ? ''
+        : `The link works only for people who can already use this relay: ${reason}.`;
     };
     this.element = h('div', { class: 'stack' }, h('h3', {}, 'Invite by link'),
       h('p', { class: 'actions' }, uses, days, h('span', { class: 'composer-row' }, approval, h('label', { for: 'approval' }, 'Ask me first')),

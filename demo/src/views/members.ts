@@ -40,7 +40,9 @@ export class MembersView {
     [this.tools.hidden, this.others.hidden] = [!isAdmin, isAdmin];
     void this.links.draw();
     const { lifetime } = this.chat;
-    this.lifetime.textContent = lifetime === undefined ? '' : `The relay keeps this group’s messages for ${duration(lifetime)}.`;
+    this.lifetime.textContent = lifetime === undefined
+      ? ''
+      : `The relay keeps this group’s messages for ${duration(lifetime)}.`;
     const contacts = this.app.book.list().filter((c) => c.known);
     const state = JSON.stringify([members, group?.admins, record.names, contacts.map((c) => [c.key, c.name])]);
     if (state === this.drawn) return;

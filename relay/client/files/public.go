@@ -157,7 +157,8 @@ func (p *publicRoute) check(response *http.Response) error {
 	case key == "" && p.answered.Load() && status >= 500: // from a proxy, while the relay restarts
 		return errInterrupted
 	case key == "" && (p.answered.Load() || status >= 500): // perhaps from a node of a cluster that lacks the route
-		return &client.RefusedError{Code: frame.CodeInternal, Reason: fmt.Sprintf("HTTP status %d instead of the relay's answer", status)}
+		reason := fmt.Sprintf("HTTP status %d instead of the relay's answer", status)
+		return &client.RefusedError{Code: frame.CodeInternal, Reason: reason}
 	case key == "":
 		return ErrNotPublic
 	case key != p.relay:

@@ -20,7 +20,8 @@ const storePatience = 30 * time.Second
 
 var (
 	errInterrupted = errors.New("files: the request was interrupted")
-	errNoToken     = errors.New("files: the reference has no token; only the result of Put, or its StringWithToken, can erase a file")
+	errNoToken     = errors.New("files: the reference has no token; " +
+		"only the result of Put, or its StringWithToken, can erase a file")
 )
 
 // A remote is the relay of a file, across a client's connections.

@@ -25,8 +25,11 @@ const reasonApplicant = "you can only ask to join until the maker of your invita
 
 var (
 	errApplicant = &relay.Refusal{Code: relay.CodeDenied, Reason: reasonApplicant}
-	errPassV1    = &relay.Refusal{Code: relay.CodeNotAuthenticated, Reason: passwire.RefusalPrefix + "link works only with handshake v2"}
-	errNoGuests  = &relay.Refusal{
+	errPassV1    = &relay.Refusal{
+		Code:   relay.CodeNotAuthenticated,
+		Reason: passwire.RefusalPrefix + "link works only with handshake v2",
+	}
+	errNoGuests = &relay.Refusal{
 		Code:   relay.CodeNotAuthenticated,
 		Reason: passwire.RefusalPrefix + "link is not enough for this relay, which admits no guests; ask its operator for a token",
 	}
@@ -53,7 +56,7 @@ func (s *session) claimAsUserOrGuest(claim relay.Claim) error {
 		return nil
 	}
 	switch {
-	case pass == "" || !isRejection(err):
+	case pass == "" || !lacksCredentials(err):
 		return err
 	case server.Guests == nil:
 		return errNoGuests
@@ -63,8 +66,8 @@ func (s *session) claimAsUserOrGuest(claim relay.Claim) error {
 	return err
 }
 
-// isRejection reports whether a login has failed for want of credentials, rather than by a ban or a failure.
-func isRejection(err error) bool { return relay.AsRefusal(err).Code == relay.CodeNotAuthenticated }
+// lacksCredentials reports whether a login has failed for want of credentials, rather than by a ban or a failure.
+func lacksCredentials(err error) bool { return relay.AsRefusal(err).Code == relay.CodeNotAuthenticated }
 
 func (c *peerConn) standing() guests.Standing {
 	_, conn := host.Of(c.port)

@@ -41,10 +41,13 @@ const (
 )
 
 var (
-	errNotFound = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the file has expired, was erased, or is only for the relay's users"}
-	errRange    = &relay.Refusal{Code: relay.CodeMalformed, Reason: "offset and length must be numbers that lie within the file"}
-	errToken    = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the body must be the file's token, as 32 hexadecimal digits"}
-	errStore    = &relay.Refusal{Code: relay.CodeInternal, Reason: "the relay cannot access its file store; try again later"}
+	errNotFound = &relay.Refusal{
+		Code:   relay.CodeNotFound,
+		Reason: "the file has expired, was erased, or is only for the relay's users",
+	}
+	errRange = &relay.Refusal{Code: relay.CodeMalformed, Reason: "offset and length must be numbers that lie within the file"}
+	errToken = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the body must be the file's token, as 32 hexadecimal digits"}
+	errStore = &relay.Refusal{Code: relay.CodeInternal, Reason: "the relay cannot access its file store; try again later"}
 )
 
 // A Handler answers the requests for which [Matches] is true. It is safe for concurrent use.
@@ -249,7 +252,9 @@ func parseRange(query url.Values, size int64) (start, end int64, err error) {
 }
 
 // withPiece waits until the rates and the memory allow a piece of a file, loads it, and passes it to use.
-func (h *Handler) withPiece(ctx context.Context, own *share, id fileframe.ID, offset int64, length int, use func([]byte) error) error {
+func (h *Handler) withPiece(
+	ctx context.Context, own *share, id fileframe.ID, offset int64, length int, use func([]byte) error,
+) error {
 	outsiders := h.files.Outsiders
 	for _, p := range []pacer{own.pacer, h.total} {
 		if err := p.wait(ctx, max(length, minPieceCost)); err != nil {

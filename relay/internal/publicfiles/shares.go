@@ -16,8 +16,11 @@ const (
 )
 
 var (
-	errSourceBusy = &relay.Refusal{Code: relay.CodeRateLimited, Reason: "too many downloads from your network address are in progress"}
-	errBusy       = &relay.Refusal{Code: relay.CodeOverloaded, Reason: "too many downloads are in progress"}
+	errSourceBusy = &relay.Refusal{
+		Code:   relay.CodeRateLimited,
+		Reason: "too many downloads from your network address are in progress",
+	}
+	errBusy = &relay.Refusal{Code: relay.CodeOverloaded, Reason: "too many downloads are in progress"}
 )
 
 // A pacer lets callers pass in turn, each after the time that its bytes take at a rate. It has no burst, and so no

@@ -23,7 +23,8 @@ export interface Lifetimes {
 }
 
 export function lifetimesOf(answer: Answer): Lifetimes {
-  const ifTold = (name: string): number | undefined => (limitOf(answer, name) < Infinity ? limitOf(answer, name) * 1000 : undefined);
+  const ifTold = (name: string): number | undefined =>
+    (limitOf(answer, name) < Infinity ? limitOf(answer, name) * 1000 : undefined);
   return { letters: limitOf(answer, 'inbox_seconds') * 1000, logs: ifTold('log_seconds'), files: ifTold('file_seconds') };
 }
 

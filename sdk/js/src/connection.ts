@@ -200,7 +200,9 @@ export class Connection {
 
 function withRemedy(err: SottoError): SottoError {
   const hasRemedy = err.message.startsWith('not-authenticated: the invitation '); // spec guests.md
-  if (err.code === 'not-authenticated' && err.byRelay && !hasRemedy) err.message += '; set the option token to a valid token from the relay\'s operator';
+  if (err.code === 'not-authenticated' && err.byRelay && !hasRemedy) {
+    err.message += '; set the option token to a valid token from the relay\'s operator';
+  }
   return err;
 }
 

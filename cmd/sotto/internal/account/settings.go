@@ -48,7 +48,8 @@ func parseSettings(f *userFile) (Settings, error) {
 			continue
 		}
 		if name == "token" || name == "header" {
-			s.Ignored = append(s.Ignored, fmt.Errorf("%s: tokens and headers are not stored in this file; remove the line, and set SOTTO_TOKEN or SOTTO_HEADER, "+
+			s.Ignored = append(s.Ignored, fmt.Errorf("%s: tokens and headers are not stored in this file; "+
+				"remove the line, and set SOTTO_TOKEN or SOTTO_HEADER, "+
 				"or run sotto use URL --save-token", f.at(line)))
 			continue
 		}

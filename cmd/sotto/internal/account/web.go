@@ -76,7 +76,9 @@ func (r *Remote) webClient(ctx context.Context) (*http.Client, error) {
 
 // RunWithoutLogin calls do with an HTTP client for the relay's public files, and cancels it after timeout without
 // progress. The client sends the headers for a proxy, but no token.
-func (a *Account) RunWithoutLogin(ctx context.Context, timeout time.Duration, do func(context.Context, *http.Client) error) error {
+func (a *Account) RunWithoutLogin(
+	ctx context.Context, timeout time.Duration, do func(context.Context, *http.Client) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()

@@ -99,13 +99,16 @@ func (a *Admin) MoveGuests(ctx context.Context) error {
 var keyPrefix = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
 
 // listedKey returns the key in a column of the list of guests that the argument names, by its beginning or as a contact.
-func (a *Admin) listedKey(ctx context.Context, column string, keyOf func(admin.Guest) crypto.PublicKey) (crypto.PublicKey, error) {
+func (a *Admin) listedKey(
+	ctx context.Context, column string, keyOf func(admin.Guest) crypto.PublicKey,
+) (crypto.PublicKey, error) {
 	var found crypto.PublicKey
 	prefix := strings.TrimPrefix(input.Word(*a.Arg), "brep:")
 	if !keyPrefix.MatchString(prefix) {
 		contact, err := a.Book.Resolve(*a.Arg)
 		if err != nil {
-			return found, UsageError{errors.New("give a key from sotto admin guests list, its first 8 or more digits, or a contact's name")}
+			return found, UsageError{errors.New("give a key from sotto admin guests list, " +
+				"its first 8 or more digits, or a contact's name")}
 		}
 		prefix = contact.Key.String()
 	}

@@ -46,11 +46,13 @@ func (d *doctor) checkPage(ctx context.Context, p linkPage) (status, text, advic
 		return statusWarn, doNotOpen + "the relay has no page at " + p.path,
 			"if you use them, start it with " + p.flag + ", and let any proxy pass that path"
 	case !d.IsTLS() && !isLocalHost(d.URL.Hostname()):
-		return statusWarn, doNotOpen + "the page needs TLS on other machines", "use --listen 'wss://:443?acme=DOMAIN', or a proxy with TLS"
+		return statusWarn, doNotOpen + "the page needs TLS on other machines",
+			`use --listen "wss://:443?acme=DOMAIN", or a proxy with TLS`
 	case d.refusesOwnOrigin(ctx):
 		return statusWarn, doNotOpen + "the relay refuses its own pages", "add --origin " + d.URL.Host
 	case d.Token != "" && !slices.Contains(d.capabilities.Features, p.publicFeature) && d.refusesStrangers(ctx):
-		return statusWarn, p.links + " open in a browser, but ask for a token", "if a link should be enough, start the relay with " + p.publicFlag
+		return statusWarn, p.links + " open in a browser, but ask for a token",
+			"if a link should be enough, start the relay with " + p.publicFlag
 	}
 	return statusOK, p.links + " open in a browser", ""
 }

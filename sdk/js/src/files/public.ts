@@ -29,7 +29,9 @@ export async function openPublicFile(url: string, ref: FileRef | string, options
   return openFrom(new PublicRoute(url, fields), fields, options);
 }
 
-/** Like `eraseFile`, for a file that `openPublicFile` opens. It needs a reference with the token. An erased file is `not-found`. */
+/**
+ * Like `eraseFile`, for a file that `openPublicFile` opens. It needs a reference with the token. An erased file is `not-found`.
+ */
 export async function erasePublicFile(url: string, ref: FileRef | string, options: { signal?: AbortSignal } = {}): Promise<void> {
   checkOptions(options, { signal: aSignal });
   const fields = decodeRef(ref);
@@ -110,7 +112,9 @@ class PublicRoute implements SealedReader {
     if (key === null) { // the answer is that of a proxy, or of a node that lacks the route
       if (this.answered && status >= 500) throw unreachable();
       if (this.answered || status >= 500) throw new SottoError('internal', `HTTP status ${status} instead of the relay's answer`);
-      throw new SottoError('unsupported-version', 'the relay has no public links; log in, or ask its operator for --public-file-links');
+      throw new SottoError(
+        'unsupported-version', 'the relay has no public links; log in, or ask its operator for --public-file-links',
+      );
     }
     if (key !== hex(this.ref.relay)) throw new SottoError('not-here', 'the file is stored at another relay; use its URL');
     this.answered = true;
@@ -121,7 +125,8 @@ class PublicRoute implements SealedReader {
   }
 }
 
-const unreachable = (): SottoError => new SottoError('disconnected', 'the relay cannot be reached; check the connection and its URL');
+const unreachable = (): SottoError =>
+  new SottoError('disconnected', 'the relay cannot be reached; check the connection and its URL');
 
 /** Reads the body of a response, and throws unless it has the given length. */
 async function readExactly(response: Response, length: number, onProgress: () => void): Promise<Bytes> {
