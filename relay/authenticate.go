@@ -295,15 +295,24 @@ func (a *authentication) recheck() *Refusal {
 func (a *authentication) apply(permit *Permit) *Refusal {
 	a.stopTimer()
 	if !permit.Expires.IsZero() && a.port.ctx.Err() == nil {
-		a.expiry = time.AfterFunc(time.Until(permit.Expires), func() { a.port.End(errExpired) })
+		a.expiry = time.AfterFunc(time.Until(permit.Expires), func() { a.port.End(permit.ending(errExpired)) })
 	}
 	if old := a.permit.Load(); old != nil && (old.guest.Stage == guests.Applicant) != (permit.guest.Stage == guests.Applicant) {
-		return errAdded // the session keeps its permit until it has ended
+		return errLoginAgain // the session keeps its permit until it has ended
 	}
 	if old := a.permit.Swap(permit); old != nil && !(permit.Topics.keepsSubscriptions(old.Topics) && permit.Groups.keeps(old.Groups)) {
-		return errNarrowed
+		return permit.ending(errNarrowed)
 	}
 	return nil
+}
+
+// ending returns how a session ends when the terms of its permit no longer hold. A client takes the usual refusal as
+// final unless it has a token, which a guest has not.
+func (p *Permit) ending(usual *Refusal) *Refusal {
+	if p.guest.Stage != "" {
+		return errLoginAgain
+	}
+	return usual
 }
 
 func (a *authentication) stopTimer() {

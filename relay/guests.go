@@ -31,8 +31,10 @@ const (
 	promotedSponsor = "sotto-user-v1:" // followed by a promoted user's key in hex
 )
 
-// errAdded makes a client log in again, and repeat what it could not do as an applicant.
-var errAdded = &Refusal{Code: CodeGoingAway, Reason: "the invitation has changed; log in again", RetryAfter: time.Millisecond}
+// errLoginAgain ends a session whose terms have changed. Its client logs in again, and repeats what it could not do.
+var errLoginAgain = &Refusal{
+	Code: CodeGoingAway, Reason: "the invitation has changed; log in again", RetryAfter: time.Millisecond,
+}
 
 // guestDoor decides on guests and applicants, and ends their sessions when they are no longer admitted.
 type guestDoor struct {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -352,6 +353,43 @@ func TestGuestsEndWithTheirSponsor(t *testing.T) {
 				assert.Contains(t, h.refusal(id, ""), "no longer admitted")
 				assert.Contains(t, h.refusal(testenv.Identity(t), open.Pass()), "no longer admitted")
 				assert.True(t, h.guests()[0].Ended)
+			})
+		})
+	}
+}
+
+// changingSponsors is an Access whose sponsors get the terms that a test has set last.
+type changingSponsors struct {
+	*access.Authenticator
+	terms atomic.Pointer[func(*relay.Permit)]
+}
+
+func (a *changingSponsors) AuthenticateSponsor(ctx context.Context, sponsor string) (relay.Permit, error) {
+	permit, err := a.Authenticator.AuthenticateSponsor(ctx, sponsor)
+	if change := a.terms.Load(); change != nil {
+		(*change)(&permit)
+	}
+	return permit, err
+}
+
+func TestAGuestLogsInAgainWhenItsTermsChange(t *testing.T) {
+	for name, change := range map[string]func(*relay.Permit){
+		"they expire":       func(p *relay.Permit) { p.Expires = time.Now().Add(10 * time.Minute) },
+		"they are narrowed": func(p *relay.Permit) { p.Topics = new(relay.TopicPermissions) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			sponsors := new(changingSponsors)
+			inHome(t, func(t *testing.T, h *home) {
+				_, guest := h.guest()
+				sponsors.terms.Store(&change)
+				require.NoError(t, h.node.Reload())
+				time.Sleep(25 * time.Minute)
+				require.NoError(t, guest.Err())
+				_, err := guest.Send(testContext(t), h.ann.Key(), client.Text("still here"))
+				require.NoError(t, err)
+			}, func(c *Config) {
+				sponsors.Authenticator = c.Access.(*access.Authenticator)
+				c.Access = sponsors
 			})
 		})
 	}
