@@ -55,24 +55,24 @@ func TestSignals(t *testing.T) {
 		defer c.Close()
 		return c.ConnectionState().PeerCertificates[0].Subject.CommonName
 	}
-	reload := func() {
+	reload := func(status string) {
 		require.NoError(t, relay.Process.Signal(syscall.SIGHUP))
 		hears("RELOADING=1")
-		hears("READY=1")
+		hears("READY=1", "STATUS="+status)
 	}
 	before, err := tls.Dial("tcp", hosts[1], &tls.Config{InsecureSkipVerify: true})
 	require.NoError(t, err)
 	defer before.Close()
 
 	require.NoError(t, os.WriteFile(cert.key, []byte("damaged"), 0o600))
-	reload()
+	reload("relaying; the last reload failed, so earlier settings are still in use; see the log")
 	assert.Equal(t, "first", shown(hosts[0]), "what was before stays in use")
 
 	second := newCert(t, dir, "second", time.Hour)
 	require.NoError(t, os.Rename(second.cert, cert.cert))
 	require.NoError(t, os.Rename(second.key, cert.key))
 	require.NoError(t, os.WriteFile(page, []byte("<p>new"), 0o600))
-	reload()
+	reload("relaying")
 	for _, host := range hosts {
 		assert.Equal(t, "second", shown(host))
 	}

@@ -154,14 +154,16 @@ func (r *runningNode) wait(ctx context.Context, reload <-chan os.Signal) error {
 
 func (r *runningNode) reload() {
 	r.notify("RELOADING=1")
+	status := "STATUS=relaying"
 	if failures, ok := r.node.Reload().(interface{ Unwrap() []error }); ok {
 		for _, err := range failures.Unwrap() {
 			r.Log.Error("cannot reload; the previous version stays in use until the file is corrected and SIGHUP is sent again", "err", err)
 		}
+		status += "; the last reload failed, so earlier settings are still in use; see the log"
 	} else {
 		r.Log.Info("reloaded")
 	}
-	r.notify("READY=1", "STATUS=relaying")
+	r.notify("READY=1", status)
 }
 
 // shutdown drains, and returns when everything has ended. The metrics go last.
