@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // Backup copies the segments durably to the new directory target, whose parent must exist. It uses hard
@@ -48,7 +50,7 @@ func (d *Dir) Backup(ctx context.Context, target string) error {
 
 // copyFile makes a synced copy of a file, unless that is missing.
 func copyFile(from, to string) error {
-	source, err := open(from)
+	source, err := input.Open(from)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {

@@ -147,7 +147,7 @@ func (d *Dir) Get(ctx context.Context, name string, offset int64, buf []byte) er
 	if err := cmp.Or(names.Check(name), ctx.Err()); err != nil {
 		return err
 	}
-	f, err := open(d.path(name))
+	f, err := input.Open(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrNotFound
 	} else if err != nil {
@@ -158,14 +158,6 @@ func (d *Dir) Get(ctx context.Context, name string, offset int64, buf []byte) er
 		return io.ErrUnexpectedEOF
 	}
 	return err
-}
-
-func open(path string) (f *os.File, err error) {
-	err = input.RetryBusy(func() error {
-		f, err = os.Open(path)
-		return err
-	})
-	return f, err
 }
 
 // List implements [Store].
@@ -194,7 +186,7 @@ func (d *Dir) List(ctx context.Context, folder string) iter.Seq2[Segment, error]
 // each calls visit for the segments and folders that are directly in a folder, which may be missing.
 func (d *Dir) each(ctx context.Context, folder string, visit func(name string, info fs.FileInfo) error) error {
 	const batch = 256
-	dir, err := open(d.path(folder))
+	dir, err := input.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {

@@ -132,7 +132,7 @@ func createExclusive(path string, text []byte) (err error) {
 		}
 		return fmt.Errorf("identity file %s: cannot be written into %s: %w", path, dir, err)
 	}
-	defer os.Remove(tmp.Name())
+	defer func() { _ = input.RetryBusy(func() error { return os.Remove(tmp.Name()) }) }() // it may be read by its new name
 	_, err = tmp.Write(text)
 	if err == nil {
 		err = tmp.Sync()

@@ -186,6 +186,9 @@ func TestLoadOrCreateIdentityConcurrently(t *testing.T) {
 		require.NotNil(t, id)
 		assert.True(t, again.equal(id))
 	}
+	left, err := os.ReadDir(filepath.Dir(path))
+	require.NoError(t, err)
+	assert.Len(t, left, 1, "no temporary copy of a secret key stays")
 }
 
 func FuzzParseIdentity(f *testing.F) {

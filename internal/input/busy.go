@@ -2,10 +2,20 @@ package input
 
 import (
 	"errors"
+	"os"
 	"runtime"
 	"syscall"
 	"time"
 )
+
+// Open is os.Open for a file that another process may be creating or replacing; see [RetryBusy].
+func Open(path string) (f *os.File, err error) {
+	err = RetryBusy(func() error {
+		f, err = os.Open(path)
+		return err
+	})
+	return f, err
+}
 
 // RetryBusy calls op, and on Windows repeats it for two seconds while its file is in use. Windows
 // neither replaces a file that is being read, nor opens one that is being replaced.

@@ -29,11 +29,7 @@ func ReadFile(path string, limit int64) (string, error) {
 
 // ReadFileAndInfo is like [ReadFile], and also describes the file that it has read, whatever path names by then.
 func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
-	var f *os.File
-	err := RetryBusy(func() (err error) {
-		f, err = os.Open(path)
-		return err
-	})
+	f, err := Open(path)
 	if err != nil {
 		return "", nil, err
 	}
@@ -50,7 +46,7 @@ func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 // not nil, it accepts a file that its group can read or write, and calls groupAccess with the mode.
 // Permissions are not checked on Windows.
 func ReadSecret(path string, limit int64, groupAccess func(fs.FileMode)) (string, error) {
-	f, err := os.Open(path)
+	f, err := Open(path)
 	if err != nil {
 		return "", err
 	}

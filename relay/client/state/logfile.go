@@ -56,7 +56,7 @@ func (l *logFile) view(f func(*table)) {
 func (l *logFile) refresh() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f, err := os.Open(l.path)
+	f, err := input.Open(l.path)
 	if err != nil {
 		return err
 	}

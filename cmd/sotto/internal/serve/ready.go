@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // removeReady removes the file of an earlier run, whose ports may differ.
@@ -52,7 +54,7 @@ func writeReady(file string, content *Readiness) (err error) {
 	defer os.Remove(f.Name()) // fails harmlessly after the rename
 	_, err = f.Write(append(text, '\n'))
 	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err == nil {
-		err = os.Rename(f.Name(), file)
+		err = input.RetryBusy(func() error { return os.Rename(f.Name(), file) })
 	}
 	if err != nil {
 		return fmt.Errorf("--ready: %w", err)
