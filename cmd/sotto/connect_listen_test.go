@@ -67,6 +67,9 @@ func TestVisitsEndAlthoughTheServerNeverCloses(t *testing.T) {
 
 func TestDataBeforeAResetArrives(t *testing.T) {
 	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("at a reset, Windows discards what a socket has received, also without a tunnel")
+	}
 	r := newTunnelRig(t)
 	_, dial := r.listen("test")
 	upload := make([]byte, 8<<20)
