@@ -131,11 +131,11 @@ var comparisons = []comparison{
 		{"stored file, upload of 1 GiB", withLink(1, uploadRate)},
 		{"stored file, download of 1 GiB", withLink(1, downloadRate)},
 	}},
-	{fileTable, "MB/s", withBucket(time.Millisecond, downloadRate), []row{
-		{"stored file, download from a distant bucket", withBucket(150*time.Millisecond, downloadRate)},
+	{fileTable, "MB/s", withBucket(time.Millisecond, 1, downloadRate), []row{
+		{"stored file, download of 1 GiB from a distant bucket", withBucket(150*time.Millisecond, 1, downloadRate)},
 	}},
-	{fileTable, "MB/s", withBucket(time.Millisecond, uploadRate), []row{
-		{"stored file, upload to a distant bucket", withBucket(150*time.Millisecond, uploadRate)},
+	{fileTable, "MB/s", withBucket(time.Millisecond, 4, uploadRate), []row{
+		{"stored file, upload to a distant bucket", withBucket(150*time.Millisecond, 4, uploadRate)},
 	}},
 	{fileTable, "bytes", nil, []row{
 		{"stored file, written to disk for each byte", withLink(1, bytesWritten)},

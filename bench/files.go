@@ -35,8 +35,8 @@ func withLink(divisor int, pick func(linkTrip) sample) measurement {
 }
 
 // withBucket is like withLink, at default limits and with the files in a bucket that answers after a delay.
-func withBucket(delay time.Duration, pick func(linkTrip) sample) measurement {
-	return withLinkAt(func(t *trial) []string { return []string{"--files", startBucket(t, delay)} }, 4, pick)
+func withBucket(delay time.Duration, divisor int, pick func(linkTrip) sample) measurement {
+	return withLinkAt(func(t *trial) []string { return []string{"--files", startBucket(t, delay)} }, divisor, pick)
 }
 
 func withLinkAt(relayFlags func(*trial) []string, divisor int, pick func(linkTrip) sample) measurement {

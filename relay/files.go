@@ -30,7 +30,7 @@ func (s *Server) buildFiles() {
 			FileBytes: s.limits.FileBytes, StoreBytes: max(s.limits.FileStoreBytes, 0), TTL: s.limits.FileTTL,
 		}),
 		Uploads: pool(4), SlowUploads: pool(4), Downloads: pool(8), Requests: pool(16),
-		ReadAhead:      pool(4),
+		ReadAhead:      pool(2),
 		HasSpareMemory: func() bool { return s.transit.Used() < s.limits.TransitBytes/2 },
 		Outsiders: &host.Outsiders{
 			AreLockedOut: s.Authenticate != nil,
