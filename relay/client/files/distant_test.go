@@ -3,6 +3,7 @@ package files
 import (
 	"context"
 	"io"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -77,11 +78,18 @@ func TestReadingAheadIsBounded(t *testing.T) {
 		f, err := Open(w.Context(), bob.Client, ref)
 		require.NoError(w, err)
 		defer f.Close()
-		for range 16 {
-			_, err = io.CopyN(io.Discard, f, 64<<10)
-			require.NoError(w, err)
-			assert.Less(w, bob.roundTrip(), 900*time.Millisecond)
+		downloaded := make(chan error, 1)
+		go func() {
+			_, err := io.CopyN(io.Discard, f, mib)
+			downloaded <- err
+		}()
+		// The window swings, so probe all the time. At its peak, four chunks are under way, which take 1.05 s on this link.
+		var probes sync.WaitGroup
+		for ; len(downloaded) == 0; time.Sleep(50 * time.Millisecond) {
+			probes.Go(func() { assert.Less(w, bob.roundTrip(), 1250*time.Millisecond) })
 		}
+		probes.Wait()
+		require.NoError(w, <-downloaded)
 		assert.LessOrEqual(w, requests.Load(), int64(8), "a slow reader is not far behind the loads")
 
 		require.NoError(w, Erase(w.Context(), ann.Client, ref.Token()))
