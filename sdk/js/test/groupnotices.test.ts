@@ -88,9 +88,10 @@ for (const secondary of [false, true]) {
 
     const { identity } = admin.client.logPort;
     const client = idleClient(relay, { identity, storage: await copyOf(admin), secondary, WebSocket: slowRosters });
-    void client.connect();
+    const connected = client.connect();
     while (client.groups.length === 0) await new Promise(setImmediate);
     await client.topics(client.groups[0]!).publish('news', 'secret');
+    await connected;
     await until(() => heard.length === 1);
     await eve.client.capabilities();
     assert.deepEqual([heard, overheard], [['secret'], []]);
