@@ -103,6 +103,7 @@ test('a relay that has no room counts the uses of a shared link, and leaves new 
   t.after(() => small.stop());
   const phone = await device({}, small);
   const shared = await hostedLink(phone, { uses: 2, name: 'n'.repeat(200) });
+  await until(() => !phone.client.groupKeys.accepted.isBehind); // the record of groups takes its room in the background
   const own = await phone.links.create(phone.client.group(shared.group), { name: 'n'.repeat(255) });
   assert.deepEqual([await join(own, small), await join(own, small), await join(shared, small)], ['joined', 'used-up', 'joined']);
   await phone.client.close();
