@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/transport"
@@ -217,6 +219,34 @@ func TestStrangersGroupIsNotJoinedByAnyDevice(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, accepted)
 		require.ErrorIs(t, laptop.SetAlias(t.Context(), "team"), ErrNoGroupKey)
+	})
+}
+
+func TestWaitingLettersDoNotMakeANewDeviceAsk(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		shared := func(c *Config) { c.SharedIdentity = true }
+		neverAsked := func(c *Config) {
+			c.AcceptGroup = func(context.Context, Invitation) bool {
+				t.Error("the identity has accepted this group already")
+				return false
+			}
+		}
+		slowRecords := filterIncoming(func(f *frame.Brep) bool {
+			if bytes.Contains(f.Payload, []byte(`"records":`)) {
+				time.Sleep(time.Millisecond)
+			}
+			return true
+		})
+		bob, phone := owner.inviteAdmin(t, 2), owner.invite(t, 3, shared)
+		require.NoError(t, phone.Close())
+		for _, remover := range []*teammate{owner, bob} { // the owner sends a roster, and an admin a signal
+			require.NoError(t, remover.Remove(t.Context(), testenv.NumberedIdentity(9).Public()))
+			quiesce()
+			laptop := phone.device(shared, neverAsked, slowRecords)
+			require.NoError(t, laptop.Group.Err())
+			require.NoError(t, laptop.Close())
+			require.NoError(t, owner.Close()) // or it would pass on the admin's roster
+		}
 	})
 }
 

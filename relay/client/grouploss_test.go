@@ -73,6 +73,13 @@ func TestKeyIsSuppliedAgain(t *testing.T) {
 	})
 }
 
+func TestNewDeviceSuppliesKey(t *testing.T) {
+	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
+		require.NoError(t, bob.device().Group.Err())
+		require.NoError(t, owner.Group.Err(), "the request has waited at the relay since before the device knew the group")
+	})
+}
+
 func TestChangeAcceptingLoss(t *testing.T) {
 	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
 		require.NoError(t, owner.AcceptingLoss().Remove(t.Context(), carol.key))

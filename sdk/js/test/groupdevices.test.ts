@@ -70,6 +70,29 @@ test('a member that closes right after opening a log finds the group on its next
   await until(() => client.groups.length === 1);
 });
 
+test('letters that have waited do not make a new device ask about a group that was accepted', async () => {
+  const team = await Team.start(relay);
+  const phone = await team.member(shared);
+  await phone.client.setGroupAlias(phone.group, 'team');
+  await phone.client.close();
+  const isAboutRecords = (payload: Uint8Array) => Buffer.from(payload).includes('"list_records"');
+  const slowRecords = filtered((f, pass) => (isAboutRecords(f.payload) ? void setTimeout(pass, 50, f) : pass(f)));
+  let asked = 0;
+  const acceptGroup = () => {
+    asked++;
+    return false;
+  };
+  for (const remover of [team.owner, team.admin]) { // the owner sends a roster, and an admin a signal
+    await remover.client.expel(remover.group, relay.key);
+    await wait(50); // for its letters to reach the relay
+    await remover.client.close();
+    const laptop = await deviceOf(phone, { acceptGroup, WebSocket: slowRecords });
+    await until(() => laptop.client.groups.length === 1);
+    await laptop.client.close();
+  }
+  assert.equal(asked, 0);
+});
+
 test('a member recovers alone after three removals', async () => {
   const team = await Team.start(relay);
   const carol = await team.member();

@@ -5,6 +5,7 @@ import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { hex, random } from '../src/bytes.js';
 import { encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
+import { hasKey } from '../src/groups/machine/state.js';
 import { openLog } from '../src/history/index.js';
 import type { Key } from '../src/index.js';
 import { filtered, withoutLastingCards } from './groupsetup.js';
@@ -70,6 +71,16 @@ test('a change goes ahead when a member has supplied the key, and newcomers get 
   const dave = await team.member();
   const { entries } = await (await openLog(dave.client, dave.group, 'chat')).latest(1);
   assert.deepEqual(entries.flatMap((e) => e.texts), ['first']);
+});
+
+test('a new device answers a request for the key that has waited at the relay', async () => {
+  const { team: { owner, admin } } = await withRecoveredOwner();
+  await until(() => owner.group.state!.retryAt > 0);
+  await wait(100); // for the request to reach the relay
+  const { retryAt } = owner.group.state!;
+  await admin.again({ storage: new Disk(), acceptGroup: undefined, WebSocket: withoutLastingCards }); // so it cannot reseal
+  await until(() => hasKey(owner.group.state));
+  assert.ok(Date.now() < retryAt, 'the request had to be repeated');
 });
 
 test('with acceptLoss, a change needs no key', async () => {

@@ -70,7 +70,7 @@ func (c *consent) decide(n Name, inviter crypto.PublicKey, later func(func()), a
 		why = errInvitations
 	default:
 		go func() { // Close does not wait for it, so that it may call Close
-			accept := c.cfg.Accepts(n, inviter)
+			accept := c.ask(n, inviter)
 			c.reserve(inviter, -1)
 			answer(groups.Decided{Accept: accept})
 		}()
@@ -78,6 +78,18 @@ func (c *consent) decide(n Name, inviter crypto.PublicKey, later func(func()), a
 	}
 	later(func() { c.cfg.Drop(inviter, why) })
 	return false, true
+}
+
+// ask puts an invitation to the application. Any device of a shared identity can open the owner's letters, which at a login
+// arrive before the record of what the other devices have accepted.
+func (c *consent) ask(n Name, inviter crypto.PublicKey) bool {
+	if c.cfg.Shared {
+		c.accepted.refresh(c.cfg.Life)
+		if c.cfg.Life.Err() != nil {
+			return false
+		}
+	}
+	return c.accepted.includes(n) || c.cfg.Accepts(n, inviter)
 }
 
 // reserve adds to the number of open calls, unless that would exceed a limit.

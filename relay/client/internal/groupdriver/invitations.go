@@ -165,6 +165,10 @@ func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, n
 		fetched, cost = d.Rosters.fetch(link, g.address, f)
 		d.invitations.charge(cost)
 	}
+	if r := fetched.Roster; r != nil {
+		d.Accepted.refresh(link.Context) // a letter that has waited arrives before the record
+		fetched.Recorded = d.Accepted.includes(Name{r.Admins.Owner, r.Admins.Group})
+	}
 	_ = d.locked(d.life, func() {
 		g.cost += cost
 		d.step(g, fetched)

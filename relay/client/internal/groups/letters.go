@@ -96,7 +96,7 @@ func (m *Machine) receive(e Received) {
 		m.done(e.Token, m.takeLetter(e))
 	case l.Kind == AskSignal && s.Has(l.Peer):
 		m.answerAsk(e.Token, l)
-	case l.Kind == NeedKeySignal && (!s.IsHosted() || !m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now)),
+	case l.Kind == NeedKeySignal && !m.mail.mayHelp(l.Peer, s.Epoch(), m.env.Now),
 		l.Kind == Supply && (!s.IsHosted() || s.HasKey()):
 		m.done(e.Token, nil)
 	default:

@@ -378,7 +378,7 @@ func (w *world) fetch(c *client, f Fetch) Fetched {
 			delete(w.relay.left, c.key)
 		}
 		fetched.Left = filter(f.Adding, w.hasLeft)
-		fetched.Recorded = !f.Joined && !f.Invitation && w.isAccepted(c)
+		fetched.Recorded = !f.Joined && w.isAccepted(c)
 	}
 	return fetched
 }

@@ -48,6 +48,8 @@ export interface Surroundings {
   send(group: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]>;
   /** Tells the relay that the client has left a group. It must not reject. */
   leave(link: LogLink, address: Bytes, epoch: number): Promise<void>;
+  /** Gets the record of the groups that the identity's devices have accepted. It must not reject. */
+  readRecord(signal: AbortSignal): Promise<void>;
   /** Makes a group's publications wait, at once and until it is shown again. */
   hold(group: GroupName): void;
   /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
@@ -274,7 +276,9 @@ export class Driver {
   private async fetch(link: LogLink, f: Fetch, onCost?: (bytes: number) => void): Promise<Fetched> {
     const fetched = await this.around.rosters.fetch(link, this.address, f, onCost);
     this.name ??= fetched.roster && nameOf(fetched.roster);
-    const recorded = fetched.roster !== undefined && !f.joined && !f.invitation && this.around.consent.isRecorded(this.name!);
+    // A letter that has waited arrives before the record.
+    if (fetched.roster !== undefined && f.invitation) await this.around.readRecord(link.signal);
+    const recorded = fetched.roster !== undefined && !f.joined && this.around.consent.isRecorded(this.name!);
     return { ...fetched, recorded };
   }
 

@@ -108,8 +108,10 @@ export class Groups {
       feed: (group, membership) => this.withDriver(group, (driver) => driver.feed({ type: 'recorded', membership })),
       onError: (err) => this.report(err),
     });
+    const { accept } = options;
     this.consent = new Consent(
-      options.accept, (err) => options.onError(asError(err)),
+      accept && ((owner, id, inviter) => this.ask(accept, { owner, id }, inviter)),
+      (err) => options.onError(asError(err)),
       (group) => this.links?.wants(group) || this.accepted.hasRequest(group),
       (group) => this.accepted.includes(group),
     );
@@ -128,6 +130,7 @@ export class Groups {
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
       send: (...args) => this.send(...args),
       leave: (...args) => recordLeaving(options.ask, ...args),
+      readRecord: (signal) => this.accepted.refresh(signal).catch((err: unknown) => this.report(err)),
       hold: (group) => this.table.hold(group),
       show: (group, snapshot, cause) => this.table.show(group, snapshot, cause).finally(() => this.accepted.wake()),
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
@@ -354,6 +357,19 @@ export class Groups {
     for (const failure of failures) this.report(failure.err);
     if (letter.kind === 'needKeySignal') this.requestFrame(group as Bytes, from); // its other devices would need the key too
     if (err !== undefined) throw err;
+  }
+
+  /**
+   * Puts an invitation to the application. Any device of a shared identity can open the owner's letters, which at a login arrive
+   * before the record of what the other devices have accepted.
+   */
+  private ask(accept: AcceptGroup, group: GroupName, inviter: Key): boolean | Promise<boolean> {
+    const isLoggingIn = this.login.link === undefined || this.login.listing;
+    if (!this.options.isShared || !isLoggingIn) return accept(group.owner, group.id, inviter);
+    return this.accepted.refresh(this.life.signal).then(() => {
+      if (this.closed) return false;
+      return this.accepted.includes(group) || accept(group.owner, group.id, inviter);
+    });
   }
 
   private requestFrame(address: Bytes, member: Key): void {

@@ -57,7 +57,7 @@ function needsNoComparison(m: Core, l: Letter): boolean {
 
 function isUseless(m: Core, l: Letter): boolean {
   const s = m.state;
-  if (l.kind === 'needKeySignal') return !isHosted(s) || !m.mail.mayHelp(l.peer, epoch(s), m.env.now);
+  if (l.kind === 'needKeySignal') return !m.mail.mayHelp(l.peer, epoch(s), m.env.now);
   return l.kind === 'supply' && (!isHosted(s) || hasKey(s));
 }
 
