@@ -96,3 +96,26 @@ func TestReadingAheadIsBounded(t *testing.T) {
 		assert.ErrorIs(w, read(bob, 2*fileframe.SegmentSize), ErrNotFound, "what is loaded does not outlast an erasure")
 	})
 }
+
+func TestReadingAheadLeavesHalfOfTheMemory(t *testing.T) {
+	inWorld(t, func(w *world) { w.limits.TransitBytes = 16 * mib }, func(w *world) {
+		const readers = 8
+		ann, content := w.person(1), w.content(4*mib)
+		ref := ann.put(content)
+		w.delayStore(distance)
+		for i := range byte(readers) { // each would have three segments loaded, and then stops reading
+			conn := w.person(2 + i).conn()
+			for range 2 {
+				_, err := conn.read(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Offset: 1, Length: 1})
+				require.NoError(w, err)
+			}
+		}
+		assert.LessOrEqual(w, w.store.loaded.Load(), int64(8*mib+2*readers))
+		assert.Greater(w, w.store.loaded.Load(), int64(4*mib), "a quarter is too little for a distant bucket")
+
+		w.delayStore(0)
+		began := time.Now()
+		ann.expect(ann.put(content), content)
+		assert.Less(w, time.Since(began), time.Second, "other transfers do not wait for that memory")
+	})
+}

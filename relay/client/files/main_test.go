@@ -116,6 +116,8 @@ type faultyStore struct {
 	blob.Memory
 	fault atomic.Pointer[func(context.Context) error] // for Put and Get
 	free  atomic.Int64                                // zero if unknown
+
+	loaded atomic.Int64 // bytes that Get was asked for
 }
 
 func (s *faultyStore) setFault(f func(context.Context) error) { s.fault.Store(&f) }
@@ -138,6 +140,7 @@ func (s *faultyStore) Get(ctx context.Context, name string, offset int64, buf []
 	if err := s.check(ctx); err != nil {
 		return err
 	}
+	s.loaded.Add(int64(len(buf)))
 	return s.Memory.Get(ctx, name, offset, buf)
 }
 
