@@ -47,10 +47,9 @@ func StartNginx(t testing.TB, config, url string) *Process {
 	file := filepath.Join(dir, "nginx.conf")
 	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(config, "http {\n", temporary, 1)), 0o600))
 
-	nginx := &Process{t: t}
-	nginx.cmd = exec.Command(Tool(t, "nginx"), "-e", "stderr", "-c", file, "-g", "daemon off; master_process off; error_log stderr; pid "+dir+"/pid;")
-	nginx.cmd.Stderr = &nginx.log
-	require.NoError(t, nginx.cmd.Start())
+	nginx := &Process{t: t, path: Tool(t, "nginx")}
+	nginx.Args = []string{"-e", "stderr", "-c", file, "-g", "daemon off; master_process off; error_log stderr; pid " + dir + "/pid;"}
+	nginx.launch()
 	t.Cleanup(func() {
 		if log := nginx.Stop(); t.Failed() {
 			t.Logf("the log of nginx:\n%s", log)

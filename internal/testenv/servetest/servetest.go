@@ -88,6 +88,8 @@ type Process struct {
 	cmd  *exec.Cmd // nil unless it runs
 	log  bytes.Buffer
 
+	exited chan struct{} // closed when cmd has ended
+
 	Metrics string // the address of --metrics
 }
 
@@ -114,11 +116,34 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 func (p *Process) URL() string { return "ws://" + p.Addr }
 
+// Start starts the program, and waits until it is ready. On a busy machine, a node with a short lease can miss its first renewal,
+// for which it exits. It is then started again, as a supervisor would.
 func (p *Process) Start() {
-	p.cmd = exec.Command(p.path, p.Args...)
-	p.cmd.Env, p.cmd.Stderr = Env, &p.log
-	require.NoError(p.t, p.cmd.Start())
-	p.AwaitReady()
+	p.t.Helper()
+	logged := p.log.Len()
+	p.launch()
+	Eventually(p.t, p.Addr+" is ready", func() bool {
+		select {
+		case <-p.exited:
+			require.Contains(p.t, p.log.String()[logged:], "cannot renew the lease", "%s has exited", p.Addr)
+			logged = p.log.Len()
+			p.launch()
+			return false
+		default:
+			return p.Status("/readyz") == http.StatusOK
+		}
+	})
+}
+
+func (p *Process) launch() {
+	cmd, exited := exec.Command(p.path, p.Args...), make(chan struct{})
+	cmd.Env, cmd.Stderr = Env, &p.log
+	require.NoError(p.t, cmd.Start())
+	p.cmd, p.exited = cmd, exited
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait()
+	}()
 }
 
 func (p *Process) AwaitReady() {
@@ -155,7 +180,7 @@ func (p *Process) Kill() { p.End(syscall.SIGKILL) }
 func (p *Process) End(s syscall.Signal) {
 	if p.cmd != nil {
 		_ = p.cmd.Process.Signal(s)
-		_ = p.cmd.Wait()
+		<-p.exited
 		p.cmd = nil
 	}
 }
