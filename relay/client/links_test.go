@@ -429,3 +429,26 @@ func TestSecondaryReportsNoInvitationAfterAnAbandonedWait(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestInterruptedAdmissionIsReported(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		link := owner.newLink(t, LinkOptions{})
+		var admissions atomic.Int32
+		var isDeaf atomic.Bool
+		count := func(c *Config) { c.Trace = &Trace{JoinRequest: func(JoinRequest, bool) { admissions.Add(1) }} }
+		loseAnswers := filterIncoming(func(*frame.Brep) bool { return !isDeaf.Load() })
+		owner.set = allOf(count, beforeRosters(func() { isDeaf.Store(true) }), loseAnswers)
+		owner.start()
+		bob := owner.ask(t, 2, link)
+		require.Zero(t, admissions.Load(), "the relay's answer has not come")
+
+		owner.set = count
+		owner.start()
+		require.NoError(t, bob.outcome(t))
+		require.EqualValues(t, 1, admissions.Load())
+
+		owner.start()
+		require.EqualValues(t, 1, admissions.Load())
+	})
+}

@@ -7,7 +7,7 @@ import { inspect } from 'node:util';
 import { hex, random, u32 } from '../src/bytes.js';
 import { linkContent } from '../src/groups/letters.js';
 import { openLog } from '../src/history/index.js';
-import { type ClientOptions, Identity, parseGroupName } from '../src/index.js';
+import { type ClientOptions, Identity, parseGroupName, SottoError } from '../src/index.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
 import { type Link, type LinkEvents, Links, parseLink } from '../src/links/index.js';
 import { type Join, joinName } from '../src/links/rules.js';
@@ -224,4 +224,22 @@ test('Go and TypeScript admit and refuse each other, and believe a departure', a
   await until(() => group.epoch > 1);
   await bob.join(anns);
   await cat.join(gos);
+});
+
+test('an admission that was interrupted is reported when it is finished', async (t) => {
+  const [ann, bob] = [await person(), await person()];
+  const link = await ann.links.create(await ann.client.createGroup());
+  const { groupKeys } = ann.client;
+  const request = groupKeys.request.bind(groupKeys);
+  t.mock.method(groupKeys, 'request', async (...args: Parameters<typeof request>) => {
+    const done = await request(...args);
+    if (args[1].op === 'add') throw new SottoError('closed', 'the page was closed');
+    return done;
+  });
+  await bob.join(link);
+  await ann.client.close();
+  const again = idleClient(relay, ann.options);
+  const admitted = next<LinkEvents['admitted']>((f) => new Links(again).on('admitted', f));
+  await again.connect();
+  assert.equal((await admitted)[0].from, bob.key);
 });

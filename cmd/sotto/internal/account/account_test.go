@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -46,4 +47,14 @@ func TestInterruptAfterAnAttemptHasTimedOut(t *testing.T) {
 	cancel()
 	a := &Account{Remote: &Remote{URL: new(url.URL)}}
 	assert.Equal(t, console.ErrInterrupted, a.Explain(ctx, errors.Join(ctx.Err(), context.DeadlineExceeded)))
+}
+
+func TestClosingDoesNotReportTheClientsOwnLetters(t *testing.T) {
+	var errOut strings.Builder
+	a := &Account{Console: &console.Console{Stderr: &errOut}}
+	settled := a.trace(nil, nil).Settled
+	settled(crypto.PublicKey{1}, client.Receipt{ID: [16]byte{'g', 'r', 'u', 'p'}}, client.ErrClosed)
+	assert.Empty(t, errOut.String())
+	settled(crypto.PublicKey{1}, client.Receipt{ID: [16]byte{1}}, client.ErrClosed)
+	assert.Contains(t, errOut.String(), "has failed")
 }

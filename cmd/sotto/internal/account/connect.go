@@ -224,6 +224,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				a.OnPublished(r, err)
 				return
 			}
+			if errors.Is(err, client.ErrClosed) && isHousekeeping(r.ID) { // members also learn of changes from the relay
+				return
+			}
 			if err != nil {
 				a.Console.Warnf("an earlier message to %s has failed (id %x): %v", a.Who(to), r.ID, ExplainDelivery(err))
 				return

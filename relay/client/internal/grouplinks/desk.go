@@ -265,8 +265,9 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 	if !d.driver.Table.Get(n).Has(key) || err == groups.ErrNewEpoch {
 		return cmp.Or(err, groups.ErrNewEpoch)
 	}
-	d.driver.Report(err) // of telling the members, which is repeated
-	if !s.Has(key) {
+	d.driver.Report(err)                             // of telling the members, which is repeated
+	wasInterrupted := a.Counted && a.Rested.IsZero() // it has taken a use, but no addition was noted
+	if !s.Has(key) || wasInterrupted {
 		d.cfg.Requested(requestOf(o, key, a), true)
 	}
 	a.Counted = true

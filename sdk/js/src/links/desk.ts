@@ -124,7 +124,8 @@ export class Desk {
     if (verdict === 'ignore') return undefined;
     if (verdict === 'admit') {
       await this.admit(offer, a, lastEpoch);
-      if (!wasListed) this.onRequest(requestOf(offer, a), true);
+      const wasInterrupted = a.counted && a.rested === 0; // it has taken a use, but no addition was noted
+      if (!wasListed || wasInterrupted) this.onRequest(requestOf(offer, a), true);
     } else if (verdict === 'hold') {
       if (!a.waiting) this.onRequest(requestOf(offer, a), false);
     } else if (!wasListed) { // a refusal could overtake a member's invitation
