@@ -1,8 +1,7 @@
 // The files of one group. The relay stores them; the browser keeps photos, and whatever is not uploaded yet.
 
-import { eraseFile, openFile, parseRef, putFile, type StoredFile } from '../../sdk/js/src/files/index.js';
+import { eraseFile, openFile, parseRef, putFile, Spool, type StoredFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Storage } from '../../sdk/js/src/index.js';
-import { Spool } from '../../sdk/js/src/spool/spool.js';
 import { isStoredFile, mostFileBytes } from './book.js';
 import { seemsPhoto } from './photos.js';
 import { messageOf, plainName, size } from './text.js';

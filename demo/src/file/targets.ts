@@ -1,6 +1,6 @@
 // Where a download goes. No target shows content under the file's name before its stream has closed.
 
-import { Spool } from '../../../sdk/js/src/spool/spool.js';
+import { Spool } from '../../../sdk/js/src/files/index.js';
 
 /** The largest file that is collected in memory, which a phone can still be expected to hold. */
 const memoryLimit = 500e6;

@@ -27,6 +27,7 @@ export type { Server } from './servers.js';
 export type { WebSocketClass, WebSocketLike } from './session.js';
 export { IndexedDBStorage, MemoryStorage, type Storage, WebStorage } from './storage.js';
 export { type Persistence, persistence, requestPersistence } from './persistence.js';
+export { checkPlatform } from './platform.js';
 export { loadIdentity, loadOrCreateIdentity, replaceIdentity, saveIdentity } from './identitystore.js';
 export { formatRecoveryKey, parseRecoveryKey } from './recovery.js';
 export type { ClockSkew } from './capabilities.js';

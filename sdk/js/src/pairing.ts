@@ -10,6 +10,7 @@ import { anObject, check } from './check.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed } from './errors.js';
 import { readKey, readURL, unwrap } from './input.js';
+import { refuseLinks } from './pasted.js';
 import { unwrapURLs } from './unwrap.js';
 
 /**
@@ -47,7 +48,7 @@ export function formatPairing(p: Pairing): string {
 /**
  * Parses a pairing string, or a link of the demo that contains one. White space, other words, a mail checker's
  * URL around it and the case of the scheme and host do not matter.
- * Throws `malformed` or `weak-key` if it is invalid.
+ * Throws `malformed` or `weak-key` if it is invalid. For a link to a file or a group, the error says where that belongs.
  */
 export function parsePairing(text: string): Pairing {
   try {
@@ -55,8 +56,9 @@ export function parsePairing(text: string): Pairing {
   } catch (err) {
     const [found, ...others] = pairingsIn(String(text));
     if (others.length > 0) throw malformed('the text contains several different links; give only the one that you mean');
-    if (found === undefined) throw err;
-    return parseAlone(found);
+    if (found !== undefined) return parseAlone(found);
+    refuseLinks(String(text));
+    throw err;
   }
 }
 

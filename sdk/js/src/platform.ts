@@ -3,7 +3,7 @@
 import { malformed, type SottoError } from './errors.js';
 
 /** The first versions with all that `checkPlatform` looks for, according to MDN's compatibility data. */
-export const oldestBrowsers = 'Chrome 137, Edge 137, Firefox 130, Safari 17.4, iOS 17.4';
+const oldestBrowsers = 'Chrome 137, Edge 137, Firefox 130, Safari 17.4, iOS 17.4';
 
 function lacking(feature: string): SottoError {
   const inBrowser = 'isSecureContext' in globalThis;
@@ -25,8 +25,11 @@ export function canParseURL(url: string): boolean {
   return URL.canParse(url);
 }
 
-/** Rejects with `malformed` unless a client can run here. Whatever creates or loads an identity calls it first. */
-export async function checkPlatform(): Promise<void> {
+/**
+ * Rejects with `malformed` unless a client can run here, and says which browsers work. Whatever creates or loads an identity
+ * calls it first. `alsoNeeded` has the APIs that the application needs besides, by name: `{ IndexedDB: globalThis.indexedDB }`.
+ */
+export async function checkPlatform(alsoNeeded: Record<string, unknown> = {}): Promise<void> {
   checkWebCrypto();
   const basePoint = Uint8Array.from({ length: 32 }, (_, i) => (i === 0 ? 0x58 : 0x66)); // also a valid key of X25519
   for (const algorithm of ['Ed25519', 'X25519']) {
@@ -36,4 +39,6 @@ export async function checkPlatform(): Promise<void> {
   }
   if (typeof AbortSignal.any !== 'function') throw lacking('AbortSignal.any');
   if (typeof URL.canParse !== 'function') throw lacking('URL.canParse');
+  const missing = Object.keys(alsoNeeded).find((name) => !alsoNeeded[name]);
+  if (missing !== undefined) throw lacking(`${missing}, or has turned it off for this site`);
 }

@@ -1,3 +1,4 @@
+export { Spool } from '../spool/spool.js';
 export { openFile, type OpenFileOptions, type StoredFile } from './open.js';
 export type { FileContent } from './plaintext.js';
 export { erasePublicFile, openPublicFile } from './public.js';
