@@ -1,16 +1,14 @@
-// Which invitations to groups are accepted. The page and the service worker have the same rule.
+// How many groups and requests the page takes. The page and the service worker have the same limits.
 
 import type { Key } from '../../sdk/js/src/index.js';
 
-export const mostGroups = { all: 50, fromStrangers: 8, fromOneStranger: 2 };
+export const mostGroups = { all: 50, requests: 8, requestsOfOneStranger: 2 };
 
 /**
- * Reports whether an owner may add the user to another group. `owners` has the owner of each present group, and `isTrusted`
- * holds for the user and the user's contacts.
+ * Reports whether a stranger's invitation can be shown, given the owner of each open request. A restored identity may get all of its
+ * groups as requests, if it was last used with a release that did not record them.
  */
-export function isWelcome(owner: Key, owners: Key[], isTrusted: (key: Key) => boolean): boolean {
-  if (isTrusted(owner)) return true;
-  const strangers = owners.filter((key) => !isTrusted(key));
-  const ofOwner = strangers.filter((key) => key === owner);
-  return strangers.length < mostGroups.fromStrangers && ofOwner.length < mostGroups.fromOneStranger;
+export function hasRoomForRequest(owner: Key, open: Key[], isRestoring: boolean): boolean {
+  if (isRestoring) return open.length < mostGroups.all;
+  return open.length < mostGroups.requests && open.filter((key) => key === owner).length < mostGroups.requestsOfOneStranger;
 }

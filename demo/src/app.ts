@@ -2,14 +2,19 @@
 
 import { Channels } from '../../sdk/js/src/channel/index.js';
 import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type Pairing, type RelayInfo, replaceIdentity } from '../../sdk/js/src/index.js';
+import { followAttention } from './attention.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
+import { Choices } from './choices.js';
+import { Copies } from './copies.js';
+import { watchExpiry } from './expiry.js';
 import { isPlay, type Play, type Sent, Tables } from './games/table.js';
 import { Groups, restoredPlace } from './groups.js';
 import { Invites } from './invites.js';
 import { Log } from './log.js';
 import { AllowedRelays, sameRelay } from './relays.js';
+import { GroupRequests } from './requests.js';
 import { messageOf, sentenceOf, shortKey } from './text.js';
 import { Tokens } from './tokens.js';
 
@@ -23,8 +28,11 @@ export interface Watcher {
   servers(): void;
   blocks(): void;
   /** A problem that belongs to no entry of a conversation. */
-  alert(kind: 'clock' | 'failure' | 'file' | 'group' | 'relay' | 'storage' | 'unreadable', text: string): void;
+  alert(kind: 'clock' | 'devices' | 'failure' | 'file' | 'group' | 'relay' | 'storage' | 'unreadable', text: string): void;
 }
+
+/** The record that says that an identity has, or may get, other devices. */
+const sharedPlace = (self: Key): string => `demo/shared-v1/${self}`;
 
 export class App {
   client!: Client;
@@ -33,14 +41,22 @@ export class App {
   /** Why there is no connection. */
   why: Error | undefined;
   relay: (RelayInfo & { url: string }) | undefined;
+  /** The user has linked a device or saved the recovery key, here or elsewhere. */
+  isShared = false;
   readonly log = new Log();
   readonly book: Book;
   readonly blocks: Blocks;
   readonly chat: Chat;
   readonly groups: Groups;
   readonly invites: Invites;
+  readonly requests: GroupRequests;
   readonly tables: Tables;
   readonly tokens: Tokens;
+  private readonly choices: Choices;
+  private readonly copies: Copies;
+  /** Resolves when the present client has read the choices that this browser has stored. */
+  private started: Promise<void> | undefined;
+  private isClosed = false;
   /** That of the invitation link which the page shows. It is presented only once a relay has refused the client. */
   private pass: { token: string; relay: string; isInUse: boolean } | undefined;
   private readonly watchers = new Set<Partial<Watcher>>();
@@ -51,7 +67,12 @@ export class App {
     const { key } = identity;
     this.tokens = new Tokens(storage);
     this.book = new Book(storage, key, (who) => this.tell('talk', who));
-    this.chat = new Chat(this.book, () => this.client, (text) => this.tell('alert', 'file', text));
+    this.copies = new Copies({
+      storage, self: key, book: this.book,
+      onRemove: (_, entries) => this.chat.end(entries), alert: (text) => this.tell('alert', 'devices', text),
+    });
+    this.book.onDelete = (who, entries, isAll) => this.copies.delete(who, entries, isAll);
+    this.chat = new Chat(this.book, this.copies, () => this.client, (text) => this.tell('alert', 'file', text));
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
     this.groups = new Groups({
       storage, identity, self: key, client: () => this.client, settled: () => this.settled(),
@@ -59,6 +80,20 @@ export class App {
       onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
     });
     this.invites = new Invites(this.groups);
+    this.requests = new GroupRequests(this.groups);
+    this.choices = new Choices({
+      book: this.book, blocks: this.blocks, groups: this.groups, requests: this.requests,
+      isShared: () => this.isShared,
+      onOtherDevice: () => void this.share().catch((err: unknown) => this.reportUnshared(err)),
+      onError: (err) => this.reportUnshared(err),
+    });
+    this.watch({
+      talk: (who) => {
+        this.choices.compareContact(who);
+        this.copies.look(who);
+      },
+      groups: () => this.choices.compareGroups(),
+    });
     this.tables = new Tables({
       self: key,
       find: (game, signal) => this.client.findMatch(`sotto-demo/${game}`, signal),
@@ -69,10 +104,13 @@ export class App {
   static async open(url: string): Promise<App> {
     const storage = new IndexedDBStorage();
     const app = new App(await AllowedRelays.load(url), storage, await loadOrCreateIdentity(storage, { extractable: true }));
-    await app.book.load();
-    await app.groups.load();
+    const [shared, restored] = await Promise.all([
+      storage.get(sharedPlace(app.key)), storage.get(restoredPlace(app.key)), app.book.load(), app.groups.load(),
+    ]);
+    app.isShared = shared !== undefined || restored !== undefined;
     app.chat.restoreOffers();
     app.start();
+    await app.started;
     return app;
   }
 
@@ -176,14 +214,24 @@ export class App {
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
-      acceptGroup: (owner, id) => this.groups.accepts(owner, id),
+      acceptGroup: (owner, id, inviter) => this.requests.decide(owner, id, inviter),
       token: (relay) => (this.pass?.isInUse && this.pass.relay === relay ? this.pass.token : this.tokens.get(relay)),
       lateReceipts: true,
+      sharedIdentity: this.isShared,
       secondary: false, // the page itself runs in one tab at a time
     }));
     this.channels = new Channels(client);
     this.groups.listen(client);
     this.invites.listen(client);
+    this.requests.listen(client);
+    this.started = this.choices.listen(client).catch((err: unknown) => this.reportUnshared(err));
+    if (this.isShared) {
+      this.copies.listen(client);
+      followAttention(client, (err) => log.add(messageOf(err), true));
+    }
+    watchExpiry(client, this.book, (to, entry, lifetime) => {
+      this.chat.expire(to, entry, lifetime).catch((err: unknown) => log.add(messageOf(err), true));
+    });
     this.setLink('connecting');
     client.on('connected', (relay) => {
       this.relay = relay;
@@ -193,7 +241,7 @@ export class App {
       for (const { key } of this.book.list()) this.chat.sendWaiting(key);
     });
     client.on('disconnected', ({ error, retryIn }) => {
-      if (client !== this.client || retryIn === Infinity) return;
+      if (client !== this.client || retryIn === Infinity || error.code === 'closed') return;
       if (retryIn === undefined && this.tryPass(error)) return;
       log.add(`${error.message}${retryIn === undefined ? '' : `; next attempt in ${(retryIn / 1000).toFixed(1)} s`}`, true);
       this.setLink(retryIn === undefined ? 'ended' : 'offline', error);
@@ -232,12 +280,45 @@ export class App {
 
   /** Ends the client, as another page takes over. */
   async close(): Promise<void> {
+    this.isClosed = true;
     this.book.close();
     this.groups.close();
     await this.client.close();
   }
 
-  /** Ends the client, and stores a restored identity in place of this one. The page must then be reloaded. */
+  /**
+   * Makes the identity a shared one, for good. That is stored at once. The client has to be replaced for it, which waits until
+   * `until` has settled, so that a handover can finish.
+   */
+  async share(until?: Promise<unknown>): Promise<void> {
+    if (this.isShared) return;
+    this.isShared = true;
+    await this.storage.set(sharedPlace(this.key), Date.now()).catch((err: unknown) => {
+      this.isShared = false;
+      throw err;
+    });
+    this.choices.compareAll();
+    const restart = (): Promise<void> => this.restart().catch((err: unknown) => this.reportUnshared(err));
+    void Promise.resolve(until).then(restart, restart);
+  }
+
+  private async restart(): Promise<void> {
+    const { client } = this;
+    if (this.isClosed) return;
+    this.setLink('connecting');
+    await client.close();
+    if (!this.isClosed && client === this.client) this.start();
+  }
+
+  private reportUnshared(err: unknown): void {
+    this.log.add(messageOf(err), true);
+    // An applicant of a private relay has no records yet.
+    if (this.isShared && !this.isClosed && (err as { code?: string }).code !== 'denied') {
+      this.tell('alert', 'devices', `Your contacts and settings may not be the same on all your devices: ${messageOf(err)}.`);
+    }
+  }
+
+  /** Ends the client, and stores a restored or linked identity in place of this one. The page must then be reloaded. */
   async become(identity: Identity): Promise<void> {
     await this.storage.set(restoredPlace(identity.key), Date.now());
     await replaceIdentity(this.storage, identity);

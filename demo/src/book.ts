@@ -1,7 +1,8 @@
-// Contacts, and what was said with each. It is kept in the browser, and nowhere else.
+// Contacts, and what was said with each, as this browser stores them.
 
+import type { Spool } from '../../sdk/js/src/files/index.js';
 import type { Key, Status, Storage } from '../../sdk/js/src/index.js';
-import type { Spool } from '../../sdk/js/src/spool/spool.js';
+import type { State } from './copyformat.js';
 
 export interface Contact {
   key: Key;
@@ -36,6 +37,12 @@ export interface Entry {
   signed?: boolean;
   /** The whole text of a message of ours, until it is given to the client. */
   held?: string | undefined;
+  /** How often it has been sent again. */
+  attempt?: number | undefined;
+  /** When the relay stored it for the recipient, ms since 1970. */
+  storedAt?: number | undefined;
+  /** What the user's other devices have been told: where the copies are, the references of the file, and the latest state. */
+  copy?: { places: string[]; files: string[]; state: State };
 }
 
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
@@ -54,34 +61,44 @@ export class Book {
   readonly spools = new Map<string, Spool>();
   /** The contacts whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<Key>();
+  /** These are told of the user's choices before the book changes, which it does not if they fail. A removed contact has no name. */
+  onContact = async (_key: Key, _name: string | undefined): Promise<void> => {};
+  onMute = async (_key: Key, _muted: boolean): Promise<void> => {};
+  onDelete = async (_key: Key, _entries: Entry[], _isAll: boolean): Promise<void> => {};
+  /** For each talk, the write that is running, and the one that waits for it. */
+  private readonly writes = new Map<Key, { running: Promise<void>; next?: Promise<void> }>();
   private closed = false;
 
   /** onChange is told whose talk or entry in the list of contacts is another. */
   constructor(private readonly storage: Storage, private readonly self: Key, private readonly onChange: (who: Key) => void) {}
 
   async load(): Promise<void> {
-    const prefix = this.place('contact', '');
-    for (const [name, contact] of await this.storage.list(prefix)) {
-      const key = name.slice(prefix.length);
-      const talk = await this.storage.get(this.place('talk', key));
-      if (isContact(contact) && (talk === undefined || isTalk(talk))) {
+    const [contacts, talks, files] = await Promise.all([this.readAll('contact'), this.readAll('talk'), this.readAll('file')]);
+    for (const [key, contact] of contacts) {
+      const talk = talks.has(key) ? talks.get(key) : [];
+      if (isContact(contact) && isTalk(talk)) {
         this.contacts.set(key, contact);
-        await this.loadFiles(key, talk ?? []);
-        this.talks.set(key, (talk ?? []).map((e) => (this.files.has(e.id) ? e : interrupted(e))));
+        this.talks.set(key, talk);
       } else {
         this.unreadable.add(key);
       }
     }
+    await this.loadFiles(files);
+    for (const [key, talk] of this.talks) this.talks.set(key, talk.map((e) => (this.files.has(e.id) ? e : interrupted(e))));
   }
 
-  /** Reads the files of a talk, and deletes those whose entry was not completed before the page ended. */
-  private async loadFiles(key: Key, talk: Entry[]): Promise<void> {
-    const prefix = this.place('file', '');
-    for (const [name, value] of await this.storage.list(`${prefix}${key}/`)) {
-      const id = name.slice(prefix.length);
-      if (!isStoredFile(value)) continue; // it may be from a newer version
+  private async readAll(what: string): Promise<Map<string, unknown>> {
+    const prefix = this.place(what, '');
+    return new Map((await this.storage.list(prefix)).map(([name, value]) => [name.slice(prefix.length), value]));
+  }
+
+  /** Takes the stored files, and deletes those whose entry was not completed before the page ended. */
+  private async loadFiles(files: Map<string, unknown>): Promise<void> {
+    for (const [id, value] of files) {
+      const talk = this.talks.get(id.split('/')[0]!);
+      if (talk === undefined || !isStoredFile(value)) continue; // it may be from a newer version
       if (talk.some((e) => e.id === id && (e.mine || e.progress === 'done' || e.progress === 'offered'))) this.files.set(id, value.blob);
-      else await this.storage.delete(name);
+      else await this.storage.delete(this.place('file', id));
     }
   }
 
@@ -114,24 +131,85 @@ export class Book {
     return c !== undefined && c.unread >= limitOf(c);
   }
 
+  /** Says whether the content of an entry is at the relay, where another device has put it, and not here yet. */
+  awaitsFile(e: Entry): boolean {
+    return e.copy !== undefined && e.copy.files.length > 0 && !this.files.has(e.id);
+  }
+
   async add(key: Key, name: string): Promise<void> {
     const c = this.ensure(key);
+    await this.onContact(key, name || c.name);
     c.known = true;
     if (name !== '') c.name = name;
     await this.saveContact(c);
   }
 
+  /** Takes a contact as another device has added or renamed it, or the news that it has removed one. */
+  async adopt(key: Key, added: { name: string; at: number } | undefined): Promise<void> {
+    const old = this.contacts.get(key);
+    if (added === undefined) {
+      if (!old?.known) return;
+      Object.assign(old, { known: false, name: '' });
+      return this.talk(key).length === 0 ? this.forget(key) : this.saveContact(old);
+    }
+    if ((old?.known && old.name === added.name) || !this.hasPlaceFor(key)) return;
+    await this.saveContact(Object.assign(this.ensure(key), { known: true, name: added.name, last: old?.last ?? added.at }));
+  }
+
+  /** Removes a contact and the conversation, on all of the user's devices. */
   async remove(key: Key): Promise<void> {
+    await this.onDelete(key, this.talk(key), true);
+    await Promise.all([this.onContact(key, undefined), this.onMute(key, false), this.forget(key)]);
+  }
+
+  private async forget(key: Key): Promise<void> {
     this.contacts.delete(key);
     this.talks.delete(key);
     const files = [...this.files.keys()].filter((id) => id.startsWith(`${key}/`));
-    await Promise.all([...files.map((id) => this.deleteFile(id)), this.storage.delete(this.place('contact', key))]);
-    await this.storage.delete(this.place('talk', key));
+    if (this.closed) return;
+    await Promise.all([
+      ...files.map((id) => this.deleteFile(id)),
+      this.storage.delete(this.place('contact', key)),
+      this.storage.delete(this.place('talk', key)),
+    ]);
     this.onChange(key);
   }
 
+  /** Deletes a message on all of the user's devices. */
+  async delete(key: Key, e: Entry): Promise<void> {
+    await this.onDelete(key, [e], false);
+    this.drop(key, [e]);
+    await this.save(key);
+  }
+
+  /** Takes entries out of a talk. It is stored by the next call of `save`. */
+  drop(key: Key, entries: Entry[]): void {
+    const c = this.contacts.get(key);
+    if (c === undefined) return;
+    const gone = new Set(entries);
+    const theirs = this.talk(key).filter((e) => !e.mine);
+    c.unread -= theirs.slice(Math.max(0, theirs.length - c.unread)).filter((e) => gone.has(e)).length;
+    this.talks.set(key, this.talk(key).filter((e) => !gone.has(e)));
+    for (const { id } of entries) this.deleteFile(id).catch(() => undefined); // the next visit tries again
+  }
+
+  /** Stores a conversation. That of a stranger is removed when it has become empty. */
+  async save(key: Key): Promise<void> {
+    if (this.closed) throw new Error('another tab has taken over');
+    const c = this.contacts.get(key);
+    if (c === undefined) return;
+    if (!c.known && this.talk(key).length === 0) return this.forget(key);
+    await Promise.all([this.saveContact(c), this.saveTalk(key)]);
+  }
+
   async mute(key: Key, muted: boolean): Promise<void> {
-    await this.saveContact(Object.assign(this.ensure(key), { muted }));
+    this.ensure(key);
+    await Promise.all([this.onMute(key, muted), this.adoptMute(key, muted)]);
+  }
+
+  async adoptMute(key: Key, muted: boolean): Promise<void> {
+    const c = this.contacts.get(key);
+    if (c !== undefined && (c.muted ?? false) !== muted) await this.saveContact(Object.assign(c, { muted }));
   }
 
   /** Notes that the user has seen all but the last few entries. */
@@ -152,14 +230,32 @@ export class Book {
       Object.assign(talk[i]!, { ...e, note: e.note });
       await this.saveTalk(key);
     } else {
-      const alike = talk.filter((t) => (t.kind === 'file') === (e.kind === 'file'));
-      const old = alike.slice(0, Math.max(0, alike.length + 1 - limitOf(c)));
-      for (const t of old) talk.splice(talk.indexOf(t), 1);
-      if (old.length > 0) c.dropped = (c.dropped ?? 0) + old.length;
-      talk.splice(e.mine ? talk.length : 1 + talk.findLastIndex((t) => t.mine || precedes(t, e)), 0, e);
-      c.last = talk.length === 1 ? e.at : Math.max(c.last, e.at);
-      if (!e.mine) c.unread++;
-      await Promise.all([this.saveContact(c), this.saveTalk(key), ...old.map(({ id }) => this.deleteFile(id))]);
+      this.insert(c, e, e.mine ? talk.length : 1 + talk.findLastIndex((t) => t.mine || precedes(t, e)), limitOf(c));
+      await this.save(key);
+    }
+  }
+
+  /**
+   * Adds an entry from another device, at its time but not before the entry that it followed there, since clocks differ. It is
+   * stored by the next call of `save`. The news that its sender is a contact may come later.
+   */
+  insertCopy(key: Key, e: Entry, after: string | undefined, isOfContact: boolean): void {
+    const c = this.ensure(key);
+    const index = 1 + this.talk(key).findLastIndex((t) => t.at <= e.at || t.id === after);
+    this.insert(c, e, index, isOfContact ? mostEntries.contact : limitOf(c));
+  }
+
+  private insert(c: Contact, e: Entry, index: number, limit: number): void {
+    const talk = this.talk(c.key);
+    talk.splice(index, 0, e);
+    c.last = talk.length === 1 ? e.at : Math.max(c.last, e.at);
+    if (!e.mine) c.unread++;
+    if (talk.length <= limit) return;
+    const alike = talk.filter((t) => t !== e && (t.kind === 'file') === (e.kind === 'file'));
+    for (const old of alike.slice(0, Math.max(0, alike.length + 1 - limit))) {
+      talk.splice(talk.indexOf(old), 1);
+      c.dropped = (c.dropped ?? 0) + 1;
+      this.deleteFile(old.id).catch(() => undefined); // the next visit tries again
     }
   }
 
@@ -218,17 +314,34 @@ export class Book {
   private makeRoom(): void {
     const { stranger } = this;
     if (stranger === undefined) throw new Error('there are too many contacts; remove one first');
-    void this.remove(stranger.key);
+    void this.forget(stranger.key);
   }
 
   private async saveContact(c: Contact): Promise<void> {
     this.onChange(c.key);
-    if (!this.closed) await this.storage.set(this.place('contact', c.key), c);
+    if (!this.closed && this.contacts.get(c.key) === c) await this.storage.set(this.place('contact', c.key), c);
   }
 
   private async saveTalk(key: Key): Promise<void> {
     this.onChange(key);
-    if (!this.closed) await this.storage.set(this.place('talk', key), this.talks.get(key));
+    if (this.closed) return;
+    const writes = this.writes.get(key);
+    if (writes === undefined) return this.writeTalk(key);
+    // A talk is stored whole, so all changes during one write share the next.
+    writes.next ??= writes.running.catch(() => undefined).then(() => this.writeTalk(key));
+    return writes.next;
+  }
+
+  private writeTalk(key: Key): Promise<void> {
+    const running = this.storeTalk(key);
+    const writes: { running: Promise<void>; next?: Promise<void> } = { running };
+    this.writes.set(key, writes);
+    return running.finally(() => writes.next === undefined && this.writes.delete(key));
+  }
+
+  private async storeTalk(key: Key): Promise<void> {
+    if (this.closed) throw new Error('another tab has taken over');
+    if (this.talks.has(key)) await this.storage.set(this.place('talk', key), this.talks.get(key));
   }
 
   private place(what: string, key: string): string {

@@ -1,10 +1,11 @@
 // What is said with contacts: messages and files on their way, and how far they are.
 
 import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt } from '../../sdk/js/src/index.js';
-import { Spool } from '../../sdk/js/src/spool/spool.js';
+import { Spool } from '../../sdk/js/src/files/index.js';
 import { type Book, type Entry, mostFileBytes, type Progress } from './book.js';
+import type { Copies } from './copies.js';
 import { seemsPhoto } from './photos.js';
-import { messageOf, plainName, shortKey, size } from './text.js';
+import { duration, messageOf, plainName, shortKey, size } from './text.js';
 
 /** So many files go to one contact at a time. Its client refuses a fifth. */
 const mostAtOnce = 3;
@@ -35,9 +36,14 @@ export class Chat {
   private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
   private readonly early = new Map<string, Receipt>(); // that came before the id was known
 
-  constructor(private readonly book: Book, private readonly client: () => Client, private readonly alert: (text: string) => void) {}
+  constructor(
+    private readonly book: Book,
+    private readonly copies: Copies,
+    private readonly client: () => Client,
+    private readonly alert: (text: string) => void,
+  ) {}
 
-  /** Takes a message of somebody's. It is kept when this returns. */
+  /** Takes a message of somebody's. It is kept when this returns, also for the user's other devices. */
   async receive(m: Letter): Promise<void> {
     if (!this.hasRoom(m.from)) return this.client().skip(m);
     const sealed = m.protection === 'sealed' || m.protection === 'encrypted';
@@ -51,13 +57,15 @@ export class Chat {
     } else if (m.type === 'file') {
       Object.assign(entry, { kind: 'file', text: plainName(m.name!), size: m.bytes.length, progress: 'done' });
       if (!this.book.get(m.from)?.known) return this.holdFile(m, entry);
-      return this.book.putFile(m.from, entry, new Blob([m.bytes]));
+      await this.book.putFile(m.from, entry, new Blob([m.bytes]));
+      return this.copies.secure(m.from, entry.id);
     } else {
       const text = m.type === 'json' ? pretty(m.text) : m.text;
       Object.assign(entry, { kind: m.type, text: text.slice(0, mostText) });
       if (text.length > mostText) entry.note = `truncated from ${size(m.bytes.length)}`;
     }
     await this.book.put(m.from, entry);
+    await this.copies.secure(m.from, entry.id);
   }
 
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
@@ -162,7 +170,8 @@ export class Chat {
 
   async retry(to: Key, e: Entry): Promise<void> {
     this.turns.delete(e);
-    await this.book.change(to, e.id, () => ({ progress: 'sending', done: 0, note: e.signed ? signedNote : undefined }));
+    const attempt = (e.attempt ?? 0) + 1;
+    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, done: 0, note: e.signed ? signedNote : undefined }));
     if (e.kind === 'file') this.sendWaiting(to);
     else await this.deliver(to, e, bodyOf(e.kind, e.text));
   }
@@ -192,7 +201,9 @@ export class Chat {
 
   /** Of the files that have arrived, only photos are kept, for their previews. */
   private async advance(to: Key, e: Entry, progress: Progress): Promise<void> {
-    await this.book.change(to, e.id, () => ({ progress, ...(e.progress === 'failed' && { note: undefined }) }));
+    await this.book.change(to, e.id, () => ({
+      progress, ...(progress === 'stored' && { storedAt: Date.now() }), ...(e.progress === 'failed' && { note: undefined }),
+    }));
     if (progress === 'read' && e.kind === 'file' && !seemsPhoto({ name: e.text, size: e.size! })) await this.book.deleteFile(e.id);
   }
 
@@ -225,12 +236,14 @@ export class Chat {
       await this.client().sendFile(to, file, {
         name, signal: stop.signal,
         onOffered: () => setTimeout(() => this.offerTaken(to, e), 2), // the recipient orders by the relay's time, which is in whole ms
-        onStored: (sentAs) => void this.book.change(to, id, () => ({ sentAs, progress: 'stored' })).then(() => this.sendWaiting(to)),
+        onStored: (sentAs) => void this.book.change(to, id, () => ({ sentAs, progress: 'stored', storedAt: Date.now() }))
+          .then(() => this.sendWaiting(to)),
         onProgress: (done) => void this.book.change(to, id, () => ({ done }), false),
       });
       await this.advance(to, e, 'read');
     } catch (err) {
-      await this.book.change(to, id, () => ({ progress: 'failed', note: stop.signal.aborted ? 'cancelled' : messageOf(err) }));
+      const note = stop.signal.aborted ? 'cancelled' : messageOf(err);
+      if (!stop.signal.aborted || e.progress !== 'failed') await this.book.change(to, id, () => ({ progress: 'failed', note }));
     } finally {
       this.sending.delete(id);
       this.sendWaiting(to);
@@ -254,13 +267,35 @@ export class Chat {
     this.sendWaiting(to);
   }
 
+  /** Gives up a message that the relay has dropped, so that the user can send it again. */
+  async expire(to: Key, e: Entry, lifetime: number): Promise<void> {
+    const note = `it has expired after ${duration(lifetime)} at the relay, without a receipt`;
+    const changed = this.book.change(to, e.id, () => ({ progress: 'failed', note }));
+    this.sending.get(e.id)?.stop.abort();
+    await changed;
+  }
+
+  /** Deletes a message on all of the user's devices. The other person keeps it. */
+  async delete(who: Key, e: Entry): Promise<void> {
+    this.end([e]);
+    await this.book.delete(who, e);
+  }
+
+  /** Refuses the offers among some entries, and gives up their transfers. */
+  end(entries: Entry[]): void {
+    for (const { id } of entries) {
+      this.answer(id, false);
+      this.sending.get(id)?.stop.abort();
+    }
+  }
+
   /** Asks the user about a file, unless it is a contact's photo. */
   async offered(o: FileOffer): Promise<false | 'later' | WritableStream<Uint8Array>> {
     const entry: Entry = {
       id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
     };
     // The relay delivers a stored file again if the page ended before acknowledging it.
-    if (this.book.files.has(entry.id)) return new WritableStream();
+    if (this.book.files.has(entry.id)) return new WritableStream({ close: () => this.copies.secure(o.from, entry.id) });
     if (!this.hasRoom(o.from)) return 'later';
     if (o.size > mostFileBytes) {
       await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
@@ -292,6 +327,7 @@ export class Chat {
           this.book.deleteFile(entry.id).catch(() => undefined); // the next visit tries again
           throw new Error(`the browser could not store it (${messageOf(err)}); free some space, for example by removing conversations`);
         });
+        await this.copies.secure(from, entry.id);
       },
     });
   }

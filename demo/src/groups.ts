@@ -2,10 +2,10 @@
 
 import { openLog } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key } from '../../sdk/js/src/index.js';
-import { isWelcome, mostGroups } from './acceptance.js';
+import { mostGroups } from './acceptance.js';
 import { explain, GroupChat, type GroupHost, type GroupsOptions, noteLog } from './groupchat.js';
 import { chatLog, type GroupRecord, isGroupRecord, newRecord } from './grouprecord.js';
-import { cutName, messageOf, shortKey } from './text.js';
+import { cutName, messageOf } from './text.js';
 
 const restoringTime = 24 * 3600 * 1000;
 
@@ -15,8 +15,13 @@ export class Groups implements GroupHost {
   name = '';
   /** The groups whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<string>();
+  /** These are told of the user's choices, for the other devices. */
+  onRename = async (_name: string): Promise<void> => {};
+  onMute = async (_id: string, _muted: boolean): Promise<void> => {};
+  onLeave = async (_id: string, _hasLeft: boolean): Promise<void> => {};
   private readonly chats = new Map<string, GroupChat>();
   private closed = false;
+  private creating = 0;
   private restored = 0; // when a recovery key brought the identity here, ms since 1970
 
   constructor(readonly options: GroupsOptions) {}
@@ -30,14 +35,16 @@ export class Groups implements GroupHost {
       if (isGroupRecord(record)) this.add(place.slice(prefix.length), record);
       else this.unreadable.add(place.slice(prefix.length));
     }
-    for (const chat of this.chats.values()) await chat.files.load(chat.fileIDs);
+    await Promise.all([...this.chats.values()].map((chat) => chat.files.load(chat.fileIDs)));
   }
 
   /** Follows the groups of a new client. */
   listen(client: Client): void {
     client.on('connected', () => {
-      // An owned group without a record is still being created.
-      for (const group of client.groups) if (group.owner !== client.key || this.chats.has(group.name)) this.follow(group);
+      for (const group of client.groups) {
+        const mayBeUnfinished = this.creating > 0 && group.owner === client.key && !this.chats.has(group.name);
+        if (!mayBeUnfinished) this.follow(group);
+      }
       const current = new Set(client.groups.map((group) => group.name));
       for (const chat of this.chats.values()) if (!current.has(chat.id) && !chat.waiting) chat.removed(); // the page may have closed before storing that
     });
@@ -66,16 +73,9 @@ export class Groups implements GroupHost {
     return this.chats.get(id);
   }
 
-  /** Decides on an invitation. A restored identity's groups arrive as invitations too, and it has no contacts yet. */
-  accepts(owner: Key, id: string): boolean {
-    const { self, isContact, alert } = this.options;
-    const owners = this.list().map((chat) => chat.owner);
-    const isRestoring = Date.now() - this.restored < restoringTime;
-    const isWanted = isRestoring || isWelcome(owner, owners, (key) => key === self || isContact(key));
-    if (this.chats.has(`${owner}/${id}`) || (isWanted && this.chats.size < mostGroups.all)) return true;
-    const remedy = isWanted ? 'Leave some groups' : 'Add its owner as a contact';
-    alert(`An invitation to a group of ${shortKey(owner)} was refused. ${remedy}, and ask to be added again.`);
-    return false;
+  /** A recovery key or a link has brought the identity here a short while ago. */
+  get isRestoring(): boolean {
+    return Date.now() - this.restored < restoringTime;
   }
 
   checkRoom(): void {
@@ -86,11 +86,8 @@ export class Groups implements GroupHost {
     if (title === '') throw new Error('Enter a name for the group.');
     this.checkRoom();
     const client = await this.connectedClient();
-    const group = await client.createGroup();
-    await openLog(client, group, chatLog).catch(async (err: unknown) => {
-      await client.leaveGroup(group);
-      throw new Error(explain(err));
-    });
+    this.creating++;
+    const group = await createHosted(client).finally(() => this.creating--);
     const chat = this.add(group.name, newRecord(title));
     chat.follow(group);
     return chat;
@@ -110,34 +107,68 @@ export class Groups implements GroupHost {
     await (await this.connectedClient()).expel(chat.group!, key);
   }
 
-  /** Leaves a group, and deletes it from this browser. When the owner leaves, the group ends for everybody. */
+  /** Leaves a group, and deletes it from the user's devices. When the owner leaves, the group ends for everybody. */
   async leave(chat: GroupChat): Promise<void> {
     const client = chat.record.removed ? this.options.client() : await this.connectedClient();
     const group = chat.waiting ? chat.group : client.groups.find((g) => g.name === chat.id);
     chat.leaving = true;
     try {
+      await this.onLeave(chat.id, true);
       if (group?.owner === client.key) await dissolve(client, group, !chat.waiting);
       if (group !== undefined) await client.leaveGroup(group);
-    } finally {
+    } catch (err) {
       chat.leaving = false;
+      await this.onLeave(chat.id, false);
+      throw err;
     }
-    this.chats.delete(chat.id);
+    await Promise.all([this.forget(chat), this.onMute(chat.id, false)]);
+  }
+
+  /** Takes the news of whether the user is leaving a group on another device. It is deleted here once the membership has ended. */
+  async adoptLeaving(chat: GroupChat, hasLeft: boolean): Promise<void> {
+    chat.leaving = hasLeft;
+    if (hasLeft && chat.record.removed) await this.forget(chat);
+  }
+
+  private async forget(chat: GroupChat): Promise<void> {
+    if (this.closed || !this.chats.delete(chat.id)) return;
     chat.stop();
     this.options.onChange();
     await chat.files.keepOnly(new Set());
     for (const what of ['note', 'group']) await this.options.storage.delete(this.place(what, chat.id));
   }
 
+  async mute(chat: GroupChat, muted: boolean): Promise<void> {
+    const told = this.onMute(chat.id, muted);
+    this.adoptMute(chat, muted);
+    await told;
+  }
+
+  adoptMute(chat: GroupChat, muted: boolean): void {
+    if ((chat.record.muted ?? false) === muted) return;
+    chat.record.muted = muted;
+    chat.changed();
+  }
+
   async rename(name: string): Promise<void> {
-    this.name = cutName(name);
+    await Promise.all([this.onRename(cutName(name)), this.storeName(cutName(name))]);
+  }
+
+  /** Takes the name that the user has chosen on another device. */
+  async adoptName(name: string): Promise<void> {
+    if (cutName(name) !== this.name && !this.closed) await this.storeName(cutName(name));
+  }
+
+  private async storeName(name: string): Promise<void> {
+    this.name = name;
     for (const chat of this.chats.values()) chat.updateName();
     this.options.onChange();
-    await this.options.storage.set(this.place('name', ''), this.name);
+    await this.options.storage.set(this.place('name', ''), name);
   }
 
   /** Takes the name that a restored identity had in a group, unless the user has one. */
   recallName(name: string | undefined): void {
-    if (name && this.name === '' && this.restored > 0) this.rename(name).catch(() => undefined); // it is recalled again
+    if (name && this.name === '' && this.restored > 0) this.adoptName(name).catch(() => undefined); // it is recalled again
   }
 
   read(what: 'name' | 'note', id: string): Promise<unknown> {
@@ -154,7 +185,11 @@ export class Groups implements GroupHost {
   private follow(group: Group): void {
     const id = group.name;
     if (this.unreadable.has(id)) return;
-    (this.chats.get(id) ?? this.add(id, newRecord(''))).follow(group);
+    if (!this.chats.has(id)) {
+      this.onLeave(id, false).catch(() => undefined); // at worst, a later removal deletes the group without a notice
+      this.add(id, newRecord(''));
+    }
+    this.chats.get(id)!.follow(group);
   }
 
   private add(id: string, record: GroupRecord): GroupChat {
@@ -173,6 +208,15 @@ export class Groups implements GroupHost {
   place(what: string, id: string): string {
     return `demo/${what}/${this.options.self}/${id}`;
   }
+}
+
+async function createHosted(client: Client): Promise<Group> {
+  const group = await client.createGroup();
+  await openLog(client, group, chatLog).catch(async (err: unknown) => {
+    await client.leaveGroup(group);
+    throw new Error(explain(err));
+  });
+  return group;
 }
 
 /** Removes all members of a group, and erases its logs, which cannot be opened without its key. */

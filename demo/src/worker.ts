@@ -4,7 +4,7 @@ import { IndexedDBStorage, type Key, loadIdentity } from '../../sdk/js/src/index
 import {
   connectWhenNeeded, handlePush, type PushHint, type PushMessage, type PushNotification,
 } from '../../sdk/js/src/push/index.js';
-import { isWelcome, mostGroups } from './acceptance.js';
+import { mostGroups } from './acceptance.js';
 import type { Contact } from './book.js';
 import { chatLog, type GroupRecord, newRecord, parseItem } from './grouprecord.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
@@ -66,7 +66,7 @@ async function fromContact(key: Key, text: string): Promise<PushNotification> {
 async function describe(m: PushMessage): Promise<PushNotification> {
   if (m.kind === 'letter') return fromContact(m.from, m.text ?? m.letter.name ?? 'New message');
   if (m.kind === 'file') return fromContact(m.from, m.name);
-  if (m.kind === 'invitation') return { title: 'You were added to a group', url: '#/groups' };
+  if (m.kind === 'invitation') return { title: 'You are invited to a group', url: '#/groups' };
   if (m.kind === 'joinRefusal') return { title: 'Your request to join a group was refused', url: '#/groups' };
   const record = (await read<GroupRecord>('group', m.group)) ?? newRecord(''); // the page may not have seen the group yet
   if (m.kind === 'joinRequest') return requestNotice(m.group, record, m.name);
@@ -87,19 +87,14 @@ async function guess({ claimedGroup, claimedFrom }: PushHint): Promise<PushNotif
   return { icon, url: `#/chats/${claimedFrom ?? ''}`, body: contact?.known ? `Probably from ${contact.name || shortKey(contact.key)}` : '' };
 }
 
-/** Decides as the page will. The groups that the worker has subscribed to count too. */
-async function acceptGroup(owner: Key, id: string, _inviter: Key, subscribed: string[]): Promise<boolean> {
+/** A stranger's group stays silent until the user has accepted it in the page. */
+async function acceptGroup(owner: Key, id: string, inviter: Key, subscribed: string[]): Promise<boolean> {
   const { key: user } = (await loadIdentity(storage))!;
-  const prefix = `demo/group/${user}/`;
-  const stored = (await storage.list(prefix)).map(([name]) => name.slice(prefix.length));
-  if (stored.includes(`${owner}/${id}`)) return true;
-  const owners = [...new Set([...stored, ...subscribed])].map((group) => group.split('/')[0]!);
-  const trusted = new Set([user]);
-  for (const key of [owner, ...owners]) {
-    const contact = await read<Contact>('contact', key);
-    if (contact?.known) trusted.add(key);
-  }
-  return owners.length < mostGroups.all && isWelcome(owner, owners, (key) => trusted.has(key));
+  const known = await read<GroupRecord>('group', `${owner}/${id}`);
+  if (known !== undefined && !known.removed) return true;
+  if (subscribed.length >= mostGroups.all) return false;
+  const contacts = await Promise.all([owner, inviter].map((key) => read<Contact>('contact', key)));
+  return owner === user || contacts.some((contact) => contact?.known);
 }
 
 const withCount = (notice: PushNotification, count: number): PushNotification =>

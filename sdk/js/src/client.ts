@@ -14,6 +14,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
 import { type FileProgress, FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
+import { isDeviceGroup } from './groups/devicegroup.js';
 import type { ChangeOptions, Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
@@ -202,7 +203,7 @@ export class Client extends Emitter<ClientEvents> {
       onEpoch: (group) => this.publications.followEpoch(group),
       emit: (event, group) => {
         if (event === 'groupRemoved') this.publications.endGroup(group);
-        this.emit(event, group);
+        if (!isDeviceGroup(group, identity.key)) this.emit(event, group);
       },
       onError,
     });
@@ -397,7 +398,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /** The groups that this client owns or has joined, once it has a key of theirs. Stored groups are loaded by `connect`. */
   get groups(): Group[] {
-    return this.groupKeys.table.list();
+    return this.groupKeys.table.list().filter((group) => !isDeviceGroup(group, this.key));
   }
 
   /**
@@ -485,7 +486,8 @@ export class Client extends Emitter<ClientEvents> {
    */
   async acceptedGroups(options: RecordOptions = {}): Promise<{ group: Group; alias: string }[]> {
     const listed = await this.groupKeys.accepted.list(options.signal);
-    return listed.map(([name, alias]) => ({ group: this.group(name), alias }));
+    const all = listed.map(([name, alias]) => ({ group: this.group(name), alias }));
+    return all.filter(({ group }) => !isDeviceGroup(group, this.key));
   }
 
   /**

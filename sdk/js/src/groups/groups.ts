@@ -263,8 +263,8 @@ export class Groups {
   }
 
   /** Makes a group that this client owns. */
-  async create(): Promise<Group> {
-    const name = { owner: this.self, id: hex(random(16)) };
+  async create(id = hex(random(16))): Promise<Group> {
+    const name = { owner: this.self, id };
     await this.call(name, 'create');
     return this.table.handle(name);
   }

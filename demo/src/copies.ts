@@ -1,0 +1,136 @@
+// Keeps the chats between two whole on every device of a shared identity, and deletes messages on all of them.
+
+import { DeviceLog } from '../../sdk/js/src/devices/index.js';
+import { eraseFile } from '../../sdk/js/src/files/index.js';
+import type { Client, Key, Storage } from '../../sdk/js/src/index.js';
+import type { Book, Entry } from './book.js';
+import { encodeItem, type Item } from './copyformat.js';
+import { CopyReader } from './copyreader.js';
+import { type CopyLogs, CopyWriter } from './copywriter.js';
+import { serial } from './serial.js';
+import { messageOf } from './text.js';
+
+export interface CopiesOptions {
+  storage: Storage;
+  self: Key;
+  book: Book;
+  /** Another device has deleted these entries. */
+  onRemove(chat: Key, entries: Entry[]): void;
+  alert(text: string): void;
+}
+
+/** What a deletion has yet to do at the relay. It is stored until then. */
+interface Deletion {
+  version: 1;
+  /** What tells the other devices. */
+  item?: Item;
+  /** The copies to delete, each as the name of its log, a slash and its id. */
+  places: string[];
+  files: string[];
+}
+
+const logNames = ['contacts', 'strangers'] as const;
+
+export class Copies {
+  /** Undefined while the identity is not shared. */
+  private current: { client: Client; logs: CopyLogs; writer: CopyWriter } | undefined;
+  private readonly deleted = new Set<string>();
+  private readonly reported = new Set<string>();
+
+  private readonly finishDeletions = serial(async () => {
+    const { current, options: { storage } } = this;
+    if (current === undefined) return;
+    const stored = await storage.list(this.place('')).catch(() => []);
+    for (const [name, deletion] of stored as [string, Deletion | null][]) {
+      if (deletion?.version !== 1) continue;
+      await finish(current.client, current.logs, deletion).then(() => storage.delete(name)).catch((err: unknown) => this.report(err));
+    }
+  });
+
+  constructor(private readonly options: CopiesOptions) {}
+
+  /** Begins with a new client of a shared identity. */
+  listen(client: Client): void {
+    const { book, onRemove, alert } = this.options;
+    const onProblem = (err: unknown): void => this.report(err);
+    const logs = { contacts: new DeviceLog(client, 'messenger.contacts'), strangers: new DeviceLog(client, 'messenger.strangers') };
+    const writer = new CopyWriter(client, logs, book, onProblem);
+    const reader = new CopyReader({
+      client, book, deleted: this.deleted, onRemove, onProblem,
+      onLeftover: (place, file) => void this.queue({ version: 1, places: [place], files: file ? [file] : [] }).catch(onProblem),
+    });
+    this.current = { client, logs, writer };
+    for (const name of logNames) {
+      logs[name].follow(async (entries, hasGap) => {
+        if (hasGap && name === 'contacts') {
+          alert('Some messages of your other devices may be missing here: they have expired, or the relay has lost them.');
+        }
+        await reader.take(name, entries);
+      });
+    }
+    client.on('connected', () => {
+      for (const { key } of book.list()) writer.look(key);
+      reader.fetchFiles();
+      this.finishDeletions();
+    });
+  }
+
+  /** Must be called when a conversation has changed. */
+  look(chat: Key): void {
+    if (this.current?.client.connected) this.current.writer.look(chat);
+  }
+
+  /** Resolves when the other devices can get a message that has come in. If it rejects, the letter must not be acknowledged. */
+  async secure(chat: Key, id: string): Promise<void> {
+    const entry = this.options.book.talk(chat).findLast((other) => other.id === id);
+    if (entry === undefined) return;
+    await this.current?.writer.copy(chat, entry).catch((err: unknown) => {
+      this.report(err);
+      // At a relay without logs, the letter would otherwise never be acknowledged.
+      if ((err as { code?: string }).code !== 'unsupported-version') throw err;
+    });
+  }
+
+  /** Deletes entries on the other devices and at the relay. With `isAll`, that includes earlier ones that this device lacks. */
+  async delete(chat: Key, entries: Entry[], isAll: boolean): Promise<void> {
+    if (this.current === undefined || entries.length === 0) return;
+    for (const { id } of entries) this.deleted.add(id);
+    const until = Math.max(...entries.map(({ at }) => at));
+    await this.queue({
+      version: 1,
+      item: isAll ? { type: 'clear', chat, until } : { type: 'delete', chat, id: entries[0]!.id },
+      places: entries.flatMap(({ copy }) => copy?.places ?? []),
+      files: entries.flatMap(({ copy }) => copy?.files ?? []),
+    });
+  }
+
+  private async queue(deletion: Deletion): Promise<void> {
+    await this.options.storage.set(this.place(`${Date.now()}-${crypto.randomUUID()}`), deletion);
+    this.finishDeletions();
+  }
+
+  /** Tells the user of each problem once, unless it is only that the client has stopped. */
+  private report(err: unknown): void {
+    const text = messageOf(err);
+    if ((err as { code?: string }).code === 'closed' || this.reported.has(text) || !this.current?.client.connected) return;
+    this.reported.add(text);
+    this.options.alert(`Your chats may not be the same on all your devices: ${text}.`);
+  }
+
+  private place(id: string): string {
+    return `demo/deletion/${this.options.self}/${id}`;
+  }
+}
+
+async function finish(client: Client, logs: CopyLogs, { item, places, files }: Deletion): Promise<void> {
+  for (const name of logNames) {
+    // A chat can have copies in both logs, and a device reads each at its own pace.
+    if (item !== undefined) await logs[name].append(encodeItem(item));
+    await logs[name].delete(places.filter((place) => place.startsWith(`${name}/`)).map((place) => place.slice(name.length + 1)));
+  }
+  for (const file of files) {
+    await eraseFile(client, file).catch((err: unknown) => {
+      if ((err as { code?: string }).code !== 'not-found') throw err;
+    });
+  }
+}

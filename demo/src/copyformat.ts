@@ -1,0 +1,94 @@
+// The entries of the device logs by which a person's devices share their chats between two (spec chat.md, "Copies of letters").
+
+import type { Key } from '../../sdk/js/src/index.js';
+import type { Entry, Progress } from './book.js';
+
+/** How far a message of the user's has come. */
+export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
+
+export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'kind' | 'text' | 'size' | 'signed'>;
+
+export type Item = { chat: Key } & (
+  | { type: 'message'; message: Message; after?: string | undefined; file?: string | undefined }
+  | { type: 'state'; id: string; state: State }
+  | { type: 'delete'; id: string }
+  | { type: 'clear'; until: number });
+
+const version = 1;
+
+/** The states that are copied, each replacing those before it. A receipt can still come for a message that was given up. */
+const ownSteps: Progress[] = ['written', 'handed', 'stored', 'failed', 'read'];
+const theirSteps: Progress[] = ['received', 'done'];
+
+/** Reports whether an entry is far enough to be copied. Until then, only the device that handles it can do anything with it. */
+export function isCopyable({ mine, progress }: Pick<Entry, 'mine' | 'progress'>): boolean {
+  return (mine ? ownSteps : theirSteps).includes(progress);
+}
+
+/** Reports whether a state of a message is later than another. */
+export function isLater(next: State, old: State): boolean {
+  const attempts = (next.attempt ?? 0) - (old.attempt ?? 0);
+  const steps = [...ownSteps, ...theirSteps];
+  return attempts === 0 ? steps.indexOf(next.progress) > steps.indexOf(old.progress) : attempts > 0;
+}
+
+export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): State {
+  return { progress, note, sentAs, attempt, storedAt };
+}
+
+export function messageOf(entry: Message): Message {
+  const { id, mine, at, kind, text, size, signed } = entry;
+  return { id, mine, at, kind, text, ...(size !== undefined && { size }), ...(signed && { signed }), ...stateOf(entry) };
+}
+
+export function encodeItem(item: Item): string {
+  return JSON.stringify({ version, ...item });
+}
+
+/** Returns undefined for what is damaged, or from a later version. */
+export function decodeItem(data: Uint8Array): Item | undefined {
+  let value: unknown;
+  try {
+    value = JSON.parse(new TextDecoder().decode(data));
+  } catch {
+    return undefined;
+  }
+  const item = fieldsOf(value);
+  if (item.version !== version || typeof item.chat !== 'string' || !/^[0-9a-f]{64}$/.test(item.chat)) return undefined;
+  return isComplete(item, item.chat) ? (value as Item) : undefined;
+}
+
+function isComplete(item: Record<string, unknown>, chat: Key): boolean {
+  switch (item.type) {
+    case 'message':
+      return isMessage(fieldsOf(item.message), chat) && isOptional(item.after, 'string') && isOptional(item.file, 'string');
+    case 'state':
+      return typeof item.id === 'string' && isState(fieldsOf(item.state), true);
+    case 'delete':
+      return typeof item.id === 'string';
+    case 'clear':
+      return typeof item.until === 'number';
+    default:
+      return false;
+  }
+}
+
+function isMessage(m: Record<string, unknown>, chat: Key): boolean {
+  const hasValidTime = typeof m.at === 'number' && !Number.isNaN(new Date(m.at).getTime());
+  const hasValidID = typeof m.id === 'string' && (m.kind !== 'file' || m.id.startsWith(`${chat}/`)); // it names the stored file
+  return hasValidID && hasValidTime && typeof m.mine === 'boolean' && isState(m, m.mine) && typeof m.text === 'string' &&
+    ['text', 'json', 'file'].includes(m.kind as string) && isOptional(m.size, 'number') && isOptional(m.signed, 'boolean');
+}
+
+function isState(s: Record<string, unknown>, mine: boolean): boolean {
+  return isCopyable({ mine, progress: s.progress as Progress }) && isOptional(s.note, 'string') && isOptional(s.sentAs, 'string') &&
+    isOptional(s.attempt, 'number') && isOptional(s.storedAt, 'number');
+}
+
+function fieldsOf(value: unknown): Record<string, unknown> {
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+}
+
+function isOptional(value: unknown, type: string): boolean {
+  return value === undefined || typeof value === type;
+}

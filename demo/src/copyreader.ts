@@ -1,0 +1,111 @@
+// Applies the device logs to this device's chats between two, and fetches the files that they name.
+
+import type { DeviceLogEntry } from '../../sdk/js/src/devices/index.js';
+import { openFile } from '../../sdk/js/src/files/index.js';
+import type { Client, Key } from '../../sdk/js/src/index.js';
+import type { Book, Entry } from './book.js';
+import { decodeItem, isLater, type Item, messageOf, type State, stateOf } from './copyformat.js';
+import type { CopyLogs } from './copywriter.js';
+import { serial } from './serial.js';
+
+export interface CopyReaderOptions {
+  client: Client;
+  book: Book;
+  /** The ids of the messages that were deleted during this visit. */
+  deleted: Set<string>;
+  /** A copy has turned up of a message that is deleted. */
+  onLeftover(place: string, file: string | undefined): void;
+  /** The conversation is about to lose these entries. */
+  onRemove(chat: Key, entries: Entry[]): void;
+  onProblem(err: unknown): void;
+}
+
+export class CopyReader {
+  /** Fetches the files that this browser lacks, the latest first. */
+  readonly fetchFiles = serial(async () => {
+    const { book, onProblem } = this.options;
+    const missing = book.list().flatMap(({ key }) =>
+      book.talk(key).filter((entry) => book.awaitsFile(entry)).map((entry) => ({ key, entry })));
+    missing.sort((a, b) => b.entry.at - a.entry.at);
+    for (const { key, entry } of missing) await this.fetch(key, entry).catch(onProblem);
+  });
+
+  constructor(private readonly options: CopyReaderOptions) {}
+
+  /** Applies entries of a log, and resolves when the browser has stored the result. */
+  async take(log: keyof CopyLogs, entries: DeviceLogEntry[]): Promise<void> {
+    const { book, onProblem } = this.options;
+    const changed = new Set<Key>();
+    let hasFile = false;
+    for (const { id, data } of entries) {
+      const item = decodeItem(data);
+      if (item === undefined) onProblem(new Error('a message is from a newer version of this page; reload it'));
+      if (item === undefined || book.unreadable.has(item.chat)) continue;
+      this.apply(item, log, `${log}/${id}`);
+      changed.add(item.chat);
+      hasFile ||= item.type === 'message' && item.file !== undefined;
+    }
+    await Promise.all([...changed].map((chat) => book.save(chat)));
+    if (hasFile) this.fetchFiles();
+  }
+
+  private apply(item: Item, log: keyof CopyLogs, place: string): void {
+    const talk = this.options.book.talk(item.chat);
+    switch (item.type) {
+      case 'message':
+        return this.applyMessage(item, log, place);
+      case 'state': {
+        const entry = talk.findLast(({ id }) => id === item.id);
+        if (entry?.copy !== undefined) advance(entry, item.state);
+        return;
+      }
+      case 'delete':
+        return this.remove(item.chat, talk.filter(({ id }) => id === item.id));
+      case 'clear':
+        return this.remove(item.chat, talk.filter(({ at }) => at <= item.until));
+    }
+  }
+
+  private applyMessage({ chat, message, after, file }: Item & { type: 'message' }, log: keyof CopyLogs, place: string): void {
+    const { book, deleted, onLeftover } = this.options;
+    if (deleted.has(message.id)) return onLeftover(place, file);
+    let entry = book.talk(chat).findLast(({ id }) => id === message.id);
+    if (entry === undefined) {
+      if (!book.hasPlaceFor(chat)) return;
+      entry = messageOf(message);
+      book.insertCopy(chat, entry, after, log === 'contacts');
+    }
+    entry.copy ??= { places: [], files: [], state: stateOf(message) };
+    if (!entry.copy.places.includes(place)) entry.copy.places.push(place);
+    if (file !== undefined && !entry.copy.files.includes(file)) entry.copy.files.push(file);
+    advance(entry, message);
+  }
+
+  private remove(chat: Key, entries: Entry[]): void {
+    if (entries.length === 0) return;
+    this.options.onRemove(chat, entries);
+    this.options.book.drop(chat, entries);
+  }
+
+  private async fetch(chat: Key, entry: Entry): Promise<void> {
+    const { client, book } = this.options;
+    while (book.awaitsFile(entry) && book.talk(chat).includes(entry)) {
+      const { files } = entry.copy!;
+      try {
+        const blob = await (await openFile(client, files[0]!)).blob();
+        if (book.talk(chat).includes(entry)) await book.putFile(chat, entry, blob);
+      } catch (err) {
+        if ((err as { code?: string }).code !== 'not-found') throw err;
+        files.shift(); // it has expired
+        await book.save(chat);
+      }
+    }
+  }
+}
+
+/** Takes the state that a copy has, unless the entry's own is later. */
+function advance(entry: Entry, state: State): void {
+  if (isLater(state, entry.copy!.state)) entry.copy!.state = stateOf(state);
+  const isLeftBehind = !entry.mine && entry.progress === 'failed'; // the file has arrived at another device instead
+  if (isLeftBehind || isLater(state, entry)) Object.assign(entry, stateOf(state));
+}

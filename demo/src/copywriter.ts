@@ -1,0 +1,117 @@
+// Copies this device's part of the chats between two into the device logs.
+
+import type { DeviceLog } from '../../sdk/js/src/devices/index.js';
+import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
+import type { Client, Key } from '../../sdk/js/src/index.js';
+import type { Book, Entry } from './book.js';
+import { encodeItem, isCopyable, isLater, messageOf as copyOf, stateOf } from './copyformat.js';
+import { mostPhotoBytes, seemsPhoto } from './photos.js';
+import { serial } from './serial.js';
+import { messageOf } from './text.js';
+
+/** Strangers have a log of their own, so that they cannot push the contacts' messages out. */
+export interface CopyLogs {
+  contacts: DeviceLog;
+  strangers: DeviceLog;
+}
+
+/** So many messages are on their way to the relay at a time. */
+const mostAtOnce = 64;
+
+export class CopyWriter {
+  private readonly running = new Map<Entry, Promise<void>>();
+  /** The chats that may have something to copy. Files have their own turn, so that an upload delays no text. */
+  private readonly due = { texts: new Set<Key>(), files: new Set<Key>() };
+
+  private readonly copyTexts = serial(() => this.drain(this.due.texts, async (chat) => {
+    const entries = this.book.talk(chat).filter((entry) => isBehind(entry) && !this.needsUpload(entry));
+    for (let i = 0; i < entries.length; i += mostAtOnce) {
+      await Promise.all(entries.slice(i, i + mostAtOnce).map((entry) => this.copy(chat, entry)));
+    }
+  }));
+
+  private readonly copyFiles = serial(() => this.drain(this.due.files, async (chat) => {
+    const entries = this.book.talk(chat).filter((entry) => isBehind(entry) && this.needsUpload(entry));
+    for (const entry of entries.reverse()) await this.copy(chat, entry);
+  }));
+
+  constructor(
+    private readonly client: Client,
+    private readonly logs: CopyLogs,
+    private readonly book: Book,
+    private readonly onProblem: (err: unknown) => void,
+  ) {}
+
+  /** Copies, in the background, whatever a chat has that the other devices lack. */
+  look(chat: Key): void {
+    this.due.texts.add(chat);
+    this.due.files.add(chat);
+    this.copyTexts();
+    this.copyFiles();
+  }
+
+  /** Resolves when the relay has an entry in its present state, unless it has been deleted. */
+  async copy(chat: Key, entry: Entry): Promise<void> {
+    while (isBehind(entry) && this.book.talk(chat).includes(entry)) {
+      if (!this.running.has(entry)) this.running.set(entry, this.write(chat, entry).finally(() => this.running.delete(entry)));
+      await this.running.get(entry);
+    }
+  }
+
+  /** A chat that fails is tried again when it next changes, and after the next login. */
+  private async drain(due: Set<Key>, copy: (chat: Key) => Promise<void>): Promise<void> {
+    for (const chat of due) {
+      due.delete(chat);
+      await copy(chat).catch(this.onProblem);
+    }
+  }
+
+  private async write(chat: Key, entry: Entry): Promise<void> {
+    const file = this.needsUpload(entry) ? await this.upload(entry) : undefined;
+    const talk = this.book.talk(chat);
+    if (!talk.includes(entry)) return file === undefined ? undefined : eraseFile(this.client, file);
+    if (!isCopyable(entry) && file === undefined) return; // it is being sent again
+    const log = this.book.get(chat)?.known ? this.logs.contacts : this.logs.strangers;
+    const state = stateOf(isCopyable(entry) ? entry : { ...entry, progress: 'written' });
+    if (entry.copy === undefined) {
+      const message = { ...copyOf(entry), ...state };
+      await log.append(encodeItem({ type: 'message', chat, message, after: talk[talk.indexOf(entry) - 1]?.id, file }));
+    } else {
+      await log.append(encodeItem({ type: 'state', chat, id: entry.id, state }));
+    }
+    // The entry is stored with its places when this device reads the copy, as any other does.
+    entry.copy ??= { places: [], files: [], state };
+    if (isLater(state, entry.copy.state)) entry.copy.state = state;
+  }
+
+  /** Photos are copied, and other files that have come in and are no larger. Of the rest, the other devices get only the name. */
+  private needsUpload(entry: Entry): boolean {
+    const blob = entry.copy === undefined ? this.book.files.get(entry.id) : undefined;
+    if (blob === undefined) return false;
+    return entry.mine ? seemsPhoto({ name: entry.text, size: blob.size }) : blob.size <= mostPhotoBytes;
+  }
+
+  /** Returns a reference that also erases the file, or undefined if the relay does not take it. */
+  private async upload(entry: Entry): Promise<string | undefined> {
+    try {
+      const ref = await putFile(this.client, this.book.files.get(entry.id)!, { name: '', type: '' });
+      return ref.toStringWithToken();
+    } catch (err) {
+      if (!isLasting(err)) throw err;
+      this.onProblem(new Error(`the relay does not store ${entry.text} (${messageOf(err)})`));
+      return undefined;
+    }
+  }
+}
+
+/** Reports whether the other devices lack an entry, or its state. */
+function isBehind(entry: Entry): boolean {
+  return isCopyable(entry) && (entry.copy === undefined || isLater(entry, entry.copy.state));
+}
+
+/** Reports whether an upload has failed for a reason that another attempt would meet too. */
+function isLasting(err: unknown): boolean {
+  const isUnreadable = err instanceof DOMException; // the browser has lost the file
+  const { code = '' } = err as { code?: string };
+  return isUnreadable || ['unsupported-version', 'too-large', 'quota', 'storage-full', 'denied'].includes(code);
+}

@@ -1,0 +1,43 @@
+// Finds the messages that have expired at the relay, which does not tell their sender.
+
+import type { Client, Key } from '../../sdk/js/src/index.js';
+import type { Book, Entry } from './book.js';
+
+/** How long receipts that have waited at the relay get to arrive after a login, in ms. */
+const receiptTime = 1000;
+
+/** The longest time between two checks, in ms. */
+const longestPause = 3_600_000;
+
+/**
+ * Returns when a message counts as not delivered, or Infinity if it never will. Some clients confirm a letter only to a sender who is
+ * online. So if the recipient has written while the letter waited, that shows too that it has been fetched.
+ */
+export function expiryOf(entry: Entry, talk: Entry[], lifetime: number): number {
+  if (!entry.mine || entry.progress !== 'stored') return Infinity;
+  const storedAt = entry.storedAt ?? entry.at;
+  const hasAnswered = talk.some(({ mine, at }) => !mine && at > storedAt && at < storedAt + lifetime);
+  return hasAnswered ? Infinity : storedAt + lifetime;
+}
+
+/** Calls onExpired for each expired message, for as long as the client is connected. */
+export function watchExpiry(client: Client, book: Book, onExpired: (to: Key, entry: Entry, lifetime: number) => void): void {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const check = (lifetime: number): void => {
+    let next = Date.now() + Math.min(lifetime, longestPause);
+    for (const { key } of book.list()) {
+      for (const entry of book.talk(key)) {
+        const expiry = expiryOf(entry, book.talk(key), lifetime);
+        if (expiry <= Date.now()) onExpired(key, entry, lifetime);
+        else next = Math.min(next, expiry);
+      }
+    }
+    schedule(lifetime, next - Date.now());
+  };
+  const schedule = (lifetime: number, delay: number): void => {
+    clearTimeout(timer);
+    if (client.connected) timer = setTimeout(() => check(lifetime), delay);
+  };
+  client.on('connected', async () => schedule((await client.lifetimes()).letters, receiptTime));
+  client.on('disconnected', () => clearTimeout(timer));
+}

@@ -1,0 +1,2 @@
+export { DeviceLog, type DeviceLogEntry } from './log.js';
+export { SharedMap, type SharedMapEvents } from './map.js';

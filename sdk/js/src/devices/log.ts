@@ -1,0 +1,149 @@
+// A log that only the devices of one identity read and write.
+
+import type { Bytes } from '../bytes.js';
+import { aFunction, aString, check, checkSignal, withMethod } from '../check.js';
+import type { Client } from '../client.js';
+import { asError, malformed } from '../errors.js';
+import type { Group } from '../groups/group.js';
+import { type Log, openLog } from '../history/log.js';
+import type { Entry } from '../history/sequencer.js';
+import type { LogLink } from '../logport.js';
+import { untilAborted } from '../outbox.js';
+import { isUnusable, listDeviceGroups, openForWriting } from './groups.js';
+
+/** The most entries that a reader gets at a time, and the bytes after which a batch ends early. */
+const batchEntries = 500;
+const batchBytes = 4 << 20;
+
+export interface DeviceLogEntry {
+  /** The same on all devices. */
+  id: string;
+  data: Bytes;
+}
+
+/**
+ * A feed for what an identity's devices share and what grows, such as copies of letters. It lies in a group without members, which
+ * the client makes when it is first needed, and does not list among its groups. The relay keeps it as it keeps any feed.
+ */
+export class DeviceLog {
+  readonly #client: Client;
+  readonly #name: string;
+  /** The relay may change with each connection, and the log with it. */
+  readonly #writable = new WeakMap<LogLink, Promise<{ group: Group; log: Log }>>();
+  /** Has the reader look for groups that it does not read yet. */
+  #discover = (): void => {};
+  #isFollowed = false;
+
+  /** The name has 1 to 100 characters. Make only one DeviceLog of a name for each client. */
+  constructor(client: Client, name: string) {
+    check('the client', client?.logPort, withMethod('retry', 'a Client'));
+    check('the name', name, aString);
+    if (!/^[\w.-]{1,100}$/.test(name)) {
+      throw malformed('the name of a device log must have 1 to 100 letters, digits, dots, dashes or underscores');
+    }
+    this.#client = client;
+    this.#name = name;
+  }
+
+  /**
+   * Adds an entry, and resolves to its id when the relay has stored it. It waits for a connection, causes no notification, and
+   * rejects as a log's `append` does. An entry that was on its way when the client was closed may still be stored later.
+   */
+  async append(data: string | Uint8Array): Promise<string> {
+    const link = await this.#client.logPort.retry(async (current) => current);
+    if (!this.#writable.has(link)) this.#writable.set(link, this.#open(link));
+    const { group, log } = await this.#writable.get(link)!;
+    const { id, stored } = await log.post(data, { quiet: true });
+    await stored;
+    return `${group.id}.${id}`;
+  }
+
+  /** Has the relay drop the content of entries. Devices that have read them are not told. Ids that it no longer has are ignored. */
+  async delete(ids: string[]): Promise<void> {
+    check('the ids', ids, { wanted: 'an array of strings', test: (value) => Array.isArray(value) && value.every(aString.test) });
+    for (const group of await listDeviceGroups(this.#client)) {
+      const own = ids.filter((id) => id.startsWith(`${group.id}.`)).map((id) => id.slice(group.id.length + 1));
+      if (own.length > 0) await deleteExisting(await openLog(this.#client, group, this.#name), own);
+    }
+  }
+
+  /**
+   * Calls `take` with the entries of all devices, including this one, and then with new ones as they are stored. The client's
+   * storage remembers what was taken, so each entry comes once, unless the client ends before the promise of `take` resolves.
+   * `hasGap` says that entries may have expired or been lost before this device could read them.
+   *
+   * A failure is an `error` event of the client, and reading continues after the next login. It ends with the client or the signal.
+   */
+  follow(take: (entries: DeviceLogEntry[], hasGap: boolean) => unknown, signal?: AbortSignal): void {
+    check('take', take, aFunction);
+    checkSignal(signal);
+    if (this.#isFollowed) throw malformed('follow may be called only once for a device log');
+    this.#isFollowed = true;
+    const reading = new Set<Group>();
+    const report = (err: unknown): void => {
+      const { logPort } = this.#client;
+      if (!signal?.aborted && logPort.stopped() === undefined && !isUnusable(err)) logPort.onError(asError(err));
+    };
+    const start = (group: Group): void => {
+      if (reading.has(group)) return;
+      reading.add(group);
+      void this.#read(group, take, signal).catch(report).finally(() => reading.delete(group));
+    };
+    this.#discover = () => {
+      if (!signal?.aborted) listDeviceGroups(this.#client, signal).then((groups) => groups.forEach(start), report);
+    };
+    this.#client.on('connected', this.#discover);
+    this.#client.recordTable.onChange((name) => name === 'groups' && this.#discover());
+    if (this.#client.connected) this.#discover();
+  }
+
+  async #open(link: LogLink): Promise<{ group: Group; log: Log }> {
+    try {
+      const opened = await openForWriting(this.#client, this.#name);
+      this.#discover();
+      return opened;
+    } catch (err) {
+      this.#writable.delete(link);
+      throw err;
+    }
+  }
+
+  async #read(group: Group, take: (entries: DeviceLogEntry[], hasGap: boolean) => unknown, signal?: AbortSignal): Promise<void> {
+    const { storage } = this.#client.logPort;
+    const place = `devicecursor/${group.name}/${this.#name}`;
+    const stored = (await storage.get(place)) as { cursor: string } | undefined;
+    const log = await openLog(this.#client, group, this.#name, signal === undefined ? {} : { signal });
+    for await (const batch of inBatches(log.read(stored?.cursor, signal))) {
+      const entries = batch.flatMap(({ id, items }) => items.map((data) => ({ id: `${group.id}.${id}`, data })));
+      const hasGap = batch.some((entry) => entry.gap);
+      if (entries.length > 0 || hasGap) await untilAborted(Promise.resolve(take(entries, hasGap)), signal);
+      const { cursor } = batch.at(-1)!;
+      if (cursor !== stored?.cursor) await storage.set(place, { version: 1, cursor });
+    }
+  }
+}
+
+async function* inBatches(entries: AsyncIterable<Entry>): AsyncGenerator<Entry[]> {
+  let batch: Entry[] = [];
+  let bytes = 0;
+  for await (const entry of entries) {
+    batch.push(entry);
+    bytes += entry.items.reduce((sum, item) => sum + item.length, 0);
+    if (!entry.caughtUp && batch.length < batchEntries && bytes < batchBytes) continue;
+    yield batch;
+    batch = [];
+    bytes = 0;
+  }
+}
+
+/** A log refuses to delete any entry if it lacks one of them, as after the relay was restored from a backup. */
+async function deleteExisting(log: Log, ids: string[]): Promise<void> {
+  try {
+    await log.delete(ids);
+  } catch (err) {
+    if (asError(err).code !== 'not-found') throw err;
+    if (ids.length === 1) return;
+    await deleteExisting(log, ids.slice(0, ids.length >> 1));
+    await deleteExisting(log, ids.slice(ids.length >> 1));
+  }
+}
