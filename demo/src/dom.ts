@@ -66,9 +66,19 @@ export function coalesced(f: () => void): () => void {
   };
 }
 
+/** Reports whether a key belongs to an input method. Safari ends the composition before it reports the Enter that confirms it. */
+function isForInputMethod(e: KeyboardEvent): boolean {
+  return e.isComposing || e.keyCode === 229;
+}
+
+/** Keeps the Enter that has confirmed an input method from submitting the form of an input. */
+export function ignoreConfirmingEnter(e: KeyboardEvent): void {
+  if (e.key === 'Enter' && e.target instanceof HTMLInputElement && isForInputMethod(e) && !e.isComposing) e.preventDefault();
+}
+
 /** Makes Enter submit the form of a textarea, unless Shift is held or an input method is composing. */
 export function submitOnEnter(e: KeyboardEvent): void {
-  if (e.key !== 'Enter' || e.shiftKey || e.isComposing) return;
+  if (e.key !== 'Enter' || e.shiftKey || isForInputMethod(e)) return;
   e.preventDefault();
   (e.target as HTMLTextAreaElement).form!.requestSubmit();
 }
@@ -78,12 +88,6 @@ export function refill(list: HTMLElement, children: HTMLElement[]): void {
   const focused = list.querySelector<HTMLElement>(':focus')?.dataset.key;
   list.replaceChildren(...children);
   if (focused !== undefined) list.querySelector<HTMLElement>(`[data-key="${focused}"]`)?.focus();
-}
-
-/** A button that mutes a chat, and the function that shows its state. */
-export function muteButton(isMuted: () => boolean | undefined, mute: (muted: boolean) => unknown): [HTMLElement, () => void] {
-  const b = button('Mute', () => mute(!isMuted()), { class: 'quiet' });
-  return [b, () => void (b.textContent = isMuted() ? 'Unmute' : 'Mute')];
 }
 
 /** The number of unread messages, or nothing if there are none. */

@@ -2,18 +2,20 @@
 
 import { App } from './app.js';
 import { browserProblem } from './browser.js';
-import { announce, button, byID, h, unreadMark } from './dom.js';
-import { type Icon, icon } from './icons.js';
+import { announce, button, byID, h, ignoreConfirmingEnter, unreadMark } from './dom.js';
+import { icon } from './icons.js';
 import { Notifier } from './notifier.js';
 import { relayBeside } from './relays.js';
 import { messageOf } from './text.js';
 import { AccessForm } from './views/access.js';
 import { showAlert } from './views/alerts.js';
 import { ChatsView } from './views/chats.js';
+import { showConnection } from './views/connection.js';
 import { GamesView } from './views/games.js';
-import { GroupsView } from './views/groups.js';
 import { holdLink } from './views/join.js';
 import { MeView } from './views/me.js';
+import { MoreView } from './views/more.js';
+import { NewView } from './views/new.js';
 import { codeFragment } from './views/pairing.js';
 import { RelayView } from './views/relay.js';
 import { RoomsView } from './views/rooms.js';
@@ -21,7 +23,6 @@ import { RoomsView } from './views/rooms.js';
 /** A page of the application. */
 export interface View {
   title: string;
-  icon: Icon;
   element: HTMLElement;
   /** What follows its name in the address. */
   show?(rest: string): void;
@@ -31,8 +32,18 @@ export interface View {
 
 const main = byID('main');
 
-/** The fragment of a link with a code, until the page has shown it. */
-let codeLink: string | undefined;
+/** The entries of the navigation bar, and the routes that belong to each. */
+const sections = [
+  { name: 'chats', routes: ['chats', 'groups', 'new'] },
+  { name: 'me', routes: ['me'] },
+  { name: 'more', routes: ['more', 'rooms', 'games', 'relay'] },
+] as const;
+
+/** The links that carry a code, by the start of their fragment, and the route that takes it. */
+const codeRoutes = { [codeFragment]: 'new', '#device=': 'me' };
+
+/** The fragment of a link with a code, until its page has shown it. */
+let codeLink: { route: string; rest: string } | undefined;
 
 /** Takes a code or an invitation out of the address bar and the history at once, even in a tab that cannot use it yet. */
 function hideSecret(): void {
@@ -41,14 +52,17 @@ function hideSecret(): void {
     history.replaceState(null, '', '#/groups');
     holdLink(hash);
   }
-  if (!hash.startsWith(codeFragment)) return;
-  codeLink = hash.slice(1);
-  history.replaceState(null, '', '#/chats');
+  for (const [fragment, route] of Object.entries(codeRoutes)) {
+    if (!hash.startsWith(fragment)) continue;
+    codeLink = { route, rest: hash.slice(1) };
+    history.replaceState(null, '', `#/${route}`);
+  }
 }
 
 async function start(): Promise<void> {
   hideSecret();
   addEventListener('hashchange', hideSecret);
+  addEventListener('keydown', ignoreConfirmingEnter, { capture: true });
   byID('unstarted').remove();
   if (!isSecureContext) {
     return fail('Open this page over https:// or on localhost. Browsers offer their encryption functions only there.');
@@ -98,34 +112,27 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
 }
 
 function show(app: App): void {
+  const chats = new ChatsView(app);
   const views: Record<string, View> = {
-    chats: new ChatsView(app), groups: new GroupsView(app), rooms: new RoomsView(app), games: new GamesView(app),
-    me: new MeView(app, new Notifier(app)), relay: new RelayView(app),
+    chats, groups: chats, new: new NewView(app), me: new MeView(app, new Notifier(app)),
+    more: new MoreView(app), rooms: new RoomsView(app), games: new GamesView(app), relay: new RelayView(app),
   };
-  const links = new Map<string, HTMLAnchorElement>();
-  byID('pages').replaceChildren(
-    ...Object.entries(views).map(([name, v]) => {
-      const a = h('a', { href: `#/${name}` }, icon(v.icon), h('span', {}, v.title));
-      links.set(name, a);
-      return h('li', {}, a);
-    }),
-  );
+  const links = sections.map(({ name }) => h('a', { href: `#/${name}` }, icon(name), h('span', {}, views[name]!.title)));
+  byID('pages').replaceChildren(...links.map((a) => h('li', {}, a)));
   let shown: View | undefined;
   const route = (): void => {
     const hash = location.hash.slice(1);
     if (hash === 'main') return main.focus();
-    const [, name = '', rest = ''] = /^\/([a-z]+)\/?(.*)$/.exec(hash) ?? (hash.startsWith('add=') ? ['', 'chats', hash] : []);
-    const view = views[links.has(name) ? name : 'chats']!;
-    for (const [n, a] of links) {
-      if (views[n] === view) a.setAttribute('aria-current', 'page');
-      else a.removeAttribute('aria-current');
-    }
+    const [, asked = '', rest = ''] = /^\/([a-z]+)\/?(.*)$/.exec(hash) ?? (hash.startsWith('add=') ? ['', 'new', hash] : []);
+    const name = Object.hasOwn(views, asked) ? asked : 'chats';
+    const view = views[name]!;
+    for (const [i, { routes }] of sections.entries()) links[i]!.ariaCurrent = routes.some((r) => r === name) ? 'page' : null;
     if (main.firstElementChild !== view.element) {
       main.replaceChildren(view.element);
       main.scrollTop = 0;
     }
     if (shown !== view) shown?.hide?.();
-    view.show?.(codeLink ?? rest);
+    view.show?.(codeLink?.route === name ? codeLink.rest : rest);
     codeLink = undefined;
     if (shown !== undefined && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
     shown = view;
@@ -133,41 +140,27 @@ function show(app: App): void {
   };
 
   byID('alerts').after(new AccessForm(app).element);
-  const link = byID('link');
-  const showLink = (): void => {
-    link.dataset.link = app.link;
-    const words = { connecting: 'connecting', connected: 'connected', offline: 'offline', disconnected: 'disconnected', ended: 'not connected' };
-    link.replaceChildren(words[app.link]);
-    if (app.link === 'disconnected') link.append(' ', button('Reconnect', () => app.connect()));
-    if (app.link === 'ended') link.append(' ', mend(app));
-  };
+  showConnection(app, byID('link'), fail);
   const showUnread = (): void => {
-    let total = 0;
-    const groups = app.groups.list().flatMap(({ id, record }) => [record, { unread: app.invites.requestsFor(id).length, muted: false }]);
-    for (const [name, list] of Object.entries({ chats: app.book.list(), groups })) {
-      const a = links.get(name)!;
-      a.querySelector('.unread')?.remove();
-      const count = list.reduce((sum, c) => sum + (c.muted ? 0 : c.unread), 0);
-      if (count > 0) a.append(unreadMark(count) as HTMLElement);
-      total += count;
-    }
-    document.title = `${total > 0 ? `(${total}) ` : ''}${shown?.title} · sotto`;
+    const total = countUnread(app);
+    const title = `${total > 0 ? `(${total}) ` : ''}${shown?.title} · sotto`;
+    if (document.title === title) return;
+    document.title = title;
+    links[0]!.querySelector('.unread')?.remove();
+    links[0]!.append(unreadMark(total) || '');
   };
-  app.watch({ link: showLink, talk: showUnread, groups: showUnread, alert: showAlert });
+  app.watch({ talk: showUnread, groups: showUnread, alert: showAlert });
   if (app.book.unreadable.size + app.groups.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
-  showLink();
   addEventListener('hashchange', route);
   route();
 }
 
-/** What can be done about a client that has ended. */
-function mend(app: App): HTMLElement {
-  const code = (app.why as { code?: string } | undefined)?.code;
-  if (code !== 'key-mismatch') return button('Reconnect', () => app.connect());
-  return button('Relay key changed', () => {
-    const ask = `${messageOf(app.why).split(';')[0]}.\n\nEither the relay was reinstalled, or someone is intercepting the connection. Trust the new key?`;
-    if (confirm(ask)) void app.trustAnew().catch(fail);
-  });
+/** Counts the unread messages of the chats that are not muted, and the requests that wait for an answer. */
+function countUnread(app: App): number {
+  const groups = app.groups.list();
+  const chats = [...app.book.list(), ...groups.map(({ record }) => record)];
+  const requests = groups.flatMap(({ id }) => app.invites.requestsFor(id)).length;
+  return chats.reduce((sum, c) => sum + (c.muted ? 0 : c.unread), requests);
 }
 
 function notice(text: string, label: string, click: () => void): HTMLElement {

@@ -18,9 +18,30 @@ const formats = {
 };
 
 export function time(ms: number): string {
-  const at = new Date(ms);
-  const today = new Date().toDateString() === at.toDateString();
-  return formats[today ? 'today' : 'earlier'].format(at);
+  return formats[isToday(ms) ? 'today' : 'earlier'].format(ms);
+}
+
+const days = {
+  short: new Intl.DateTimeFormat([], { dateStyle: 'short' }),
+  long: new Intl.DateTimeFormat([], { dateStyle: 'long' }),
+};
+
+function isToday(ms: number): boolean {
+  return new Date().toDateString() === new Date(ms).toDateString();
+}
+
+/** Returns the time without its day. */
+export function clock(ms: number): string {
+  return formats.today.format(ms);
+}
+
+export function day(ms: number): string {
+  return isToday(ms) ? 'Today' : days.long.format(ms);
+}
+
+/** Returns the time if it is today's, and otherwise the date. */
+export function shortTime(ms: number): string {
+  return isToday(ms) ? clock(ms) : days.short.format(ms);
 }
 
 /** A hue for somebody, from the key. */

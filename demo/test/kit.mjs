@@ -114,6 +114,8 @@ export class Person {
   agrees = true;
   /** What to enter if the page asks for a text. */
   answer;
+  /** What to enter if the page asks for the user's name. */
+  name = 'Tester';
   /** What goes over the wire from here, once it is set. */
   sent;
 
@@ -173,11 +175,38 @@ export class Person {
   }
 
   async add(other, name) {
-    await this.go('chats');
+    await this.go('new');
     await this.page.getByLabel('Pairing link or key').fill(other.key);
     await this.page.getByLabel('Name').fill(name);
     await this.page.getByRole('button', { name: 'Add', exact: true }).click();
     await this.page.getByRole('heading', { name }).waitFor();
+    await this.ready();
+  }
+
+  /** Creates a group, and returns its route. The page then shows its members. */
+  async createGroup(title, ownName = this.name) {
+    await this.go('new/group');
+    await this.page.getByLabel('Group name').fill(title);
+    const field = this.page.getByLabel('Your name');
+    if (await field.isVisible()) await field.fill(ownName);
+    await this.click('Create');
+    await this.page.waitForURL(/\/members$/);
+    return new URL(this.page.url()).hash.slice(2).replace('/members', '');
+  }
+
+  /** Waits until the open chat takes a message. If the page first asks for the user's name, it gets this one. */
+  async ready(name = this.name) {
+    const field = this.page.locator('#say, #my-name').filter({ visible: true });
+    if ((await field.getAttribute('id')) === 'say') return;
+    await field.fill(name);
+    await field.press('Enter');
+  }
+
+  /** Chooses from the menu of the open group, or of the message with a text. */
+  async choose(action, message = undefined) {
+    const place = this.page.locator(message === undefined ? '.talk-head' : '.messages li').filter({ hasText: message });
+    await place.getByRole('button', { name: /^(Group|Message) options$/ }).click();
+    await this.page.getByRole('menuitem', { name: action }).click();
   }
 
   click(name) {
@@ -192,6 +221,7 @@ export class Person {
   }
 
   async say(text) {
+    await this.ready();
     await this.page.getByLabel('Message', { exact: true }).fill(text);
     await this.page.keyboard.press('Enter');
   }

@@ -1,155 +1,95 @@
-// The list of contacts, and the talk with one of them.
+// The messenger: the list, and beside it or in its place the chat or group that is open.
 
-import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import type { Contact } from '../book.js';
-import { announce, coalesced, h, refill, unreadMark } from '../dom.js';
-import { nameOf } from '../names.js';
-import { cutName, messageOf, time } from '../text.js';
-import { blockedCard } from './blocked.js';
-import { avatar, readContact, suggestionFor } from './contact.js';
-import { addPeer, codeIn, explainPairing, OwnName, redeem } from './pairing.js';
+import { coalesced, h } from '../dom.js';
+import { Drafts } from '../drafts.js';
+import { icon } from '../icons.js';
+import { ChatList } from './chatlist.js';
+import { GroupView } from './group.js';
+import { JoinView } from './join.js';
 import { TalkView } from './talk.js';
 
 export class ChatsView {
   readonly title = 'Chats';
-  readonly icon = 'chats';
   readonly element: HTMLElement;
-  private readonly list = h('ul', { class: 'contacts' });
-  private readonly empty = h('p', { class: 'muted' }, 'No contacts yet. Add someone with their code, pairing link or key; yours are under “Me”. To try it alone, also open this page in a private window.');
-  private readonly side: HTMLElement;
-  private readonly hint = h('p', { class: 'muted hint' }, 'Select a contact to start chatting.');
+  private readonly drafts: Drafts;
+  private readonly list: ChatList;
+  private readonly joins: JoinView;
+  private readonly empty = emptyState();
+  private readonly hint = h('p', { class: 'muted hint' }, 'Select a chat, or start one with “New”.');
   private readonly place = h('div', { class: 'talk-place' }, this.hint);
-  private readonly who: HTMLInputElement;
-  private readonly name: HTMLInputElement;
-  private readonly nameLabel = h('label', { for: 'add-name' }, 'Name');
-  private readonly problem = h('p', { class: 'problem', role: 'alert' });
-  private readonly help = h('p', { id: 'add-help', class: 'muted small', role: 'status' });
-  private readonly ownName: OwnName;
-  private talk: TalkView | undefined;
-  private joining: AbortController | undefined;
+  private open: TalkView | GroupView | undefined;
+  /** The key or the group's id that the address names. The group may not have arrived yet. */
+  private wanted = '';
+  private pane = '';
+  /** The chat that is wanted has been in the list. */
+  private wasListed = false;
 
   constructor(private readonly app: App) {
-    this.who = h('input', { id: 'add-key', required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', 'aria-describedby': 'add-help' });
-    this.who.addEventListener('input', () => this.drawForm());
-    this.ownName = new OwnName(app, 'join-name');
-    this.name = h('input', { id: 'add-name', autocomplete: 'off', maxlength: 40 });
-    const form = h('form', { class: 'card stack', submit: (e: Event) => this.add(e) },
-      h('h2', {}, 'Add a contact'),
-      h('label', { for: 'add-key' }, 'Code, pairing link or key'), this.who,
-      this.nameLabel, this.name,
-      this.help, this.problem,
-      h('button', { class: 'primary' }, 'Add'),
-    );
-    this.side = h('div', { class: 'side stack' }, h('h1', {}, 'Chats'), this.empty, this.list, form, blockedCard(app));
-    this.element = h('div', { class: 'chats' }, this.side, this.place);
+    this.drafts = new Drafts(app.key);
+    this.list = new ChatList(app, this.drafts);
+    this.joins = new JoinView(app);
+    const head = h('div', { class: 'side-head' },
+      h('h1', {}, 'Chats'), h('a', { href: '#/new', class: 'button primary' }, icon('plus'), 'New'));
+    const side = h('div', { class: 'side' }, head, this.joins.element, this.empty, this.list.element);
+    this.element = h('div', { class: 'chats messenger' }, side, this.place);
     const redraw = coalesced(() => this.draw());
-    app.watch({ talk: redraw, groups: () => this.element.isConnected && redraw() });
-    document.addEventListener('visibilitychange', () => this.talk?.position.keep());
-    this.draw();
+    app.watch({ talk: redraw, groups: redraw });
+    document.addEventListener('visibilitychange', redraw);
   }
 
+  /** `rest` is a contact's key, or a group's OWNER/ID and optionally /note or /members. */
   show(rest: string): void {
-    const key = /^[0-9a-f]{64}$/i.test(rest) ? rest.toLowerCase() : undefined;
-    if (this.talk?.who !== key) {
-      this.talk?.close();
-      this.talk = key === undefined ? undefined : new TalkView(this.app, key);
-      this.place.replaceChildren(this.talk?.element ?? this.hint);
-    }
-    this.element.classList.toggle('has-talk', this.talk !== undefined);
-    this.talk?.shown();
+    const [key = '', id, pane = ''] = rest.split('/');
+    const wanted = id ? `${key}/${id}` : key.toLowerCase();
+    if (wanted !== this.wanted) this.wasListed = false;
+    this.wanted = wanted;
+    this.pane = pane;
+    if (this.open?.id === wanted) this.open.show(pane);
     this.draw();
-    const linked = /^(?:add|code)=(.*)$/.exec(rest)?.[1];
-    if (linked === undefined) this.drawForm();
-    else this.prefill(linked);
-  }
-
-  hide(): void {
-    this.joining?.abort();
-    this.ownName.element.remove(); // so that it is refreshed when it returns
-  }
-
-  /** A link was followed: nobody is added before the user agrees. */
-  private prefill(text: string): void {
-    try {
-      this.who.value = decodeURIComponent(text);
-    } catch {
-      this.who.value = text;
-    }
-    history.replaceState(null, '', '#/chats');
-    this.problem.textContent = '';
-    this.drawForm();
-    (this.ownName.element.isConnected ? this.ownName.input : this.name).focus();
-  }
-
-  private async add(e: Event): Promise<void> {
-    e.preventDefault();
-    if (this.joining !== undefined) return; // starting again could use up the code
-    const code = codeIn(this.who.value);
-    this.problem.textContent = '';
-    try {
-      const key = await (code === undefined ? this.addByKey() : this.addByCode(code));
-      if (key === undefined) return;
-      this.app.blocks.unblock(key).catch((err: unknown) => this.app.log.add(messageOf(err), true));
-      this.who.value = this.name.value = '';
-      announce('Contact added');
-      if (this.element.isConnected) location.hash = `#/chats/${key}`;
-    } catch (err) {
-      if ((err as Error).name === 'AbortError') return;
-      this.problem.textContent = code === undefined ? messageOf(err) : explainPairing(err);
-      this.who.focus();
-    } finally {
-      this.joining = undefined;
-      this.drawForm();
-    }
-  }
-
-  private async addByKey(): Promise<Key | undefined> {
-    const key = await readContact(this.app, this.who.value.trim());
-    if (key !== undefined) await this.app.book.add(key, cutName(this.name.value));
-    return key;
-  }
-
-  private async addByCode(code: string): Promise<Key | undefined> {
-    this.joining = new AbortController();
-    this.drawForm();
-    const channel = await redeem(this.app, code, this.joining.signal);
-    return channel && addPeer(this.app, channel, this.ownName.value, cutName(this.name.value));
-  }
-
-  /** With a code, names are exchanged, and there is no fingerprint to compare. */
-  private drawForm(): void {
-    const hasCode = codeIn(this.who.value) !== undefined;
-    if (!hasCode) this.ownName.element.remove();
-    else if (!this.ownName.element.isConnected) {
-      this.ownName.refresh();
-      this.nameLabel.before(this.ownName.element);
-    }
-    this.nameLabel.textContent = hasCode ? 'Their name' : 'Name';
-    this.name.placeholder = hasCode ? 'The one that they suggest' : '';
-    const help = hasCode ? 'Whoever made this code gets your key and your name, and becomes your contact.'
-      : 'With a link or key, compare the six-word fingerprint with your contact afterwards, by phone for example.';
-    this.help.textContent = this.joining === undefined ? help : 'Looking for the other side…';
   }
 
   private draw(): void {
-    const contacts = this.app.book.list();
-    this.empty.hidden = contacts.length > 0;
-    refill(this.list, contacts.map((c) => this.row(c)));
+    const isListed = this.isListed(this.wanted);
+    if (this.wasListed && !isListed) { // it was removed, here or on another device
+      this.wanted = '';
+      if (this.element.isConnected) history.replaceState(null, '', '#/chats');
+    }
+    this.wasListed = isListed;
+    this.drafts.keepOnly((id) => id === this.wanted || this.isListed(id));
+    if (!this.element.isConnected && this.wanted !== '') return;
+    if (this.open?.id === this.wanted) this.open.refresh();
+    else this.openWanted();
+    if (!this.element.isConnected) return;
+    this.list.draw(this.open?.id);
+    this.empty.hidden = !this.list.isEmpty;
+    this.joins.draw();
   }
 
-  private row(c: Contact): HTMLElement {
-    const last = this.app.book.talk(c.key).at(-1);
-    const named = { ...c, name: c.name || (suggestionFor(this.app, c.key)?.name ?? '') };
-    const a = h('a', { href: `#/chats/${c.key}`, 'data-key': c.key, 'aria-current': c.key === this.talk?.who && 'true' },
-      avatar(named),
-      h('span', { class: 'grow' },
-        h('span', { class: 'name clip' }, nameOf(named)),
-        h('span', { class: 'muted small clip' }, last === undefined ? 'No messages yet' : (last.mine ? 'You: ' : '') + last.text)),
-      h('span', { class: 'aside' },
-        h('span', { class: 'muted small' }, c.muted && 'muted · ', time(c.last)),
-        unreadMark(c.unread)),
-    );
-    return h('li', {}, a);
+  private isListed(id: string): boolean {
+    return this.app.book.get(id) !== undefined || this.app.groups.get(id) !== undefined;
   }
+
+  private openWanted(): void {
+    const { app, drafts, wanted } = this;
+    const chat = app.groups.get(wanted);
+    this.open?.close();
+    if (chat !== undefined) this.open = new GroupView(app, drafts, chat);
+    else if (/^[0-9a-f]{64}$/.test(wanted)) this.open = new TalkView(app, drafts, wanted);
+    else this.open = undefined;
+    const shown = this.open?.element ?? this.hint;
+    if (this.place.firstChild !== shown) this.place.replaceChildren(shown);
+    this.element.classList.toggle('has-talk', this.open !== undefined);
+    this.open?.show(this.pane);
+  }
+}
+
+function emptyState(): HTMLElement {
+  return h('div', { class: 'empty stack' },
+    h('span', { class: 'avatar soft' }, icon('chats')),
+    h('h2', {}, 'No chats yet'),
+    h('p', { class: 'muted' }, 'Write to one person, or bring everybody together in a group.'),
+    h('a', { href: '#/new', class: 'button quiet' }, 'Add a contact'),
+    h('a', { href: '#/new/group', class: 'button quiet' }, 'Create a group'),
+    h('a', { href: '#/me/link' }, 'I already use sotto on another device'));
 }

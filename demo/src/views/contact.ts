@@ -5,6 +5,7 @@ import { refuseLinks } from '../../../sdk/js/src/pasted.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
+import { icon } from '../icons.js';
 import { nameFromSuggestion, withAlikeNames } from '../names.js';
 import { probablySameRelay, sameRelay } from '../relays.js';
 import { hue, shortKey } from '../text.js';
@@ -13,6 +14,18 @@ export function avatar(c: { key: Key; name: string }): HTMLElement {
   const e = h('span', { class: 'avatar', 'aria-hidden': 'true' }, Array.from(c.name || c.key)[0]!.toUpperCase());
   e.style.setProperty('--hue', String(hue(c.key) * 30));
   return e;
+}
+
+/** A group has a shape and a symbol that no contact can have, whatever its title is. */
+export function groupAvatar(id: string): HTMLElement {
+  const e = h('span', { class: 'avatar group', 'aria-hidden': 'true' }, icon('people'));
+  e.style.setProperty('--hue', String(hue(id.split('/')[1]!) * 30));
+  return e;
+}
+
+/** The link at the start of a chat's header. Wide screens do without it. */
+export function backLink(): HTMLAnchorElement {
+  return h('a', { href: '#/chats', class: 'button tool back', 'aria-label': 'Back to the list' }, icon('back'));
 }
 
 /** A name that somebody has chosen, with a part of the key if that is needed to tell namesakes apart. */

@@ -17,7 +17,6 @@ const games: { name: Game; title: string; about: string; play: PlayGame }[] = [
 
 export class GamesView {
   readonly title = 'Games';
-  readonly icon = 'games';
   readonly element = h('div', { class: 'columns games' });
   private end: (() => void) | undefined;
 

@@ -1,58 +1,64 @@
 // One group: its head, and the choice between its messages, note and members.
 
 import type { App } from '../app.js';
-import { announce, button, h, muteButton, unreadMark } from '../dom.js';
+import { announce, button, h, unreadMark } from '../dom.js';
+import type { Drafts } from '../drafts.js';
 import { explain, type GroupChat } from '../groupchat.js';
+import { type Icon, icon } from '../icons.js';
 import { messageOf, shortKey } from '../text.js';
+import { backLink, groupAvatar } from './contact.js';
 import { MembersView } from './members.js';
+import { type Actions, menuButton } from './menu.js';
 import { MessagesView } from './messages.js';
 import type { NoteView } from './note.js';
 
 export class GroupView {
   readonly element: HTMLElement;
-  private readonly title = h('h2', { class: 'grow clip' });
-  private readonly leaver = button('Leave', () => this.leave(), { class: 'quiet' });
-  private readonly muter = muteButton(() => this.chat.record.muted, (muted) => {
-    this.chat.record.muted = muted;
-    this.chat.changed();
-  });
+  private readonly title = h('h2', { class: 'clip' });
+  private readonly subtitle = h('p', { class: 'muted clip' });
+  private readonly back = backLink();
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;
   private readonly notice = h('span', { role: 'status' });
   private readonly retry = button('Try again', () => this.chat.follow(this.chat.group!), { class: 'quiet' });
   private readonly mover = button('Move it here', () => this.move(), { class: 'quiet' });
   private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry, ' ', this.mover);
   private readonly problem = h('p', { class: 'banner problem', role: 'alert' });
-  private readonly naming: HTMLElement;
   private readonly place = h('div', { class: 'pane' });
   private readonly messages: MessagesView;
   private readonly members: MembersView;
   private note: NoteView | undefined;
   private pane: keyof GroupView['tabs'] | undefined; // undefined once it is closed
 
-  constructor(private readonly app: App, readonly chat: GroupChat) {
-    const tab = (path: string, label: string) => h('a', { href: `#/groups/${chat.id}${path}`, class: 'button quiet' }, label);
-    this.tabs = { chat: tab('', 'Chat'), note: tab('/note', 'Note'), members: tab('/members', 'Members') };
-    this.messages = new MessagesView(app, chat);
+  constructor(private readonly app: App, drafts: Drafts, private readonly chat: GroupChat) {
+    const tab = (path: string, symbol: Icon, label: string): HTMLElement =>
+      h('a', { href: `#/groups/${chat.id}${path}`, class: 'button tool tab', title: label }, icon(symbol), h('span', {}, label));
+    this.tabs = { chat: tab('', 'chats', 'Chat'), note: tab('/note', 'paper', 'Note'), members: tab('/members', 'people', 'Members') };
+    this.messages = new MessagesView(app, drafts, chat);
     this.members = new MembersView(app, chat);
-    const name = h('input', { id: 'my-name', required: true, autocomplete: 'nickname', maxlength: 40, value: app.groups.name });
-    this.naming = h('form', { class: 'banner composer-row', submit: (e: Event) => this.rename(e, name.value) },
-      h('label', { for: 'my-name' }, 'Your name'), name, h('button', { class: 'quiet' }, 'Save'));
-    this.element = h('section', { class: 'talk card', 'aria-label': 'Group' },
+    this.element = h('section', { class: 'talk', 'aria-label': 'Group' },
       h('div', { class: 'talk-head' },
-        h('a', { href: '#/groups', class: 'button quiet back', 'aria-label': 'Back to the list' }, '‹'), this.title, this.muter[0], this.leaver,
-        h('div', { class: 'tabs' }, ...Object.values(this.tabs))),
-      this.banner, this.problem, this.naming, this.place,
+        this.back, groupAvatar(chat.id), h('div', { class: 'grow' }, this.title, this.subtitle),
+        ...Object.values(this.tabs), menuButton('Group options', () => this.menu())),
+      this.banner, this.problem, this.place,
     );
+  }
+
+  get id(): string {
+    return this.chat.id;
   }
 
   show(pane: string): void {
     this.pane = pane === 'note' || pane === 'members' ? pane : 'chat';
     for (const [name, tab] of Object.entries(this.tabs)) tab.ariaCurrent = name === this.pane ? 'true' : null;
+    this.element.dataset.pane = this.pane;
+    this.back.href = this.pane === 'chat' ? '#/chats' : `#/groups/${this.id}`;
+    this.back.ariaLabel = this.pane === 'chat' ? 'Back to the list' : 'Back to the messages';
     this.problem.textContent = '';
     if (this.pane === 'note') void this.showNote();
     else this.place.replaceChildren((this.pane === 'chat' ? this.messages : this.members).element);
+    this.drawHead();
     if (this.pane === 'chat') this.messages.shown();
-    this.draw();
+    else this.refresh();
   }
 
   close(): void {
@@ -61,22 +67,38 @@ export class GroupView {
     this.messages.close();
   }
 
-  draw(): void {
+  refresh(): void {
+    this.drawHead();
+    if (this.pane !== undefined) ({ chat: this.messages, note: this.note, members: this.members })[this.pane]?.draw();
+  }
+
+  private drawHead(): void {
     const { app, chat, pane } = this;
     const { removed, unread } = chat.record;
     this.title.textContent = chat.title;
-    this.leaver.textContent = removed ? 'Delete' : 'Leave';
-    this.tabs.chat.replaceChildren('Chat', unreadMark(pane === 'chat' ? 0 : unread) || '');
-    this.tabs.members.replaceChildren('Members', unreadMark(app.invites.requestsFor(chat.id).length) || '');
-    this.muter[1]();
+    const { length } = chat.members;
+    this.subtitle.textContent = length > 1 ? `Group of ${length}` : 'Group';
+    setUnread(this.tabs.chat, pane === 'chat' ? 0 : unread);
+    setUnread(this.tabs.members, app.invites.requestsFor(chat.id).length);
     const notice = this.describe();
     if (this.notice.textContent !== notice) this.notice.textContent = notice;
     this.banner.hidden = notice === '';
     this.banner.classList.toggle('bad', removed || chat.problem !== '');
     this.retry.hidden = chat.problem === '';
     this.mover.hidden = !chat.canMove;
-    this.naming.hidden = removed === true || pane === 'note' || (pane === 'chat' && app.groups.name !== '');
-    if (pane !== undefined) ({ chat: this.messages, note: this.note, members: this.members })[pane]?.draw();
+  }
+
+  private menu(): Actions {
+    const { muted, removed } = this.chat.record;
+    return {
+      [muted ? 'Unmute' : 'Mute']: () => this.mute(!muted),
+      [removed ? 'Delete' : 'Leave']: () => this.leave(),
+    };
+  }
+
+  private mute(muted: boolean): void {
+    this.chat.record.muted = muted;
+    this.chat.changed();
   }
 
   private describe(): string {
@@ -105,17 +127,6 @@ export class GroupView {
     }
   }
 
-  private async rename(e: Event, name: string): Promise<void> {
-    e.preventDefault();
-    try {
-      await this.app.groups.rename(name);
-      announce('Name saved');
-      if (this.pane === 'chat') this.messages.shown();
-    } catch (err) {
-      this.problem.textContent = messageOf(err);
-    }
-  }
-
   private move(): void {
     this.app.groups.move(this.chat).catch((err: unknown) => (this.problem.textContent = explain(err)));
   }
@@ -133,4 +144,9 @@ export class GroupView {
       this.problem.textContent = explain(err);
     }
   }
+}
+
+function setUnread(tab: HTMLElement, count: number): void {
+  tab.querySelector('.unread')?.remove();
+  tab.append(unreadMark(count) || '');
 }

@@ -2,176 +2,203 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { button, h, submitOnEnter } from '../dom.js';
+import { button, h } from '../dom.js';
+import type { Drafts } from '../drafts.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { hasOnlyFile, type Line } from '../grouprecord.js';
 import { apartFromUser } from '../names.js';
-import { size, time } from '../text.js';
+import { clock, size } from '../text.js';
+import { Bubble, copyText } from './bubble.js';
+import { Composer } from './composer.js';
 import { author, namesakes } from './contact.js';
-import { filePicker, FileView, said, save } from './parts.js';
-import { lastOf, Position } from './position.js';
+import type { Actions } from './menu.js';
+import { FileView, said, save } from './parts.js';
+import { lastOf } from './position.js';
+import { Timeline } from './timeline.js';
+
+/** What a row needs from the view. */
+interface Surroundings {
+  chat: GroupChat;
+  /** Watches the rows of files. */
+  sight: IntersectionObserver;
+  /** Returns a member's name, and whether it could be mistaken for another. */
+  nameOf(key: Key): { name: string; withKey: boolean };
+  attempt(action: () => unknown): unknown;
+}
 
 export class MessagesView {
   readonly element: HTMLElement;
-  /** By the id of their line. A row stays the same element, so that screen readers read it once. */
-  private rows = new Map<string, Row>();
   private readonly status = h('span');
   private readonly retry = button('Try again', () => this.chat.loadEarlier(), { class: 'quiet' });
-  private readonly head = h('li', { class: 'note small muted' }, this.status, ' ', this.retry);
-  private readonly list = h('ol', {}, this.head);
-  private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Group messages', tabindex: 0, scroll: () => this.loadNearTop() }, this.list);
-  private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
-  private readonly problem = h('p', { class: 'problem', role: 'alert' });
-  private readonly form = h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem);
-  private readonly position: Position = new Position(this.scroll, {
-    list: () => {
-      const { record: { lines, unread }, groups } = this.chat;
-      return lastOf(lines.filter(({ from }) => from !== '' && from !== groups.options.self), unread).map(({ id, at }) => ({ element: this.rows.get(id)?.element, at }));
-    },
-    seen: (left) => this.chat.seen(left),
-  });
+  private readonly timeline: Timeline<Line>;
+  private readonly composer: Composer;
   private readonly namesakes: () => Set<Key>;
-  /** Fetches photos when they come into sight. */
-  private readonly sight = new IntersectionObserver((changes) => {
-    const seen = new Set(changes.filter((c) => c.isIntersecting).map((c) => c.target));
-    for (const { element, line: { file } } of [...this.rows.values()].toReversed()) if (file?.ref && seen.has(element)) void this.chat.files.fetch(file, false);
-  }, { root: this.scroll, rootMargin: '200px' });
+  /** The results of `nameOf` since the view was last drawn. */
+  private readonly names = new Map<Key, { name: string; withKey: boolean }>();
+  private readonly rows = new WeakMap<Element, Row>();
 
-  constructor(app: App, private readonly chat: GroupChat) {
+  constructor(app: App, drafts: Drafts, private readonly chat: GroupChat) {
     this.namesakes = namesakes(app, chat);
-    this.element = h('div', { class: 'pane' }, this.scroll, this.position.element, this.form);
-    const picker = filePicker(this.element, (file) => this.attempt(() => {
-      chat.outgoing.addFile(app.key, file);
-      this.position.toEnd();
-    }));
-    this.form.append(h('div', { class: 'composer-row' }, ...picker, this.text, h('button', { class: 'primary' }, 'Send')));
+    this.timeline = new Timeline({
+      label: 'Group messages',
+      head: h('li', { class: 'note small muted' }, this.status, ' ', this.retry),
+      drawHead: () => this.drawHead(),
+      items: () => [...chat.record.lines, ...chat.record.unsent],
+      unread: () => lastOf(chat.record.lines.filter(({ from }) => from !== '' && from !== app.key), chat.record.unread),
+      authorOf: (line) => line.from,
+      newRow: (line) => {
+        if (line.from === '') return gapRow();
+        const row = new Row(surroundings, line);
+        this.rows.set(row.element, row);
+        return row;
+      },
+      seen: (left) => chat.seen(left),
+      nearStart: () => chat.pageProblem === '' && void chat.loadEarlier(),
+    });
+    const { scroll, position } = this.timeline;
+    const surroundings: Surroundings = {
+      chat,
+      sight: new IntersectionObserver((changes) => this.fetchPhotos(changes), { root: scroll, rootMargin: '200px' }),
+      nameOf: (key) => this.nameOf(key),
+      attempt: (action) => this.composer.attempt(action),
+    };
+    this.element = h('div', { class: 'pane' }, scroll, position.element);
+    this.composer = new Composer(app, drafts, {
+      id: chat.id, area: this.element, explain,
+      say: (text) => {
+        chat.say(text);
+        position.toEnd();
+      },
+      sendFile: (file) => {
+        chat.outgoing.addFile(app.key, file);
+        position.toEnd();
+      },
+    });
+    this.element.append(this.composer.element);
   }
 
   close(): void {
-    for (const row of this.rows.values()) this.drop(row);
+    this.timeline.close();
   }
 
   shown(): void {
-    this.position.open();
+    this.timeline.position.open();
     this.draw();
-    if (matchMedia('(hover: hover)').matches) this.text.focus();
+    this.composer.focus();
   }
 
   draw(): void {
-    const { lines, unsent, removed } = this.chat.record;
-    const alike = this.namesakes();
-    this.position.look();
-    this.form.hidden = removed === true && this.text.value === '';
-    const rows = new Map<string, Row>();
-    const all = [...lines, ...unsent];
-    // Browsers do not keep their place at the very top, and some never do.
-    const edge = this.scroll.getBoundingClientRect().top;
-    const anchor = all.map((line) => this.rows.get(line.id)?.element).find((e) => e !== undefined && e.getBoundingClientRect().bottom > edge);
-    const top = anchor?.getBoundingClientRect().top ?? 0;
+    this.composer.element.hidden = this.chat.record.removed === true && this.composer.isEmpty;
+    this.composer.draw();
+    this.names.clear();
+    this.timeline.draw();
+  }
+
+  private drawHead(): void {
     const status = this.describeStart();
     if (this.status.textContent !== status) this.status.textContent = status;
     this.retry.hidden = this.chat.pageProblem === '' || !this.chat.isCurrent;
-    for (const [i, line] of all.entries()) {
-      const row = this.rows.get(line.id) ?? new Row(this.chat, line, (action) => this.attempt(action));
-      if (line.file !== undefined) this.sight.observe(row.element);
-      row.draw(line, i < lines.length, alike.has(line.from));
-      rows.set(line.id, row);
+  }
+
+  private nameOf(key: Key): { name: string; withKey: boolean } {
+    let known = this.names.get(key);
+    if (known === undefined) {
+      const name = apartFromUser(this.chat.record.names[key] ?? '', this.chat.groups.name);
+      known = { name, withKey: name === '' || this.namesakes().has(key) };
+      this.names.set(key, known);
     }
-    for (const [id, row] of this.rows) if (!rows.has(id)) this.drop(row);
-    this.rows = rows;
-    this.position.arrange(this.head, [...rows.values()].map((row) => row.element));
-    const moved = (anchor?.getBoundingClientRect().top ?? 0) - top;
-    if (!this.position.atEnd && Math.abs(moved) >= 1) this.scroll.scrollTop += moved;
-    this.position.keep();
-    this.loadNearTop();
+    return known;
+  }
+
+  /** Fetches the photos that have come into sight, the latest first. */
+  private fetchPhotos(changes: IntersectionObserverEntry[]): void {
+    const seen = changes.filter((c) => c.isIntersecting).toSorted((a, b) => b.boundingClientRect.top - a.boundingClientRect.top);
+    for (const { target } of seen) {
+      const { file } = this.rows.get(target)!.line;
+      if (file?.ref) void this.chat.files.fetch(file, false);
+    }
   }
 
   /** Says what comes before the first line. */
   private describeStart(): string {
     const { record, problem, pageProblem, isCurrent } = this.chat;
     if (this.chat.waiting) return '';
+    if (!record.shortened && record.lines[0]?.from === '') return ''; // the row of that gap says it
     if (!record.shortened && record.expired) return 'Any earlier messages have expired, or the relay has lost them.';
     if (!record.shortened && (isCurrent || record.cursor !== '')) return 'This is the start of the history.';
     if (record.removed || problem !== '') return 'Earlier messages cannot be loaded.';
     if (!isCurrent) return 'Waiting for the relay…';
     return pageProblem === '' ? 'Loading earlier messages…' : `Earlier messages could not be loaded: ${pageProblem}`;
   }
-
-  private loadNearTop(): void {
-    const { scrollTop, clientHeight } = this.scroll;
-    if (scrollTop < clientHeight && this.chat.pageProblem === '') void this.chat.loadEarlier();
-  }
-
-  private say(e: Event): void {
-    e.preventDefault();
-    const text = this.text.value.trim();
-    if (text === '') return;
-    void this.attempt(() => {
-      this.chat.say(text);
-      this.text.value = '';
-      this.position.toEnd();
-    });
-  }
-
-  private async attempt(action: () => unknown): Promise<void> {
-    this.problem.textContent = '';
-    try {
-      await action();
-    } catch (err) {
-      this.problem.textContent = explain(err);
-    }
-  }
-
-  private drop(row: Row): void {
-    this.sight.unobserve(row.element);
-    row.element.remove();
-    void row.file?.show(undefined);
-  }
 }
 
-/** A message, a file or a gap. */
+function gapRow(): { element: HTMLElement; draw(): void; close(): void } {
+  const text = 'Some messages may be missing here: they have expired, or the relay has lost them.';
+  return { element: h('li', { class: 'note small muted' }, text), draw: () => undefined, close: () => undefined };
+}
+
+/** A message or a file. */
 class Row {
   readonly element: HTMLElement;
-  readonly file: FileView | undefined;
-  private readonly who = h('p');
-  private readonly state = h('span');
-  private readonly deleter = button('Delete', () => this.attempt(() => this.delete()), { class: 'plain delete' });
+  private readonly chat: GroupChat;
+  private readonly file: FileView | undefined;
+  private readonly who = h('p', { class: 'author' });
+  private readonly state = h('p', { class: 'meta' });
   private readonly actions = h('span', { class: 'actions' });
   private readonly mine: boolean;
   private name: string | undefined;
   private labels = '';
   private sent: string | undefined; // the time, which is slow to format
 
-  constructor(private readonly chat: GroupChat, public line: Line, private readonly attempt: (action: () => unknown) => unknown) {
-    this.mine = line.from === chat.groups.options.self;
+  constructor(private readonly view: Surroundings, public line: Line) {
+    this.chat = view.chat;
+    this.mine = line.from === this.chat.groups.options.self;
     this.file = line.file && new FileView(line.file.name);
-    this.element = line.from === ''
-      ? h('li', { class: 'note small muted' }, 'Some messages may be missing here: they have expired, or the relay has lost them.')
-      : h('li', { class: this.mine ? 'mine' : 'theirs' },
-        this.who, !hasOnlyFile(line) && said(line.text), this.file?.element, this.actions,
-        h('p', { class: 'meta small' }, this.state, ' ', this.deleter));
+    this.element = new Bubble({
+      mine: this.mine, author: this.who, file: this.file?.element, text: hasOnlyFile(line) ? undefined : said(line.text),
+      buttons: this.actions, meta: this.state, menu: () => this.menu(),
+    }).element;
+    if (this.file !== undefined) view.sight.observe(this.element);
   }
 
-  draw(line: Line, isStored: boolean, hasNamesake: boolean): void {
+  close(): void {
+    this.view.sight.unobserve(this.element);
+    void this.file?.show(undefined);
+  }
+
+  draw(line: Line): void {
     const { chat } = this;
     this.line = line;
-    const name = apartFromUser(chat.record.names[line.from] ?? '', chat.groups.name);
-    if (`${hasNamesake}${name}` !== this.name) this.who.replaceChildren(author(line.from, name, this.mine, hasNamesake || name === ''));
-    this.name = `${hasNamesake}${name}`;
+    const { isStored } = this;
+    const { name, withKey } = this.view.nameOf(line.from);
+    if (`${withKey}${name}` !== this.name) this.who.replaceChildren(author(line.from, name, this.mine, withKey));
+    this.name = `${withKey}${name}`;
     const error = isStored ? undefined : chat.record.removed ? 'you are no longer a member' : line.error;
     const actions: Record<string, () => void> = {};
     if (error !== undefined && !chat.record.removed) {
       Object.assign(actions, { 'Send again': () => chat.outgoing.retry(line), Discard: () => chat.outgoing.discard(line) });
     }
-    const state = isStored ? (this.sent ??= time(line.at)) : error === undefined ? 'waiting for the relay…' : `not sent: ${error}`;
+    const state = isStored ? (this.sent ??= clock(line.at)) : error === undefined ? 'waiting for the relay…' : `not sent: ${error}`;
     const text = line.file === undefined ? state : this.drawFile(state, actions);
     if (this.state.textContent !== text) this.state.textContent = text;
     this.state.classList.toggle('bad', error !== undefined);
     this.element.classList.toggle('unsent', !isStored);
-    this.deleter.hidden = !isStored || !chat.canDelete(line);
     if (Object.keys(actions).join() === this.labels) return;
     this.labels = Object.keys(actions).join();
     this.actions.replaceChildren(...Object.entries(actions).map(([label, click]) => button(label, click, { class: 'quiet' })));
+  }
+
+  private get isStored(): boolean {
+    return !this.chat.record.unsent.includes(this.line);
+  }
+
+  private menu(): Actions {
+    const { chat, line, view } = this;
+    const actions: Actions = {};
+    if (hasOnlyFile(line)) actions['Copy name'] = () => view.attempt(() => copyText(line.file!.name));
+    else actions['Copy text'] = () => view.attempt(() => copyText(line.text));
+    if (this.isStored && chat.canDelete(line)) actions.Delete = () => view.attempt(() => this.delete());
+    return actions;
   }
 
   /** Adds what can be done with the file, and returns what is to be said about it. */
@@ -182,7 +209,7 @@ class Row {
     void this.file!.show(blob);
     this.file!.progress(done && done / file.size);
     if (file.ref === '' && actions.Discard === undefined) actions.Cancel = () => chat.outgoing.discard(line);
-    if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => this.attempt(() => this.download());
+    if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => this.view.attempt(() => this.download());
     if (done && file.ref === '') return `${size(done)} of ${size(file.size)} uploaded`;
     return [size(file.size), problem, state].filter(Boolean).join(' · ');
   }

@@ -9,7 +9,6 @@ import { ServersCard } from './servers.js';
 
 export class RelayView {
   readonly title = 'Relay';
-  readonly icon = 'relay';
   readonly element: HTMLElement;
   private readonly facts = h('dl', { class: 'facts' });
   private readonly toggle = button('', () => (this.isStopped ? this.app.connect() : this.app.disconnect()), { class: 'primary' });

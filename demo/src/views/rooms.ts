@@ -12,7 +12,6 @@ const mostLines = 300;
 
 export class RoomsView {
   readonly title = 'Rooms';
-  readonly icon = 'rooms';
   readonly element: HTMLElement;
   private readonly name: HTMLInputElement;
   private readonly nick: HTMLInputElement;
@@ -138,8 +137,10 @@ class RoomTalk {
   /** Shows a line, and returns what says when it was said. */
   private line(from: Key, name: string, text: string, at = time(Date.now())): HTMLElement {
     const mine = from === this.app.key;
-    const state = h('p', { class: 'meta small' }, at);
-    this.append(h('li', { class: mine ? 'mine' : 'theirs' }, author(from, apartFromUser(name, this.nick), mine), h('p', { class: 'said' }, text), state));
+    const state = h('p', { class: 'meta' }, at);
+    const bubble = h('div', { class: 'bubble' }, h('p', { class: 'author' }, author(from, apartFromUser(name, this.nick), mine)),
+      h('div', { class: 'bubble-line' }, h('p', { class: 'said' }, text), state));
+    this.append(h('li', { class: mine ? 'mine' : 'theirs' }, bubble));
     return state;
   }
 

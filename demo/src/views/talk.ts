@@ -3,41 +3,44 @@
 import { fingerprint, type Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import type { Entry } from '../book.js';
-import { announce, button, coalesced, copyButton, h, muteButton, submitOnEnter } from '../dom.js';
+import { announce, button, coalesced, copyButton, h } from '../dom.js';
+import type { Drafts } from '../drafts.js';
+import { icon } from '../icons.js';
 import { nameOf } from '../names.js';
-import { cutName, messageOf, shortKey, size, time } from '../text.js';
-import { avatar, suggestionFor } from './contact.js';
-import { filePicker, FileView, said } from './parts.js';
-import { lastOf, Position } from './position.js';
+import { clock, cutName, messageOf, shortKey, size } from '../text.js';
+import { Bubble, copyText } from './bubble.js';
+import { Composer } from './composer.js';
+import { avatar, backLink, suggestionFor } from './contact.js';
+import type { Actions } from './menu.js';
+import { FileView, said } from './parts.js';
+import { lastOf } from './position.js';
+import { Timeline } from './timeline.js';
 
 const words: Record<Entry['progress'], string> = {
   sending: 'waiting to be sent…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',
-  read: '✓✓ received', received: '', offered: 'offered to you', running: 'in progress', done: '', failed: 'failed',
+  read: '✓✓', received: '', offered: 'offered to you', running: 'in progress', done: '', failed: 'failed',
 };
 
 export class TalkView {
   readonly element: HTMLElement;
-  private readonly rows = new Map<Entry, Row>();
   private readonly start = h('li', { class: 'note small muted' });
-  private readonly list = h('ol', {}, this.start);
-  private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Messages', tabindex: 0 }, this.list);
-  readonly position: Position = new Position(this.scroll, {
-    list: () => lastOf(this.app.book.talk(this.who).filter((e) => !e.mine), this.app.book.get(this.who)?.unread ?? 0).map((e) => ({ element: this.rows.get(e)?.element, at: e.at })),
-    seen: (left) => void this.app.book.seen(this.who, left),
-  });
+  private readonly timeline: Timeline<Entry>;
+  private readonly composer: Composer;
   private readonly head = h('div', { class: 'talk-head' });
+  private readonly stranger = h('div', { class: 'banner composer-row small' });
   private readonly details = h('div', { class: 'banner stack small', id: 'details', hidden: true });
-  private readonly opener = button('Details', () => this.toggleDetails(), { class: 'quiet', 'aria-expanded': 'false', 'aria-controls': 'details' });
+  private readonly opener = h('button', {
+    type: 'button', class: 'tool', 'aria-label': 'Details', 'aria-expanded': 'false', 'aria-controls': 'details',
+    click: () => this.toggleDetails(),
+  }, icon('info'));
   private readonly actions = h('p', { class: 'actions' });
-  private readonly muter = muteButton(() => this.app.book.get(this.who)?.muted, (muted) => this.app.book.mute(this.who, muted));
-  private readonly text = h('textarea', { id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', keydown: submitOnEnter });
+  private readonly muter = button('Mute', () => this.app.book.mute(this.who, !this.app.book.get(this.who)?.muted), { class: 'quiet' });
   private readonly asJSON = h('input', { type: 'checkbox', id: 'as-json' });
   private readonly signed = h('input', { type: 'checkbox', id: 'signed' });
   private readonly unsealed = h('p', { class: 'small bad', hidden: true }, '“Signed only” is on: what you send is not encrypted.');
-  private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly unwatch: () => void;
 
-  constructor(private readonly app: App, readonly who: Key) {
+  constructor(private readonly app: App, drafts: Drafts, private readonly who: Key) {
     const fingerprintWords = h('strong', { class: 'words' }, '…');
     void fingerprint(who).then((w) => (fingerprintWords.textContent = w));
     this.details.append(
@@ -50,44 +53,59 @@ export class TalkView {
           this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
           this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)'))),
     );
-    this.element = h('section', { class: 'talk card', 'aria-label': 'Conversation' }, this.head, this.details, this.scroll, this.position.element);
-    this.element.append(h('form', { class: 'composer', submit: (e: Event) => this.say(e) }, this.problem, this.unsealed,
-      h('div', { class: 'composer-row' }, ...filePicker(this.element, (file) => this.sendFile(file)), this.text, h('button', { class: 'primary' }, 'Send'))));
-    const redraw = coalesced(() => this.draw());
-    this.unwatch = app.watch({ talk: (key) => key === who && redraw(), groups: () => this.drawHead() });
-    this.draw();
+    this.timeline = new Timeline({
+      label: 'Messages',
+      head: this.start,
+      drawHead: () => this.drawStart(),
+      items: () => app.book.talk(who),
+      unread: () => lastOf(app.book.talk(who).filter((e) => !e.mine), app.book.get(who)?.unread ?? 0),
+      authorOf: (e) => (e.mine ? app.key : who),
+      newRow: (e) => new Row(app, who, e, (action) => this.composer.attempt(action)),
+      seen: (left) => void app.book.seen(who, left),
+    });
+    this.element = h('section', { class: 'talk', 'aria-label': 'Conversation' },
+      this.head, this.stranger, this.details, this.timeline.scroll, this.timeline.position.element);
+    this.composer = new Composer(app, drafts, {
+      id: who, area: this.element, say: (text) => this.say(text), sendFile: (file) => this.sendFile(file), explain,
+    });
+    this.composer.element.prepend(this.unsealed);
+    this.element.append(this.composer.element);
+    const redraw = coalesced(() => this.element.isConnected && this.draw());
+    this.unwatch = app.watch({ talk: (key) => key === who && redraw() });
   }
 
-  /** The talk is to be seen. */
-  shown(): void {
-    this.position.open();
-    this.position.keep();
-    if (matchMedia('(hover: hover)').matches) this.text.focus();
+  get id(): string {
+    return this.who;
+  }
+
+  show(): void {
+    this.timeline.position.open();
+    this.refresh();
+    this.draw();
+    this.composer.focus();
+  }
+
+  /** Draws what depends on other chats, on the user's name, or on the page being in sight. */
+  refresh(): void {
+    this.drawHead();
+    this.composer.draw();
+    this.timeline.position.keep();
   }
 
   close(): void {
     this.unwatch();
-    for (const row of this.rows.values()) row.close();
+    this.timeline.close();
   }
 
   private draw(): void {
-    const { book } = this.app;
-    this.drawHead();
-    this.muter[1]();
-    const dropped = book.get(this.who)?.dropped;
+    this.muter.textContent = this.app.book.get(this.who)?.muted ? 'Unmute' : 'Mute';
+    this.timeline.draw();
+  }
+
+  private drawStart(): void {
+    const dropped = this.app.book.get(this.who)?.dropped;
     const start = dropped ? `To save space, this browser has deleted the oldest messages or files: ${dropped} so far.` : '';
     if (this.start.textContent !== start) this.start.textContent = start;
-    const entries = new Set(book.talk(this.who));
-    for (const [e, row] of this.rows) if (!entries.has(e) && this.rows.delete(e)) row.close();
-    const arrived = [...entries].filter((e) => !e.mine && !this.rows.has(e));
-    this.position.arrange(this.start, [...entries].map((e) => {
-      const row = this.rows.get(e) ?? new Row(this.app, this.who, e);
-      this.rows.set(e, row);
-      row.draw();
-      return row.element;
-    }));
-    for (const e of arrived) this.position.include(this.rows.get(e)!.element); // a file can come before earlier text
-    this.position.keep();
   }
 
   private drawHead(): void {
@@ -97,13 +115,14 @@ export class TalkView {
     const state = JSON.stringify([c, suggestion]);
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
-    this.head.replaceChildren(
-      h('a', { href: '#/chats', class: 'button quiet back', 'aria-label': 'Back to the list' }, '‹'),
-      avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)), this.opener,
-      c.known ? '' : h('span', {}, button('Add', () => this.add(c.name), { class: 'primary' }), ' ', button('Block', () => this.block(), { class: 'quiet' })),
-      suggestion ? h('p', { class: 'source muted small' }, `${shortKey(c.key)} has chosen this name in the group “${suggestion.group}”.`) : '',
+    this.head.replaceChildren(backLink(), avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)), this.opener);
+    const source = suggestion && `${shortKey(c.key)} has chosen this name in the group “${suggestion.group}”.`;
+    this.stranger.hidden = known;
+    this.stranger.replaceChildren(
+      h('p', { class: 'grow muted' }, source ?? 'This is not one of your contacts.'),
+      button('Add', () => this.add(c.name), { class: 'primary' }), button('Block', () => this.block(), { class: 'quiet' }),
     );
-    this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []), this.muter[0]);
+    this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []), this.muter);
   }
 
   private toggleDetails(): void {
@@ -113,13 +132,13 @@ export class TalkView {
 
   private async add(suggestion: string): Promise<void> {
     const name = prompt('What do you want to call this contact?', suggestion);
-    if (name !== null) await this.app.book.add(this.who, cutName(name) || suggestion).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
+    if (name !== null) await this.composer.attempt(() => this.app.book.add(this.who, cutName(name) || suggestion));
   }
 
   private async rename(): Promise<void> {
     const name = cutName(prompt('What do you want to call this contact?', this.app.book.get(this.who)?.name) ?? '');
     if (name === '') return;
-    await this.app.book.add(this.who, name).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
+    await this.composer.attempt(() => this.app.book.add(this.who, name));
     this.actions.querySelector('button')?.focus(); // it was drawn again
   }
 
@@ -131,74 +150,87 @@ export class TalkView {
   }
 
   private async block(): Promise<void> {
-    if (this.app.link !== 'connected') this.problem.textContent = 'There is no connection: the sender will be blocked once it is back.';
+    if (this.app.link !== 'connected') this.composer.report('There is no connection: the sender will be blocked once it is back.');
     try {
       await this.app.blocks.block(this.who);
       this.app.chat.endAll(this.who);
       await this.app.book.remove(this.who);
-      this.app.log.add(`blocked ${shortKey(this.who)}; you can undo this under “Chats”`);
+      this.app.log.add(`blocked ${shortKey(this.who)}; you can undo this under “More”`);
       location.hash = '#/chats';
     } catch (err) {
-      this.problem.textContent = messageOf(err);
+      this.composer.report(messageOf(err));
     }
   }
 
-  private async say(e: Event): Promise<void> {
-    e.preventDefault();
-    const text = this.text.value.trim();
-    if (text === '') return;
-    this.text.value = ''; // and not later, when there may be something else
-    try {
-      await this.app.chat.say(this.who, this.asJSON.checked ? 'json' : 'text', text, this.signed.checked);
-      this.problem.textContent = '';
-      this.position.toEnd();
-    } catch (err) {
-      this.text.value ||= text;
-      this.problem.textContent = err instanceof SyntaxError ? `Invalid JSON: ${err.message}` : messageOf(err);
-    }
+  private async say(text: string): Promise<void> {
+    await this.app.chat.say(this.who, this.asJSON.checked ? 'json' : 'text', text, this.signed.checked);
+    this.timeline.position.toEnd();
   }
 
-  private sendFile(file: File): void {
-    this.app.chat.sendFile(this.who, file, this.signed.checked).catch((err: unknown) => (this.problem.textContent = messageOf(err)));
+  private sendFile(file: File): Promise<void> {
+    const stored = this.app.chat.sendFile(this.who, file, this.signed.checked);
     announce(`Offered ${file.name}`);
-    this.position.toEnd();
+    this.timeline.position.toEnd();
+    return stored;
   }
 }
 
-/** One message or file. It stays the same element, so that screen readers read it once. */
+function explain(err: unknown): string {
+  return err instanceof SyntaxError ? `Invalid JSON: ${err.message}` : messageOf(err);
+}
+
+/** One message or file. */
 class Row {
   readonly element: HTMLElement;
   private readonly state = h('span', { class: 'state' });
+  /** Says in words what two ticks mean. */
+  private readonly receipt = h('span', { class: 'unseen' });
   private readonly actions = h('span', { class: 'actions' });
   private readonly file: FileView | undefined;
   private drawn = '';
 
-  constructor(private readonly app: App, private readonly who: Key, private readonly entry: Entry) {
-    const { kind, text } = entry;
+  constructor(
+    private readonly app: App, private readonly who: Key, private entry: Entry,
+    private readonly attempt: (action: () => unknown) => unknown,
+  ) {
+    const { kind, text, mine, at } = entry;
     this.file = kind === 'file' ? new FileView(text) : undefined;
-    this.element = h('li', { class: entry.mine ? 'mine' : 'theirs' },
-      h('span', { class: 'unseen' }, entry.mine ? 'You: ' : 'Received: '),
-      this.file?.element ?? (kind === 'json' ? h('pre', { tabindex: 0 }, text) : said(text)), this.actions,
-      h('p', { class: 'meta small' }, h('time', { datetime: new Date(entry.at).toISOString() }, time(entry.at)), this.state),
-    );
+    this.element = new Bubble({
+      mine,
+      author: h('span', { class: 'unseen' }, mine ? 'You: ' : 'Received: '),
+      file: this.file?.element,
+      text: kind === 'file' ? undefined : kind === 'json' ? h('pre', { tabindex: 0 }, text) : said(text),
+      buttons: this.actions,
+      meta: h('p', { class: 'meta' }, h('time', { datetime: new Date(at).toISOString() }, clock(at)), this.state, this.receipt),
+      menu: () => this.menu(),
+    }).element;
   }
 
-  draw(): void {
-    const { progress, note, done = 0, size: total = 0, id, mine } = this.entry;
-    void this.file?.show(mine || progress === 'done' ? this.app.book.files.get(id) : undefined);
+  draw(entry: Entry): void {
+    this.entry = entry;
+    const { progress, note, done = 0, size: total = 0, id, mine } = entry;
+    const blob = mine || progress === 'done' ? this.app.book.files.get(id) : undefined;
+    void this.file?.show(blob);
     this.file?.progress(progress === 'running' ? done / total : undefined);
     const amount = this.file && (progress === 'running' ? `${size(done)} of ${size(total)}` : size(total));
-    const state = [amount, words[progress], note].filter(Boolean).map((part) => ` · ${part}`).join('');
+    const word = mine && progress === 'failed' ? 'not delivered' : words[progress];
+    const state = [amount, word, note].filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
-    if (progress === this.drawn) return;
-    this.drawn = progress;
+    const stage = `${progress} ${blob !== undefined}`;
+    if (stage === this.drawn) return;
+    this.drawn = stage;
+    this.receipt.textContent = progress === 'read' ? ' received' : '';
     this.state.classList.toggle('bad', progress === 'failed');
-    this.actions.replaceChildren(...this.actionsOf(this.entry));
+    this.actions.replaceChildren(...this.actionsOf(entry));
   }
 
   close(): void {
-    this.element.remove();
     void this.file?.show(undefined);
+  }
+
+  private menu(): Actions {
+    const { kind, text } = this.entry;
+    return { [kind === 'file' ? 'Copy name' : 'Copy text']: () => this.attempt(() => copyText(text)) };
   }
 
   private actionsOf(e: Entry): HTMLElement[] {

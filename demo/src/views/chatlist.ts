@@ -1,0 +1,115 @@
+// The list of all chats and groups, the latest first.
+
+import type { App } from '../app.js';
+import type { Contact } from '../book.js';
+import { h, unreadMark } from '../dom.js';
+import type { Drafts } from '../drafts.js';
+import type { GroupChat } from '../groupchat.js';
+import { hasOnlyFile } from '../grouprecord.js';
+import { nameOf } from '../names.js';
+import { shortTime } from '../text.js';
+import { avatar, groupAvatar, suggestionFor } from './contact.js';
+
+/** More characters than a row has room for. */
+const previewLength = 100;
+
+/** All that a row shows. */
+interface Summary {
+  id: string;
+  isGroup: boolean;
+  name: string;
+  label: string;
+  preview: string;
+  last: number;
+  unread: number;
+  muted: boolean;
+}
+
+export class ChatList {
+  readonly element = h('ul', { class: 'contacts', 'aria-label': 'Chats and groups' });
+  private readonly rows = new Map<string, Row>();
+
+  constructor(private readonly app: App, private readonly drafts: Drafts) {}
+
+  get isEmpty(): boolean {
+    return this.rows.size === 0;
+  }
+
+  /** Changes only the rows that differ. `open` is the id of the chat that is shown. */
+  draw(open: string | undefined): void {
+    const { book, groups } = this.app;
+    const summaries = [...book.list().map((c) => this.ofContact(c)), ...groups.list().map((chat) => this.ofGroup(chat))];
+    summaries.sort((a, b) => b.last - a.last);
+    const ids = new Set(summaries.map(({ id }) => id));
+    for (const [id, row] of this.rows) {
+      if (ids.has(id)) continue;
+      row.element.remove();
+      this.rows.delete(id);
+    }
+    const focused = this.element.querySelector<HTMLElement>(':focus');
+    const today = new Date().toDateString();
+    let next = this.element.firstElementChild;
+    for (const summary of summaries) {
+      const { id } = summary;
+      const row = this.rows.get(id) ?? new Row(summary);
+      this.rows.set(id, row);
+      row.draw(summary, id === open ? '' : this.drafts.get(id).slice(0, previewLength), today);
+      row.link.ariaCurrent = id === open ? 'true' : null;
+      if (row.element === next) next = next.nextElementSibling;
+      else this.element.insertBefore(row.element, next);
+    }
+    if (focused !== document.activeElement) focused?.focus(); // a row loses it when it moves
+  }
+
+  private ofContact(c: Contact): Summary {
+    const latest = this.app.book.talk(c.key).at(-1);
+    const name = c.name || (suggestionFor(this.app, c.key)?.name ?? '');
+    const preview = previewOf(latest?.text, latest?.mine === true);
+    const label = nameOf({ ...c, name });
+    return { id: c.key, isGroup: false, name, label, preview, last: c.last, unread: c.unread, muted: c.muted === true };
+  }
+
+  private ofGroup(chat: GroupChat): Summary {
+    const { lines, unsent, removed, last, unread, muted } = chat.record;
+    const requests = this.app.invites.requestsFor(chat.id).length;
+    const latest = unsent.at(-1) ?? lines.findLast((line) => line.from !== '');
+    let preview = previewOf(latest && hasOnlyFile(latest) ? latest.file!.name : latest?.text, latest?.from === this.app.key);
+    if (removed) preview = 'You are no longer a member';
+    else if (chat.waiting) preview = 'Waiting for another member';
+    else if (requests > 0) preview = 'Somebody asks to join';
+    const { id, title } = chat;
+    return { id, isGroup: true, name: title, label: title, preview, last, unread: unread + requests, muted: muted === true };
+  }
+}
+
+function previewOf(text: string | undefined, mine: boolean): string {
+  if (text === undefined) return 'No messages yet';
+  return (mine ? 'You: ' : '') + text.slice(0, previewLength);
+}
+
+class Row {
+  readonly element: HTMLElement;
+  readonly link: HTMLElement;
+  private drawn = '';
+
+  constructor({ id, isGroup }: Summary) {
+    this.link = h('a', { href: `#/${isGroup ? 'groups' : 'chats'}/${id}`, 'data-key': id });
+    this.element = h('li', {}, this.link);
+  }
+
+  /** How the time is written depends on `today`. */
+  draw(summary: Summary, draft: string, today: string): void {
+    const state = JSON.stringify([summary, draft, today]);
+    if (state === this.drawn) return;
+    this.drawn = state;
+    const { id, isGroup, name, label, preview, last, unread, muted } = summary;
+    this.link.classList.toggle('is-muted', muted);
+    this.link.replaceChildren(
+      isGroup ? groupAvatar(id) : avatar({ key: id, name }),
+      h('span', { class: 'grow' },
+        h('span', { class: 'title' }, h('span', { class: 'name clip' }, label), isGroup && h('span', { class: 'tag' }, 'group')),
+        h('span', { class: 'muted small clip' }, draft !== '' && h('span', { class: 'draft' }, 'Draft: '), draft || preview)),
+      h('span', { class: 'aside' }, h('span', { class: 'muted' }, muted && 'muted · ', shortTime(last)), unreadMark(unread)),
+    );
+  }
+}

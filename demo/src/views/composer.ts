@@ -1,0 +1,104 @@
+// Where the user writes, in chats and in groups. It asks for the user's name before the first message.
+
+import type { App } from '../app.js';
+import { announce, h, submitOnEnter } from '../dom.js';
+import type { Drafts } from '../drafts.js';
+import { icon } from '../icons.js';
+import { cutName } from '../text.js';
+import { filePicker } from './parts.js';
+
+/** What a composer writes to. */
+interface Recipient {
+  /** The name of the chat's draft. */
+  id: string;
+  /** Where files can be dropped. */
+  area: HTMLElement;
+  say(text: string): unknown;
+  sendFile(file: File): unknown;
+  explain(err: unknown): string;
+}
+
+export class Composer {
+  readonly element: HTMLElement;
+  private readonly text: HTMLTextAreaElement = h('textarea', {
+    id: 'say', rows: 1, 'aria-label': 'Message', placeholder: 'Message', enterkeyhint: 'send',
+    keydown: submitOnEnter, input: () => this.setText(this.text.value),
+  });
+  private readonly name = h('input', { id: 'my-name', required: true, autocomplete: 'nickname', maxlength: 40 });
+  private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly naming: HTMLElement;
+  private readonly writing: HTMLElement;
+
+  constructor(private readonly app: App, private readonly drafts: Drafts, private readonly to: Recipient) {
+    this.text.value = drafts.get(to.id);
+    this.naming = h('form', { class: 'naming', submit: (e: Event) => this.rename(e) },
+      h('p', { class: 'small muted' }, 'Before you write: what should your groups and new contacts call you?'),
+      h('div', { class: 'composer-row' },
+        h('label', { for: 'my-name' }, 'Your name'), this.name, h('button', { class: 'primary' }, 'Save')));
+    // The field keeps the focus, so that a phone's keyboard stays open.
+    const send = h('button', { class: 'tool primary', 'aria-label': 'Send', mousedown: (e: Event) => e.preventDefault() }, icon('send'));
+    this.writing = h('form', { class: 'composer-row', submit: (e: Event) => this.say(e) },
+      ...filePicker(to.area, (file) => this.sendFile(file)), this.text, send);
+    this.element = h('div', { class: 'composer' }, this.problem, this.naming, this.writing);
+    this.draw();
+  }
+
+  get isEmpty(): boolean {
+    return this.text.value === '';
+  }
+
+  /** Call it when the user's name may have changed. */
+  draw(): void {
+    const hasName = this.app.groups.name !== '';
+    const wasNaming = this.naming.contains(document.activeElement);
+    this.naming.hidden = hasName;
+    this.writing.hidden = !hasName;
+    if (hasName && wasNaming) this.text.focus();
+  }
+
+  /** Takes the focus, unless that would open a keyboard over the messages. */
+  focus(): void {
+    if (matchMedia('(hover: hover)').matches) (this.writing.hidden ? this.name : this.text).focus();
+  }
+
+  report(problem: string): void {
+    this.problem.textContent = problem;
+  }
+
+  /** Runs an action, and shows its error. It resolves to whether the action has succeeded. */
+  async attempt(action: () => unknown): Promise<boolean> {
+    this.report('');
+    try {
+      await action();
+      return true;
+    } catch (err) {
+      this.report(this.to.explain(err));
+      return false;
+    }
+  }
+
+  private setText(text: string): void {
+    if (this.text.value !== text) this.text.value = text;
+    this.drafts.set(this.to.id, text);
+  }
+
+  private async rename(e: Event): Promise<void> {
+    e.preventDefault();
+    if (cutName(this.name.value) === '') return this.report('Enter your name.');
+    if (await this.attempt(() => this.app.groups.rename(this.name.value))) announce('Name saved');
+  }
+
+  private async say(e: Event): Promise<void> {
+    e.preventDefault();
+    const text = this.text.value.trim();
+    if (text === '') return;
+    this.setText(''); // and not later, when there may be something else
+    const isTaken = await this.attempt(() => this.to.say(text));
+    if (!isTaken && this.isEmpty) this.setText(text);
+  }
+
+  private sendFile(file: File): void {
+    if (this.writing.hidden) this.report('Enter your name, and then send the file again.');
+    else void this.attempt(() => this.to.sendFile(file));
+  }
+}
