@@ -34,7 +34,7 @@ const text = (p, locator) => p.page.locator(locator).textContent();
 
 test('an unknown route shows the start page', { skip }, async () => {
   await ann.go('constructor');
-  assert.match(await text(ann, '#main'), /No contacts yet.*Select a contact/);
+  assert.match(await text(ann, '#main'), /No chats yet.*Select a chat/);
 });
 
 test('a pairing link and its QR code lead to a contact', { skip }, async () => {
@@ -57,7 +57,7 @@ test('a pairing link and its QR code lead to a contact', { skip }, async () => {
 });
 
 test('what is no pairing link is refused in words', { skip }, async () => {
-  await ann.go('chats');
+  await ann.go('new');
   for (const [wrong, want] of [
     ['nonsense', 'not a pairing string'], [ann.key, 'that is your own key'], ['ff'.repeat(32), 'weak-key'],
     [(await pairingOf(ben)).replace(/relay=.{43}/, 'relay=' + 'A'.repeat(42) + 'E'), /a different key|weak-key/],
@@ -70,17 +70,18 @@ test('what is no pairing link is refused in words', { skip }, async () => {
 
 test('a pairing link to another relay is added only if the user wants it', { skip }, async () => {
   const link = (await pairingOf(ben)).replace(/@.*/, '@elsewhere.example/brep?tls=1');
-  await ann.go('chats');
+  await ann.go('new');
   ann.agrees = false;
   await ann.page.getByLabel('Pairing link or key').fill(link);
   await ann.page.getByLabel('Name').fill('Ben elsewhere');
   await ann.page.getByRole('button', { name: 'Add', exact: true }).click();
   ann.agrees = true;
   assert.match(ann.asked, /wss:\/\/elsewhere\.example\/brep.*linked with yours/s);
-  assert.equal(new URL(ann.page.url()).hash, '#/chats');
-  assert.equal(await ann.page.getByText('Ben elsewhere').count(), 0);
+  assert.equal(new URL(ann.page.url()).hash, '#/new');
   await ann.page.getByLabel('Pairing link or key').fill('');
   await ann.page.getByLabel('Name').fill('');
+  await ann.go('chats');
+  assert.equal(await ann.page.getByText('Ben elsewhere').count(), 0);
 });
 
 async function pairingOf(p) {
@@ -186,12 +187,12 @@ test('a file that is not wanted is refused, and one from a stranger is offered t
   const file = (name) => ({ name, mimeType: 'text/plain', buffer: Buffer.alloc(100_000) });
   await ann.page.setInputFiles('#pick', file('unwanted.txt'));
   await ben.page.getByRole('button', { name: 'Refuse unwanted.txt' }).click();
-  await ann.sees('unwanted.txt', 'failed');
+  await ann.sees('unwanted.txt', 'not delivered');
   await ann.page.setInputFiles('#pick', file('forgotten.txt'));
   await ben.page.getByRole('button', { name: 'Refuse forgotten.txt' }).waitFor();
   await ben.click('Details');
   await ben.page.getByRole('button', { name: 'Remove' }).click(); // and who could refuse it then?
-  await ann.sees('forgotten.txt', 'failed');
+  await ann.sees('forgotten.txt', 'not delivered');
   await ben.add(ann, wide('Ann'));
   await ben.say('hello again');
   await ann.sees('hello again', 'received');
@@ -207,13 +208,16 @@ test('a file that is not wanted is refused, and one from a stranger is offered t
   await ben.page.getByRole('link', { name: 'Save strange.txt' }).waitFor();
   await eve.sees('strange.txt', 'received');
   await ben.page.getByRole('button', { name: 'Block' }).click();
+  await ben.page.waitForURL(/#\/chats$/);
   await ben.page.getByRole('link', { name: /stranger/ }).waitFor({ state: 'detached' });
   await eve.say('while blocked');
-  await eve.sees('while blocked', /failed|stored/);
+  await eve.sees('while blocked', /not delivered|stored/);
   await ben.page.reload();
+  await ben.page.getByRole('link', { name: 'More' }).click();
   await ben.page.getByRole('button', { name: 'Unblock' }).click();
   await ben.page.getByText('Blocked at this relay').waitFor({ state: 'hidden' });
   await eve.say('unblocked');
+  await ben.go('chats');
   await ben.page.getByRole('link', { name: /stranger/ }).click();
   await ben.sees('unblocked');
   assert.equal(await ben.page.getByText('while blocked').count(), 0);
@@ -433,14 +437,14 @@ test('a second tab asks before it takes over, and the first returns when it clos
 });
 
 test('axe finds no serious fault on the other pages', { skip }, async () => {
-  for (const place of ['chats', 'games', 'me', 'relay']) {
+  for (const place of ['chats', 'new', 'new/group', 'more', 'games', 'me', 'relay']) {
     await both((p) => p.go(place));
     await audit(place);
   }
 });
 
 test('every control is reached with the Tab key, has a name, and shows that it has the focus', { skip }, async () => {
-  for (const place of [`chats/${ben.key}`, 'rooms', 'games', 'me', 'relay']) {
+  for (const place of [`chats/${ben.key}`, 'new', 'more', 'rooms', 'games', 'me', 'relay']) {
     await ann.go(place);
     await ann.page.evaluate(() => {
       document.activeElement.blur();

@@ -77,7 +77,7 @@ describe('received files', { skip: !existsSync(browser) }, () => {
     await pick('lost.png', content(1000));
     await click('Accept lost.png');
     await ben.sees('lost.png', 'could not store it');
-    await ann.sees('lost.png', /failed|stored by the relay/);
+    await ann.sees('lost.png', /not delivered|stored by the relay/);
     await ben.page.reload();
   });
 

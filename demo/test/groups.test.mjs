@@ -29,15 +29,10 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   const select = (p, from, to = from) => note(p).evaluate((area, range) => [area.focus(), area.setSelectionRange(...range)], [from, to]);
   const short = ({ key }) => `${key.slice(0, 6)}…${key.slice(-4)}`;
 
-  async function create(p, name) {
-    await p.go('groups');
-    await p.page.getByLabel('Group name').fill(name);
-    await click(p, 'Create');
-  }
-
   async function callSelf(p, name) {
+    await p.go('me');
     await p.page.getByLabel('Your name').fill(name);
-    await click(p, 'Save');
+    await p.go(path);
   }
 
   async function invite(who) {
@@ -50,10 +45,9 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   const program = (t) => programAt(t, sdk, relay);
 
   test('a contact who is added sees the group, its name and the earlier messages', async () => {
+    ann.name = 'Ann';
     await ann.add(ben, 'Benjamin');
-    await create(ann, title);
-    await callSelf(ann, 'Ann');
-    path = new URL(ann.page.url()).hash.slice(2).replace('/members', '');
+    path = await ann.createGroup(title);
     await ann.go(path);
     ann.sent = [];
     await ann.say('before <i>Ben</i>');
@@ -62,24 +56,25 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.go(`${path}/members`);
     await click(ann, 'Add Benjamin');
 
-    await ben.page.getByRole('link', { name: 'Groups 1 unread' }).click();
+    await ben.page.getByRole('link', { name: 'Chats 1 unread' }).click();
     await ben.page.getByRole('link', { name: title }).click();
     await ben.sees('before <i>Ben</i>', 'Ann');
     assert.equal(await ben.page.getByRole('log').getByText(short(ann)).count(), 0);
     await shows(ben, 'is not one of your contacts');
-    await ben.page.getByRole('link', { name: 'Groups', exact: true }).waitFor();
+    await ben.page.getByRole('link', { name: 'Back to the list' }).click();
+    await ben.page.getByRole('link', { name: 'Chats', exact: true }).waitFor();
   });
 
   test('members with one name are told apart, and a new name applies to earlier messages', async () => {
     await cat.go('me');
     cat.link = await cat.page.locator('#pairing-link').textContent();
     await invite(cat);
-    await cat.page.getByRole('link', { name: 'Groups 1 unread' }).waitFor();
-    await cat.go(path);
+    await cat.page.getByRole('link', { name: 'Chats 1 unread' }).waitFor();
     await ann.go(path);
     for (const p of [ben, cat]) {
+      await p.go(path);
       await p.say(`I am ${p.key}`);
-      await ann.sees(`I am ${p.key}`, `somebody ${short(p)}`);
+      await ann.sees(`I am ${p.key}`, p.name);
       await callSelf(p, 'Sam'.padEnd(40, 'W'));
       await ann.sees(`I am ${p.key}`, 'WW');
     }
@@ -172,11 +167,11 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   });
 
   test('a member leaves', async () => {
-    await click(cat, 'Leave');
+    await cat.choose('Leave');
     await shows(ann, '2 members');
     await cat.page.reload();
     await cat.connected();
-    await shows(cat, 'No groups yet');
+    await shows(cat, 'No chats yet');
   });
 
   test('what a hostile member writes is bounded', async (t) => {
@@ -186,6 +181,8 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     const group = await joined;
     const log = await sdk.openLog(eve, group, 'chat');
     await ann.go(path);
+    await log.append('nameless');
+    await ann.sees('nameless', `somebody ${short(eve)}`);
     for (let i = 0; i < 11; i++) await log.append(Array(5000).fill('spam'));
     const claim = JSON.stringify({ name: `\u202e${'E'.repeat(999)}`, title: 'Mine', text: 'claim' });
     await log.append([claim, 'null', '{"name":"\\u202eEve","text":{}}', 'y'.repeat(1 << 20), 'the end']);
@@ -237,9 +234,9 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     const posted = await Promise.all(texts.map((text, i) => log.post(JSON.stringify({ name: i < 139 ? 'Bobby' : 'Robert', title: 'Hearsay', text }))));
     await posted.at(-1).stored;
     await eve.invite(group, dan.key);
-    await dan.page.getByRole('link', { name: 'Groups 50 unread' }).waitFor();
+    await dan.page.getByRole('link', { name: 'Chats 50 unread' }).waitFor();
     await log.delete(posted[100].id);
-    await dan.page.getByRole('link', { name: 'Groups 49 unread' }).click();
+    await dan.page.getByRole('link', { name: 'Chats 49 unread' }).click();
     const held = new Promise((resolve) => (onPage = resolve));
     await dan.page.getByRole('link', { name: 'Hearsay' }).click();
     await dan.sees('<139>');
@@ -279,18 +276,18 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   });
 
   test('when the owner leaves, the group ends for everybody', async () => {
-    await click(ann, 'Leave');
+    await ann.choose('Leave');
     assert.match(ann.asked, /ends it for everybody/);
-    await shows(ann, 'No groups yet');
+    await shows(ann, 'Select a chat');
     await shows(ben, 'no longer a member');
     assert.equal(await note(ben).isEditable(), false);
     await ann.page.reload();
     await ann.connected();
-    await shows(ann, 'No groups yet');
+    assert.deepEqual(await ann.page.locator('.contacts .name').allTextContents(), ['Benjamin']);
   });
 
   test('a relay without logs is explained, and a message that it refuses can be sent again', async () => {
-    await create(ann, 'Second');
+    path = await ann.createGroup('Second');
     await ann.page.getByRole('link', { name: 'Chat', exact: true }).click();
     await ann.say('stored');
     await ann.sees('stored', /\d:\d\d/);
@@ -303,11 +300,13 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.say('refused');
     await restart('--no-logs');
     await ann.sees('refused', 'not sent: This relay keeps no group history');
+    await ann.go('new/group');
     await ann.page.getByLabel('Group name').fill('Third');
     await click(ann, 'Create');
     await ann.page.getByRole('alert').getByText('This relay keeps no group history').waitFor();
     await relay.stop();
     await restart();
+    await ann.go(path);
     await click(ann, 'Send again');
     await ann.sees('refused', /\d:\d\d/);
     assert.deepEqual(await said(ann), ['stored', 'refused']);

@@ -28,6 +28,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     relay = new Relay(buildSotto());
     [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
     [alice, bob] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay)]);
+    bob.name = 'Bob';
     await Promise.all([alice.add(bob, 'Bob'), bob.add(alice, 'Alice')]);
   });
 
@@ -152,8 +153,10 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     const { text, file } = JSON.parse((await log.latest(2)).entries[0].texts[0]);
     assert.deepEqual([text, file], ['[File: c.png]', { ref: file.ref, name: 'c.png', size: png().length, type: 'image/png', erase: file.erase }]);
     assert.equal(sdk.parseRef(file.ref).token, undefined);
-    assert.equal(await row(bob, 'c.png').getByRole('button', { name: 'Delete' }).count(), 0);
-    await row(alice, 'after').getByRole('button', { name: 'Delete' }).click();
+    await row(bob, 'c.png').getByRole('button', { name: 'Message options' }).click();
+    assert.deepEqual(await bob.page.getByRole('menuitem').allTextContents(), ['Copy name']);
+    await bob.page.keyboard.press('Escape');
+    await alice.choose('Delete', 'after');
     await row(bob, 'after').waitFor({ state: 'detached' });
     await log.delete((await log.latest(9)).entries.find((e) => e.texts[0]?.includes('c.png')).id);
     await previews(bob, 2);
@@ -183,7 +186,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     const [download] = await Promise.all([bob.page.waitForEvent('download'), row(bob, 'notes.txt').getByRole('button', { name: 'Download' }).click()]);
     assert.equal(readFileSync(await download.path(), 'utf8'), 'notes');
     await owner.setAdmins(group, [bob.key]);
-    await row(bob, 'huge.png').getByRole('button', { name: 'Delete' }).click();
+    await bob.choose('Delete', 'huge.png');
     await row(bob, 'huge.png').waitFor({ state: 'detached' });
 
     const file = { ref: notes, name: 'message.txt', size: 1, type: '' };
@@ -210,7 +213,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     writeFileSync(`${home}/report.txt`, 'secret');
     sotto('post', 'files', `${home}/report.txt`);
     const { file } = sotto('read', 'files', '--last', '1');
-    await row(bob, 'report.txt').getByRole('button', { name: 'Delete' }).click();
+    await bob.choose('Delete', 'report.txt');
     const stranger = await programAt(t, sdk, relay);
     while (await sdk.openFile(stranger, file.ref).then((f) => f.blob(), (err) => assert.equal(err.code, 'not-found')));
   });
@@ -218,8 +221,6 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
   test('a member who writes directly goes by its name in the group, which cannot pass for the user', async (t) => {
     const owner = await programAt(t, sdk, relay);
     const { log } = await groupOf(owner, bob);
-    await bob.page.getByLabel('Your name').fill('Bob');
-    await bob.click('Save');
     for (const name of ['You', 'B0b']) {
       await log.append(JSON.stringify({ name, text: 'it is me' }));
       await bob.sees('it is me', `Somebody called “${name}”`);

@@ -55,7 +55,7 @@ describe('the application', { skip: !existsSync(browser) && `there is no ${brows
     server.closeAllConnections();
     await page.goto('about:blank');
     await page.goto(`${url}#/groups`);
-    await page.getByText('No groups yet').waitFor();
+    await page.getByText('No chats yet').waitFor();
     await page.getByText('Next release').waitFor();
     await page.close();
   });
@@ -66,17 +66,14 @@ describe('the application', { skip: !existsSync(browser) && `there is no ${brows
     await old.click('Show my recovery key');
     const [download] = await Promise.all([old.page.waitForEvent('download'), old.page.getByRole('link', { name: 'Save as a file' }).click()]);
     const key = readFileSync(await download.path(), 'utf8');
+    old.name = 'Alice';
     await old.add(owner, 'Owner');
     for (const title of ['One', 'Two', 'Three']) { // more than a stranger may invite to
       const group = await owner.createGroup();
       await (await sdk.openLog(owner, group, 'chat')).append(JSON.stringify({ name: 'Owner', title, text: `hello ${title}` }));
       await owner.invite(group, old.key);
     }
-    await old.go('groups');
-    await old.page.getByLabel('Group name').fill('Own');
-    await old.click('Create');
-    await old.page.getByLabel('Your name').fill('Alice');
-    await old.click('Save');
+    await old.createGroup('Own');
     await old.page.getByLabel('Pairing link or key').fill(owner.key);
     await old.click('Add');
     await old.page.getByText('2 members').waitFor();

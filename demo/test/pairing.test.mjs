@@ -41,7 +41,7 @@ async function invite(p, ownName) {
 }
 
 async function enter(p, code, { name = '', ownName } = {}) {
-  await p.go('chats');
+  await p.go('new');
   await p.page.getByLabel('Code, pairing link or key').fill(code);
   await p.page.getByLabel('Their name').fill(name);
   if (ownName !== undefined) await p.page.getByLabel('Your name').fill(ownName);

@@ -41,7 +41,8 @@ test('the page asks for a token, remembers it, and gives it to no other relay', 
   await page.locator('#pairing-link').getByText('#add=').waitFor();
   assert.doesNotMatch(page.url() + (await page.content()), /s3cret/);
 
-  await page.getByRole('link', { name: 'Relay', exact: true }).click();
+  await page.getByRole('link', { name: 'More' }).click();
+  await page.getByRole('link', { name: /^Relay/ }).click();
   await page.getByRole('button', { name: /^Use / }).click();
   await page.locator('.facts').getByText(other.key).waitFor();
   assert.equal(sockets.at(-1).includes('access_token'), false);
@@ -69,10 +70,11 @@ test('one link lets a fresh browser into a private relay, and then admits nobody
   };
   const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
 
-  const ann = await visit(`${relay.url}#/groups`);
+  const ann = await visit(`${relay.url}#/new/group`);
   await ann.getByLabel('Access token').fill(token);
   await click(ann, 'Connect');
   await ann.getByLabel('Group name').fill('Family');
+  await ann.getByLabel('Your name').fill('Ann');
   await click(ann, 'Create');
   await click(ann, 'Make a link');
   const link = await ann.getByRole('status', { name: 'Invitation link' }).textContent();

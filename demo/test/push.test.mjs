@@ -134,11 +134,12 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await shows(bob, 'once the relay answers');
     await bob.page.reload();
     await shows(bob, 'once the relay answers');
+    await bob.go('new/group');
     await bob.page.getByLabel('Group name').fill('Early');
     await bob.click('Create');
     assert.equal(await bob.page.locator('#link').textContent(), 'connecting');
     admit();
-    await bob.click('Leave');
+    await bob.choose('Leave');
     await shows(bob, 'Waiting to join “team”');
     await bob.page.waitForURL(/#\/groups$/);
     await bob.page.reload();
@@ -190,9 +191,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
   test('a page approves and revokes, notifies while it is hidden unless a chat is muted, and follows a click', async () => {
     const [alice, bob] = await Promise.all([come(), come()]);
     await turnOn(alice, 0);
-    await alice.go('groups');
-    await alice.page.getByLabel('Group name').fill('Hikers');
-    await alice.click('Create');
+    await alice.createGroup('Hikers');
     await alice.page.getByLabel('Ask me first').check();
     const makeLink = async () => {
       await alice.click('Make a link');
@@ -211,10 +210,10 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await auditPage(alice, 'links and requests');
     await alice.page.getByRole('button', { name: 'Approve Bob' }).click();
     await bob.say('hello');
-    await alice.page.getByRole('link', { name: 'Groups 1 unread' }).waitFor();
+    await alice.page.getByRole('link', { name: 'Chats 1 unread' }).waitFor();
 
     await subscribed(alice, 1);
-    await alice.click('Mute');
+    await alice.choose('Mute');
     await subscribed(alice, 0);
     await alice.go('chats');
     await alice.page.evaluate(() => Object.defineProperty(document, 'hidden', { value: true }));
@@ -226,7 +225,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await bob.add(alice, 'Alice');
     await bob.say('direct');
     await alice.page.waitForFunction(() => globalThis.shown);
-    assert.equal(await alice.page.title(), '(1) Groups · sotto');
+    assert.equal(await alice.page.title(), '(1) Chats · sotto');
     const shown = await alice.page.evaluate(() => globalThis.shown);
     assert.deepEqual(shown.map((n) => n.body), ['direct']);
     await alice.context.serviceWorkers()[0].evaluate((data) => {

@@ -27,11 +27,13 @@ function openMenu(opener: HTMLElement, label: string, actions: Actions): void {
   dialog.addEventListener('click', close); // a click on the backdrop is one on the dialog
   dialog.addEventListener('close', () => {
     dialog.remove();
+    opener.ariaExpanded = null;
     removeEventListener('hashchange', close);
   });
   addEventListener('hashchange', close);
   document.body.append(dialog);
   opener.focus({ preventScroll: true }); // Safari does not focus a button that is clicked
+  opener.ariaExpanded = 'true';
   dialog.showModal();
   place(dialog, opener.getBoundingClientRect());
 }

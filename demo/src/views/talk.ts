@@ -38,6 +38,8 @@ export class TalkView {
   private readonly asJSON = h('input', { type: 'checkbox', id: 'as-json' });
   private readonly signed = h('input', { type: 'checkbox', id: 'signed' });
   private readonly unsealed = h('p', { class: 'small bad', hidden: true }, '“Signed only” is on: what you send is not encrypted.');
+  /** The ids of the entries when they were last drawn. */
+  private known: Set<string> | undefined;
   private readonly unwatch: () => void;
 
   constructor(private readonly app: App, drafts: Drafts, private readonly who: Key) {
@@ -79,6 +81,7 @@ export class TalkView {
   }
 
   show(): void {
+    this.known = undefined;
     this.timeline.position.open();
     this.refresh();
     this.draw();
@@ -98,8 +101,15 @@ export class TalkView {
   }
 
   private draw(): void {
-    this.muter.textContent = this.app.book.get(this.who)?.muted ? 'Unmute' : 'Mute';
-    this.timeline.draw();
+    const { timeline, known } = this;
+    const { muted, unread = 0 } = this.app.book.get(this.who) ?? {};
+    const entries = this.app.book.talk(this.who);
+    this.muter.textContent = muted ? 'Unmute' : 'Mute';
+    this.known = new Set(entries.map(({ id }) => id));
+    timeline.draw();
+    if (known === undefined || unread === 0) return;
+    for (const e of entries) if (!e.mine && !known.has(e.id)) timeline.include(e); // a file can come before earlier text
+    timeline.position.keep();
   }
 
   private drawStart(): void {

@@ -72,19 +72,24 @@ export class Timeline<T extends Item> {
     const items = source.items();
     // Browsers do not keep their place at the very top, and some never do.
     const anchor = this.firstInSight(items);
-    const top = anchor?.getBoundingClientRect().top ?? 0;
+    const bottom = anchor?.getBoundingClientRect().bottom ?? 0; // its top moves if it loses its author's name
     this.skipped = Math.max(0, this.firstWanted(items) - earlier);
     source.drawHead();
     source.head.hidden = this.skipped > 0;
     const wanted = items.slice(this.skipped);
-    const added = this.drawRows(wanted);
+    this.drawRows(wanted);
     position.arrange(source.head, this.withDays(wanted.filter(({ id }) => this.rows.has(id))));
-    for (const { id } of source.unread()) if (added.has(id)) position.include(this.rows.get(id)!.element); // a file can be late
-    const moved = (anchor?.getBoundingClientRect().top ?? 0) - top;
+    const moved = (anchor?.getBoundingClientRect().bottom ?? 0) - bottom;
     if (!position.atEnd && Math.abs(moved) >= 1) scroll.scrollTop += moved;
     position.keep();
     if (this.rows.size < wanted.length) this.timer = setTimeout(() => this.draw());
     this.extendNearTop();
+  }
+
+  /** Moves the divider up to an unread item that has arrived after later ones. */
+  include(item: T): void {
+    const row = this.rows.get(item.id);
+    if (row !== undefined) this.position.include(row.element);
   }
 
   private firstInSight(items: T[]): HTMLElement | undefined {
@@ -99,16 +104,16 @@ export class Timeline<T extends Item> {
     return items.findIndex((item, i) => i >= items.length - batch || item === unread || this.rows.has(item.id));
   }
 
-  /** Updates the rows of the items and drops all others. It makes up to a batch of new ones, and returns their ids. */
-  private drawRows(items: T[]): Set<string> {
+  /** Updates the rows of the items and drops all others. It makes up to a batch of new ones. */
+  private drawRows(items: T[]): void {
     const rows = new Map<string, Row<T>>();
-    const added = new Set<string>();
+    let added = 0;
     for (const item of items) {
       let row = this.rows.get(item.id);
       if (row === undefined) {
-        if (added.size === batch) continue;
+        if (added === batch) continue;
         row = this.source.newRow(item);
-        added.add(item.id);
+        added++;
       }
       row.draw(item);
       rows.set(item.id, row);
@@ -120,7 +125,6 @@ export class Timeline<T extends Item> {
       row.close();
     }
     this.rows = rows;
-    return added;
   }
 
   /** Returns the elements of the items with a heading for each day, and marks those that continue a run. */

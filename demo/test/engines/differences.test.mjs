@@ -149,6 +149,10 @@ test('both pages name the oldest browsers to one without Ed25519, and to one tha
     await lacking.goto(url);
     await lacking.locator('main').getByText(`This browser lacks Ed25519 in WebCrypto; use ${oldest}`).waitFor();
     await ancient.route('**/app.js', (route) => route.fulfill({ contentType: 'text/javascript', body: 'unknown syntax' }));
+    await ancient.route('**/app.css', async (route) => { // nor does it know what the style sheet asks about
+      const response = await route.fetch();
+      await route.fulfill({ response, body: (await response.text()).replace('1lh', '1unknown') });
+    });
     await ancient.goto(url);
     await ancient.getByText(`It needs ${oldest}`).waitFor();
   }));

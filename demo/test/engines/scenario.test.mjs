@@ -45,14 +45,9 @@ for (const [engine, open] of Object.entries(engines)) {
 
     test('a newcomer joins by a link', async (t) => {
       t.diagnostic(`${engine} ${ben.version}, Chromium ${chromium.version()}`);
-      await ann.go('groups');
-      await ann.page.getByLabel('Group name').fill('Hikers');
-      await ann.click('Create');
-      await ann.page.getByLabel('Your name').fill('Ann');
-      await ann.click('Save');
+      group = await ann.createGroup('Hikers', 'Ann');
       await ann.click('Make a link');
       const link = await ann.page.getByRole('status', { name: 'Invitation link' }).textContent();
-      group = new URL(ann.page.url()).hash.slice(2).replace('/members', '');
 
       await ben.join(link, 'Ben');
       await ben.sees('start of the history');
