@@ -183,7 +183,8 @@ func (g *Group) Admins() []crypto.PublicKey {
 }
 
 // SetAdmins replaces the list of admins, who must be members. Only the owner may call it. A group with
-// admins is hosted (see [Group]). It returns errors as Add does.
+// admins is hosted (see [Group]). Dismissing an admin starts a new epoch, and ends that admin's links. It returns errors as
+// Add does.
 func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error {
 	return g.change(ctx, groups.SetAdmins, admins...)
 }

@@ -193,6 +193,14 @@ func TestWhatEndsALink(t *testing.T) {
 			_, err := m.member.sender.sendToIdentity(ctx, m.admin.key, newMessageID("", false), departure.Content())
 			return errors.Join(err, m.member.Leave(ctx))
 		}, ErrLinkRevoked},
+		"appointments": {func(ctx context.Context, t *testing.T, m team) error {
+			other := m.owner.invite(t, 6)
+			require.NoError(t, m.owner.SetAdmins(ctx, m.admin.key, m.member.key))
+			return m.owner.SetAdmins(ctx, m.admin.key, m.member.key, other.key)
+		}, nil},
+		"another admin's demotion": {func(ctx context.Context, _ *testing.T, m team) error {
+			return errors.Join(m.owner.SetAdmins(ctx, m.admin.key, m.member.key), m.owner.SetAdmins(ctx, m.admin.key))
+		}, nil},
 		"demotion": {func(ctx context.Context, _ *testing.T, m team) error { return m.owner.SetAdmins(ctx) }, ErrLinkRevoked},
 		"demotion for a while": {func(ctx context.Context, _ *testing.T, m team) error {
 			return errors.Join(m.owner.SetAdmins(ctx), m.owner.SetAdmins(ctx, m.admin.key))
@@ -210,9 +218,10 @@ func TestWhatEndsALink(t *testing.T) {
 				quiesce()
 				m.admin.start()
 				require.Equal(t, c.want, newcomer.outcome(t))
-				if !strings.HasPrefix(name, "demotion") {
-					require.Equal(t, c.want, owner.ask(t, 5, owners).outcome(t))
+				if strings.HasPrefix(name, "demotion") {
+					c.want = nil // the owner's links hold
 				}
+				require.Equal(t, c.want, owner.ask(t, 5, owners).outcome(t))
 			})
 		})
 	}

@@ -447,7 +447,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Chooses the members that may invite and remove others. Rejects with `denied` unless this client is
-   * the owner. From then on the relay keeps the list of members, and so learns it.
+   * the owner. From then on the relay keeps the list of members, and so learns it. Dismissing an admin starts a new epoch,
+   * and ends that admin's links.
    */
   async setAdmins(group: Group, admins: Key[], options: ChangeOptions = {}): Promise<void> {
     const acceptsLoss = checkChange(group, options);

@@ -137,6 +137,23 @@ test("a removal ends all admins' links, and a member's leaving does not", async 
   await openLog(dan.client, await dan.join(await ann.links.create(group)), 'chat');
 });
 
+test('an admin’s links outlast the appointment and dismissal of others, but not its own dismissal', async () => {
+  const [ann, bob, cat, dan, eve] = [await person(), await person(), await person(), await person(), await person()];
+  const group = await ann.client.createGroup();
+  const anns = await ann.links.create(group, { uses: 9 });
+  for (const member of [bob, cat, dan]) await member.join(anns);
+  await ann.client.setAdmins(group, [bob.key]);
+  const bobs = await bob.links.create(bob.client.groups[0]!, { uses: 9 });
+  for (const others of [[cat.key], [cat.key, dan.key], [dan.key]]) await ann.client.setAdmins(group, [bob.key, ...others]);
+  await eve.join(bobs);
+
+  await ann.client.setAdmins(group, []);
+  await ann.client.setAdmins(group, [bob.key]);
+  const fay = await person();
+  await assert.rejects(fay.join(bobs), { reason: 'revoked', message: /link has ended/ });
+  await fay.join(anns);
+});
+
 test('a request is repeated quietly, a wrong secret gets no answer, and only the maker can refuse', async () => {
   const [a, b] = [recorded(), recorded()];
   const [ann, cat] = [await person(a), await person()];

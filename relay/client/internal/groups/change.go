@@ -153,7 +153,8 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 	case Remove:
 		return change{remove: c.keys, rekey: true}, true
 	case SetAdmins:
-		return change{admins: c.keys, setsAdmins: true, mayRekey: true}, true
+		dismisses := len(without(s.Admins(), c.keys)) > 0 // the new epoch ends that admin's links, even if it is appointed again
+		return change{admins: c.keys, setsAdmins: true, rekey: dismisses, mayRekey: true}, true
 	case Share:
 		return change{share: true}, true
 	case Reseal:
@@ -365,7 +366,7 @@ func (m *Machine) commit(j *job) {
 		s.Roster, s.Invited, s.Ledger = nil, nil, Ledger{Missed: e.Key.Epoch()}
 		s.addKey(e.Key, m.env.Now)
 	}
-	isVoluntary := j.call.op == removeLeaver || j.call.op == Add
+	isVoluntary := j.call.op == removeLeaver || j.call.op == Add || j.call.op == SetAdmins
 	if isVoluntary && s.Epoch() > before.Epoch() && idOf(j.sign.Base) == idOf(before.Roster) && !before.needsRepair() {
 		m.emit(Departed{From: before.Epoch(), To: s.Epoch()})
 	}

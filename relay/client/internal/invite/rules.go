@@ -50,7 +50,7 @@ type Terms struct {
 	Link
 	Page          string
 	Uses          int
-	Epoch, Admins uint32 // the group's epoch and admin serial when the link was made
+	Epoch, Admins uint32 // the group's epoch and admin serial when the link was made; only earlier releases use the serial
 	Revoked       bool
 	Copied        bool `json:",omitempty"` // another device of the identity made the link
 }
@@ -86,7 +86,7 @@ func (a *Applicant) NoteAddition() {
 type Offer struct {
 	Terms
 	Applicants map[crypto.PublicKey]Applicant
-	Departures map[uint32]uint32 // the epoch that followed another only because a member left
+	Departures map[uint32]uint32 // the epoch that followed another only because a member left or another admin was demoted
 
 	Taken  int  // the uses according to the identity's record, which may lack some of their applicants
 	Shared bool // the link is in that record
@@ -165,8 +165,7 @@ func (o *Offer) LastEpoch() uint32 {
 
 // HasEnded reports whether the link was revoked, or may have seen a removal or its maker's demotion.
 func (o *Offer) HasEnded(s *groups.State) bool {
-	return o.Revoked || !s.IsJoined() || !s.IsAdmin(o.Maker) || s.Epoch() > o.LastEpoch() ||
-		o.Maker != o.Owner && s.Roster.Admins.Serial > o.Admins+1
+	return o.Revoked || !s.IsJoined() || !s.IsAdmin(o.Maker) || s.Epoch() > o.LastEpoch()
 }
 
 // IsKnownToHaveEnded is HasEnded for a device that may lack the state of the link's group.

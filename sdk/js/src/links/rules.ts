@@ -14,7 +14,8 @@ export type Refusal = (typeof refusals)[number];
 const errors = {
   'used-up': ['quota', 'the invitation link has been used up; ask for a new one'],
   expired: ['expired', 'the invitation link has expired; ask for a new one'],
-  revoked: ['denied', 'the invitation link was revoked, or has ended because a member was removed or its maker is no admin any more; ask for a new one'],
+  revoked: ['denied', 'the invitation link has ended, because a member was removed, ' +
+    'its maker was dismissed as an admin, or it was revoked; ask for a new one'],
   declined: ['denied', 'the request to join was declined'],
   full: ['quota', 'the group is full; an admin must remove a member first'],
 } as const;
@@ -63,7 +64,7 @@ export interface StoredOffer {
   terms: StoredTerms;
   page?: string | undefined;
   uses: number;
-  /** The group's epoch and admin serial when the link was made. */
+  /** The group's epoch and admin serial when the link was made. Only earlier releases use the serial. */
   epoch: number;
   admins: number;
   revoked: boolean;
@@ -145,9 +146,7 @@ export const isAhead = (o: Offer, s: State | undefined): boolean =>
 
 /** Reports whether a link was revoked, or may have seen a removal or its maker's demotion. */
 function hasEnded(o: Offer, s: State | undefined): boolean {
-  const { maker } = o.terms;
-  if (o.revoked || !isJoined(s) || !isAdmin(s, maker) || epoch(s) > o.lastEpoch) return true;
-  return maker !== s!.owner && s!.roster!.admins.serial > o.admins + 1;
+  return o.revoked || !isJoined(s) || !isAdmin(s, o.terms.maker) || epoch(s) > o.lastEpoch;
 }
 
 /** Is `hasEnded` for a device that may lack the state of the link's group. */

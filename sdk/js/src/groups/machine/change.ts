@@ -121,8 +121,8 @@ function changeFor(m: Core, c: QueuedCall): Change | undefined {
       return { add: c.keys, rekey: c.keys.some((key) => mayHaveLeft(m, key)) };
     case 'remove':
       return { remove: c.keys, rekey: true };
-    case 'setAdmins':
-      return { admins: c.keys, mayRekey: true };
+    case 'setAdmins': // the new epoch ends a dismissed admin's links, even if it is appointed again
+      return { admins: c.keys, rekey: without(admins(m.state), c.keys).length > 0, mayRekey: true };
     case 'share':
       return { share: true };
     case 'reseal':
@@ -292,7 +292,7 @@ function commit(m: Core, j: Job): void {
     adoptRoster(s, m.self, e.roster, e.key, e.logKeys, m.env.now);
     s.lacksLogKeys = false;
   }
-  const isVoluntary = c.op === 'removeLeaver' || c.op === 'add';
+  const isVoluntary = c.op === 'removeLeaver' || c.op === 'add' || c.op === 'setAdmins';
   if (isVoluntary && epoch(s) > epoch(before) && isSameRoster(j.sign!.base, before.roster) && !needsRepair(before)) {
     m.emit({ type: 'departed', from: epoch(before), to: epoch(s) });
   }
