@@ -57,7 +57,9 @@ export class LinksView {
       await this.app.groups.connectedClient();
       return this.app.invites.links[how](this.chat.group!, from);
     }), { class: how === 'approve' ? 'primary' : 'quiet', 'aria-label': `${label} ${cutName(name)} ${shortKey(from)}`, 'data-key': how + from });
-    return h('li', {}, h('span', { class: 'grow' }, author(from, apartFromUser(cutName(name), this.app.groups.name), false), h('span', { class: 'muted small clip' }, 'asks to join')),
+    const wish = this.chat.members.includes(from) ? 'is a member already, and asks to be let into this private relay' : 'asks to join';
+    const who = author(from, apartFromUser(cutName(name), this.app.groups.name), false);
+    return h('li', {}, h('span', { class: 'grow' }, who, h('span', { class: 'muted small wish' }, wish)),
       decide('Approve', 'approve'), decide('Decline', 'decline'));
   }
 

@@ -1,4 +1,4 @@
-// The members of a group. Its owner and admins can add and remove them.
+// The members of a group. Its owner and admins can add and remove them, and the owner chooses the admins.
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
@@ -22,6 +22,7 @@ export class MembersView {
   private readonly links: LinksView;
   private readonly tools: HTMLElement;
   private drawn = '';
+  private adminChange = Promise.resolve();
 
   constructor(private readonly app: App, private readonly chat: GroupChat) {
     this.namesakes = namesakes(app, chat);
@@ -32,7 +33,7 @@ export class MembersView {
         h('label', { for: 'member-key' }, 'Pairing link or key'),
         h('div', { class: 'composer-row' }, this.who, h('button', { class: 'quiet' }, 'Add'))));
     this.element = h('div', { class: 'pane stack', tabindex: 0, role: 'group', 'aria-label': 'People' },
-      this.links.requests, this.count, this.members, this.problem, this.others, this.tools, this.lifetime);
+      this.links.requests, this.count, this.lifetime, this.members, this.problem, this.others, this.tools);
   }
 
   draw(): void {
@@ -67,11 +68,32 @@ export class MembersView {
       await app.groups.expel(chat, key);
       announce('Member removed');
     };
-    return h('li', {}, avatar({ key, name }),
+    const role = isAdmin ? 'Dismiss admin' : 'Make admin';
+    return h('li', { class: 'member' }, avatar({ key, name }),
       h('span', { class: 'grow' }, author(key, key === app.key ? name : apartFromUser(name, app.groups.name), false, withKey), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
-      key !== chat.owner && (chat.owner === app.key || (chat.isAdmin && !isAdmin)) &&
-        button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key }),
+      key !== chat.owner && (chat.owner === app.key || (chat.isAdmin && !isAdmin)) && h('span', { class: 'member-actions' },
+        chat.owner === app.key && button(role, () => this.attempt(() => this.setAdmin(key, label, !isAdmin)), {
+          class: 'quiet', 'aria-label': `${role}: ${label}`, 'data-key': `role-${key}`,
+        }),
+        button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key })),
     );
+  }
+
+  private async setAdmin(key: Key, label: string, isAdmin: boolean): Promise<void> {
+    const question = isAdmin
+      ? `Make ${label} an admin? Admins can invite and remove people, and delete anybody’s messages.`
+      : `Dismiss ${label} as an admin? They stay a member, and their invitation links end.`;
+    if (!confirm(question)) return;
+    // Each call replaces the whole list, so it must start from the result of the one before.
+    const change = this.adminChange.then(async () => {
+      const client = await this.app.groups.connectedClient();
+      const group = this.chat.group!;
+      const others = group.admins.filter((admin) => admin !== key);
+      await client.setAdmins(group, isAdmin ? [...others, key] : others);
+    });
+    this.adminChange = change.catch(() => undefined);
+    await change;
+    announce(isAdmin ? `${label} is an admin` : `${label} is no longer an admin`);
   }
 
   private addByLink(e: Event): Promise<void> {
