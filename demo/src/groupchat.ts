@@ -1,12 +1,10 @@
-// The conversation of one group. Its log has JSON objects with the writer's `name`, the group's
-// `title`, and a message's `text` and `file`. Every entry repeats the names, because a newcomer reads
-// only the latest entries. Any other item is shown as plain text.
+// The conversation of one group, in the format of the SDK's chat package.
 
+import { chatLog, encodeMessage, findToken, hideToken, messagesOf } from '../../sdk/js/src/chat/index.js';
 import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Identity, Key, Storage } from '../../sdk/js/src/index.js';
-import { findToken, hideToken, readHiddenToken } from './erasers.js';
-import { GroupFiles, readAttachment } from './groupfiles.js';
-import { chatLog, type GroupRecord, type Line, parseItem } from './grouprecord.js';
+import { attachmentOf, GroupFiles } from './groupfiles.js';
+import { type GroupRecord, type Line, textOfFile } from './grouprecord.js';
 import type { Note } from './note.js';
 import { Outgoing } from './outgoing.js';
 import { serial } from './serial.js';
@@ -14,7 +12,7 @@ import { cutName, messageOf } from './text.js';
 
 export const noteLog = 'notes';
 
-const most = { lines: 1000, keptText: 300_000, text: 4000, items: 100, itemBytes: 32 << 10 };
+const most = { lines: 1000, keptText: 300_000, text: 4000 };
 const pageSize = 50;
 
 export interface GroupsOptions {
@@ -102,7 +100,7 @@ export class GroupChat {
     this.files = new GroupFiles(storage, groups.place('groupfile', `${id}/`), client, onChange);
     this.outgoing = new Outgoing(record, this.files, {
       log: () => this.log, encode: (line) => this.encode(line), explain, changed: this.changed,
-      hideToken: (upload) => hideToken(groups.options.identity, upload, [this.owner, ...(this.group?.admins ?? [])]),
+      hideToken: (upload) => hideToken(client(), this.group!, upload),
     });
   }
 
@@ -219,10 +217,10 @@ export class GroupChat {
   /** Deletes the entry of a line for everybody, and erases its files. The line goes when the log says so. */
   async delete(line: Line): Promise<void> {
     const client = await this.groups.connectedClient();
-    const { identity, alert } = this.groups.options;
+    const { alert } = this.groups.options;
     const isOwnUpload = Object.hasOwn(this.record.uploads ?? {}, line.entry!); // which is erased whoever deletes it
     const withFiles = this.record.lines.filter((other) => other.entry === line.entry && other.file !== undefined && !isOwnUpload);
-    const tokens = await Promise.all(withFiles.map(({ from, file, erase }) => findToken(identity, from, file!.ref, erase)));
+    const tokens = await Promise.all(withFiles.map(({ from, file, erase }) => findToken(client, from, { ref: file!.ref, erase })));
     await (this.log ?? (await openLog(client, this.group!, chatLog))).delete(line.entry!);
     for (const token of tokens) this.outgoing.giveUp(token);
     if (tokens.includes(undefined)) {
@@ -230,8 +228,10 @@ export class GroupChat {
     }
   }
 
-  /** Tells the group the user's name, if it has another. */
+  /** Tells the group the user's name, if it has another. Reading an entry never causes this, so devices cannot take turns. */
   updateName(): void {
+    // The device that has created the group must write first, or it would take the title to be told already.
+    if (this.owner === this.self && this.record.title === '' && this.record.names[this.self] === undefined) return;
     const mayKnow = this.record.opened || this.owner === this.self || this.groups.options.isContact(this.owner);
     if (mayKnow && (this.told ?? this.record.names[this.self]) !== this.groups.name) this.introduce();
   }
@@ -261,7 +261,7 @@ export class GroupChat {
   private encode(line?: Line): string {
     this.told = this.groups.name;
     const file = line?.file && { ...line.file, erase: line.erase };
-    return JSON.stringify({ name: this.told, title: this.record.title, text: line?.text, file });
+    return encodeMessage({ name: this.told, title: this.record.title, text: line?.text ?? '', file });
   }
 
   private async read(group: Group, signal: AbortSignal): Promise<void> {
@@ -363,19 +363,19 @@ export class GroupChat {
   }
 
   /** Returns the messages of an entry, and notes its names. Only the latest entry replaces names that are known. */
-  private linesOf({ id, from, time, items }: Entry, isLatest: boolean): Line[] {
+  private linesOf(entry: Entry, isLatest: boolean): Line[] {
     const { record } = this;
-    return items.slice(0, most.items).flatMap((item) => {
-      const { name, title, text, file } = parseItem(new TextDecoder().decode(item.subarray(0, most.itemBytes)));
-      if (typeof name === 'string' && (isLatest || record.names[from] === undefined)) record.names[from] = cutName(name);
-      if (typeof title === 'string' && title !== '' && (record.title === '' || (from === this.owner && (isLatest || record.secondhand)))) {
+    return messagesOf(entry).flatMap(({ id, from, time, name, title, text, file }) => {
+      if (name !== undefined && (isLatest || record.names[from] === undefined)) record.names[from] = cutName(name);
+      if (title !== '' && (record.title === '' || (from === this.owner && (isLatest || record.secondhand)))) {
         [record.title, record.secondhand] = [cutName(title), from !== this.owner];
       }
-      if (typeof text !== 'string' || text === '') return [];
+      if (text === '' && file === undefined) return [];
+      const attachment = file && attachmentOf(file);
       return {
-        id: crypto.randomUUID(), entry: id, from, file: readAttachment(file), erase: readHiddenToken(file),
+        id: crypto.randomUUID(), entry: id, from, file: attachment, erase: file?.erase,
         at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
-        text,
+        text: text || textOfFile(attachment!.name),
       };
     });
   }
@@ -398,8 +398,8 @@ function newGap(): Line {
 
 /** Reports whether a line whose entry is unknown can be the one that was read. */
 function mayBe(line: Line, read: Line): boolean {
-  return line.entry === undefined && line.from === read.from && line.text === read.text && line.at <= read.at &&
-    (line.file === undefined || line.file.ref === read.file?.ref);
+  return line.entry === undefined && line.from === read.from && line.at <= read.at &&
+    (line.file === undefined ? line.text === read.text : line.file.ref === read.file?.ref);
 }
 
 /** Returns how many of the oldest lines are beyond the limits. */

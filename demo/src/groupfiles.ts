@@ -1,6 +1,7 @@
 // The files of one group. The relay stores them; the browser keeps photos, and whatever is not uploaded yet.
 
-import { eraseFile, openFile, parseRef, putFile, Spool, type StoredFile } from '../../sdk/js/src/files/index.js';
+import type { ChatFile } from '../../sdk/js/src/chat/index.js';
+import { eraseFile, openFile, putFile, Spool, type StoredFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Storage } from '../../sdk/js/src/index.js';
 import { isStoredFile, mostFileBytes } from './book.js';
 import { seemsPhoto } from './photos.js';
@@ -125,16 +126,9 @@ async function collect(file: StoredFile, unwanted: AbortSignal): Promise<Blob> {
   return spool.blob('application/octet-stream');
 }
 
-/** Reads the `file` of an item. The size is that of the reference, which a download cannot exceed. */
-export function readAttachment(value: unknown): Attachment | undefined {
-  const { ref, name, type } = (value ?? {}) as Record<string, unknown>;
-  if (typeof ref !== 'string' || typeof name !== 'string') return undefined;
-  try {
-    const parsed = parseRef(ref);
-    return { ref: String(parsed), name: plainName(name).slice(0, 255) || 'file', size: parsed.size, type: typeof type === 'string' ? type.slice(0, 255) : '' };
-  } catch {
-    return undefined; // the item's text stands in for it
-  }
+/** Returns what the browser keeps of a message's file. */
+export function attachmentOf(file: ChatFile): Attachment {
+  return { ref: file.ref, name: plainName(file.name).slice(0, 255) || 'file', size: file.size, type: file.type.slice(0, 255) };
 }
 
 function isLost(err: unknown): boolean {

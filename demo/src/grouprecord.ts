@@ -3,7 +3,7 @@
 import type { Key } from '../../sdk/js/src/index.js';
 import type { Attachment } from './groupfiles.js';
 
-export const chatLog = 'chat';
+export { chatLog, parseItem } from '../../sdk/js/src/chat/index.js';
 
 export interface Line {
   /** Names the line in this browser. */
@@ -15,7 +15,7 @@ export interface Line {
   at: number; // ms since 1970
   text: string;
   file?: Attachment | undefined;
-  /** The token of the file, hidden for those who may delete the line; see erasers.ts. */
+  /** The token of the file, hidden for those who may delete the line. */
   erase?: string | undefined;
   /** For an unsent line, the reference that erases its file. */
   upload?: string;
@@ -63,14 +63,9 @@ export function isGroupRecord(value: unknown): value is GroupRecord {
   return (r?.version === 1 || r?.version === 2) && Array.isArray(r.lines) && Array.isArray(r.unsent);
 }
 
-/** Returns the unchecked fields of an item of the log. */
-export function parseItem(item: string): Record<string, unknown> {
-  try {
-    const value = JSON.parse(item) as Record<string, unknown>;
-    return typeof value.name === 'string' ? value : { text: item };
-  } catch {
-    return { text: item };
-  }
+/** Returns the text of a line that has only a file. */
+export function textOfFile(name: string): string {
+  return `[File: ${name}]`;
 }
 
 /** Reports whether a line's text only stands in for its file. */

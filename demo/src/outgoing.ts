@@ -5,7 +5,7 @@ import type { Log } from '../../sdk/js/src/history/index.js';
 import type { Key } from '../../sdk/js/src/index.js';
 import { mostFileBytes } from './book.js';
 import type { GroupFiles } from './groupfiles.js';
-import type { GroupRecord, Line } from './grouprecord.js';
+import { type GroupRecord, type Line, textOfFile } from './grouprecord.js';
 import { mostPhotoBytes } from './photos.js';
 import { serial } from './serial.js';
 import { plainName, size } from './text.js';
@@ -49,7 +49,7 @@ export class Outgoing {
 
   addFile(from: Key, file: File): void {
     if (file.size > mostFileBytes) throw new Error(`A file in a group can have ${size(mostFileBytes)}, and ${file.name} has ${size(file.size)}.`);
-    this.add(from, `[File: ${plainName(file.name)}]`, file);
+    this.add(from, textOfFile(plainName(file.name)), file);
   }
 
   /** Sends what waits, in order, if the reader has caught up. Only the upload of a large file lets later lines pass. */

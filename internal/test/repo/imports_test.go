@@ -116,6 +116,7 @@ var allowed = []struct {
 	{[]string{"relay/client/channel/direct"}, []string{"frame", "crypto", "relay/client/channel", "relay/client/channel/internal/routing", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/internal/exchange"}, []string{"relay/client/internal/request"}},
 	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension", "relay/client/internal/store"}},
+	{[]string{"relay/client/chat"}, []string{"crypto", "relay/client", "relay/client/files", "relay/client/history", "relay/client/internal/extension"}},
 	{[]string{"relay/client/pairing"}, []string{"frame", "crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
@@ -210,6 +211,7 @@ func init() {
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)
 	linked["relay/client/history"], linked["relay/client/files"] = linked["relay/client"], linked["relay/client"]
+	linked["relay/client/chat"] = linked["relay/client"]
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
 	linked["relay/internal/publicfiles"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)

@@ -21,7 +21,7 @@ import (
 func TestTableOfNames(t *testing.T) {
 	t.Parallel()
 	languages := []map[string]bool{
-		goNames(t, "crypto", "relay/client", "relay/client/dial", "relay/client/channel", "relay/client/history", "relay/client/files", "relay/client/push"),
+		goNames(t, "crypto", "relay/client", "relay/client/dial", "relay/client/channel", "relay/client/history", "relay/client/files", "relay/client/push", "relay/client/chat"),
 		sdkNames(t),
 	}
 	rows := regexp.MustCompile(`(?m)^\| .* \| (.*) \| (.*) \|$`).FindAllStringSubmatch(pages(t)["docs/reference/names.md"], -1)

@@ -45,7 +45,11 @@ func paste(t *testing.T, program string, examples ...example) string {
 	var code string
 	var imports []string
 	for _, e := range examples {
-		code += e.code
+		if strings.HasPrefix(e.code, "\t") {
+			code += e.code
+		} else {
+			program += e.code // a declaration
+		}
 		for _, path := range e.imports {
 			imports = append(imports, fmt.Sprintf("\t%q\n", path))
 		}

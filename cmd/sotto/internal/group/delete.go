@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
@@ -73,10 +73,10 @@ type postResult struct {
 	Summary string           `json:"summary"`
 }
 
-func summary(m message) string {
+func summary(m chat.Message) string {
 	text := m.Text
 	if text == "" {
-		text = placeholder(m.File.Name)
+		text = "[File: " + m.File.Name + "]"
 	}
 	runes := []rune(strings.Join(strings.Fields(text), " "))
 	if len(runes) > summaryLength {
@@ -195,7 +195,7 @@ func (s *session) deletePost(ctx context.Context, log *history.Log, id string, e
 }
 
 // operatorsRemedy says how the relay's operator can erase a file. The reference in it lacks the file's key.
-func operatorsRemedy(file *attachment) string {
+func operatorsRemedy(file *chat.File) string {
 	ref, err := fileref.Parse(file.Ref)
 	if err != nil {
 		return ""
@@ -204,16 +204,13 @@ func operatorsRemedy(file *attachment) string {
 	return "; that relay's operator can run sotto admin files erase " + keyless.Encode()
 }
 
-// attachmentsOf returns the files of an entry, which may be nil, with what erases them.
-func attachmentsOf(e *history.Entry) (all []*attachment) {
+// attachmentsOf returns the files of an entry, which may be nil.
+func attachmentsOf(e *history.Entry) (all []*chat.File) {
 	if e == nil {
 		return nil
 	}
-	for i, m := range messagesOf(e) {
+	for _, m := range chat.MessagesOf(e) {
 		if m.File != nil {
-			var item struct{ File struct{ Erase string } }
-			_ = json.Unmarshal(e.Items[i], &item) // the file stays then
-			m.File.Erase = item.File.Erase
 			all = append(all, m.File)
 		}
 	}
@@ -221,7 +218,7 @@ func attachmentsOf(e *history.Entry) (all []*attachment) {
 }
 
 // eraseFile erases a file that author has posted, or says why it never can. An error means that it may work another time.
-func (s *session) eraseFile(ctx context.Context, author crypto.PublicKey, file *attachment) (whyKept string, _ error) {
+func (s *session) eraseFile(ctx context.Context, author crypto.PublicKey, file *chat.File) (whyKept string, _ error) {
 	ref, err := files.ParseRef(file.Ref)
 	if err != nil {
 		return "the post's reference to it is damaged", nil
@@ -229,7 +226,7 @@ func (s *session) eraseFile(ctx context.Context, author crypto.PublicKey, file *
 	if ref.Relay() != s.account.Status().RelayKey {
 		return "that is not the group's relay", nil
 	}
-	token, found := findToken(s.identity, author, file)
+	token, found := chat.FindToken(s.client, author, file)
 	if !found {
 		return s.whyNoToken(ctx, ref, file), nil
 	}
@@ -245,7 +242,7 @@ func (s *session) eraseFile(ctx context.Context, author crypto.PublicKey, file *
 }
 
 // whyNoToken says why the user cannot erase a file. It returns "" if the file is gone anyway.
-func (s *session) whyNoToken(ctx context.Context, ref files.Ref, file *attachment) string {
+func (s *session) whyNoToken(ctx context.Context, ref files.Ref, file *chat.File) string {
 	f, err := files.Open(ctx, s.client, ref)
 	if err == nil {
 		_ = f.Close()

@@ -51,7 +51,6 @@ func (s *session) configure() {
 	Attend(s.account, s.Book, s.isListing)
 	attend := s.account.Configure
 	s.account.Configure = func(c *client.Config) {
-		s.identity = c.Identity
 		if c.Store == nil {
 			return
 		}

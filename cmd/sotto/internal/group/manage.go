@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
@@ -47,7 +48,7 @@ func Create(ctx context.Context, o *Options, name string) error {
 		if s.group, err = s.client.NewGroup(ctx); err != nil {
 			return err
 		}
-		log, err := history.Open(ctx, s.group, chatLog, nil)
+		log, err := history.Open(ctx, s.group, chat.LogName, nil)
 		if s.record = (&record{Title: name, As: s.As}); err == nil {
 			err = s.introduce(ctx, log)
 		}
@@ -150,7 +151,7 @@ func (s *session) fetch(ctx context.Context, g *client.Group) {
 	s.account.Watchdog.Reset()
 	ctx, cancel := s.untilSilent(ctx)
 	defer cancel()
-	_, _ = history.Open(ctx, g, chatLog, nil)
+	_, _ = history.Open(ctx, g, chat.LogName, nil)
 }
 
 // lacksKey reports whether the user is in a group with others, one of whom has yet to supply its key.

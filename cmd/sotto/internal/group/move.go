@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
@@ -78,7 +79,7 @@ func (s *session) leaveWord(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		log, err := history.Open(ctx, v.group, chatLog, nil)
+		log, err := history.Open(ctx, v.group, chat.LogName, nil)
 		if err != nil {
 			return err
 		}

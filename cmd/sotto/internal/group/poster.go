@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
@@ -106,9 +107,9 @@ func (p *poster) postText(ctx context.Context, t text) error {
 	if t.start == "" {
 		return nil
 	}
-	if t.rest == nil && len(t.start) <= maxItem {
+	if t.rest == nil && len(t.start) <= chat.MaxSize {
 		item := p.encode(t.start, nil)
-		if len(item) <= maxItem {
+		if len(item) <= chat.MaxSize {
 			return p.post(ctx, item)
 		}
 	}
@@ -175,7 +176,7 @@ func cutText(text string, size int) (before, after string) {
 func (p *poster) postFile(ctx context.Context, name string, content io.Reader) error {
 	name = strings.ToValidUTF8(name, "_")
 	mediaType, _, _ := strings.Cut(mime.TypeByExtension(filepath.Ext(name)), ";")
-	return p.attach(ctx, placeholder(name), &files.Options{Name: name, Type: mediaType}, content)
+	return p.attach(ctx, "", &files.Options{Name: name, Type: mediaType}, content)
 }
 
 // A fileRefusal is the reason for which the relay has not stored a file.
@@ -196,5 +197,6 @@ func (p *poster) attach(ctx context.Context, text string, o *files.Options, cont
 	if err != nil {
 		return err
 	}
-	return p.post(ctx, p.encode(text, p.describeFile(ref, o.Name, o.Type)))
+	file := &chat.File{Ref: ref.String(), Name: o.Name, Size: ref.Size(), Type: o.Type, Erase: chat.HideToken(p.group, ref)}
+	return p.post(ctx, p.encode(text, file))
 }

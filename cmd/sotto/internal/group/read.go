@@ -19,6 +19,7 @@ import (
 	disk "github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
@@ -53,18 +54,18 @@ type reader struct {
 
 // A line is the JSON form of a message, a file, a deletion or a gap.
 type line struct {
-	Type    string      `json:"type"`
-	ID      string      `json:"id,omitempty"`
-	From    string      `json:"from,omitempty"`
-	Contact string      `json:"contact,omitempty"`
-	Name    string      `json:"name,omitempty"`
-	Former  bool        `json:"former,omitempty"`
-	Time    time.Time   `json:"time,omitzero"`
-	Text    string      `json:"text,omitempty"`
-	File    *attachment `json:"file,omitempty"`
-	Path    string      `json:"path,omitempty"`
-	Error   string      `json:"error,omitempty"`
-	Resume  string      `json:"resume"` // for --after, to go on after this line
+	Type    string     `json:"type"`
+	ID      string     `json:"id,omitempty"`
+	From    string     `json:"from,omitempty"`
+	Contact string     `json:"contact,omitempty"`
+	Name    string     `json:"name,omitempty"`
+	Former  bool       `json:"former,omitempty"`
+	Time    time.Time  `json:"time,omitzero"`
+	Text    string     `json:"text,omitempty"`
+	File    *chat.File `json:"file,omitempty"`
+	Path    string     `json:"path,omitempty"`
+	Error   string     `json:"error,omitempty"`
+	Resume  string     `json:"resume"` // for --after, to go on after this line
 }
 
 // Read prints a group's messages.
@@ -136,7 +137,7 @@ func (r *reader) readFormer(ctx context.Context) error {
 	err := r.visit(ctx, *former, func(ctx context.Context, v *session) error {
 		there := &reader{session: v, folder: r.folder, position: r.position}
 		defer func() { r.missed += there.missed }()
-		log, err := history.Open(ctx, v.group, chatLog, nil)
+		log, err := history.Open(ctx, v.group, chat.LogName, nil)
 		if err == nil && r.after != nil {
 			there.position, err = r.after.cursorIn(ctx, log)
 		}
@@ -257,8 +258,8 @@ func (r *reader) noteExpiry(ctx context.Context) {
 }
 
 // spoken returns the messages of an entry that are not introductions.
-func spoken(e *history.Entry) []message {
-	return slices.DeleteFunc(messagesOf(e), func(m message) bool { return m.Text == "" && m.File == nil })
+func spoken(e *history.Entry) []chat.Message {
+	return slices.DeleteFunc(chat.MessagesOf(e), chat.Message.IsIntroduction)
 }
 
 // show prints the entry that follows the position, except for its first skip messages. A reader that resumes at any but the
@@ -288,11 +289,13 @@ func (r *reader) show(ctx context.Context, e *history.Entry, skip int) (err erro
 	return err
 }
 
-func (r *reader) showMessage(ctx context.Context, e *history.Entry, l line, m message) (err error) {
+func (r *reader) showMessage(ctx context.Context, e *history.Entry, l line, m chat.Message) (err error) {
 	l.Type, l.Text = "text", m.Text
 	var shown string
 	if m.File != nil {
-		l.Type, l.Text, l.File = "file", m.caption(), m.File
+		l.Type = "file"
+		l.File = m.File
+		l.File.Erase = "" // it is not part of the output
 		shown, err = r.takeFile(ctx, &l)
 		if err != nil {
 			return err
@@ -323,7 +326,7 @@ func (r *reader) printLine(e *history.Entry, l line, text string) error {
 func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ error) {
 	ref, err := files.ParseRef(l.File.Ref)
 	isFinal := err != nil
-	if l.File.Size = ref.Size(); err == nil && r.folder.Dir != "" {
+	if err == nil && r.folder.Dir != "" {
 		var f *files.File
 		if f, err = files.Open(ctx, r.client, ref); err == nil {
 			defer f.Close()

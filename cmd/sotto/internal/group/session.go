@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
@@ -60,10 +61,9 @@ type session struct {
 	left    *place                 // from which the command has followed the group; may be nil
 	prepare func(*account.Account) // if not nil, it is called before each login
 
-	account  *account.Account
-	identity *crypto.Identity
-	client   *client.Client
-	group    *client.Group // of record
+	account *account.Account
+	client  *client.Client
+	group   *client.Group // of record
 
 	lacksAliases bool // the relay is of an earlier release
 }
@@ -199,7 +199,7 @@ func (s *session) open(ctx context.Context) (*history.Log, error) {
 	if s.record.Version == 0 && lacksKey(s.group) {
 		return nil, errors.New(keyIsMissing)
 	}
-	log, err := history.Open(ctx, s.group, chatLog, nil)
+	log, err := history.Open(ctx, s.group, chat.LogName, nil)
 	switch {
 	case s.isMoving:
 	case err == nil:

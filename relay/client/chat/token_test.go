@@ -1,4 +1,4 @@
-package group
+package chat
 
 import (
 	"bytes"
@@ -25,15 +25,15 @@ func FuzzFindToken(f *testing.F) {
 	hidden := hideToken(author, token, []crypto.PublicKey{author.Public(), admin.Public()})
 	assert.Equal(f, "Aax97EuukQMbg9RNqaG1AmcPCWlcdFRIOYcl6Cc-a_Zn", hidden, "the example of chat.md")
 	for _, user := range []*crypto.Identity{author, admin} {
-		got, _ := findToken(user, author.Public(), &attachment{Ref: ref, Erase: hidden})
+		got, _ := findToken(user, author.Public(), &File{Ref: ref, Erase: hidden})
 		assert.Equal(f, token, got)
 	}
 	f.Add(hidden)
 	f.Add("")
 	f.Fuzz(func(t *testing.T, text string) {
-		_, found := findToken(member, author.Public(), &attachment{Ref: ref, Erase: text})
+		_, found := findToken(member, author.Public(), &File{Ref: ref, Erase: text})
 		assert.False(t, found, "it was not hidden for this member")
-		_, found = findToken(admin, member.Public(), &attachment{Ref: ref, Erase: text})
+		_, found = findToken(admin, member.Public(), &File{Ref: ref, Erase: text})
 		assert.False(t, found, "the member has copied it")
 	})
 }

@@ -1,4 +1,4 @@
-package group
+package chat
 
 import (
 	"crypto/subtle"
@@ -7,7 +7,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
 // This file implements spec chat.md, "Erasing a file".
@@ -17,13 +19,23 @@ const (
 	maxErasers   = 32
 )
 
-// describeFile describes a file that the user has just stored, so that whoever may delete its post can erase it too.
-func (s *session) describeFile(ref files.Ref, name, mediaType string) *attachment {
-	erasers := slices.Compact(append([]crypto.PublicKey{s.client.Key(), s.group.Owner()}, s.group.Admins()...))
-	return &attachment{
-		Ref: ref.String(), Name: name, Size: ref.Size(), Type: mediaType,
-		Erase: hideToken(s.identity, ref.Token(), erasers[:min(len(erasers), maxErasers)]),
+// HideToken returns the value of [File.Erase] for a file that a member has just stored. With it, the member, the group's owner
+// and its present admins can erase the file.
+func HideToken(group *client.Group, ref files.Ref) string {
+	author := extension.PartsOf(group).Identity
+	erasers := []crypto.PublicKey{author.Public()}
+	for _, key := range append([]crypto.PublicKey{group.Owner()}, group.Admins()...) {
+		if key != author.Public() && len(erasers) < maxErasers {
+			erasers = append(erasers, key)
+		}
 	}
+	return hideToken(author, ref.Token(), erasers)
+}
+
+// FindToken returns the token for [files.Erase] of a file that author has posted, if author has hidden it for the client's
+// identity. A file that was copied from somebody else's message yields none.
+func FindToken(c *client.Client, author crypto.PublicKey, file *File) (token files.Token, found bool) {
+	return findToken(extension.PartsOf(c).Identity, author, file)
 }
 
 // hideToken returns the text from which only the erasers can get a token.
@@ -39,9 +51,7 @@ func hideToken(author *crypto.Identity, token files.Token, erasers []crypto.Publ
 	return base64.RawURLEncoding.EncodeToString(hidden)
 }
 
-// findToken returns the token of a file that author has posted, if author has hidden it for the user. What was copied from
-// somebody else's post yields none.
-func findToken(user *crypto.Identity, author crypto.PublicKey, file *attachment) (token files.Token, found bool) {
+func findToken(user *crypto.Identity, author crypto.PublicKey, file *File) (token files.Token, found bool) {
 	ref, err := fileref.Parse(file.Ref)
 	if err != nil {
 		return files.Token{}, false

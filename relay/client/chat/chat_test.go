@@ -1,0 +1,63 @@
+package chat_test
+
+import (
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
+	"github.com/sotto-relay/sotto/relay/client/files"
+	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/relay/node"
+)
+
+func TestTheOwnerDeletesAMembersFile(t *testing.T) {
+	ctx := t.Context()
+	relay, err := node.New(node.Config{Identity: newIdentity(), Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer relay.Close()
+	ann := connect(ctx, relay)
+	defer ann.Close()
+	bot := connect(ctx, relay)
+	defer bot.Close()
+	group, err := ann.NewGroup(ctx)
+	require.NoError(t, err)
+	anns, err := chat.Open(ctx, ann, group, nil)
+	require.NoError(t, err)
+	require.NoError(t, group.Add(ctx, bot.Key()))
+	bots, err := chat.Open(ctx, bot, bot.Group(group.Owner(), group.ID()), &chat.Options{Name: "Bot"})
+	require.NoError(t, err)
+
+	_, err = bots.Post(ctx, strings.Repeat("a", chat.MaxSize))
+	require.ErrorIs(t, err, client.ErrTooLarge)
+	posted, err := bots.PostFile(ctx, strings.NewReader("content"), &files.Options{Name: "a.txt"})
+	require.NoError(t, err)
+	var m chat.Message
+	for m, err = range anns.Read(ctx, history.Cursor{}) {
+		break
+	}
+	require.NoError(t, err)
+	posted.Time = m.Time
+	posted.Cursor = m.Cursor
+	require.Equal(t, posted, m)
+
+	ref, err := files.ParseRef(m.File.Ref)
+	require.NoError(t, err)
+	file, err := files.Open(ctx, ann, ref)
+	require.NoError(t, err)
+	defer file.Close()
+	content, err := io.ReadAll(file)
+	require.NoError(t, err)
+	require.Equal(t, "content", string(content))
+
+	withoutToken := m
+	withoutToken.File = &chat.File{Ref: m.File.Ref}
+	require.ErrorIs(t, anns.Delete(ctx, withoutToken), chat.ErrFileKept)
+	require.NoError(t, anns.Delete(ctx, m))
+	_, err = files.Open(ctx, ann, ref)
+	require.ErrorIs(t, err, files.ErrNotFound)
+}

@@ -1,0 +1,85 @@
+// The messages of a chat (spec chat.md).
+
+import { utf8 } from '../bytes.js';
+import type { Key } from '../crypto/identity.js';
+import { SottoError } from '../errors.js';
+import { parseRef } from '../files/ref.js';
+import type { Entry } from '../history/index.js';
+import { parseItem } from './item.js';
+import { mostHiddenCharacters } from './token.js';
+
+/** How many items of an entry readers take, and how many bytes of each. */
+const maxItems = 100;
+const maxSize = 32 << 10;
+
+/** A stored file that is attached to a message. */
+export interface ChatFile {
+  /** For `openFile`. */
+  ref: string;
+  /** Do not use it as a path without checking it. */
+  name: string;
+  /** In bytes. A download cannot exceed it. */
+  size: number;
+  /** A media type, or empty. */
+  type: string;
+  /** The result of `hideToken`. */
+  erase?: string | undefined;
+}
+
+/**
+ * An item of a chat. One with neither a text nor a file is an introduction, which only gives the names.
+ * Only `from` is authenticated: a member can choose any name, title and description of a file.
+ */
+export interface Message {
+  /** That of its entry, which may have further messages. */
+  id: string;
+  from: Key;
+  /** By the author's clock. */
+  time: Date;
+  /** What the author calls itself. It is undefined for an item in another format, which becomes a text. */
+  name: string | undefined;
+  /** What the author calls the group, or empty. */
+  title: string;
+  /** Plain text, which may be empty if there is a file. */
+  text: string;
+  file: ChatFile | undefined;
+}
+
+/** Returns the item for `log.append`. It throws `too-large` beyond the 32 KiB that readers take. */
+export function encodeMessage(
+  { name = '', title = '', text, file }: Partial<Pick<Message, 'name' | 'title' | 'text' | 'file'>>,
+): string {
+  const placeholder = file && `[File: ${file.name}]`; // for readers that know no files
+  const item = JSON.stringify({ name, title, text: text || placeholder, file });
+  if (utf8(item).length > maxSize) {
+    throw new SottoError('too-large', `a chat message may have ${maxSize} bytes; post a longer text as a file`);
+  }
+  return item;
+}
+
+/** Returns the messages of an entry, including introductions. */
+export function messagesOf({ id, from, time, items }: Entry): Message[] {
+  return items.slice(0, maxItems).map((item) => {
+    const fields = parseItem(new TextDecoder().decode(item.subarray(0, maxSize)));
+    const file = readFile(fields.file);
+    const text = textOf(fields.text);
+    const isPlaceholder = file !== undefined && text.startsWith('[File: ') && text.endsWith(']');
+    return { id, from, time, name: fields.name as string | undefined, title: textOf(fields.title), text: isPlaceholder ? '' : text, file };
+  });
+}
+
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : '';
+}
+
+function readFile(value: unknown): ChatFile | undefined {
+  const { ref, name, type, erase } = (value ?? {}) as Record<string, unknown>;
+  if (typeof ref !== 'string') return undefined;
+  try {
+    const parsed = parseRef(ref);
+    const hidden = typeof erase === 'string' && erase.length <= mostHiddenCharacters ? erase : undefined;
+    return { ref: String(parsed), name: textOf(name), size: parsed.size, type: textOf(type), erase: hidden };
+  } catch {
+    return undefined; // the item's text stands in for it
+  }
+}

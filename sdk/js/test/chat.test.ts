@@ -1,0 +1,86 @@
+// The messenger's chat format (spec chat.md).
+
+import assert from 'node:assert/strict';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { after, before, test } from 'node:test';
+import { utf8 } from '../src/bytes.js';
+import { chatLog, encodeMessage, type Message, messagesOf, openChat } from '../src/chat/index.js';
+import { openFile } from '../src/files/index.js';
+import { type Entry, openLog } from '../src/history/index.js';
+import { Identity, type Letter } from '../src/index.js';
+import { Links } from '../src/links/index.js';
+import { closeClients, idleClient, newClient, next, type Relay, scratch, startRelay } from './relay.js';
+import { seeded } from './seeded.js';
+import { cases, root } from './vectors.js';
+
+let relay: Relay;
+before(async () => void (relay = await startRelay(['--data', scratch()])));
+after(() => closeClients().then(() => relay.stop()));
+
+const vectors = cases('relay/client/chat/testdata/items.json');
+
+function parse(item: Uint8Array): Pick<Message, 'name' | 'title' | 'text' | 'file'> {
+  const { name = '', title, text, file } = messagesOf({ items: [item] } as Entry)[0]!;
+  return { name, title, text, file };
+}
+
+test('items are read and written as in Go', () => {
+  for (const { why, item, isCanonical, message } of vectors) {
+    assert.deepEqual(parse(utf8(item)), { file: undefined, ...message }, why);
+    if (isCanonical) assert.equal(encodeMessage(message), item, why);
+  }
+});
+
+test('a damaged item yields a message that survives being written again', (t) => {
+  const below = seeded(t);
+  for (let run = 0; run < 2000; run++) {
+    const item = utf8(vectors[below(vectors.length)]!.item);
+    item[below(item.length)] = below(256);
+    const message = parse(item);
+    assert.deepEqual(parse(utf8(encodeMessage(message))), message);
+  }
+});
+
+test('the owner deletes a member’s file', async () => {
+  const [ann, bot] = [await newClient(relay), await newClient(relay)];
+  const group = await ann.createGroup();
+  const anns = await openChat(ann, group, { title: 'Team' });
+  await ann.invite(group, bot.key);
+  const bots = await openChat(bot, bot.group(group.name), { name: 'Bot' });
+  await assert.rejects(bots.post('a'.repeat(32 << 10)), { code: 'too-large' });
+  const { id } = await bots.postFile(new File(['content'], 'a.txt'));
+  const m = (await anns.read().next()).value!;
+  assert.deepEqual([m.id, m.from, m.name, m.title, m.text, m.file!.name], [id, bot.key, 'Bot', 'Team', '', 'a.txt']);
+  assert.equal(await (await (await openFile(ann, m.file!.ref)).blob()).text(), 'content');
+  assert.equal(await anns.delete({ ...m, file: { ...m.file!, erase: undefined } }), false);
+  assert.equal(await anns.delete(m), true);
+  await assert.rejects(openFile(ann, m.file!.ref), { code: 'not-found' });
+});
+
+test('the bot of the guide answers in a group and in a chat between two', async (t) => {
+  const guide = readFileSync(new URL('docs/history.md', root), 'utf8').split('## Write a bot')[1]!;
+  const code = /```js\n([^]*?)```/.exec(guide)![1]!.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'");
+  const program = new URL('guidebot.mjs', import.meta.url);
+  writeFileSync(program, `${code}export { pingBot };`);
+  t.after(() => rmSync(program));
+  const { pingBot } = await import(program.href);
+
+  const ann = idleClient(relay, { identity: await Identity.generate() });
+  const links = new Links(ann);
+  await ann.connect();
+  const group = await ann.createGroup();
+  const room = await openChat(ann, group, { name: 'Ann' });
+  const bot = idleClient(relay, { identity: await Identity.generate() });
+  const ended = assert.rejects(pingBot(bot, (await links.create(group)).url), { code: 'not-in-room' });
+  for await (const entry of (await openLog(ann, group, chatLog)).read()) if (entry.from === bot.key) break;
+  await room.post('ping');
+  const said: string[] = [];
+  for await (const m of room.read(room.end)) if (said.push(`${m.name}: ${m.text}`) === 2) break;
+  assert.deepEqual(said, ['Ann: ping', 'Bot: pong, Ann']);
+
+  const answers = next<Letter>((f) => ann.on('message', f));
+  await ann.send(bot.key, 'ping');
+  assert.equal((await answers)[0]!.text, 'pong');
+  await ann.expel(group, bot.key);
+  await ended;
+});
