@@ -5,7 +5,7 @@ import { type Invitation, invite } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
 import { announce, button, copyButton, copyRow, h } from '../dom.js';
 import { time } from '../text.js';
-import { addPeer, codeFragment, explainPairing, OwnName, purpose } from './pairing.js';
+import { addPeer, codeFragment, explainPairing, type OwnName, purpose } from './pairing.js';
 import { qr } from './qr.js';
 
 export class InvitationView {
@@ -14,21 +14,18 @@ export class InvitationView {
   private readonly command = h('div', { class: 'stack' });
   private readonly status = h('p', { class: 'muted small', role: 'status' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
-  private readonly name: OwnName;
   /** Set while the view is shown. */
   private current: { client: Client; stop: AbortController; expires?: number } | undefined;
 
-  constructor(private readonly app: App) {
-    this.name = new OwnName(app, 'invite-name');
-    this.element = h('section', { class: 'card stack' },
-      h('h2', {}, 'Invite someone to chat'), this.offer, this.problem, this.name.element, this.status, this.command,
+  constructor(private readonly app: App, private readonly name: OwnName) {
+    this.element = h('section', { class: 'card stack', id: 'invite' },
+      h('h2', {}, 'Invite someone to chat'), this.offer, this.problem, this.status, this.command,
       button('New code', () => this.renew(), { class: 'quiet' }));
     app.watch({ link: () => (this.current === undefined || this.current.client === app.client ? this.drawStatus() : void this.renew()) });
   }
 
   show(): void {
     if (this.current !== undefined) return;
-    this.name.refresh();
     void this.renew();
   }
 

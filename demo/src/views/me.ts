@@ -1,10 +1,13 @@
-// Who we are, for others to find us.
+// The user's name, devices and settings, and how others can find the user.
 
 import { fingerprint, formatPairing } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { copyRow, h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
+import { DevicesCard } from './devices.js';
 import { InvitationView } from './invitation.js';
+import { NewDeviceView } from './newdevice.js';
+import { OwnName } from './pairing.js';
 import { PersistenceCard } from './persistence.js';
 import { qr } from './qr.js';
 import { notificationsCard, RecoveryCard } from './settings.js';
@@ -12,7 +15,11 @@ import { notificationsCard, RecoveryCard } from './settings.js';
 export class MeView {
   readonly title = 'Me';
   readonly icon = 'me';
-  readonly element: HTMLElement;
+  readonly element = h('div', {});
+  private readonly cards: HTMLElement;
+  private readonly name: OwnName;
+  private readonly devices: DevicesCard;
+  private readonly newDevice: NewDeviceView;
   private readonly invitation: InvitationView;
   private readonly recovery: RecoveryCard;
   private readonly code = h('div', { class: 'qr', id: 'link-qr' });
@@ -22,12 +29,18 @@ export class MeView {
   constructor(private readonly app: App, notifier: Notifier) {
     const words = h('strong', { class: 'words' }, '…');
     void fingerprint(app.key).then((w) => (words.textContent = w));
-    this.invitation = new InvitationView(app);
-    this.recovery = new RecoveryCard(app, notifier);
-    this.element = h('div', { class: 'columns' },
+    this.name = new OwnName(app, 'invite-name');
+    this.devices = new DevicesCard(app);
+    this.newDevice = new NewDeviceView(app, notifier);
+    this.invitation = new InvitationView(app, this.name);
+    this.recovery = new RecoveryCard(app);
+    this.cards = h('div', { class: 'columns' },
       h('h1', {}, 'Me'),
-      h('div', { class: 'stack' }, notificationsCard(notifier), this.invitation.element),
       h('div', { class: 'stack' },
+        h('section', { class: 'card' }, this.name.element),
+        this.devices.element, notificationsCard(notifier), this.recovery.element),
+      h('div', { class: 'stack' },
+        this.invitation.element,
         h('section', { class: 'card stack' },
           h('h2', {}, 'If they are offline'),
           h('p', { class: 'muted small' }, 'Send them this link, which does not expire. It contains your public key and the relay’s, and nothing secret.'),
@@ -40,21 +53,42 @@ export class MeView {
           copyRow('Key', h('output', { class: 'mono', id: 'my-key' }, app.key), 'key'),
           h('p', {}, 'Fingerprint, for your contacts to verify: ', words),
         ),
-        this.recovery.element,
         new PersistenceCard(app).element,
       ),
     );
-    app.watch({ link: () => void this.draw() });
+    app.watch({ link: () => void this.draw(), groups: () => this.followName() });
     void this.draw();
   }
 
-  show(): void {
+  /** `rest` is `link` or `device=CODE` for the form of a new device, or the id of a card to scroll to. */
+  show(rest: string): void {
+    const code = /^device=(.*)$/.exec(rest)?.[1];
+    const page = rest === 'link' || code !== undefined ? this.newDevice.element : this.cards;
+    if (this.element.firstElementChild !== page) {
+      this.hide();
+      this.element.replaceChildren(page);
+      this.element.parentElement?.scrollTo(0, 0);
+    }
+    if (code !== undefined) {
+      history.replaceState(null, '', '#/me/link');
+      this.newDevice.prefill(code);
+    }
+    if (page !== this.cards) return;
+    this.followName();
     this.invitation.show();
+    if (rest !== '') document.getElementById(rest)?.scrollIntoView();
   }
 
   hide(): void {
+    this.devices.hide();
+    this.newDevice.hide();
     this.invitation.hide();
     this.recovery.hide();
+  }
+
+  /** The name can change elsewhere in the page, and on another device. */
+  private followName(): void {
+    if (document.activeElement !== this.name.input) this.name.refresh();
   }
 
   private async draw(): Promise<void> {

@@ -1,10 +1,11 @@
 // The cards under “Me” for notifications and for the recovery key.
 
-import { formatRecoveryKey, parseRecoveryKey } from '../../../sdk/js/src/index.js';
+import { formatRecoveryKey } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { button, copyRow, h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
-import { sentenceOf, shortKey } from '../text.js';
+import { sentenceOf } from '../text.js';
+import { sharingCost } from './devices.js';
 
 const noPush = 'This relay sends no notifications. Its operator can start it with --push-contact, or set node.Config.Push.';
 
@@ -36,45 +37,35 @@ export function notificationsCard(notifier: Notifier): HTMLElement {
 export class RecoveryCard {
   readonly element: HTMLElement;
   private readonly shown = h('div', { class: 'stack' });
-  private readonly text = h('input', { id: 'recovery', required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
 
-  constructor(private readonly app: App, private readonly notifier: Notifier) {
-    this.element = h('section', { class: 'card stack' }, h('h2', {}, 'Recovery key'),
+  constructor(private readonly app: App) {
+    this.element = h('section', { class: 'card stack', id: 'recovery' }, h('h2', {}, 'Recovery key'),
       h('p', { class: 'muted small' }, app.identity.extractable
-        ? 'It brings back your address and your groups in another browser, but no contacts or their messages. Whoever has it can be you, so keep it secret.'
+        ? 'If you lose this device, the key brings your name, contacts, groups and chats to another browser. ' +
+          'Several can be connected at once. Whoever has the key can be you, so keep it secret.'
         : 'This identity was made before there were recovery keys, and cannot be exported. If you clear the browser’s data, you lose it for good.'),
-      this.shown,
-      h('details', {}, h('summary', {}, 'Restore an identity'), h('form', { class: 'stack', submit: (e: Event) => this.restore(e) },
-        h('label', { for: 'recovery' }, 'Saved recovery key'), this.text, this.problem, h('button', { class: 'quiet' }, 'Restore'))));
+      this.shown, this.problem,
+      h('a', { class: 'small', href: '#/me/link' }, 'Enter a saved recovery key'));
     this.hide();
   }
 
   hide(): void {
-    this.text.value = '';
-    this.shown.replaceChildren(...(this.app.identity.extractable ? [button('Show my recovery key', () => this.show(), { class: 'quiet' })] : []));
+    const { identity, isShared } = this.app;
+    this.problem.textContent = '';
+    this.shown.replaceChildren();
+    if (!identity.extractable) return;
+    this.shown.append(button('Show my recovery key', () => this.show(), { class: 'quiet' }));
+    if (!isShared) this.shown.append(h('p', { class: 'muted small' }, sharingCost));
   }
 
   private async show(): Promise<void> {
-    const key = await formatRecoveryKey(this.app.identity);
-    const save = h('a', { class: 'button quiet', href: `data:text/plain,${key}%0A`, download: 'sotto-recovery-key.txt' }, 'Save as a file');
-    this.shown.replaceChildren(copyRow('Your recovery key', h('output', { class: 'mono', id: 'recovery-key' }, key), 'recovery key'), save);
-    save.focus();
-  }
-
-  private async restore(e: Event): Promise<void> {
-    e.preventDefault();
-    const { app } = this;
     try {
-      const identity = await parseRecoveryKey(this.text.value, { extractable: true });
-      if (identity.key === app.key) throw new Error('this browser already has that identity');
-      const loss = app.identity.extractable ? 'Without its own recovery key, you lose it' : 'It has no recovery key, so you lose it';
-      if (!confirm(`Replace this browser’s identity, ${shortKey(app.key)}? ${loss} for good, with its chats and groups.\n\n` +
-        `Only one browser at a time can be connected as ${shortKey(identity.key)}.`)) return;
-      await this.notifier.turn(false);
-      await app.become(identity);
-      history.replaceState(null, '', '#/groups');
-      location.reload();
+      const key = await formatRecoveryKey(this.app.identity);
+      await this.app.share();
+      const save = h('a', { class: 'button quiet', href: `data:text/plain,${key}%0A`, download: 'sotto-recovery-key.txt' }, 'Save as a file');
+      this.shown.replaceChildren(copyRow('Your recovery key', h('output', { class: 'mono', id: 'recovery-key' }, key), 'recovery key'), save);
+      save.focus();
     } catch (err) {
       this.problem.textContent = sentenceOf(err);
     }

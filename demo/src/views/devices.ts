@@ -1,0 +1,93 @@
+// The card under “Me” with which this device gives its identity to a new one. See newdevice.ts for the other side.
+
+import { type Offer, offerIdentity, type Question, UnconfirmedError } from '../../../sdk/js/src/pairing/index.js';
+import type { App } from '../app.js';
+import { button, copyButton, h } from '../dom.js';
+import { sentenceOf, time } from '../text.js';
+import { qr } from './qr.js';
+import { compareWords } from './question.js';
+
+/** The start of the fragment of a link that carries a device code. */
+export const deviceFragment = '#device=';
+
+/** What it costs to link a device, or to take the recovery key. */
+export const sharingCost = 'From then on, whoever gets hold of one of your devices or your recovery key can also read ' +
+  'your earlier messages, as far as the relay still has them or somebody has recorded them.';
+
+const unexportable = 'This identity cannot be linked to another device. An early version of this page made it with a key ' +
+  'that the browser never hands out.';
+
+export class DevicesCard {
+  readonly element: HTMLElement;
+  private readonly step = h('div', { class: 'stack' });
+  private readonly outcome = h('p', { class: 'small outcome', id: 'device-outcome', role: 'status' });
+  private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly start = button('Link a device', () => this.link(), { class: 'primary' });
+  private offering: AbortController | undefined;
+
+  constructor(private readonly app: App) {
+    this.element = h('section', { class: 'card stack', id: 'devices' },
+      h('h2', {}, 'Your devices'), this.step, this.outcome, this.problem,
+      h('a', { class: 'small', href: '#/me/link' }, 'I already use sotto on another device'));
+    this.hide();
+  }
+
+  /** Cancels the code. */
+  hide(): void {
+    this.offering?.abort();
+    this.offering = undefined;
+    this.outcome.textContent = '';
+    this.problem.textContent = '';
+    if (!this.app.identity.extractable) return this.step.replaceChildren(h('p', { class: 'muted small' }, unexportable));
+    this.step.replaceChildren(
+      h('p', { class: 'muted small' }, 'Have the same chats, contacts and groups on your phone and your laptop.'), this.start);
+  }
+
+  private async link(): Promise<void> {
+    const { app } = this;
+    this.hide();
+    const offering = new AbortController();
+    this.offering = offering;
+    let handover: Promise<void>;
+    const confirm = async (question: Question): Promise<boolean> => {
+      if (!(await compareWords(this.step, question))) return false;
+      await app.share(handover);
+      return true;
+    };
+    try {
+      if (!app.client.connected) throw new Error('there is no connection to the relay; try again when it is back');
+      const offer = offerIdentity(app.client, { confirm, relay: app.url, channels: app.channels });
+      handover = offer.handOver(offering.signal);
+      this.drawOffer(offer);
+      await handover;
+      this.finish(this.outcome, 'The other device is linked.');
+    } catch (err) {
+      if (!offering.signal.aborted || err instanceof UnconfirmedError) this.finish(this.problem, sentenceOf(err));
+    }
+  }
+
+  private finish(place: HTMLElement, text: string): void {
+    this.hide();
+    place.textContent = text;
+    if (document.activeElement === document.body) this.start.focus({ preventScroll: true });
+  }
+
+  private drawOffer(offer: Offer): void {
+    const code = String(offer.code);
+    const [words, relay] = code.split('@');
+    const link = `${location.origin}${location.pathname}${deviceFragment}${code.replaceAll('%', '%25')}`;
+    const copy = copyButton('device code', () => code);
+    this.step.replaceChildren(
+      h('p', { class: 'small' }, 'Scan this with your new device. Or open this page there, choose ' +
+        '“I already use sotto on another device”, and enter the code. Show it to nobody else.'),
+      h('div', { class: 'qr', id: 'device-qr' }, qr(link, 'QR code that opens this page with the device code')),
+      h('div', { class: 'copy-row' },
+        h('output', { id: 'device-code', 'aria-label': 'Device code' },
+          h('strong', {}, words), h('span', { class: 'mono muted' }, `@${relay}`)),
+        copy),
+      h('p', { class: 'muted small' }, `The code allows one attempt until ${time(offer.expires)}. ${sharingCost}`),
+      button('Cancel', () => this.finish(this.outcome, ''), { class: 'quiet' }));
+    copy.focus({ preventScroll: true });
+    this.step.scrollIntoView({ block: 'nearest' });
+  }
+}

@@ -1,0 +1,148 @@
+// The form with which this browser takes over the identity of another device, by its code or by the recovery key.
+
+import { Client, Identity, MemoryStorage, parseRecoveryKey } from '../../../sdk/js/src/index.js';
+import { type Code, parseCode, PurposeError, receiveIdentity } from '../../../sdk/js/src/pairing/index.js';
+import type { App } from '../app.js';
+import { h } from '../dom.js';
+import type { Notifier } from '../notifier.js';
+import { probablySameRelay } from '../relays.js';
+import { sentenceOf } from '../text.js';
+import { deviceFragment } from './devices.js';
+import { codeIn, purpose as contactPurpose } from './pairing.js';
+import { ask, compareWords, showProgress } from './question.js';
+
+const connectTimeout = 15_000; // in ms
+
+const isForContacts = 'this code is for adding a contact; for a device code, choose “Link a device” on the other device';
+
+export class NewDeviceView {
+  readonly element: HTMLElement;
+  private readonly text = h('input', {
+    id: 'link-text', required: true, autocomplete: 'off', autocapitalize: 'off', autocorrect: 'off', spellcheck: 'false',
+  });
+  private readonly next = h('button', { class: 'primary' }, 'Continue');
+  private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly step = h('div', { class: 'stack' });
+  private readonly form: HTMLElement;
+  private working: AbortController | undefined;
+
+  constructor(private readonly app: App, private readonly notifier: Notifier) {
+    this.form = h('form', { class: 'stack', submit: (e: Event) => this.submit(e) },
+      h('p', { class: 'small' }, 'On the device that you already use, choose “Link a device” under “Me”, and enter its code here. ' +
+        'If you do not have it with you, enter your recovery key.'),
+      h('label', { for: 'link-text' }, 'Device code or recovery key'), this.text, this.problem, this.next);
+    this.element = h('section', { class: 'card stack', id: 'new-device' },
+      h('h1', {}, 'Link this device'), this.form, this.step, h('a', { class: 'small', href: '#/me' }, 'Back to your settings'));
+  }
+
+  /** A link only fills in the form. */
+  prefill(code: string): void {
+    this.hide();
+    this.text.value = code.replaceAll('%25', '%');
+    this.next.focus();
+  }
+
+  hide(): void {
+    this.working?.abort();
+    this.text.value = '';
+    this.problem.textContent = '';
+  }
+
+  private async submit(e: Event): Promise<void> {
+    e.preventDefault();
+    if (this.working !== undefined) return;
+    this.working = new AbortController();
+    const { signal } = this.working;
+    const text = this.text.value;
+    this.problem.textContent = '';
+    try {
+      const isLinked = await (/recovery/i.test(text.split('@')[0]!) ? this.restore(text, signal) : this.redeem(text, signal));
+      if (isLinked) {
+        history.replaceState(null, '', '#/chats');
+        return location.reload();
+      }
+    } catch (err) {
+      if (!signal.aborted) this.problem.textContent = explain(err);
+    }
+    this.working = undefined;
+    this.step.replaceChildren();
+    this.form.hidden = false;
+    if (!signal.aborted) this.text.focus();
+  }
+
+  private async restore(text: string, signal: AbortSignal): Promise<boolean> {
+    const identity = await parseRecoveryKey(text, { extractable: true });
+    if (identity.key === this.app.key) throw new Error('this browser already has that identity');
+    if (!(await this.mayReplace(signal))) return false;
+    await this.adopt(identity, this.app.url);
+    return true;
+  }
+
+  private async redeem(text: string, signal: AbortSignal): Promise<boolean> {
+    const code = readCode(text);
+    if (!(await this.mayReplace(signal))) return false;
+    showProgress(this.step, 'Looking for the other device…');
+    const url = this.relayOf(code);
+    const token = await this.app.tokens.get(url);
+    // The page's own client may be refused by the relay, and ends before the other device has been told of the success.
+    const client = new Client({ url, identity: await Identity.generate(), storage: new MemoryStorage(), token: () => token });
+    try {
+      await client.connect(AbortSignal.any([signal, AbortSignal.timeout(connectTimeout)]));
+      await receiveIdentity(client, code, {
+        confirm: (question) => compareWords(this.step, question),
+        store: (identity) => this.adopt(identity, url),
+        extractable: true,
+        signal,
+      });
+      return true;
+    } finally {
+      await client.close();
+    }
+  }
+
+  /** A relay that the page may not use can still be another address of the selected one. */
+  private relayOf({ relay }: Code): string {
+    const { allowed, url } = this.app;
+    if (relay === undefined || probablySameRelay(relay, url)) return url;
+    return allowed.urls.find((other) => probablySameRelay(other, relay)) ?? url;
+  }
+
+  private async mayReplace(signal: AbortSignal): Promise<boolean> {
+    const { book, groups, invites, identity } = this.app;
+    this.form.hidden = true;
+    const count = book.list().length + book.unreadable.size + groups.list().length + groups.unreadable.size + invites.pending.length;
+    if (count === 0) return true;
+    const loss = identity.extractable
+      ? 'Unless you have them on another device, or have saved this browser’s recovery key, you lose them for good.'
+      : 'It has no recovery key, so you lose them for good.';
+    const body = h('p', {}, `This browser has an identity of its own, with chats or groups. ${loss}`);
+    return ask(this.step, 'Replace what this browser has?', [body], 'Replace', signal);
+  }
+
+  private async adopt(identity: Identity, url: string): Promise<void> {
+    const { app } = this;
+    showProgress(this.step, 'Setting up this device…');
+    if (identity.key !== app.key) await this.notifier.turn(false);
+    if (url !== app.url) await app.useRelay(url);
+    await app.become(identity);
+  }
+}
+
+function readCode(text: string): Code {
+  const [, linked] = text.split(deviceFragment);
+  if (linked !== undefined) return parseCode(linked.replaceAll('%25', '%'));
+  const code = codeIn(text);
+  if (code === undefined) {
+    throw new Error('enter a device code, such as 4821-harbor-corn, or a recovery key, which begins with sotto-recovery');
+  }
+  if (code !== text) throw new Error(isForContacts);
+  return parseCode(code);
+}
+
+function explain(err: unknown): string {
+  if (err instanceof PurposeError) {
+    return sentenceOf(err.purpose === contactPurpose ? isForContacts : 'this code is not for linking a device');
+  }
+  if ((err as Error).name === 'TimeoutError') return 'The relay does not answer. Check your connection, and try again.';
+  return sentenceOf(err);
+}
