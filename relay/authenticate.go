@@ -297,13 +297,18 @@ func (a *authentication) apply(permit *Permit) *Refusal {
 	if !permit.Expires.IsZero() && a.port.ctx.Err() == nil {
 		a.expiry = time.AfterFunc(time.Until(permit.Expires), func() { a.port.End(permit.ending(errExpired)) })
 	}
-	if old := a.permit.Load(); old != nil && (old.guest.Stage == guests.Applicant) != (permit.guest.Stage == guests.Applicant) {
+	if old := a.permit.Load(); old != nil && changesRestriction(old.guest.Stage, permit.guest.Stage) {
 		return errLoginAgain // the session keeps its permit until it has ended
 	}
 	if old := a.permit.Swap(permit); old != nil && !(permit.Topics.keepsSubscriptions(old.Topics) && permit.Groups.keeps(old.Groups)) {
 		return permit.ending(errNarrowed)
 	}
 	return nil
+}
+
+// changesRestriction reports whether a session needs other rules than those that its dialect has chosen at the login.
+func changesRestriction(from, to guests.Stage) bool {
+	return from != to && (from.IsRestricted() || to.IsRestricted())
 }
 
 // ending returns how a session ends when the terms of its permit no longer hold. A client takes the usual refusal as

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
@@ -110,7 +111,7 @@ func (d *guestDoor) hook(in invitation) authenticator {
 		if err == nil || !c.Invited || !isRejection(AsRefusal(err)) {
 			return permit, err
 		}
-		permit, guestErr := d.admit(ctx, key, in.passID)
+		permit, guestErr := d.admitInvited(ctx, key, in)
 		if guestErr == guests.ErrStranger || c.Token != "" && isGuestRefusal(guestErr) {
 			return Permit{}, err
 		}
@@ -134,6 +135,13 @@ func guestRefusal(err error) error {
 		return &Refusal{Code: CodeStorageFull, Reason: "the relay has no room to store another guest"}
 	}
 	return &Refusal{Code: CodeOverloaded, Close: transport.CloseTryLater, Reason: "the relay cannot check its guests now", Err: err}
+}
+
+func (d *guestDoor) admitInvited(ctx context.Context, key guests.Key, in invitation) (Permit, error) {
+	if number := passwire.DeviceNumber(in.pass); number != 0 {
+		return d.admitNewDevice(ctx, key, number)
+	}
+	return d.admit(ctx, key, in.passID)
 }
 
 // admit returns the permit of a key that may have presented the pass with an ID. A guest needs no pass.
@@ -273,7 +281,7 @@ func (d *guestDoor) recheckApplicants() {
 		select {
 		case <-time.After(applicantGrace):
 			d.applicantsDue.Store(false)
-			d.recheck(func(stage guests.Stage, _ Address) bool { return stage == guests.Applicant })
+			d.recheck(func(stage guests.Stage, _ Address) bool { return stage.IsRestricted() })
 		case <-d.server.tasks.Closed():
 		}
 	})

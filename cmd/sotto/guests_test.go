@@ -49,7 +49,10 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 
 	laptop := &member{t: t, env: environment{"SOTTO_IDENTITY": filepath.Join(t.TempDir(), "identity"), "SOTTO_RELAY": r.url}}
 	assert.Contains(t, laptop.exits(1, "device join --yes 4821-harbor-corn").errOut, "sotto device recovery-key")
-	require.Zero(t, sottoIn(t, bob.runs("device recovery-key").out, laptop.env, "device", "restore").code)
+	assert.Contains(t, laptop.exits(1, "device join --yes 482193745-harbor-corn").errOut, "device code is unknown")
+	linking, code := offerLink(t, bob.env)
+	assert.NotContains(t, laptop.runs("device join --yes", code).errOut, "token")
+	linking.exits(0)
 	assert.Contains(t, laptop.runs("read team --last 1").out, "hello")
 
 	manage := func(code int, args ...string) result {

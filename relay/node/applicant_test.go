@@ -32,10 +32,12 @@ type rawApplicant struct {
 	sent int
 }
 
-func (h *home) rawApplicant(link *client.Link) *rawApplicant {
+func (h *home) rawApplicant(link *client.Link) *rawApplicant { return h.rawSession(link.Pass()) }
+
+func (h *home) rawSession(pass string) *rawApplicant {
 	conn, err := h.node.Dialer("brep")(h.t.Context())
 	require.NoError(h.t, err)
-	c, err := brepconn.Connect(h.t.Context(), conn, &brepconn.ClientOptions{Identity: testenv.Identity(h.t), Token: link.Pass()})
+	c, err := brepconn.Connect(h.t.Context(), conn, &brepconn.ClientOptions{Identity: testenv.Identity(h.t), Token: pass})
 	require.NoError(h.t, err)
 	h.t.Cleanup(func() { _ = c.Close() })
 	return &rawApplicant{t: h.t, conn: c}
@@ -94,7 +96,7 @@ func literalVerbs(t *testing.T) (verbs []string) {
 
 func TestAPassAllowsOnlyAskingToJoin(t *testing.T) {
 	verbs := append(literalVerbs(t), logs.GetLastingVerb, logs.GroupsVerb, logs.LeaveVerb, logs.RoomVerb, pushwire.PutVerb,
-		recordwire.ListVerb, recordwire.PutVerb, passwire.PutVerb, passwire.AddGuestVerb)
+		recordwire.ListVerb, recordwire.PutVerb, passwire.PutVerb, passwire.AddGuestVerb, passwire.PutDeviceVerb)
 	inHome(t, func(t *testing.T, h *home) {
 		link, maker := h.link(h.group, client.LinkOptions{}), h.ann.Key()
 		require.NoError(t, h.ann.Close())

@@ -83,7 +83,7 @@ export class NewDeviceView {
     if (!(await this.mayReplace(signal))) return false;
     showProgress(this.step, 'Looking for the other device…');
     const url = this.relayOf(code);
-    const token = await this.app.tokens.get(url);
+    const token = code.pass ?? await this.app.tokens.get(url);
     // The page's own client may be refused by the relay, and ends before the other device has been told of the success.
     const client = new Client({ url, identity: await Identity.generate(), storage: new MemoryStorage(), token: () => token });
     try {

@@ -49,6 +49,9 @@ type Offer struct{ invitation *Invitation }
 
 // OfferIdentity makes a code that links a new device to the identity of c. It does not use the network: show the code, and
 // call [Offer.HandOver] at once. o may be nil, and its Purpose must be empty.
+//
+// If c is connected to a private relay that admits guests, the code has a longer number, and a [Code.Pass] that works for the
+// first ten minutes of HandOver.
 func OfferIdentity(c *client.Client, o *Options) (*Offer, error) {
 	o, err := deviceOptions(o)
 	if err != nil {
@@ -57,6 +60,9 @@ func OfferIdentity(c *client.Client, o *Options) (*Offer, error) {
 	invitation, err := Invite(c, o)
 	if err != nil {
 		return nil, err
+	}
+	if canRegisterPass(c) {
+		invitation.side.code.number = newPassNumber()
 	}
 	return &Offer{invitation}, nil
 }
@@ -74,11 +80,18 @@ func (o *Offer) HandOver(ctx context.Context, confirm Confirm) error {
 	if confirm == nil {
 		return errors.New("pairing: HandOver requires a function that asks the user")
 	}
-	ch, err := o.invitation.Wait(ctx)
+	if o.invitation.used.Swap(true) {
+		return errors.New("pairing: HandOver may be called only once; call OfferIdentity for a new code")
+	}
+	side := o.invitation.side
+	defer side.withdrawPass(ctx)
+	if err := side.registerPass(ctx); err != nil {
+		return err
+	}
+	ch, err := side.run(ctx)
 	if err != nil {
 		return err
 	}
-	side := o.invitation.side
 	id := extension.PartsOf(side.client).Identity
 	return runHandover(ctx, ch, func(ctx context.Context, h *handover) error {
 		if err := h.ask(ctx, confirm, Question{Words: side.words, Warning: offerWarning, Identity: id.Public()}); err != nil {
@@ -109,8 +122,10 @@ func unconfirmed(cause error) error {
 // the identity, which must be saved durably before store returns nil. It returns nil if store did, even if the old device can
 // no longer be told. Ask before the call whether an existing identity may be replaced.
 //
-// c must be connected to the relay of the code with another identity, usually a temporary one. o may be nil, and its Purpose
-// must be empty. It fails with [ErrDeclined], [ErrPeerDeclined], the error of confirm or store, or as [Join] does.
+// c must be connected to the relay of the code with another identity, usually a temporary one; see [Code.Pass] if the relay is
+// private. o may be nil, and its Purpose must be empty.
+//
+// It fails with [ErrDeclined], [ErrPeerDeclined], the error of confirm or store, or as [Join] does.
 func ReceiveIdentity(
 	ctx context.Context, c *client.Client, code Code, confirm Confirm, store func(*crypto.Identity) error, o *Options,
 ) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -62,7 +63,7 @@ func (s *side) run(ctx context.Context) (*channel.Channel, error) {
 
 // round meets one peer. It fails with errNoPartner if another round should follow.
 func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, error) {
-	service := fmt.Sprintf("sotto/pair/1/%d", s.code.number)
+	service := passwire.MeetingName(s.code.number)
 	listener, peer, err := s.search(ctx, mux, service)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package brep
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
@@ -37,7 +38,7 @@ var (
 )
 
 // claimAsUserOrGuest is Port.Claim for a client that may be a guest, or have a pass as its token.
-func (s *session) claimAsUserOrGuest(claim relay.Claim) error {
+func (s *session) claimAsUserOrGuest(ctx context.Context, claim relay.Claim) error {
 	server, conn := host.Of(s.port)
 	connectionToken, _ := s.port.Info().Value(transport.TokenKey).(string)
 	var pass, passID string
@@ -46,6 +47,9 @@ func (s *session) claimAsUserOrGuest(claim relay.Claim) error {
 	}
 	if server.Guests != nil && !claim.Weak {
 		conn.AdmitGuests(pass, passID)
+		if number := passwire.DeviceNumber(pass); number != 0 {
+			server.Guests.AwaitDevicePass(ctx, number)
+		}
 		if pass != "" || server.Guests.StageOf(s.key) == guests.Applicant {
 			claim.Selects = s.selectsForApplicant(claim.Selects)
 		}
@@ -53,6 +57,7 @@ func (s *session) claimAsUserOrGuest(claim relay.Claim) error {
 	err := s.port.Claim(claim)
 	if err == nil {
 		s.isApplicant = s.standing().Stage == guests.Applicant
+		s.isNewDevice = s.standing().Stage == guests.NewDevice
 		return nil
 	}
 	switch {
@@ -75,10 +80,14 @@ func (c *peerConn) standing() guests.Standing {
 	return standing
 }
 
-// selectsForApplicant leaves the letters of everybody but the maker in an applicant's inbox. selects may be nil.
+// selectsForApplicant leaves the letters of everybody but the maker in an applicant's inbox, and all in that of a new
+// device. selects may be nil.
 func (s *session) selectsForApplicant(selects func(*relay.Message) bool) func(*relay.Message) bool {
 	return func(m *relay.Message) bool {
 		standing := s.standing()
+		if standing.Stage == guests.NewDevice {
+			return false
+		}
 		if standing.Stage == guests.Applicant && m.From.Name != string(standing.Inviter[:]) {
 			return false
 		}
@@ -145,17 +154,15 @@ func (h requestHandler) checkApplicantRequest(q *request) error {
 	return errApplicant
 }
 
-// restrictFeatures removes the features that an applicant cannot use.
-func restrictFeatures(answer *frame.Capabilities) {
+// restrictFeatures removes all but the usable features, for a reason.
+func restrictFeatures(answer *frame.Capabilities, reason string, usable ...string) {
 	offered := answer.Features
 	answer.Features, answer.Unavailable = nil, make(map[string]string)
 	for _, feature := range offered {
-		switch feature {
-		case "receipts", "cards", "durable":
+		if slices.Contains(usable, feature) {
 			answer.Features = append(answer.Features, feature)
-		default:
-			answer.Unavailable[feature] = reasonApplicant
+		} else {
+			answer.Unavailable[feature] = reason
 		}
 	}
-	answer.Features = append(answer.Features, passwire.ApplicantFeature)
 }

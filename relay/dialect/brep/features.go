@@ -73,6 +73,7 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 	if server, conn := host.Of(c.port); !conn.Admission().Public {
 		add(passwire.GuestsFeature, unless(server.Guests != nil, reasonGuestsOff))
 		add(passwire.PassesFeature, c.whyNoPasses())
+		add(passwire.DeviceFeature, c.whyNoDevicePass())
 	}
 }
 

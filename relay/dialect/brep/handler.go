@@ -25,6 +25,7 @@ type requestHandler struct {
 	secondary bool // the session does not consume the inbox at present
 	standby   bool
 	applicant bool
+	newDevice bool
 	reader    *session // nil unless the session can hold back pushes
 }
 
@@ -107,6 +108,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.putPasses
 	case passwire.AddGuestVerb:
 		return requestHandler.addGuest
+	case passwire.PutDeviceVerb, passwire.DeleteDeviceVerb:
+		return requestHandler.changeDevicePass
 	case "erase":
 		return requestHandler.erase
 	}
@@ -128,11 +131,15 @@ func (h requestHandler) handle(ctx context.Context, f *frame.Brep) {
 }
 
 func (h requestHandler) carryOut(ctx context.Context, q *request) error {
-	if h.applicant {
-		err := h.checkApplicantRequest(q)
-		if err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case h.applicant:
+		err = h.checkApplicantRequest(q)
+	case h.newDevice:
+		err = checkNewDeviceRequest(q)
+	}
+	if err != nil {
+		return err
 	}
 	do := methodFor(q.verb)
 	if do == nil {
@@ -208,7 +215,7 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 }
 
 func (h requestHandler) capabilities(ctx context.Context, q *request) error {
-	if !h.applicant {
+	if !h.applicant && !h.newDevice {
 		err := h.greetDevice(ctx, q)
 		if err == nil {
 			err = h.listenIfAsked(q)
@@ -252,9 +259,13 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	}
 	h.listFeatures(&c)
 	h.listLifetimes(&c.Limits)
-	if h.applicant {
-		restrictFeatures(&c)
-	} else if p := h.pushes(); p != nil {
+	switch p := h.pushes(); {
+	case h.applicant:
+		restrictFeatures(&c, reasonApplicant, "receipts", "cards", "durable")
+		c.Features = append(c.Features, passwire.ApplicantFeature)
+	case h.newDevice:
+		restrictFeatures(&c, reasonNewDevice, "matchmaking", "channels")
+	case p != nil:
 		c.PushKey = p.Sender.PublicKey()
 	}
 	h.respond(q, c.Append(nil))

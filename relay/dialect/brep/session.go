@@ -26,6 +26,7 @@ type session struct {
 	options     uint8           // the flags of the client's answer in the handshake
 	heard       bool            // a frame has arrived; see life
 	isApplicant bool            // see applicant.go
+	isNewDevice bool            // see newdevice.go
 	number      uint32          // in the memory; zero in a legacy session
 	life        *life           // nil unless the relay sends PINGs
 	keepalive   *keepalive      // nil without Dialect.Keepalive
@@ -62,6 +63,8 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	switch {
 	case s.isApplicant:
 		return s.receiveFromApplicant(ctx, &f, msg)
+	case s.isNewDevice:
+		return s.receiveFromNewDevice(ctx, &f, msg)
 	case f.Type == frame.TypeHandshake:
 		return &relay.Refusal{Code: relay.CodeDenied, Reason: "the handshake is over"}
 	case f.Type == frame.TypeNodeInfo:
@@ -133,7 +136,8 @@ func (s *session) receiveFile(f *frame.Brep) {
 func (s *session) handler() requestHandler {
 	h := requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
 	h.applicant = s.isApplicant
-	if s.form == formExtended && s.readsLetters() && !s.isApplicant {
+	h.newDevice = s.isNewDevice
+	if s.form == formExtended && s.readsLetters() && !s.isApplicant && !s.isNewDevice {
 		h.reader = s
 	}
 	return h
@@ -248,12 +252,14 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	if s.StandbyRank() == standby.Yielding {
 		claim.Selects = s.selectsWhileYielding
 	}
-	if err := s.claimAsUserOrGuest(claim); err != nil {
+	if err := s.claimAsUserOrGuest(ctx, claim); err != nil {
 		return err
 	}
-	s.rememberLogin(ctx)
+	if !s.isNewDevice {
+		s.rememberLogin(ctx)
+	}
 	if peer.Version == 2 {
-		if !s.isApplicant {
+		if !s.isApplicant && !s.isNewDevice {
 			s.connectPush(ctx)
 			s.renewRecords(ctx)
 		}

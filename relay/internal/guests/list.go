@@ -62,6 +62,7 @@ type list struct {
 
 	entries map[Key]Entry
 	passes  map[string]Pass
+	devices map[string]DevicePass
 
 	guestsOf     map[string]int // by sponsor
 	passesOf     map[string]int // by sponsor
@@ -73,7 +74,7 @@ type list struct {
 
 func newList(limit int) *list {
 	return &list{
-		limit: limit, entries: make(map[Key]Entry), passes: make(map[string]Pass),
+		limit: limit, entries: make(map[Key]Entry), passes: make(map[string]Pass), devices: make(map[string]DevicePass),
 		guestsOf: make(map[string]int), passesOf: make(map[string]int), applicantsOf: make(map[string]int),
 		keyLetters: make(map[Key]ratelimit.Bucket), passLetters: make(map[string]ratelimit.Bucket),
 	}

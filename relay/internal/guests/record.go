@@ -24,7 +24,12 @@ const (
 	Applicant Stage = "applicant" // has presented a pass, and may only ask its maker to join
 	Guest     Stage = "guest"     // has been added by that maker
 	User      Stage = "user"      // has been promoted by the operator
+
+	NewDevice Stage = "new device" // has presented a device pass, and may only meet its maker; this is never stored
 )
+
+// IsRestricted reports whether a session of this stage may do only what its pass is for.
+func (s Stage) IsRestricted() bool { return s == Applicant || s == NewDevice }
 
 // An Entry is what is stored of a key.
 type Entry struct {

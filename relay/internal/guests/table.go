@@ -54,7 +54,7 @@ func (t *Table) Load(ctx context.Context, watch Watch) error {
 	if watch == nil {
 		watch = t.read
 	}
-	for _, bucket := range []string{PassBucket, KeyBucket} {
+	for _, bucket := range []string{PassBucket, KeyBucket, DeviceBucket} {
 		err := watch(ctx, bucket, func(item inbox.Item, deleted bool) { t.apply(bucket, item, deleted) })
 		if err != nil {
 			return err
@@ -90,6 +90,15 @@ func (t *Table) apply(bucket string, item inbox.Item, deleted bool) {
 		_, wasKnown := t.list.passes[item.Key]
 		t.list.setPass(item.Key, p)
 		if t.isLoaded && wasKnown {
+			t.cfg.PassChanged()
+		}
+	case bucket == DeviceBucket:
+		var p DevicePass
+		if !deleted {
+			p, err = decodeDevicePass(item.Value)
+		}
+		t.list.setDevicePass(item.Key, p)
+		if t.isLoaded && deleted {
 			t.cfg.PassChanged()
 		}
 	case len(item.Key) == len(Key{}):
@@ -286,11 +295,12 @@ func (t *Table) All() (iter.Seq2[Key, Entry], error) {
 	return view(t, func(l *list, _ time.Time) (iter.Seq2[Key, Entry], error) { return l.all(), nil })
 }
 
-// Sweep deletes the passes that nobody answers any more, with their applicants.
+// Sweep deletes the passes that nobody answers any more, with their applicants, and the device passes that have expired.
 func (t *Table) Sweep(ctx context.Context) error {
 	return t.change(ctx, func(ctx context.Context) error {
 		t.mu.Lock()
 		ids, applicants := t.list.forgotten(time.Now())
+		devices := t.list.expiredDevicePasses(time.Now())
 		isLoaded := t.isLoaded
 		t.mu.Unlock()
 		if !isLoaded {
@@ -308,6 +318,6 @@ func (t *Table) Sweep(ctx context.Context) error {
 				return err
 			}
 		}
-		return nil
+		return t.deleteDevicePasses(ctx, devices)
 	})
 }

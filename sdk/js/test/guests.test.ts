@@ -9,6 +9,7 @@ import { type ClientOptions, Identity } from '../src/index.js';
 import { decodeLink } from '../src/links/format.js';
 import { type Link, Links, passOf } from '../src/links/index.js';
 import { passID } from '../src/links/passes.js';
+import { offerIdentity, receiveIdentity } from '../src/pairing/index.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, idleClient, next, type Relay, scratch, startRelay } from './relay.js';
 import { root } from './vectors.js';
@@ -104,4 +105,26 @@ test('a member that the relay does not admit can be approved', async () => {
   assert.deepEqual((await ann.links.requests()).map(({ from }) => from), [identity.key]);
   await ann.links.approve(ann.group, identity.key);
   await (await openLog(bob.client, await request.wait(), 'chat')).append('hello');
+});
+
+test('a guest links a device, which needs nothing but the code', async () => {
+  const ann = await owner();
+  const link = await ann.links.create(ann.group);
+  const bob = await person({ token: passOf(link), identity: await Identity.generate({ extractable: true }) });
+  await (await bob.links.join(link, { name: 'Bob' })).wait();
+  const confirm = () => true;
+  const offer = offerIdentity(bob.client, { confirm });
+  const handover = offer.handOver();
+  const pass = offer.code.pass!;
+  assert.match(pass, /^sotto-pass\.device\.\d{9}$/);
+
+  const fresh = await person({ token: pass });
+  await assert.rejects(offer.handOver(), /only once/);
+  await assert.rejects(fresh.client.findMatch('chess'), { code: 'denied' });
+  const identity = await receiveIdentity(fresh.client, offer.code, { confirm, store: async () => undefined });
+  await handover;
+  assert.equal(identity.key, bob.client.key);
+  assert.deepEqual(fresh.errors, []);
+  await bob.client.requests.ask('capabilities'); // which the relay takes after the end of the pass
+  await assert.rejects(person({ token: pass }), { code: 'not-authenticated', message: /device code is unknown or has ended/ });
 });

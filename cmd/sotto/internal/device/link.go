@@ -95,20 +95,35 @@ func Join(ctx context.Context, o *LinkOptions) error {
 	// A temporary identity meets the other device even if this one has the same identity already. The relay's key is
 	// remembered all the same, since the new identity is going to use the relay.
 	o.Temporary, o.AnyRelayKey = true, false
-	err = o.Meeting.RunClient(ctx, receive)
-	if account.IsRefusedLogin(err) && o.Status().Logins == 0 && slot.Current != nil { // the relay may admit only listed keys
+	err = o.runWithTokenOrPass(ctx, receive)
+	if account.IsRefusedLogin(err) && o.Status().Logins == 0 && o.Meeting.Code.Pass() == "" && slot.Current != nil { // the relay may admit only listed keys
 		o.Temporary, o.Identity = false, slot.Current // without its state directory, which is about to be moved
 		err = o.Meeting.RunClient(ctx, receive)
 	}
-	if account.IsRefusedLogin(err) && !o.HasToken() { // only those who can make passes can let another key in
-		return fmt.Errorf("%w; a guest needs no token if it uses sotto device recovery-key on the other device, "+
-			"and sotto device restore here", err)
+	if account.IsRefusedLogin(err) && !o.HasToken() && o.Meeting.Code.Pass() == "" {
+		return fmt.Errorf("%w; this code does not admit a new device, but sotto device recovery-key on the other device and "+
+			"sotto device restore here need no relay", err)
 	}
 	if err != nil {
 		return err
 	}
 	o.AdoptRelay(context.WithoutCancel(ctx), o.EnvURL)
 	return o.printStored("joined", key, slot, kept)
+}
+
+// runWithTokenOrPass logs in with the code's pass, if it has one and there is no token that the relay accepts.
+func (o *LinkOptions) runWithTokenOrPass(ctx context.Context, do func(context.Context, *client.Client) error) error {
+	token, pass := o.Token, o.Meeting.Code.Pass()
+	if pass == "" || o.HasToken() {
+		err := o.Meeting.RunClient(ctx, do)
+		isReplaceable := pass != "" && token != "" // unlike a token in the URL or a header
+		if !isReplaceable || !account.IsRefusedLogin(err) || o.Status().Logins > 0 {
+			return err
+		}
+	}
+	o.Token = pass
+	defer func() { o.Token = token }()
+	return o.Meeting.RunClient(ctx, do)
 }
 
 func (o *LinkOptions) pairingOptions() *pairing.Options {

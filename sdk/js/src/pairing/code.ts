@@ -6,8 +6,8 @@ import { words } from '../crypto/words.js';
 import { malformed } from '../errors.js';
 import { isLoopback, readURL, unwrap } from '../input.js';
 
-const minNumber = 1000;
-const maxNumber = 9999;
+const shortNumbers = { min: 1000, max: 9999 };
+const passNumbers = { min: 100_000_000, max: 999_999_999 }; // too many to try out
 const minPrefix = 4; // the letters that identify a word
 
 /** What the inviter tells the joiner. Its words are secret until it has been redeemed, and only `toString` shows them. */
@@ -28,6 +28,14 @@ export class Code {
     this.relay = relay === undefined ? undefined : readRelay(relay);
   }
 
+  /**
+   * An access token with which a new device can call `receiveIdentity` at a private relay that admits guests, if the code has
+   * one. It allows nothing else, and reveals only the code's number.
+   */
+  get pass(): string | undefined {
+    return this.number >= passNumbers.min ? `sotto-pass.device.${this.number}` : undefined;
+  }
+
   /** @internal */
   password(): Bytes {
     return utf8(this.#words);
@@ -45,10 +53,11 @@ export class Code {
 }
 
 /** @internal */
-export function newCode(relay: string | undefined): Code {
-  const [bits, list] = [view(random(8)), words.split(' ')];
-  const chosen = [4, 6].map((at) => list[bits.getUint16(at) % list.length]!);
-  return new Code(minNumber + (bits.getUint32(0) % (maxNumber - minNumber + 1)), chosen, relay);
+export function newCode(relay: string | undefined, hasPass = false): Code {
+  const { min, max } = hasPass ? passNumbers : shortNumbers;
+  const [bits, list] = [view(random(12)), words.split(' ')];
+  const chosen = [8, 10].map((at) => list[bits.getUint16(at) % list.length]!);
+  return new Code(min + Number(bits.getBigUint64(0) % BigInt(max - min + 1)), chosen, relay);
 }
 
 /**

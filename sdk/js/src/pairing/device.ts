@@ -6,6 +6,7 @@ import type { Client } from '../client.js';
 import { Identity, type Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { Code, parseCode } from './code.js';
+import { Deadline } from './deadline.js';
 import { type Confirm, Handover, Kind } from './handover.js';
 import { type InviteOptions, type JoinOptions, meetInviter, prepareInvitation } from './meeting.js';
 
@@ -58,6 +59,9 @@ export class UnconfirmedError extends SottoError {
 /**
  * Makes a code by which one new device can get the client's identity. It works while the offer's `handOver` runs. It throws
  * `identity` unless the identity is extractable. Afterwards, both devices need the option `sharedIdentity`.
+ *
+ * If the client is connected to a private relay that admits guests, the code has a longer number, and a `pass` that works for
+ * the first ten minutes of `handOver`.
  */
 export function offerIdentity(client: Client, options: OfferOptions): Offer {
   checkArguments(client, options);
@@ -67,9 +71,9 @@ export function offerIdentity(client: Client, options: OfferOptions): Offer {
     throw new SottoError('identity', 'this identity cannot be linked to another device, because it is not extractable; '
       + 'only a new one, made with { extractable: true }, can be');
   }
-  const { code, expires, wait } = prepareInvitation(client, { ...options, purpose: devicePurpose });
-  const handOver = async (signal?: AbortSignal): Promise<void> => {
-    checkSignal(signal);
+  const hasPass = client.links.link?.offers('device-passes') === true;
+  const { code, expires, wait } = prepareInvitation(client, { ...options, purpose: devicePurpose }, hasPass);
+  const meet = async (signal: AbortSignal | undefined): Promise<void> => {
     const text = await identity.export();
     await Handover.run(await wait(signal), signal, async (handover) => {
       await handover.ask(confirm, offerWarning, identity.key);
@@ -80,13 +84,38 @@ export function offerIdentity(client: Client, options: OfferOptions): Offer {
       });
     });
   };
+  let isUsed = false;
+  const handOver = async (signal?: AbortSignal): Promise<void> => {
+    checkSignal(signal);
+    if (isUsed) throw new SottoError('closed', 'handOver may be called only once; make a new offer');
+    isUsed = true;
+    try {
+      if (hasPass) await registerPass(client, code, expires, signal);
+      await meet(signal);
+    } finally {
+      if (hasPass) client.requests.tell('delete_device_pass', { number: code.number }); // without a connection, it expires
+    }
+  };
   return { code, expires, handOver };
+}
+
+/** Lets the new device into a private relay (spec guests.md, "Linking a device"). */
+async function registerPass(client: Client, code: Code, expires: number, signal: AbortSignal | undefined): Promise<void> {
+  const deadline = new Deadline(expires - Date.now(), signal);
+  try {
+    await client.requests.ask('put_device_pass', { number: code.number }, deadline.signal);
+  } catch (err) {
+    signal?.throwIfAborted();
+    throw err === deadline.signal.reason ? new SottoError('expired', 'the code has expired; make a new one') : err;
+  } finally {
+    deadline.release();
+  }
 }
 
 /**
  * Redeems the code of an offer, and calls `confirm`. If the users of both devices agree, it calls `store`, and resolves to the
- * identity. The client needs another identity, usually a temporary one. It rejects with `cancelled` if either user declines,
- * or as `join` does.
+ * identity. The client needs another identity, usually a temporary one; see the code's `pass` if the relay is private. It
+ * rejects with `cancelled` if either user declines, or as `join` does.
  */
 export async function receiveIdentity(client: Client, code: Code | string, options: ReceiveOptions): Promise<Identity> {
   checkArguments(client, options);

@@ -68,10 +68,10 @@ export function invite(client: Client, options: InviteOptions = {}): Invitation 
 
 /** @internal Like `invite`, but its `wait` also resolves to the words. */
 export function prepareInvitation(
-  client: Client, options: InviteOptions,
+  client: Client, options: InviteOptions, hasPass = false,
 ): { code: Code; expires: number; wait(signal?: AbortSignal): Promise<Met> } {
   checkOptions(options, { relay: aString });
-  const code = newCode(options.relay);
+  const code = newCode(options.relay, hasPass);
   let meeting: Meeting | undefined = new Meeting(client, Role.inviter, code, options);
   const expires = Date.now() + (options.timeout || inviteTimeout);
   const wait = async (signal?: AbortSignal): Promise<Met> => {
