@@ -15,8 +15,7 @@ export class AccessForm {
   constructor(private readonly app: App) {
     this.element = h('form', { id: 'access', class: 'card stack', hidden: true, submit: (e: Event) => this.submit(e) },
       this.reason, this.entry,
-      h('p', { class: 'muted small' }, 'If you use this relay on another device, enter your recovery key under ',
-        h('a', { href: '#/me' }, 'your settings'), '.'),
+      h('p', { class: 'muted small' }, 'If you use this relay on another device, ', h('a', { href: '#/me/link' }, 'link this one to it'), '.'),
       h('p', { class: 'muted small' }, 'The relay’s operator can let you in by your key: ', h('span', { class: 'mono' }, app.key)));
     app.watch({ link: () => void this.draw() });
     void this.draw();
@@ -32,6 +31,7 @@ export class AccessForm {
     else if (code === 'denied') this.reason.textContent = `This relay does not let you in (${messageOf(app.why)}).`;
     else if (app.refusesInvitation) this.reason.textContent = sentenceOf(app.why);
     else if (hadToken) this.reason.textContent = 'This relay does not accept your token. It may be mistyped, expired or revoked; enter another one.';
+    else if (app.isShared) this.reason.textContent = 'This relay is private. Enter the access token that your other device uses.';
     else this.reason.textContent = 'This relay is private. Open an invitation link, or enter an access token from its operator.';
   }
 

@@ -8,7 +8,7 @@ import { qr } from './qr.js';
 import { compareWords } from './question.js';
 
 /** The start of the fragment of a link that carries a device code. */
-export const deviceFragment = '#device=';
+const deviceFragment = '#device=';
 
 /** What it costs to link a device, or to take the recovery key. */
 export const sharingCost = 'From then on, whoever gets hold of one of your devices or your recovery key can also read ' +

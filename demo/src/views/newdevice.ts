@@ -6,8 +6,7 @@ import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { probablySameRelay } from '../relays.js';
-import { sentenceOf } from '../text.js';
-import { deviceFragment } from './devices.js';
+import { messageOf, sentenceOf } from '../text.js';
 import { codeIn, purpose as contactPurpose } from './pairing.js';
 import { ask, compareWords, showProgress } from './question.js';
 
@@ -63,6 +62,7 @@ export class NewDeviceView {
       }
     } catch (err) {
       if (!signal.aborted) this.problem.textContent = explain(err);
+      if (needsToken(err)) this.element.classList.add('needs-token'); // which shows the form for one
     }
     this.working = undefined;
     this.step.replaceChildren();
@@ -129,17 +129,21 @@ export class NewDeviceView {
 }
 
 function readCode(text: string): Code {
-  const [, linked] = text.split(deviceFragment);
-  if (linked !== undefined) return parseCode(linked.replaceAll('%25', '%'));
   const code = codeIn(text);
   if (code === undefined) {
     throw new Error('enter a device code, such as 4821-harbor-corn, or a recovery key, which begins with sotto-recovery');
   }
-  if (code !== text) throw new Error(isForContacts);
   return parseCode(code);
 }
 
+/** Reports whether the relay has refused the login for another reason than the code's pass. */
+function needsToken(err: unknown): boolean {
+  const { code } = err as { code?: string };
+  return (code === 'not-authenticated' || code === 'denied') && !messageOf(err).includes('device code');
+}
+
 function explain(err: unknown): string {
+  if (needsToken(err)) return 'This relay is private. Enter your access token above, and continue. Or use your recovery key.';
   if (err instanceof PurposeError) {
     return sentenceOf(err.purpose === contactPurpose ? isForContacts : 'this code is not for linking a device');
   }

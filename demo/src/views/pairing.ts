@@ -2,7 +2,7 @@
 
 import type { Channel } from '../../../sdk/js/src/channel/index.js';
 import type { Key } from '../../../sdk/js/src/index.js';
-import { exchangeContacts, join, parseCode, PurposeError } from '../../../sdk/js/src/pairing/index.js';
+import { devicePurpose, exchangeContacts, join, parseCode, PurposeError } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import { nameFromSuggestion } from '../names.js';
@@ -17,7 +17,7 @@ export const codeFragment = '#code=';
 
 /** Returns the code in a text or link, or undefined if it is rather a key or a pairing link. */
 export function codeIn(text: string): string | undefined {
-  const [, linked] = text.split(codeFragment);
+  const [, linked] = text.split(/#(?:code|device)=/); // the other side will say what a device code is for
   if (linked !== undefined) return linked.replaceAll('%25', '%');
   return /^\W*\d+[\s\p{Dash}][^@]{0,40}(@|$)/u.test(text) ? text : undefined;
 }
@@ -69,6 +69,9 @@ export async function addPeer(app: App, channel: Channel, ownName: string, given
 
 /** Returns an error of pairing as a sentence. */
 export function explainPairing(err: unknown): string {
+  if (err instanceof PurposeError && err.purpose === devicePurpose) {
+    return 'This code is for linking a device. If it is your own, enter it under “Me”, “I already use sotto on another device”.';
+  }
   if (err instanceof PurposeError) return 'This code is not for adding a contact. If it is from sotto share, use it with sotto get.';
   return sentenceOf(err);
 }
