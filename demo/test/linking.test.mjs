@@ -6,6 +6,8 @@ import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
 import { auditPage, browser, buildSotto, launch, Person, readQR, Relay, scratch } from './kit.mjs';
 
 const phone = { viewport: { width: 390, height: 760 } };
@@ -113,13 +115,12 @@ describe('linking a device', { skip: !existsSync(browser) && `there is no ${brow
   });
 
   test('an identity that cannot be exported says why it cannot be linked', async (t) => {
-    const makeKeysUnexportable = () => {
-      const { subtle } = crypto;
-      const importKey = subtle.importKey.bind(subtle);
-      subtle.importKey = (format, data, algorithm, extractable, uses) =>
-        importKey(format, data, algorithm, extractable && format !== 'pkcs8', uses);
-    };
-    const early = await come(t, phone, (context) => context.addInitScript(makeKeysUnexportable));
+    const contents = `import { Identity, IndexedDBStorage, replaceIdentity } from '../../sdk/js/src/index.ts';
+      globalThis.stored = Identity.generate().then((identity) => replaceIdentity(new IndexedDBStorage(), identity));`;
+    const resolveDir = fileURLToPath(new URL('.', import.meta.url));
+    const { outputFiles } = await build({ stdin: { contents, resolveDir }, bundle: true, write: false });
+    const early = await come(t, phone);
+    await early.page.evaluate(`${outputFiles[0].text}; stored`);
     await early.page.reload();
     await shows(early, 'This identity cannot be linked to another device');
     assert.equal(await early.page.getByRole('button', { name: 'Link a device' }).count(), 0);
