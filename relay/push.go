@@ -180,9 +180,9 @@ func letterOfEntry(e *inbox.Entry) (l push.Letter, ok bool) {
 }
 
 // notifyWhenAppended implements host.Server.Appending.
-func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte) (stored func(uint64, iter.Seq[push.Key])) {
+func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte, isDeviceLog bool) func(uint64, iter.Seq[push.Key]) {
 	var m *push.Message
-	if p := s.host.Push; p != nil && p.Table.Lists(log) {
+	if p := s.host.Push; p != nil && (isDeviceLog || p.Table.Lists(log)) {
 		group := binary.BigEndian.Uint64(log[:]) // the id of a log begins with the address of its group
 		m = &push.Message{From: author, ID: id, Log: bytes.Clone(log[:]), Source: group, Accepted: time.Now()}
 	} else if !s.WakeForEntries {
@@ -191,7 +191,11 @@ func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte) 
 	return func(seq uint64, members iter.Seq[push.Key]) {
 		if m != nil {
 			m.Seq = seq
-			s.host.Push.NotifyMembers(members, m)
+			if isDeviceLog {
+				s.host.Push.NotifyDevices(m)
+			} else {
+				s.host.Push.NotifyMembers(members, m)
+			}
 		}
 		if s.WakeForEntries {
 			for key := range members {

@@ -52,6 +52,7 @@ export class Chat {
       ...(!sealed && { note: `not sealed (${m.protection}): relays could read it` }),
       ...(m.suite === 2 && { note: classicalNote }),
     };
+    this.copies.arrived(entry);
     if (m.type === 'raw') {
       entry.text = `${m.bytes.length} bytes of binary data`;
     } else if (m.type === 'file') {
@@ -297,12 +298,13 @@ export class Chat {
     // The relay delivers a stored file again if the page ended before acknowledging it.
     if (this.book.files.has(entry.id)) return new WritableStream({ close: () => this.copies.secure(o.from, entry.id) });
     if (!this.hasRoom(o.from)) return 'later';
+    if (seemsPhoto(o)) this.copies.arrived(entry);
     if (o.size > mostFileBytes) {
       await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
       return false;
     }
     const known = this.book.get(o.from)?.known;
-    if (known && seemsPhoto(o)) return this.book.put(o.from, { ...entry, progress: 'running' }).then(() => this.sink(o.from, entry));
+    if (known && seemsPhoto(o)) return this.book.put(o.from, Object.assign(entry, { progress: 'running' })).then(() => this.sink(o.from, entry));
     if (!known && !this.announceStranger(o.from)) return 'later';
     const answer = new Promise<boolean>((resolve) => this.offers.set(entry.id, resolve));
     await this.book.put(o.from, entry);

@@ -4,7 +4,7 @@ import { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key, Storage } from '../../sdk/js/src/index.js';
 import type { Book, Entry } from './book.js';
-import { encodeItem, type Item } from './copyformat.js';
+import { copyLogs, encodeItem, type Item } from './copyformat.js';
 import { CopyReader } from './copyreader.js';
 import { type CopyLogs, CopyWriter } from './copywriter.js';
 import { serial } from './serial.js';
@@ -53,7 +53,7 @@ export class Copies {
   listen(client: Client): void {
     const { book, onRemove, alert } = this.options;
     const onProblem = (err: unknown): void => this.report(err);
-    const logs = { contacts: new DeviceLog(client, 'messenger.contacts'), strangers: new DeviceLog(client, 'messenger.strangers') };
+    const logs = { contacts: new DeviceLog(client, copyLogs.contacts), strangers: new DeviceLog(client, copyLogs.strangers) };
     const writer = new CopyWriter(client, logs, book, onProblem);
     const reader = new CopyReader({
       client, book, deleted: this.deleted, onRemove, onProblem,
@@ -78,6 +78,11 @@ export class Copies {
   /** Must be called when a conversation has changed. */
   look(chat: Key): void {
     if (this.current?.client.connected) this.current.writer.look(chat);
+  }
+
+  /** Must be called with what comes in, before the book gets it. */
+  arrived(entry: Entry): void {
+    this.current?.writer.arrived(entry);
   }
 
   /** Resolves when the other devices can get a message that has come in. If it rejects, the letter must not be acknowledged. */

@@ -14,6 +14,8 @@ export type Item = { chat: Key } & (
   | { type: 'delete'; id: string }
   | { type: 'clear'; until: number });
 
+export const copyLogs = { contacts: 'messenger.contacts', strangers: 'messenger.strangers' };
+
 const version = 1;
 
 /** The states that are copied, each replacing those before it. A receipt can still come for a message that was given up. */

@@ -18,7 +18,11 @@ export interface CopyLogs {
 /** So many messages are on their way to the relay at a time. */
 const mostAtOnce = 64;
 
+/** A letter that is older on its arrival has waited at the relay. In ms, with room for a clock that is off. */
+const liveTime = 60_000;
+
 export class CopyWriter {
+  private readonly live = new WeakSet<Entry>();
   private readonly running = new Map<Entry, Promise<void>>();
   /** The chats that may have something to copy. Files have their own turn, so that an upload delays no text. */
   private readonly due = { texts: new Set<Key>(), files: new Set<Key>() };
@@ -50,6 +54,11 @@ export class CopyWriter {
     this.copyFiles();
   }
 
+  /** Notes that an entry has just come in. */
+  arrived(entry: Entry): void {
+    if (Date.now() - entry.at < liveTime) this.live.add(entry);
+  }
+
   /** Resolves when the relay has an entry in its present state, unless it has been deleted. */
   async copy(chat: Key, entry: Entry): Promise<void> {
     while (isBehind(entry) && this.book.talk(chat).includes(entry)) {
@@ -75,13 +84,23 @@ export class CopyWriter {
     const state = stateOf(isCopyable(entry) ? entry : { ...entry, progress: 'written' });
     if (entry.copy === undefined) {
       const message = { ...copyOf(entry), ...state };
-      await log.append(encodeItem({ type: 'message', chat, message, after: talk[talk.indexOf(entry) - 1]?.id, file }));
+      const after = talk[talk.indexOf(entry) - 1]?.id;
+      await log.append(encodeItem({ type: 'message', chat, message, after, file }), { notify: this.isNews(chat, entry) });
     } else {
       await log.append(encodeItem({ type: 'state', chat, id: entry.id, state }));
     }
     // The entry is stored with its places when this device reads the copy, as any other does.
     entry.copy ??= { places: [], files: [], state };
     if (isLater(state, entry.copy.state)) entry.copy.state = state;
+  }
+
+  /**
+   * The relay pushes no letter that a device has taken, although nobody may be looking at that one. So its copy notifies instead,
+   * unless the user has seen it, or it has waited at the relay and was pushed then.
+   */
+  private isNews(chat: Key, entry: Entry): boolean {
+    const contact = this.book.get(chat)!;
+    return this.live.has(entry) && contact.unread > 0 && !contact.muted;
   }
 
   /** Photos are copied, and other files that have come in and are no larger. Of the rest, the other devices get only the name. */

@@ -15,12 +15,17 @@ export function contactNotice(c: { key: Key; name: string; known: boolean }, tex
   return notice(`#/chats/${c.key}`, nameOf(c), text);
 }
 
+/** Any member can give a group a title, so it must not pass for the name of a contact. */
+function titleOf(record: GroupRecord | undefined): string {
+  return record?.title ? `Group: ${record.title}` : 'Unnamed group';
+}
+
 export function groupNotice(id: string, record: GroupRecord | undefined, from: Key, text: string): PushNotification {
   const name = apartFromUser(record?.names[from] ?? '', ''); // the user's own name is among the record's
   const who = name === '' || withAlikeNames(Object.entries(record!.names)).has(from) ? `${name} ${shortKey(from)}`.trim() : name;
-  return notice(`#/groups/${id}`, record?.title || 'Unnamed group', `${who}: ${text}`);
+  return notice(`#/groups/${id}`, titleOf(record), `${who}: ${text}`);
 }
 
 export function requestNotice(id: string, record: GroupRecord | undefined, name: string): PushNotification {
-  return notice(`#/groups/${id}/members`, record?.title || 'Unnamed group', `${cutName(name) || 'Somebody'} asks to join.`);
+  return notice(`#/groups/${id}/members`, titleOf(record), `${cutName(name) || 'Somebody'} asks to join.`);
 }

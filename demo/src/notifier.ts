@@ -5,6 +5,7 @@ import {
   disablePush, enablePush, notify, onNotificationClick, type PushNotification, type PushOptions, type PushState, pushState, resumePush, updatePush,
 } from '../../sdk/js/src/push/index.js';
 import type { App } from './app.js';
+import { Dismissal } from './dismissal.js';
 import { chatLog } from './grouprecord.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
 import { serial } from './serial.js';
@@ -21,13 +22,17 @@ export class Notifier {
   private client: Client | undefined; // whose subscription has been resumed
   private told = ''; // the choice that the subscription has
   private unread: Map<string, number>;
+  private readonly dismissal: Dismissal;
 
   /** Keeps the subscription in step with the groups and what is muted. */
   readonly refresh = serial(async () => {
     const { registration, app: { client } } = this;
     if (registration === undefined) return;
     try {
-      if (client !== this.client) await resumePush((this.client = client), registration);
+      if (client !== this.client) {
+        this.told = ''; // the identity may have become shared
+        await resumePush((this.client = client), registration);
+      }
       const choice = this.choice();
       if (JSON.stringify(choice) !== this.told) {
         this.told = JSON.stringify(choice);
@@ -47,6 +52,7 @@ export class Notifier {
   private readonly tell = serial(async () => {
     const [before, chats] = [this.unread, this.chats()];
     this.unread = new Map(chats.map(([id, count]) => [id, count]));
+    if (this.registration) await this.dismissal.closeRead(this.registration).catch((err: unknown) => this.app.log.add(messageOf(err), true));
     if (!document.hidden || (this.status !== 'on' && this.status !== 'failed')) return;
     for (const [id, count, notice] of chats) {
       if (count > (before.get(id) ?? 0)) await notify(this.registration!, notice()).catch((err: unknown) => this.app.log.add(messageOf(err), true));
@@ -54,6 +60,7 @@ export class Notifier {
   });
 
   constructor(private readonly app: App) {
+    this.dismissal = new Dismissal(app);
     this.unread = new Map(this.chats().map(([id, count]) => [id, count]));
     const changed = (): void => {
       this.tell();

@@ -6,6 +6,7 @@ import {
 } from '../../sdk/js/src/push/index.js';
 import { mostGroups } from './acceptance.js';
 import type { Contact } from './book.js';
+import { decodeItem } from './copyformat.js';
 import { chatLog, type GroupRecord, newRecord, parseItem } from './grouprecord.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
 import { AllowedRelays, relayBeside } from './relays.js';
@@ -63,11 +64,18 @@ async function fromContact(key: Key, text: string): Promise<PushNotification> {
   return contactNotice((await read('contact', key)) ?? { key, name: '', known: false }, text);
 }
 
+/** Describes the copy of a letter that another device has taken. */
+async function fromOtherDevice(data: Uint8Array): Promise<PushNotification> {
+  const item = decodeItem(data);
+  return item?.type === 'message' ? fromContact(item.chat, item.message.text) : { url: '#/chats' };
+}
+
 async function describe(m: PushMessage): Promise<PushNotification> {
   if (m.kind === 'letter') return fromContact(m.from, m.text ?? m.letter.name ?? 'New message');
   if (m.kind === 'file') return fromContact(m.from, m.name);
   if (m.kind === 'invitation') return { title: 'You are invited to a group', url: '#/groups' };
   if (m.kind === 'joinRefusal') return { title: 'Your request to join a group was refused', url: '#/groups' };
+  if (m.kind === 'entry' && m.log !== chatLog) return fromOtherDevice(m.items[0]!);
   const record = (await read<GroupRecord>('group', m.group)) ?? newRecord(''); // the page may not have seen the group yet
   if (m.kind === 'joinRequest') return requestNotice(m.group, record, m.name);
   const { name, title, text } = parseItem(new TextDecoder().decode(m.items.at(-1)));
@@ -83,6 +91,7 @@ async function guess({ claimedGroup, claimedFrom }: PushHint): Promise<PushNotif
     const title = (await read<GroupRecord>('group', claimedGroup))?.title;
     return { icon, url: `#/groups/${claimedGroup}`, body: title ? `Probably in “${title}”` : '' };
   }
+  if (claimedFrom === (await loadIdentity(storage))!.key) return { icon, url: '#/chats' }; // the copy of a long letter
   const contact = claimedFrom ? await read<Contact>('contact', claimedFrom) : undefined;
   return { icon, url: `#/chats/${claimedFrom ?? ''}`, body: contact?.known ? `Probably from ${contact.name || shortKey(contact.key)}` : '' };
 }

@@ -14,6 +14,7 @@ const (
 	Feature    = "push"
 	PutVerb    = "put_push"
 	DeleteVerb = "delete_push"
+	ListsVerb  = "change_push_lists"
 )
 
 // Limits of a put_push.
@@ -64,16 +65,44 @@ func DecodePut(request []byte) (*Put, error) {
 		return nil, errors.New("endpoint must have 1 to 2,048 bytes")
 	case len(p.Auth) != AuthSize:
 		return nil, errors.New("auth must have 16 bytes")
-	case len(p.Logs)%32 != 0 || len(p.Logs) > 32*MaxLogs:
-		return nil, errors.New("logs must be at most 1,024 ids of 32 bytes")
-	case len(p.Muted)%32 != 0 || len(p.Muted) > 32*MaxMuted:
-		return nil, errors.New("muted must be at most 256 keys of 32 bytes")
 	case len(p.Title) > MaxTitle:
 		return nil, errors.New("title must have at most 64 bytes")
 	case len(p.URL) > MaxURL:
 		return nil, errors.New("url must have at most 256 bytes")
 	}
+	if err := checkLists(p.Logs, p.Muted); err != nil {
+		return nil, err
+	}
 	return p, nil
+}
+
+func checkLists(logs, muted Bytes) error {
+	switch {
+	case len(logs)%32 != 0 || len(logs) > 32*MaxLogs:
+		return errors.New("logs must be at most 1,024 ids of 32 bytes")
+	case len(muted)%32 != 0 || len(muted) > 32*MaxMuted:
+		return errors.New("muted must be at most 256 keys of 32 bytes")
+	}
+	return nil
+}
+
+// A ListChange holds the fields of a change_push_lists.
+type ListChange struct {
+	Logs   Bytes `json:"logs,omitempty"`
+	Muted  Bytes `json:"muted,omitempty"`
+	Remove bool  `json:"remove,omitempty"`
+}
+
+// DecodeListChange checks the types and lengths of those fields.
+func DecodeListChange(request []byte) (*ListChange, error) {
+	c := new(ListChange)
+	if err := json.Unmarshal(request, c); err != nil {
+		return nil, errors.New("logs and muted must be base64url without padding, and remove must be a boolean")
+	}
+	if err := checkLists(c.Logs, c.Muted); err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 // A Sender holds the fields by which capabilities and delete_push name the device that sends them.

@@ -68,6 +68,20 @@ func FuzzDecodeSender(f *testing.F) {
 	})
 }
 
+func FuzzDecodeListChange(f *testing.F) {
+	f.Add([]byte(`{"logs":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA","remove":true}`))
+	f.Add([]byte(`{"muted":"AA"}`))
+	f.Add([]byte(`{"logs":"AA","remove":1}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		c, err := DecodeListChange(b)
+		if err != nil {
+			return
+		}
+		require.Zero(t, len(c.Logs)%32)
+		require.Zero(t, len(c.Muted)%32)
+	})
+}
+
 func FuzzDecodePut(f *testing.F) {
 	f.Add([]byte(`{"endpoint":"https://push.example/1","p256dh":"BA","auth":"AAAAAAAAAAAAAAAAAAAAAA","title":"x"}`))
 	f.Add([]byte(`{"endpoint":"e","auth":"AAAAAAAAAAAAAAAAAAAAAA","logs":"AA"}`))

@@ -96,6 +96,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.logRoom
 	case pushwire.PutVerb:
 		return requestHandler.putPush
+	case pushwire.ListsVerb:
+		return requestHandler.changePushLists
 	case pushwire.DeleteVerb:
 		return requestHandler.deletePush
 	case recordwire.ListVerb:

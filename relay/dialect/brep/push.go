@@ -117,19 +117,57 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 	} else if err != nil {
 		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
 	}
-	server, conn := host.Of(h.port)
-	var source push.Source
-	if server.LimitSources && h.port.Source().IsValid() {
-		source = logsource.Of(h.dialect.Identity, h.port.Source())
-	}
+	_, conn := host.Of(h.port)
 	logs, err := readableLogs(conn, split(put.Logs))
 	if err != nil {
 		return err
 	}
 	device := deviceOf(put.Device)
 	err = p.Table.Put(ctx, h.key, &push.Put{
-		Subscription: s, Device: device, Logs: logs, Muted: split(put.Muted), Source: source, Admission: conn.Admission(),
+		Subscription: s, Device: device, Logs: logs, Muted: split(put.Muted), Source: h.pushSource(), Admission: conn.Admission(),
 	})
+	if err != nil {
+		return h.pushRefusal(err)
+	}
+	if err := h.setDevice(device); err != nil {
+		return err
+	}
+	return h.done(q)
+}
+
+func (h requestHandler) changePushLists(ctx context.Context, q *request) error {
+	p := h.pushes()
+	if p == nil {
+		return unavailable(reasonPushOff)
+	}
+	fields, err := pushwire.DecodeListChange(q.payload)
+	if err != nil {
+		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
+	}
+	change := &push.ListChange{Logs: split(fields.Logs), Muted: split(fields.Muted), Remove: fields.Remove, Source: h.pushSource()}
+	if !change.Remove {
+		_, conn := host.Of(h.port)
+		change.Logs, err = readableLogs(conn, change.Logs)
+		if err != nil {
+			return err
+		}
+	}
+	if err := p.Table.ChangeLists(ctx, h.key, change); err != nil {
+		return h.pushRefusal(err)
+	}
+	return h.done(q)
+}
+
+func (h requestHandler) pushSource() push.Source {
+	server, _ := host.Of(h.port)
+	if !server.LimitSources || !h.port.Source().IsValid() {
+		return push.Source{}
+	}
+	return logsource.Of(h.dialect.Identity, h.port.Source())
+}
+
+// pushRefusal translates an error of the table of subscriptions.
+func (h requestHandler) pushRefusal(err error) error {
 	switch {
 	case errors.Is(err, push.ErrGone):
 		return &relay.Refusal{Code: relay.CodeExpired, Reason: err.Error()}
@@ -138,13 +176,8 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 		return &relay.Refusal{Code: relay.CodeQuota, Reason: err.Error()}
 	case errors.Is(err, push.ErrListsFull):
 		return &relay.Refusal{Code: relay.CodeQuota, Reason: err.Error()}
-	case err != nil:
-		return h.stateRefusal(err)
 	}
-	if err := h.setDevice(device); err != nil {
-		return err
-	}
-	return h.done(q)
+	return h.stateRefusal(err)
 }
 
 // readableLogs leaves out the logs that the session may not read, since their pushes would get around that.

@@ -47,8 +47,9 @@ type Server struct {
 	Guests  *Guests // nil if it admits none
 
 	// Appending is called before an entry that is not quiet is stored. Unless its result is nil, that must
-	// be called afterwards, so that absent members are told. Neither blocks.
-	Appending func(log, author [32]byte, id [16]byte) (stored func(seq uint64, members iter.Seq[[32]byte]))
+	// be called afterwards, so that absent members are told. Neither blocks. The entry of a device log is for the
+	// author's other devices.
+	Appending func(log, author [32]byte, id [16]byte, isDeviceLog bool) (stored func(seq uint64, members iter.Seq[[32]byte]))
 
 	// IsCleartext, if not nil, makes the server refuse the direct messages of peers for which it returns true,
 	// whatever their dialect allows. A node with SealedOnly sets it before the first connection.

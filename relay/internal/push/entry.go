@@ -229,15 +229,41 @@ func (e *entry) withDevice(r *record) (*entry, error) {
 	} else {
 		next.Logs, next.Muted = next.Logs.changed(previous.Logs, r.Logs), next.Muted.changed(previous.Muted, r.Muted)
 	}
-	var logs, muted []uint64
-	for _, device := range next.Records {
-		logs, muted = append(logs, device.Logs...), append(muted, device.Muted...)
-	}
-	next.Logs, next.Muted = next.Logs.trimmed(maxLogs, logs), next.Muted.trimmed(maxMuted, muted)
-	if len(next.Logs.Listed) > maxLogs || len(next.Muted.Listed) > maxMuted {
-		return nil, ErrListsFull
+	if err := next.trimLists(nil, nil); err != nil {
+		return nil, err
 	}
 	return next, nil
+}
+
+// withListChange returns a copy with changed lists. It fails with ErrListsFull.
+func (e *entry) withListChange(c *ListChange) (*entry, error) {
+	next := *e
+	logs, muted := digests(c.Logs), digests(c.Muted)
+	if c.Remove {
+		next.Logs = next.Logs.changed(logs, nil)
+		next.Muted = next.Muted.changed(muted, nil)
+	} else {
+		next.Logs = next.Logs.changed(nil, logs)
+		next.Muted = next.Muted.changed(nil, muted)
+	}
+	if err := next.trimLists(logs, muted); err != nil {
+		return nil, err
+	}
+	return &next, nil
+}
+
+// trimLists shortens lists that are too long to what the devices list, and the given digests. It fails with ErrListsFull.
+func (e *entry) trimLists(logs, muted []uint64) error {
+	for _, device := range e.Records {
+		logs = append(logs, device.Logs...)
+		muted = append(muted, device.Muted...)
+	}
+	e.Logs = e.Logs.trimmed(maxLogs, logs)
+	e.Muted = e.Muted.trimmed(maxMuted, muted)
+	if len(e.Logs.Listed) > maxLogs || len(e.Muted.Listed) > maxMuted {
+		return ErrListsFull
+	}
+	return nil
 }
 
 func (e *entry) freeSlot() uint8 {
@@ -248,13 +274,15 @@ func (e *entry) freeSlot() uint8 {
 	return slot
 }
 
-// wants reports whether the lists ask for a push of m.
-func (e *entry) wants(m *Message) bool {
+// wants reports whether the entry in a place asks for a push of m.
+func (e *entry) wants(p place, m *Message) bool {
 	switch {
 	case e == nil:
 		return false
 	case m.Log == nil:
 		return !contains(e.Muted.Listed, digest(m.From[:]))
+	case m.From == p.key: // only NotifyDevices reports an entry to its author
+		return p.named
 	}
 	return contains(e.Logs.Listed, digest(m.Log))
 }

@@ -41,7 +41,7 @@ func (s *Scheduler) NotifyLetter(to Key, m *Message) {
 		return
 	}
 	for _, p := range placesOf(to) {
-		if s.stopped || !s.Table.get(p).wants(m) {
+		if s.stopped || !s.Table.get(p).wants(p, m) {
 			continue
 		}
 		h := s.letters[p]

@@ -99,13 +99,20 @@ func (s *Scheduler) NotifyForwarded(key Key, device Device, m *Message, count in
 func (s *Scheduler) NotifyMembers(members iter.Seq[Key], m *Message) {
 	for key := range members {
 		for _, p := range placesOf(key) {
-			if key != m.From && s.Table.get(p).wants(m) {
+			if key != m.From && s.Table.get(p).wants(p, m) {
 				s.mu.Lock()
 				s.notifyPlace(p, m, 1)
 				s.mu.Unlock()
 			}
 		}
 	}
+}
+
+// NotifyDevices reports an entry of a device log to the devices of its author, which need not have listed that log.
+func (s *Scheduler) NotifyDevices(m *Message) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notifyPlace(place{m.From, true}, m, 1)
 }
 
 // notifyPlace adds count messages, of which m is the latest, to the backlogs that want m. The caller holds mu.
@@ -229,7 +236,7 @@ func (s *Scheduler) send(to Target, sub *subscriber, endpoint string) {
 	s.mu.Unlock()
 
 	err := errNoRequest
-	if s.ctx.Err() == nil && e.wants(j.message) {
+	if s.ctx.Err() == nil && e.wants(to.place(), j.message) {
 		err = s.deliver(s.ctx, j)
 	}
 

@@ -149,7 +149,7 @@ func (t *Table) record(to Target) *record { return t.get(to.place()).inSlot(to.S
 // recipients returns the subscriptions in a place that get a push for m.
 func (t *Table) recipients(p place, m *Message) (all []*record) {
 	e := t.get(p)
-	if !e.wants(m) {
+	if !e.wants(p, m) {
 		return nil
 	}
 	var unnamed *entry
@@ -244,6 +244,35 @@ func (t *Table) putNamed(s *stored, r *record) error {
 	}
 	s.named = next
 	return nil
+}
+
+// A ListChange adds logs and muted keys to the lists that a key's devices share, or removes them.
+type ListChange struct {
+	Logs, Muted [][32]byte
+	Remove      bool
+	Source      Source
+}
+
+// ChangeLists applies the choice of a device that has no subscription itself. It does nothing unless another device has one.
+// It fails with ErrFull, ErrListsFull or an error of the State.
+func (t *Table) ChangeLists(ctx context.Context, key Key, c *ListChange) error {
+	return t.change(ctx, key, func(s *stored) error {
+		if s.named == nil {
+			return nil
+		}
+		next, err := s.named.withListChange(c)
+		if err != nil {
+			return err
+		}
+		if next.cost() > s.named.cost() {
+			next.Source = c.Source
+			if !t.hasRoom(next, s.named) {
+				return ErrFull
+			}
+		}
+		s.named = next
+		return nil
+	})
 }
 
 // hasRoom gives each source a third of what the others have left, or one subscription. Replaced entries may be nil.

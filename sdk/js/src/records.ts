@@ -74,6 +74,8 @@ const isLink = object({
 
 const pushLogs = listOf(object({ id: bytes(32), group: isString, name: isString, document: isBoolean }));
 
+const pushLists = object({ logs: listOf(isString), muted: listOf(isString) });
+
 interface Format {
   check: Check;
   /** For a pinned key, the method that removes it. An unreadable pin must not look like a first contact. */
@@ -105,6 +107,7 @@ const formats: Record<string, Format> = {
       noticed: optional(isNumber),
     }),
   },
+  pushlists: { check: object({ version: (v) => v === 1, wanted: pushLists, told: pushLists }) },
   pushschedule: {
     check: object({
       version: (v) => v === 1, completed: isNumber, overdue: isBoolean,

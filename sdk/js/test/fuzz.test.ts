@@ -13,6 +13,7 @@ import { decodeNotice, encodeNotice } from '../src/crypto/notice.js';
 import { decodeLogKeys, encodeLogKeys } from '../src/crypto/logkeys.js';
 import { decodeKeyBlock, decodeRoster, decodeRosterPart, encodeEvidence, encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { unpad } from '../src/crypto/seal.js';
+import { decodePart as decodeMapPart } from '../src/devices/mapformat.js';
 import { SottoError } from '../src/errors.js';
 import { decodeHasLeft } from '../src/groups/leaving.js';
 import { decodeLetter, encodeLetter } from '../src/groups/letters.js';
@@ -58,6 +59,16 @@ const decoders: Record<string, Decoder> = {
     decode: decodeReceipt,
   },
   error: { seeds: [concat(u16(7), utf8('é'), id)], decode: (b) => [decodeError(0, b), decodeError(1, b)] },
+  sharedMap: {
+    seeds: [utf8('[1,["a",7,{"b":[1,"é"]}],["gone",9]]')],
+    decode: (b) => {
+      try {
+        return decodeMapPart(b);
+      } catch (err) {
+        return assert.equal((err as SottoError).code, 'unsupported-version');
+      }
+    },
+  },
   goAway: { seeds: [concat(u32(7), utf8('wss://é'))], decode: decodeGoAway },
   publication: {
     seeds: [encodePublication('tö', utf8('x'))],

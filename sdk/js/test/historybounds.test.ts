@@ -11,7 +11,7 @@ import { Cursor } from '../src/history/cursor.js';
 import { encodeItems, Mode, seal, setEntryHead, type Trailer } from '../src/history/frames.js';
 import { entryID, frameID, nameRun } from '../src/history/id.js';
 import { type Log, openLog } from '../src/history/index.js';
-import { logID } from '../src/history/log.js';
+import { logID } from '../src/history/logid.js';
 import { advance, judge, type Progress, type Stamp } from '../src/history/progress.js';
 import { limits } from '../src/history/walk.js';
 import { type Client, Identity } from '../src/index.js';

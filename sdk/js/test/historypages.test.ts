@@ -6,7 +6,7 @@ import { Cursor } from '../src/history/cursor.js';
 import { seal, type Trailer } from '../src/history/frames.js';
 import { entryID, nameRun } from '../src/history/id.js';
 import { type Log, openLog, type Page } from '../src/history/index.js';
-import { logID } from '../src/history/log.js';
+import { logID } from '../src/history/logid.js';
 import { advance, burstRuns, judge, type Progress, type Stamp } from '../src/history/progress.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Person, World } from './historykit.js';

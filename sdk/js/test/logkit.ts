@@ -5,7 +5,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { type Bytes, utf8 } from '../src/bytes.js';
 import { encodeItems, seal, setEntryHead } from '../src/history/frames.js';
 import { type Entry, type Log, openLog } from '../src/history/index.js';
-import { logID } from '../src/history/log.js';
+import { logID } from '../src/history/logid.js';
 import type { SottoError } from '../src/index.js';
 import type { RosterView } from '../src/logport.js';
 import { encodeFrame, type Frame } from '../src/wire/frame.js';

@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { setTimeout as wait } from 'node:timers/promises';
+import { DeviceLog } from '../src/devices/index.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, Identity, saveIdentity } from '../src/index.js';
 import { disablePush, enablePush, resumePush, updatePush } from '../src/push/index.js';
@@ -91,6 +93,50 @@ test('a closed phone follows the lists of the laptop, which holds back only its 
   await cat.send(key, 'muted', { until: 'stored' });
   await ann.send(key, 'not muted', { until: 'stored' });
   assert.equal(await phone.notified(), 'not muted');
+});
+
+test('a closed phone follows the lists of a laptop that has no notifications itself', async (t) => {
+  const { relay, ann, key, device, subscribedDevice } = await setUp(t);
+  const [phone, laptop, cat] = [await subscribedDevice(), await device(), await newClient(relay)];
+  const onLaptop = await laptop.open();
+  const group = await ann.createGroup();
+  await ann.invite(group, key);
+  await until(() => onLaptop.groups.length === 1);
+  const chat = await openLog(ann, group, 'chat');
+  await updatePush(onLaptop, laptop.registration, { logs: [{ group: group.name, name: 'chat' }] });
+  await chat.append('the phone lacks the keys');
+  assert.equal(await phone.notified(), 'New message');
+
+  onLaptop.disconnect();
+  await until(() => !onLaptop.connected);
+  await updatePush(onLaptop, laptop.registration, { logs: [], muted: [cat.key] });
+  await onLaptop.close();
+  await (await laptop.open()).close();
+  await chat.append('no longer listed');
+  await cat.send(key, 'muted', { until: 'stored' });
+  await ann.send(key, 'not muted', { until: 'stored' });
+  assert.equal(await phone.notified(), 'not muted');
+});
+
+test('an entry of a device log notifies the closed devices if it asks to, and no other entry of their own does', async (t) => {
+  const { device, subscribedDevice } = await setUp(t);
+  const [phone, laptop] = [await subscribedDevice(), await device()];
+  const [onPhone, onLaptop] = [await phone.open(), await laptop.open()];
+  const log = new DeviceLog(onLaptop, 'copies');
+  await log.append('quiet');
+  new DeviceLog(onPhone, 'copies').follow(() => undefined);
+  for (let attempt = 0; (await phone.storage.list('devicecursor/')).length === 0; attempt++) {
+    assert.ok(attempt < 6000, 'the phone has not read the log');
+    await wait(10);
+  }
+  const alone = await openLog(onLaptop, await onLaptop.createGroup(), 'chat');
+  await updatePush(onPhone, phone.registration, { logs: [alone] });
+  await onPhone.close();
+
+  await alone.append('in a group without members');
+  await log.append('also quiet');
+  await log.append('loud', { notify: true });
+  assert.equal(await phone.notified(), 'loud');
 });
 
 test('devices leave the subscription of b8e068f6 alone, until it is upgraded', async (t) => {

@@ -7,7 +7,7 @@ import { mock, test, type TestContext } from 'node:test';
 import { openFile, parseRef } from '../src/files/index.js';
 import { Cursor } from '../src/history/cursor.js';
 import { type Log, openLog } from '../src/history/index.js';
-import { logID } from '../src/history/log.js';
+import { logID } from '../src/history/logid.js';
 import { type Client, type ClientOptions, type Identity, loadIdentity, parseRecoveryKey } from '../src/index.js';
 import { Links } from '../src/links/index.js';
 import { FileStorage } from '../src/node/index.js';

@@ -1,9 +1,10 @@
 // A log that only the devices of one identity read and write.
 
 import type { Bytes } from '../bytes.js';
-import { aFunction, aString, check, checkSignal, withMethod } from '../check.js';
+import { aBoolean, aFunction, aString, check, checkOptions, checkSignal, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { asError, malformed } from '../errors.js';
+import { deviceCursorPrefix } from '../groups/devicegroup.js';
 import type { Group } from '../groups/group.js';
 import { type Log, openLog } from '../history/log.js';
 import type { Entry } from '../history/sequencer.js';
@@ -46,14 +47,15 @@ export class DeviceLog {
   }
 
   /**
-   * Adds an entry, and resolves to its id when the relay has stored it. It waits for a connection, causes no notification, and
-   * rejects as a log's `append` does. An entry that was on its way when the client was closed may still be stored later.
+   * Adds an entry, and resolves to its id when the relay has stored it. It waits for a connection, and rejects as a log's
+   * `append` does. An entry that was on its way when the client was closed may still be stored later.
+   *
+   * With `notify`, the identity's other devices get a push unless they are connected. They need not list the log for that.
    */
-  async append(data: string | Uint8Array): Promise<string> {
-    const link = await this.#client.logPort.retry(async (current) => current);
-    if (!this.#writable.has(link)) this.#writable.set(link, this.#open(link));
-    const { group, log } = await this.#writable.get(link)!;
-    const { id, stored } = await log.post(data, { quiet: true });
+  async append(data: string | Uint8Array, options: { notify?: boolean } = {}): Promise<string> {
+    checkOptions(options, { notify: aBoolean });
+    const { group, log } = await this.#forWriting();
+    const { id, stored } = await log.post(data, { quiet: !options.notify });
     await stored;
     return `${group.id}.${id}`;
   }
@@ -92,9 +94,20 @@ export class DeviceLog {
     this.#discover = () => {
       if (!signal?.aborted) listDeviceGroups(this.#client, signal).then((groups) => groups.forEach(start), report);
     };
-    this.#client.on('connected', this.#discover);
+    const onLogin = (): void => {
+      this.#discover();
+      // A device that is closed can open a push only if it has the group's key, so the group is made before the first entry.
+      if (!signal?.aborted) this.#forWriting().catch(report);
+    };
+    this.#client.on('connected', onLogin);
     this.#client.recordTable.onChange((name) => name === 'groups' && this.#discover());
-    if (this.#client.connected) this.#discover();
+    if (this.#client.connected) onLogin();
+  }
+
+  async #forWriting(): Promise<{ group: Group; log: Log }> {
+    const link = await this.#client.logPort.retry(async (current) => current);
+    if (!this.#writable.has(link)) this.#writable.set(link, this.#open(link));
+    return this.#writable.get(link)!;
   }
 
   async #open(link: LogLink): Promise<{ group: Group; log: Log }> {
@@ -110,7 +123,7 @@ export class DeviceLog {
 
   async #read(group: Group, take: (entries: DeviceLogEntry[], hasGap: boolean) => unknown, signal?: AbortSignal): Promise<void> {
     const { storage } = this.#client.logPort;
-    const place = `devicecursor/${group.name}/${this.#name}`;
+    const place = `${deviceCursorPrefix}${group.name}/${this.#name}`;
     const stored = (await storage.get(place)) as { cursor: string } | undefined;
     const log = await openLog(this.#client, group, this.#name, signal === undefined ? {} : { signal });
     for await (const batch of inBatches(log.read(stored?.cursor, signal))) {

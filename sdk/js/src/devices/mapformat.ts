@@ -19,11 +19,9 @@ export type Part = Map<string, Stamped>;
 
 type Row = [key: string, time: number, value?: unknown];
 
-/** Returns the number of the part that holds a key: FNV-1a of its UTF-8, of which the highest two bits are used. */
+/** Returns the number of the part that holds a key. */
 export function partOf(key: string): number {
-  let hash = 0x811c9dc5;
-  for (const byte of utf8(key)) hash = Math.imul(hash ^ byte, 0x01000193);
-  return hash >>> 30;
+  return utf8(key).reduce((sum, byte) => sum + byte, 0) % partCount;
 }
 
 /** Reports whether a value replaces another. All devices decide alike, also between equal times. */

@@ -7,6 +7,9 @@ import type { GroupName } from './name.js';
 /** The first half of such a group's id: "devices1" in hex. */
 const idPrefix = '6465766963657331';
 
+/** The start of the names of the stored cursors. The group's name and the log's follow. */
+export const deviceCursorPrefix = 'devicecursor/';
+
 export function newDeviceGroupID(): string {
   return idPrefix + hex(random(8));
 }

@@ -1,8 +1,7 @@
-import { base64url, type Bytes, concat, random, sha256, utf8, view } from '../bytes.js';
+import { base64url, type Bytes, random, utf8, view } from '../bytes.js';
 import { aBoolean, aGroup, aSignal, aString, check, checkOptions, checkSignal, copyBytes, optional, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
-import { groupAddress } from '../crypto/roster.js';
 import { malformed } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import type { LogPort, LogReply, RosterView } from '../logport.js';
@@ -14,11 +13,12 @@ import { findDeletions } from './deletion.js';
 import { markCurrent, type Outdated, outdatedBy, sealingView } from './epoch.js';
 import { encodeSnapshot, seal, snapshotID } from './frames.js';
 import { parseID } from './id.js';
+import { logID } from './logid.js';
 import { type Page, readPage } from './page.js';
 import { Reader } from './reader.js';
 import type { Entry } from './sequencer.js';
 import { sharedWriter } from './shared.js';
-import { checkAccess, checkFeed, isFeed, Kind, type Source } from './source.js';
+import { checkAccess, checkFeed, isFeed, type Source } from './source.js';
 import { type AppendOptions, Writer } from './writer.js';
 
 export interface LogOptions {
@@ -48,16 +48,6 @@ export function checkLog(client: Client, group: Group, name: string): void {
 
 /** @internal A document has so many further logs, for what does not fit into one entry. */
 export const overflowLogs = 2;
-
-const addresses = new WeakMap<Group, Promise<Bytes>>();
-
-/** @internal Returns the id of a log, or of one of a document's overflow logs. */
-export async function logID(group: Group, name: string, document: boolean, overflow?: number): Promise<Bytes> {
-  if (!addresses.has(group)) addresses.set(group, groupAddress(group.owner, group.id));
-  const prefix = concat(await addresses.get(group)!, Uint8Array.of(document ? Kind.document : Kind.feed));
-  const suffix = Uint8Array.from(overflow === undefined ? [] : [0xff, overflow]);
-  return concat(prefix, await sha256(concat(utf8('sotto log v1\x00'), prefix, utf8(name), suffix))).slice(0, 32);
-}
 
 /**
  * Returns a group's log with the given name, which has 1 to 255 bytes. The first log of a group gives the relay the

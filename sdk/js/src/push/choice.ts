@@ -5,7 +5,8 @@ import { aList, aSignal, aString, check, checkOptions } from '../check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed } from '../errors.js';
-import { checkLog, type Log, logID } from '../history/log.js';
+import { checkLog, type Log } from '../history/log.js';
+import { logID } from '../history/logid.js';
 import { readKey } from '../input.js';
 import { maxLogs, type PushRecord } from './record.js';
 

@@ -6,12 +6,14 @@ import { decodePart } from '../crypto/filepart.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import { groupAddress } from '../crypto/roster.js';
 import { localName } from '../filename.js';
+import { deviceCursorPrefix } from '../groups/devicegroup.js';
 import { decodeLetter, isAboutGroup } from '../groups/letters.js';
 import { viewOf } from '../groups/logaccess.js';
 import { mayInvite } from '../groups/machine/mailqueue.js';
 import { isHosted, isJoined, type State } from '../groups/machine/state.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
 import { decodeRecord, type GroupRecord } from '../groups/record.js';
+import { logID } from '../history/logid.js';
 import { openRecord } from '../history/record.js';
 import { Keyring } from '../keyring.js';
 import { type Letter, letterOf, openFrame } from '../letter.js';
@@ -27,7 +29,7 @@ import type { PushRecord, SubscribedLog } from './record.js';
 type PushContent =
   /** A sealed or signed letter. `text` is undefined unless its type is `text`. */
   | { kind: 'letter'; letter: Letter; text: string | undefined }
-  /** An entry by a present member. `log` is the name of its log, and `text` is its first item if that is UTF-8. */
+  /** An entry by a present member, or by another device in a device log. `log` is the name of its log, and `text` is its first item if that is UTF-8. */
   | { kind: 'entry'; group: string; log: string; id: string; items: Bytes[]; text: string | undefined }
   /** An invitation to a group that the page has not joined. Only its owner's names the group. */
   | { kind: 'invitation'; group: string | undefined; text?: undefined }
@@ -145,10 +147,21 @@ export class Opener {
   }
 
   private async openEntry(f: Frame, frame: Bytes): Promise<PushContent | undefined> {
-    const log = this.record?.logs.find(({ id }) => equal(id, f.payload.subarray(0, id.length)));
-    if (f.type !== Type.append || log === undefined) return undefined;
+    if (f.type !== Type.append) return undefined;
+    const logs = equal(f.sender, this.identity.public) ? await this.deviceLogs() : this.record?.logs;
+    const log = logs?.find(({ id }) => equal(id, f.payload.subarray(0, id.length)));
+    if (log === undefined) return undefined;
     const state = await this.stateOf(log.group);
     return isJoined(state) && isHosted(state) ? openEntry(state!, log, frame) : undefined;
+  }
+
+  /** Returns the device logs that the page follows. They notify without being listed. */
+  private async deviceLogs(): Promise<SubscribedLog[]> {
+    const cursors = await this.storage.list(`${deviceCursorPrefix}${this.identity.key}/`);
+    return Promise.all(cursors.map(async ([place]) => {
+      const [owner = '', id = '', name = ''] = place.slice(deviceCursorPrefix.length).split('/');
+      return { id: await logID({ owner, id }, name, false), group: formatGroupName({ owner, id }), name, document: false };
+    }));
   }
 
   private async stateOf(group: string): Promise<State | undefined> {

@@ -12,6 +12,7 @@ import { exclusively } from '../tabs.js';
 import { unsupported } from '../unsupported.js';
 import { FetchedGroups } from './fetched.js';
 import { defaultTitle, maxLogs, type PushRecord, recordName, type SubscribedLog } from './record.js';
+import { SharedLists } from './sharedlists.js';
 
 /** How long a change waits for another tab, which may be frozen. */
 const patience = 10_000;
@@ -37,11 +38,13 @@ export class Subscriber {
   private readonly name: string;
   private readonly deviceName: string;
   private readonly fetched: FetchedGroups;
+  private readonly sharedLists: SharedLists;
 
   constructor(private readonly client: Client, public registration: ServiceWorkerRegistration) {
     this.name = recordName(client.key);
     this.deviceName = `pushdevice/${client.key}`;
     this.fetched = new FetchedGroups(client.logPort.storage, client.key);
+    this.sharedLists = new SharedLists(client.logPort.storage, client.key);
   }
 
   async load(): Promise<PushRecord | undefined> {
@@ -66,7 +69,10 @@ export class Subscriber {
   update(chosen: Promise<Partial<PushRecord>>, signal?: AbortSignal): Promise<void> {
     return this.inTurn(async () => {
       const [stored, choice] = [await this.load(), await chosen];
-      if (stored === undefined) return;
+      if (stored === undefined) {
+        if (this.client.groupKeys.options.isShared) await this.sharedLists.choose(choice);
+        return this.tellSharedLists();
+      }
       const record = await this.merge(stored, choice);
       if (permission() === 'granted') await this.ifOnline((link) => this.put(record, link, signal));
       await this.client.logPort.storage.set(this.name, record);
@@ -88,8 +94,9 @@ export class Subscriber {
   renew(): Promise<void> {
     return this.inTurn(async () => {
       const stored = await this.load();
-      if (stored !== undefined) await this.fetched.prune();
-      if (stored !== undefined && permission() === 'granted') await this.ifOnline((link) => this.put(stored, link));
+      if (stored === undefined) return this.tellSharedLists();
+      await this.fetched.prune();
+      if (permission() === 'granted') await this.ifOnline((link) => this.put(stored, link));
     }).catch((err: unknown) => {
       if (asError(err).code !== 'closed') this.client.logPort.onError((this.error = asError(err)));
     });
@@ -106,6 +113,15 @@ export class Subscriber {
       // Only an earlier release stores a choice without a device. Otherwise the subscription that names none is another's.
       if (stored === undefined && device === undefined) return;
       await this.ifOnline((link) => this.ask(link, 'delete_push', { device })).catch(() => undefined);
+    });
+  }
+
+  private tellSharedLists(): Promise<void> {
+    return this.ifOnline(async (link) => {
+      if (!link.offers('push')) return;
+      await this.sharedLists.tell((fields) => this.ask(link, 'change_push_lists', fields)).catch((err: unknown) => {
+        if (asError(err).code !== 'unknown-verb') throw err; // an earlier release
+      });
     });
   }
 

@@ -60,7 +60,7 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	e.ID = f.ID
 	p := &pendingAppend{session: s, group: g, id: f.ID, address: e.To, cost: len(encoded) + appendOverhead}
 	if f.Flags&logs.FlagQuiet == 0 {
-		p.notify = k.Appending(h.Log, s.key, f.ID)
+		p.notify = k.Appending(h.Log, s.key, f.ID, g.holdsDeviceLogs())
 	}
 	quota := k.quotaOf(h.Log)
 	priority := exemptIf(k.isAnchor(&h, len(encoded)))

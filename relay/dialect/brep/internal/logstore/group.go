@@ -280,3 +280,9 @@ func (g *group) members(yield func([32]byte) bool) {
 		}
 	}
 }
+
+// holdsDeviceLogs reports whether the group exists only for the devices of its owner.
+func (g *group) holdsDeviceLogs() bool {
+	r := g.roster.Load()
+	return r != nil && len(r.Members) == 0 && roster.IsDeviceGroup(r.Admins.Group)
+}

@@ -1,0 +1,179 @@
+// What the devices of an identity share: maps and device logs.
+
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { fromUTF8, utf8 } from '../src/bytes.js';
+import { DeviceLog, type DeviceLogEntry, SharedMap } from '../src/devices/index.js';
+import { decodePart, encodePart, maxPartBytes, mergeParts, type Part, partCount, partOf } from '../src/devices/mapformat.js';
+import { type Client, Identity } from '../src/index.js';
+import { Disk } from './helpers.js';
+import { closeClients, idleClient, type Relay, scratch, startRelay, until } from './relay.js';
+import { seeded } from './seeded.js';
+
+let relay: Relay;
+before(async () => void (relay = await startRelay(['--data', scratch(), '--log-level', 'error'])));
+afterEach(closeClients);
+after(() => relay.stop());
+
+/** Returns a function that makes an unconnected client of one identity, by default on a new device. */
+async function person(at = relay) {
+  const identity = await Identity.generate();
+  return (storage = new Disk()) => idleClient(at, { identity, storage, sharedIdentity: true });
+}
+
+function follow(client: Client, name = 'notes') {
+  const log = new DeviceLog(client, name);
+  const entries: DeviceLogEntry[] = [];
+  log.follow((batch) => entries.push(...batch));
+  return { log, entries, texts: () => entries.map(({ data }) => fromUTF8(data)) };
+}
+
+test('offline changes of a map survive a restart, and merge by key', async () => {
+  const device = await person();
+  const disk = new Disk();
+  const offline = device(disk);
+  const early = await SharedMap.open(offline, 'settings');
+  await early.set('theme', 'dark');
+  await early.set('name', 'Phone');
+  await offline.close();
+
+  const laptop = device();
+  const onLaptop = await SharedMap.open(laptop, 'settings');
+  const changed: string[] = [];
+  onLaptop.on('change', ({ keys }) => changed.push(...keys));
+  await laptop.connect();
+  await onLaptop.set('name', 'Laptop');
+  await onLaptop.set('__proto__', { size: 3 });
+  await onLaptop.flush();
+
+  const phone = device(disk);
+  const onPhone = await SharedMap.open(phone, 'settings');
+  assert.equal(onPhone.get('theme'), 'dark');
+  await phone.connect();
+  await until(() => changed.length > 0 && onPhone.get('name') === 'Laptop' && onPhone.get('__proto__') !== undefined);
+  assert.deepEqual([changed, onLaptop.get('theme'), onLaptop.get('name')], [['theme'], 'dark', 'Laptop']);
+  assert.deepEqual(onPhone.keys().sort(), ['__proto__', 'name', 'theme']);
+});
+
+test('a default never undoes what another device has set or deleted', async () => {
+  const device = await person();
+  const [laptop, phone] = [device(), device()];
+  const onLaptop = await SharedMap.open(laptop, 'm');
+  await laptop.connect();
+  await onLaptop.set('kept', 1);
+  await onLaptop.set('gone', undefined);
+  await onLaptop.flush();
+  const onPhone = await SharedMap.open(phone, 'm');
+  for (const key of ['kept', 'gone', 'new']) await onPhone.setDefault(key, 2);
+  await phone.connect();
+  await onPhone.flush();
+  await until(() => onLaptop.get('new') === 2);
+  for (const map of [onLaptop, onPhone]) assert.deepEqual([map.get('kept'), map.get('gone'), map.isDeleted('gone')], [1, undefined, true]);
+});
+
+test('a full map refuses a value and keeps the others, and bad arguments are named', async () => {
+  const client = (await person())();
+  const map = await SharedMap.open(client, 'm');
+  await map.set('a', 'x'.repeat(maxPartBytes - 100));
+  await assert.rejects(map.set('a', 'x'.repeat(maxPartBytes)), { code: 'quota' });
+  assert.equal((map.get('a') as string).length, maxPartBytes - 100);
+  await assert.rejects(map.set('b', 1n), { code: 'malformed', message: /JSON/ });
+  await assert.rejects(SharedMap.open(client, 'a/b'), { code: 'malformed', message: /slash/ });
+  assert.throws(() => new DeviceLog(client, ''), { code: 'malformed' });
+  await client.connect();
+  await map.flush();
+});
+
+test('a map in a later format is reported and left alone', async () => {
+  const client = (await person())();
+  await client.connect();
+  const record = `map/m/${partOf('a')}`;
+  await client.records.update(record, () => utf8('[2]'));
+  const map = await SharedMap.open(client, 'm');
+  await map.set('a', 1);
+  await assert.rejects(map.flush(), { code: 'unsupported-version' });
+  assert.equal(fromUTF8((await client.records.read(record))!), '[2]');
+});
+
+test('parts merge alike in any order, and only old deletions are dropped for room', (t) => {
+  const random = seeded(t);
+  const part = (): Part => new Map(Array.from({ length: 400 }, () => [
+    `key ${random(900)} `.padEnd(40, 'é'), { time: random(50), text: random(3) === 0 ? `${random(4)}` : '' },
+  ]));
+  for (let round = 0; round < 20; round++) {
+    const [a, b, c] = [part(), part(), part()];
+    const whole = mergeParts(mergeParts(a, b), c);
+    const encoded = encodePart(whole);
+    assert.deepEqual(encodePart(mergeParts(c, mergeParts(b, a))), encoded);
+    assert.ok(encoded.length <= maxPartBytes);
+    const kept = decodePart(encoded);
+    assert.ok(kept.size < whole.size);
+    for (const [key, value] of whole) if (value.text !== '') assert.deepEqual(kept.get(key), value);
+    assert.deepEqual(encodePart(mergeParts(whole, kept)), encoded, 'a device that still has the deletions changes nothing');
+  }
+  assert.equal(new Set(Array.from({ length: 100 }, (_, i) => partOf(`contact/${i}`))).size, partCount);
+  assert.deepEqual(['', 'a', 'name', 'shared'].map(partOf), [0, 1, 1, 3]);
+});
+
+test('devices that begin a log at the same moment read all of it, and do not see its groups', async () => {
+  const device = await person();
+  const clients = [device(), device()];
+  const events: string[] = [];
+  for (const client of clients) client.on('group', ({ name }) => events.push(name));
+  const [phone, laptop] = clients.map((client) => follow(client));
+  await Promise.all([phone!.log.append('one'), laptop!.log.append('two'), ...clients.map((client) => client.connect())]);
+  await until(() => phone!.entries.length === 2 && laptop!.entries.length === 2);
+  assert.deepEqual([phone!.texts().sort(), laptop!.texts().sort()], [['one', 'two'], ['one', 'two']]);
+  for (const client of clients) assert.deepEqual([client.groups, await client.acceptedGroups(), events], [[], [], []]);
+});
+
+test('a device resumes where it was, and a new one gets what has not been deleted', async () => {
+  const device = await person();
+  const disk = new Disk();
+  const first = device(disk);
+  const early = follow(first);
+  await first.connect();
+  const secret = await early.log.append('secret');
+  await early.log.append('kept');
+  await until(() => early.entries.length === 2);
+  assert.equal(early.entries[0]!.id, secret);
+  await early.log.delete([secret]);
+  await first.close();
+
+  const [again, fresh] = [device(disk), device()];
+  const [resumed, recovered] = [follow(again), follow(fresh)];
+  await fresh.connect();
+  await recovered.log.append('later');
+  await again.connect();
+  await until(() => resumed.texts().includes('later') && recovered.texts().includes('later'));
+  assert.deepEqual([resumed.texts(), recovered.texts()], [['later'], ['kept', 'later']]);
+});
+
+test('entries that the application fails to take come again', async () => {
+  const client = (await person())();
+  const errors: string[] = [];
+  client.on('error', ({ message }) => errors.push(message));
+  const log = new DeviceLog(client, 'notes');
+  let isFull = true;
+  let taken = 0;
+  log.follow((entries) => {
+    if (isFull) throw new Error('the disk is full');
+    taken += entries.length;
+  });
+  await client.connect();
+  await log.append('one');
+  await until(() => errors.some((message) => message.includes('the disk is full')));
+  isFull = false;
+  client.disconnect();
+  await until(() => !client.connected);
+  await client.connect();
+  await until(() => taken === 1);
+});
+
+test('a relay without logs refuses an entry with the reason', async (t) => {
+  const plain = await startRelay(['--no-logs', '--log-level', 'error']);
+  t.after(() => closeClients().then(() => plain.stop()));
+  const client = (await person(plain))();
+  await client.connect();
+  await assert.rejects(new DeviceLog(client, 'notes').append('one'), { code: 'unsupported-version', message: /--no-logs/ });
+});
