@@ -159,7 +159,7 @@ function show(app: App): void {
 function countUnread(app: App): number {
   const groups = app.groups.list();
   const chats = [...app.book.list(), ...groups.map(({ record }) => record)];
-  const requests = groups.flatMap(({ id }) => app.invites.requestsFor(id)).length;
+  const requests = groups.flatMap(({ id }) => app.invites.requestsFor(id)).length + app.requests.list().length;
   return chats.reduce((sum, c) => sum + (c.muted ? 0 : c.unread), requests);
 }
 

@@ -202,6 +202,13 @@ export class Person {
     await field.press('Enter');
   }
 
+  /** Accepts a stranger's invitation to the group with this id, which the page then shows. */
+  async join(group) {
+    await this.go('chats');
+    await this.page.locator(`[data-key="Join ${group}"]`).click();
+    await this.page.locator(`[data-key="${group}"][aria-current]`).waitFor({ state: 'attached' });
+  }
+
   /** Chooses from the menu of the open group, or of the message with a text. */
   async choose(action, message = undefined) {
     const place = this.page.locator(message === undefined ? '.talk-head' : '.messages li').filter({ hasText: message });

@@ -42,10 +42,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     const log = await sdk.openLog(owner, group, 'chat');
     await log.append(JSON.stringify({ name: 'Owner', title: 'Team' }));
     await owner.invite(group, people.map((p) => p.key));
-    for (const p of people) {
-      await p.go('groups');
-      await p.page.locator(`[data-key="${group.name}"]`).click();
-    }
+    for (const p of people) await p.join(group.name);
     return { group, log, path: `groups/${group.name}` };
   }
 
@@ -202,8 +199,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     const sotto = (...args) => JSON.parse(execFileSync(relay.program, [...args, '--json'], { env, stdio: 'pipe' }));
     const { group } = sotto('group', 'create', 'files');
     sotto('group', 'invite', 'files', bob.key);
-    await bob.go('groups');
-    await bob.page.locator(`[data-key="${group}"]`).click();
+    await bob.join(group);
     await pick(bob, 'mine.png');
     await bob.sees('mine.png', /\d:\d\d/);
     const { id } = sotto('read', 'files', '--last', '1');

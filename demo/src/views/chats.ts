@@ -7,6 +7,7 @@ import { icon } from '../icons.js';
 import { ChatList } from './chatlist.js';
 import { GroupView } from './group.js';
 import { JoinView } from './join.js';
+import { RequestsView } from './requests.js';
 import { TalkView } from './talk.js';
 
 export class ChatsView {
@@ -15,6 +16,7 @@ export class ChatsView {
   private readonly drafts: Drafts;
   private readonly list: ChatList;
   private readonly joins: JoinView;
+  private readonly requests: RequestsView;
   private readonly empty = emptyState();
   private readonly hint = h('p', { class: 'muted hint' }, 'Select a chat, or start one with “New”.');
   private readonly place = h('div', { class: 'talk-place' }, this.hint);
@@ -29,9 +31,10 @@ export class ChatsView {
     this.drafts = new Drafts(app.key);
     this.list = new ChatList(app, this.drafts);
     this.joins = new JoinView(app);
+    this.requests = new RequestsView(app);
     const head = h('div', { class: 'side-head' },
       h('h1', {}, 'Chats'), h('a', { href: '#/new', class: 'button primary' }, icon('plus'), 'New'));
-    const side = h('div', { class: 'side' }, head, this.joins.element, this.empty, this.list.element);
+    const side = h('div', { class: 'side' }, head, this.joins.element, this.requests.element, this.empty, this.list.element);
     this.element = h('div', { class: 'chats messenger' }, side, this.place);
     const redraw = coalesced(() => this.draw());
     app.watch({ talk: redraw, groups: redraw });
@@ -62,7 +65,8 @@ export class ChatsView {
     else this.openWanted();
     if (!this.element.isConnected) return;
     this.list.draw(this.open?.id);
-    this.empty.hidden = !this.list.isEmpty;
+    this.requests.draw();
+    this.empty.hidden = !this.list.isEmpty || this.app.requests.list().length > 0;
     this.joins.draw();
   }
 

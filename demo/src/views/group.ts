@@ -20,7 +20,7 @@ export class GroupView {
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;
   private readonly notice = h('span', { role: 'status' });
   private readonly retry = button('Try again', () => this.chat.follow(this.chat.group!), { class: 'quiet' });
-  private readonly mover = button('Move it here', () => this.move(), { class: 'quiet' });
+  private readonly mover = button('Move it here', () => this.attempt(this.app.groups.move(this.chat)), { class: 'quiet' });
   private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry, ' ', this.mover);
   private readonly problem = h('p', { class: 'banner problem', role: 'alert' });
   private readonly place = h('div', { class: 'pane' });
@@ -91,14 +91,9 @@ export class GroupView {
   private menu(): Actions {
     const { muted, removed } = this.chat.record;
     return {
-      [muted ? 'Unmute' : 'Mute']: () => this.mute(!muted),
+      [muted ? 'Unmute' : 'Mute']: () => this.attempt(this.app.groups.mute(this.chat, !muted)),
       [removed ? 'Delete' : 'Leave']: () => this.leave(),
     };
-  }
-
-  private mute(muted: boolean): void {
-    this.chat.record.muted = muted;
-    this.chat.changed();
   }
 
   private describe(): string {
@@ -127,8 +122,8 @@ export class GroupView {
     }
   }
 
-  private move(): void {
-    this.app.groups.move(this.chat).catch((err: unknown) => (this.problem.textContent = explain(err)));
+  private attempt(change: Promise<void>): void {
+    change.catch((err: unknown) => (this.problem.textContent = explain(err)));
   }
 
   private async leave(): Promise<void> {

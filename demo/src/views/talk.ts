@@ -34,7 +34,7 @@ export class TalkView {
     click: () => this.toggleDetails(),
   }, icon('info'));
   private readonly actions = h('p', { class: 'actions' });
-  private readonly muter = button('Mute', () => this.app.book.mute(this.who, !this.app.book.get(this.who)?.muted), { class: 'quiet' });
+  private readonly muter = button('Mute', () => this.toggleMute(), { class: 'quiet' });
   private readonly asJSON = h('input', { type: 'checkbox', id: 'as-json' });
   private readonly signed = h('input', { type: 'checkbox', id: 'signed' });
   private readonly unsealed = h('p', { class: 'small bad', hidden: true }, '“Signed only” is on: what you send is not encrypted.');
@@ -140,6 +140,11 @@ export class TalkView {
     this.opener.ariaExpanded = String(!this.details.hidden);
   }
 
+  private toggleMute(): void {
+    const { book } = this.app;
+    void this.composer.attempt(() => book.mute(this.who, !book.get(this.who)?.muted));
+  }
+
   private async add(suggestion: string): Promise<void> {
     const name = prompt('What do you want to call this contact?', suggestion);
     if (name !== null) await this.composer.attempt(() => this.app.book.add(this.who, cutName(name) || suggestion));
@@ -155,8 +160,7 @@ export class TalkView {
   private async remove(): Promise<void> {
     if (!confirm('Remove this contact and delete the conversation?')) return;
     this.app.chat.endAll(this.who);
-    await this.app.book.remove(this.who);
-    location.hash = '#/chats';
+    if (await this.composer.attempt(() => this.app.book.remove(this.who))) location.hash = '#/chats';
   }
 
   private async block(): Promise<void> {
@@ -226,7 +230,7 @@ class Row {
     const word = mine && progress === 'failed' ? 'not delivered' : words[progress];
     const state = [amount, word, note].filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
-    const stage = `${progress} ${blob !== undefined}`;
+    const stage = `${progress} ${blob !== undefined} ${this.app.book.awaitsFile(entry)}`;
     if (stage === this.drawn) return;
     this.drawn = stage;
     this.receipt.textContent = progress === 'read' ? ' received' : '';
@@ -240,7 +244,15 @@ class Row {
 
   private menu(): Actions {
     const { kind, text } = this.entry;
-    return { [kind === 'file' ? 'Copy name' : 'Copy text']: () => this.attempt(() => copyText(text)) };
+    return {
+      [kind === 'file' ? 'Copy name' : 'Copy text']: () => this.attempt(() => copyText(text)),
+      Delete: () => this.attempt(() => this.delete()),
+    };
+  }
+
+  private async delete(): Promise<void> {
+    if (!confirm('Delete this message from your devices? The other person keeps their copy.')) return;
+    await this.app.chat.delete(this.who, this.entry);
   }
 
   private actionsOf(e: Entry): HTMLElement[] {
@@ -251,6 +263,7 @@ class Row {
     if (chat.canCancel(e)) return [action('Cancel', () => chat.cancel(this.who, e))];
     if (chat.canRetry(e)) return [action('Send again', () => chat.retry(this.who, e))];
     if (e.progress !== 'done' || book.files.has(e.id)) return [];
+    if (book.awaitsFile(e)) return [h('span', { class: 'small muted' }, 'This file has not come from your other device yet.')];
     return [h('span', { class: 'small muted' }, 'This file is not stored in this browser; ask the sender to send it again.')];
   }
 }
