@@ -16,10 +16,12 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"mime"
 	"net/http"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/httpconn"
@@ -88,11 +90,16 @@ func newHandler(path, dir, policy string) *handler {
 type file struct {
 	content []byte
 	etag    string
+	gzipped func() []byte // compresses on its first call; see compress
 }
 
 func newFile(content []byte) file {
 	sum := sha256.Sum256(content)
-	return file{content, `"` + base64.RawURLEncoding.EncodeToString(sum[:]) + `"`}
+	return file{
+		content: content,
+		etag:    base64.RawURLEncoding.EncodeToString(sum[:]),
+		gzipped: sync.OnceValue(func() []byte { return compress(content) }),
+	}
 }
 
 // splitPath splits the path of a request, whose first slash http.StripPrefix may have taken.
@@ -132,6 +139,14 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Cross-Origin-Resource-Policy", "same-origin")
 	header.Set("Permissions-Policy", "camera=(), geolocation=(), microphone=()")
 	header.Set("Cache-Control", "no-cache") // ask again, since a relay may be another version
-	header.Set("ETag", f.etag)
-	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.content))
+	header.Add("Vary", "Accept-Encoding")
+	content, etag := f.content, f.etag
+	hasKnownType := mime.TypeByExtension(path.Ext(name)) != "" // or ServeContent would guess it from the compressed bytes
+	if acceptsGzip(r) && r.Header.Get("Range") == "" && hasKnownType && f.gzipped() != nil {
+		content = f.gzipped()
+		etag += "-gzip"
+		header.Set("Content-Encoding", "gzip")
+	}
+	header.Set("ETag", `"`+etag+`"`)
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 }
