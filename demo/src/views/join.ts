@@ -4,6 +4,7 @@ import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../..
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey } from '../text.js';
+import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
 
 const place = 'sotto-demo/join';
 
@@ -22,6 +23,10 @@ export class JoinView {
   private readonly list = h('div', { class: 'stack', role: 'status' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly status = h('p', { class: 'muted small', role: 'status' });
+  private readonly welcome = welcomeCard((text) => {
+    holdLink(text);
+    this.draw();
+  });
   private link: Link | undefined; // that the question is about
   private joining: AbortController | undefined;
   private shown: string | null = null;
@@ -45,9 +50,11 @@ export class JoinView {
     if (this.status.textContent !== status) this.status.textContent = status;
     if (hasAgreed && this.link !== undefined && this.joining === undefined && this.app.link === 'connected') void this.join(this.link);
     const { pending } = this.app.invites;
+    if (!isOnHomeScreen() || text !== null || pending.length > 0 || !this.isPageEmpty()) this.welcome.remove();
+    else if (this.welcome.parentNode === null) this.element.prepend(this.welcome);
     if (pending === this.pending) return;
     const joined = this.pending.find(({ link }) => this.isMember(link) && !pending.some((p) => p.link.group === link.group));
-    if (joined !== undefined && location.hash === '#/groups') location.hash = `#/groups/${joined.link.group}`;
+    if (joined !== undefined && ['', '#/chats', '#/groups'].includes(location.hash)) location.hash = `#/groups/${joined.link.group}`;
     this.pending = pending;
     this.list.replaceChildren(...pending.map((p) => h('section', { class: 'card stack' },
       h('h2', {}, p.error ? `You cannot join ${titleOf(p.link)}` : `Waiting to join ${titleOf(p.link)}`),
@@ -79,12 +86,24 @@ export class JoinView {
       }, (err: unknown) => (problem.textContent = sentenceOf(err)));
     };
     const maker = this.app.book.get(link.maker);
-    return h('form', { class: 'card stack', submit },
+    const form = h('form', { class: 'card stack', submit },
       h('h2', {}, `Join ${titleOf(link)}?`),
       h('p', { class: 'muted small' }, `The link says that it is from ${maker?.known ? `your contact ${maker.name || shortKey(link.maker)}` : 'somebody who is not a contact'}. ` +
         'Anybody can make one with any name. The members will see your name and key.'),
       h('label', { for: 'join-as' }, 'Your name'), name, problem, this.status,
       h('p', { class: 'actions' }, h('button', { class: 'primary' }, 'Join'), button('Not now', () => this.forget(), { class: 'quiet' })));
+    // Whoever has chats here already would get a second identity on the Home Screen.
+    if (!isInSafari() || !this.isPageEmpty() || sessionStorage.getItem(agreedPlace) !== null) return form;
+    const joinHere = (): void => {
+      this.question.replaceChildren(form);
+      name.focus();
+    };
+    return h('section', { class: 'card stack' }, h('h2', {}, `Join ${titleOf(link)}?`), installFirst(link.url, joinHere));
+  }
+
+  private isPageEmpty(): boolean {
+    const { book, groups, isShared } = this.app;
+    return !isShared && book.list().length === 0 && groups.list().length === 0;
   }
 
   private async join(link: Link): Promise<void> {

@@ -5,8 +5,10 @@ import type { App } from '../app.js';
 import { copyRow, h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { DevicesCard } from './devices.js';
+import { homeScreenCard, isInSafari } from './homescreen.js';
 import { InvitationView } from './invitation.js';
 import { NewDeviceView } from './newdevice.js';
+import { homeScreenOffer, notificationsOffer, Offers, recoveryOffer } from './offers.js';
 import { OwnName } from './pairing.js';
 import { PersistenceCard } from './persistence.js';
 import { qr } from './qr.js';
@@ -34,11 +36,18 @@ export class MeView {
     this.newDevice = new NewDeviceView(app, notifier);
     this.invitation = new InvitationView(app, this.name);
     this.recovery = new RecoveryCard(app);
+    const persistence = new PersistenceCard(app, () => offers.check());
+    const toNotify = notificationsOffer(app, notifier);
+    const offers: Offers = new Offers(app, [toNotify, homeScreenOffer(app), persistence.offer, recoveryOffer(app)]);
+    const notifications = notificationsCard(notifier, () => {
+      toNotify.onNotifierChange();
+      offers.check();
+    });
     this.cards = h('div', { class: 'columns' },
       h('h1', {}, 'Me'),
       h('div', { class: 'stack' },
         h('section', { class: 'card' }, this.name.element),
-        this.devices.element, notificationsCard(notifier), this.recovery.element),
+        this.devices.element, isInSafari() && app.identity.extractable ? homeScreenCard() : notifications, this.recovery.element),
       h('div', { class: 'stack' },
         this.invitation.element,
         h('section', { class: 'card stack' },
@@ -53,7 +62,7 @@ export class MeView {
           copyRow('Key', h('output', { class: 'mono', id: 'my-key' }, app.key), 'key'),
           h('p', {}, 'Fingerprint, for your contacts to verify: ', words),
         ),
-        new PersistenceCard(app).element,
+        persistence.element,
       ),
     );
     app.watch({ link: () => void this.draw(), groups: () => this.followName() });

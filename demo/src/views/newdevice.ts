@@ -7,6 +7,7 @@ import { h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { probablySameRelay } from '../relays.js';
 import { messageOf, sentenceOf } from '../text.js';
+import { isOnHomeScreen } from './homescreen.js';
 import { codeIn, purpose as contactPurpose } from './pairing.js';
 import { ask, compareWords, showProgress } from './question.js';
 
@@ -29,6 +30,8 @@ export class NewDeviceView {
     this.form = h('form', { class: 'stack', submit: (e: Event) => this.submit(e) },
       h('p', { class: 'small' }, 'On the device that you already use, choose “Link a device” under “Me”, and enter its code here. ' +
         'If you do not have it with you, enter your recovery key.'),
+      isOnHomeScreen() && h('p', { class: 'small' }, 'If you have joined in Safari on this device, go back there, choose ' +
+        '“Show my recovery key” under “Me”, copy the key, and paste it here.'),
       h('label', { for: 'link-text' }, 'Device code or recovery key'), this.text, this.problem, this.next);
     this.element = h('section', { class: 'card stack', id: 'new-device' },
       h('h1', {}, 'Link this device'), this.form, this.step, h('a', { class: 'small', href: '#/me' }, 'Back to your settings'));

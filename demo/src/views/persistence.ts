@@ -2,7 +2,8 @@
 
 import { type Persistence, persistence, requestPersistence } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { button, byID, h } from '../dom.js';
+import { button, h } from '../dom.js';
+import type { Offer } from './offers.js';
 
 const why = 'Your identity and your chats are stored in this browser, which may erase them when the disk is nearly full.';
 
@@ -15,21 +16,25 @@ const answers: Record<Persistence, string> = {
 const safari = 'Safari erases a site’s data after seven days of browsing without using it, ' +
   'unless it was added to the Home Screen.';
 
-/** The name in localStorage that is set once the user has answered the offer. */
-const offerAnswered = 'sotto-demo:persistence-offered';
-
 export class PersistenceCard {
   readonly element: HTMLElement;
+  readonly offer: Offer;
   private readonly answer = h('p', { class: 'small', id: 'persistence', role: 'status' });
   private readonly ask = button('Keep my data', () => this.request(), { class: 'quiet', hidden: true });
   private state: Persistence | undefined;
-  private offer: HTMLElement | undefined;
 
-  constructor(private readonly app: App) {
+  constructor(app: App, private readonly onChange: () => void) {
     this.element = h('section', { class: 'card stack' },
       h('h2', {}, 'Storage'), h('p', { class: 'muted small' }, why),
       this.answer, this.ask, h('p', { class: 'muted small' }, safari));
-    app.watch({ talk: () => this.offerIfDue(), groups: () => this.offerIfDue() });
+    this.offer = {
+      name: 'persistence',
+      text: 'A full disk may erase your chats.',
+      label: 'Keep my data',
+      isOpen: () => this.state === 'prompt',
+      isDue: () => app.book.list().some((contact) => contact.known) || app.groups.list().length > 0,
+      accept: () => this.request(),
+    };
     void persistence().then((state) => this.show(state));
   }
 
@@ -37,28 +42,12 @@ export class PersistenceCard {
     this.state = state;
     this.answer.textContent = answers[state];
     this.ask.hidden = state !== 'prompt';
-    this.offerIfDue();
+    this.onChange();
   }
 
-  private offerIfDue(): void {
-    if (this.state !== 'prompt' || this.offer !== undefined || localStorage.getItem(offerAnswered) !== null) return;
-    if (!this.app.book.list().some((contact) => contact.known) && this.app.groups.list().length === 0) return;
-    const accept = button('Keep my data', () => this.request(), { class: 'quiet' });
-    const decline = button('Not now', () => this.closeOffer(), { class: 'quiet' });
-    this.offer = h('p', { class: 'small', id: 'persistence-offer' }, `${why} ${answers.prompt}`,
-      h('span', {}, accept, ' ', decline));
-    byID('alerts').append(this.offer);
-  }
-
-  private closeOffer(): void {
-    this.offer?.remove();
-    localStorage.setItem(offerAnswered, '1');
-  }
-
-  private async request(): Promise<void> {
+  private async request(): Promise<string> {
     const state = await requestPersistence();
     this.show(state);
-    this.offer?.replaceChildren(answers[state], button('Dismiss', () => this.closeOffer(), { class: 'quiet' }));
-    localStorage.setItem(offerAnswered, '1');
+    return answers[state];
   }
 }

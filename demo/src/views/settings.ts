@@ -9,14 +9,14 @@ import { sharingCost } from './devices.js';
 
 const noPush = 'This relay sends no notifications. Its operator can start it with --push-contact, or set node.Config.Push.';
 
-export function notificationsCard(notifier: Notifier): HTMLElement {
+export function notificationsCard(notifier: Notifier, onChange: () => void): HTMLElement {
   const [about, problem] = [h('p', { class: 'muted small', role: 'status' }), h('p', { class: 'problem small', role: 'alert' })];
   let turning = false;
   const box = h('input', { type: 'checkbox', role: 'switch', id: 'notify', change: async () => {
     turning = true;
     await notifier.turn(box.checked);
     turning = false;
-    draw();
+    notifier.onChange();
   } });
   const draw = (): void => {
     const { status, registration } = notifier;
@@ -28,7 +28,10 @@ export function notificationsCard(notifier: Notifier): HTMLElement {
     else if (registration?.pushManager && 'Notification' in globalThis) about.textContent = noPush;
     else about.textContent = 'This browser has no notifications here. Leave private browsing or, on an iPhone, add the page to the Home Screen.';
   };
-  notifier.onChange = draw;
+  notifier.onChange = () => {
+    draw();
+    onChange();
+  };
   draw();
   return h('section', { class: 'card stack' }, h('h2', {}, 'Notifications'),
     h('p', { class: 'composer-row' }, box, h('label', { for: 'notify' }, 'Notify me of new messages')), about, problem);
