@@ -230,10 +230,12 @@ export class GroupChat {
 
   /** Tells the group the user's name, if it has another. Reading an entry never causes this, so devices cannot take turns. */
   updateName(): void {
-    // The device that has created the group must write first, or it would take the title to be told already.
-    if (this.owner === this.self && this.record.title === '' && this.record.names[this.self] === undefined) return;
+    const known = this.record.names[this.self];
+    // The device that has created the group must write first. If it found the name there, it would never tell the title.
+    if (this.owner === this.self && this.record.title === '' && known === undefined) return;
+    if (this.groups.name === '' && known) return; // a new device has yet to learn the name
     const mayKnow = this.record.opened || this.owner === this.self || this.groups.options.isContact(this.owner);
-    if (mayKnow && (this.told ?? this.record.names[this.self]) !== this.groups.name) this.introduce();
+    if (mayKnow && (this.told ?? known) !== this.groups.name) this.introduce();
   }
 
   /** Appends an entry without a message. After a failure, the next entry makes up for it. */

@@ -182,6 +182,17 @@ describe('photos', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.equal(content[25], 6, 'the color type of a PNG with an alpha channel');
   });
 
+  test('in a group too, a photo loses its place', async () => {
+    const path = await ann.createGroup('Family');
+    await ann.click('Add Ben');
+    await ann.go(path);
+    await pick('Photo or file', file('group.jpg', small));
+    await ben.go(path);
+    const { size, content } = await received('group.jpg');
+    assert.deepEqual(size, [200, 300]);
+    assert.ok(!content.includes(place));
+  });
+
   test('a photo that cannot be decoded goes only with consent', async () => {
     const heic = bytes(u32(16), 'ftypheic', u32(0), exif);
     ann.agrees = false;

@@ -133,7 +133,7 @@ function attachControl(takePrepared: (files: FileList) => void, takeOriginals: (
     opener.focus();
   };
   const opener: HTMLElement = h('button', {
-    type: 'button', class: 'quiet', title: 'Send files', 'aria-label': 'Send files', 'aria-expanded': 'false',
+    type: 'button', class: 'tool', title: 'Send files', 'aria-label': 'Send files', 'aria-expanded': 'false',
     click: () => setOpen(opener.ariaExpanded !== 'true'),
   }, icon('clip'));
   const control = h('div', { class: 'attach', keydown: (e: KeyboardEvent) => e.key === 'Escape' && close() }, opener, menu);

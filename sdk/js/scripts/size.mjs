@@ -13,6 +13,7 @@ const imports = {
   'the same with `openLog`': `${client} export * from './src/history/index.ts';`,
   'the same with `putFile` and `openFile`': `${client} export * from './src/files/index.ts';`,
   'the same with `openChat`': `${client} export * from './src/chat/index.ts';`,
+  'the same with `SharedMap` and `DeviceLog`': `${client} export * from './src/devices/index.ts';`,
   'the same with `SottoProvider`, without Yjs itself': `${client} export * from './src/yjs/index.ts';`,
   'the same with `fingerprint`': `${client} export { fingerprint } from './src/index.ts';`,
   'the same with `Links`': `${client} export * from './src/links/index.ts';`,
@@ -41,7 +42,7 @@ for (const [name, contents] of Object.entries(imports)) {
     console.error('without connectWhenNeeded, a service worker must load nothing that connects or takes locks');
     process.exitCode = 1;
   }
-  for (const optional of [/src\/(chat|history|yjs|push)\//, /src\/pairing\//, /src\/(chat|files)\//, /src\/(links|push)\//]) {
+  for (const optional of [/src\/(chat|devices|history|yjs|push)\//, /src\/pairing\//, /src\/(chat|files)\//, /src\/(links|push)\//]) {
     const unwanted = !optional.test(contents) && Object.keys(metafile.inputs).find((path) => optional.test(path));
     if (!unwanted) continue;
     console.error(`this must not import ${unwanted}`);
