@@ -1,0 +1,322 @@
+// One person on several devices.
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import {
+  auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay, scratch,
+} from './kit.mjs';
+import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
+
+const phoneSize = { viewport: { width: 390, height: 760 } };
+const frameTypes = { append: 0x30 };
+
+const row = (p, text) => p.page.locator('.contacts li').filter({ hasText: text });
+const message = (p, text) => p.page.locator('.messages li').filter({ hasText: text });
+const photo = (p, name) => p.page.getByRole('img', { name });
+const textsOf = (p) => p.page.locator('.messages .said').filter({ visible: true }).allTextContents();
+const sendPhoto = (p, name) => p.page.setInputFiles('#pick', { name, mimeType: 'image/png', buffer: png() });
+
+async function enter(p, codeOrKey) {
+  await p.go('me/link');
+  await p.page.getByLabel('Device code or recovery key').fill(codeOrKey);
+  await p.click('Continue');
+}
+
+async function link(old, fresh) {
+  await old.go('me');
+  await old.click('Link a device');
+  await enter(fresh, await old.page.locator('#device-code').textContent());
+  await old.click('The words match');
+  await Promise.all([fresh.page.waitForEvent('load'), fresh.click('The words match')]);
+  await old.page.getByText('The other device is linked.').waitFor();
+  fresh.key = old.key;
+}
+
+async function recoveryKeyOf(p) {
+  await p.go('me');
+  await p.click('Show my recovery key');
+  return p.page.locator('#recovery-key').textContent();
+}
+
+/** Opens the page as release b8e068f6 has built it. It returns undefined in a checkout without that commit. */
+async function releasedPage(chromium, relay) {
+  const dir = scratch();
+  try {
+    execFileSync('git', ['archive', '-o', join(dir, 'dist.tar'), 'b8e068f6', 'demo/dist'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
+  } catch {
+    return undefined;
+  }
+  execFileSync('tar', ['xf', 'dist.tar'], { cwd: dir });
+  const p = new Person();
+  p.relay = { url: `${relay.url}demo/` };
+  p.context = await chromium.newContext({ serviceWorkers: 'block', permissions: ['local-network-access'] });
+  p.context.setDefaultTimeout(90_000);
+  await p.context.route(/\/demo\/(?!relays\.json)/, (route) => {
+    const file = new URL(route.request().url()).pathname.replace(/\/$/, '/index.html').replace('/demo/', 'demo/dist/');
+    return route.fulfill({ path: join(dir, file) });
+  });
+  await p.open();
+  p.key = await p.keyOf();
+  p.ready = async () => {}; // it does not insist on a name
+  return p;
+}
+
+describe('one person on several devices', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
+  let chromium, program, relay, service, sdk;
+
+  before(async () => {
+    program = buildSotto();
+    service = await (await loadPushService()).PushService.start();
+    relay = new Relay(program, ['--push-contact', 'mailto:ops@example.org', '--push-allow', service.host]);
+    [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
+  });
+
+  after(async () => {
+    await chromium?.close();
+    await relay?.stop();
+    service?.close();
+  });
+
+  async function come(t, name, options) {
+    const p = await comeWithPushes(chromium, relay, service, options);
+    t.after(() => p.context.close());
+    return Object.assign(p, { name });
+  }
+
+  test('a phone and a laptop chat with a friend and a released page, and a recovery key brings it all back', async (t) => {
+    const [phone, laptop, bob, gran] = await Promise.all([come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay)]);
+    if (gran === undefined) return t.skip('this checkout lacks the release');
+    t.after(() => gran.context.close());
+    const [toBob, toAnn] = [`chats/${bob.key}`, `chats/${phone.key}`];
+    let family;
+
+    await t.test('before linking, the phone has chats and a group', async () => {
+      await Promise.all([phone.add(bob, 'Bobby'), bob.add(phone, 'Annie')]);
+      await phone.say('from before');
+      await bob.sees('from before');
+      await bob.say('an early answer');
+      await sendPhoto(bob, 'early.png');
+      await photo(phone, 'early.png').waitFor();
+      await phone.add(gran, 'Gran');
+      await phone.say('hello Gran');
+      await phone.click('Details');
+      await phone.click('Mute');
+      family = await phone.createGroup('Family');
+      for (const name of ['Bobby', 'Gran']) await phone.click(`Add ${name}`);
+      await bob.go(family);
+      await bob.say('in the group');
+      await phone.go(family);
+      await phone.sees('in the group');
+    });
+
+    await t.test('the linked laptop has the same name, contacts, groups, mutes and history, all of it read', async () => {
+      await link(phone, laptop);
+      await laptop.go('chats');
+      await row(laptop, 'Family').getByText('in the group').waitFor();
+      await row(laptop, 'Gran').getByText('muted').waitFor();
+      await row(laptop, 'Bobby').getByText('early.png').waitFor();
+      await laptop.page.locator('.contacts .unread').first().waitFor({ state: 'detached' });
+      assert.deepEqual(await laptop.page.locator('.contacts .name').allTextContents(), ['Family', 'Gran', 'Bobby']);
+      await laptop.go(toBob);
+      await photo(laptop, 'early.png').waitFor();
+      assert.deepEqual(await textsOf(laptop), ['from before', 'an early answer']);
+      await laptop.go(family);
+      await laptop.say('from the laptop');
+      await bob.page.locator('.messages li').filter({ hasText: 'from the laptop' }).filter({ hasText: 'Ann' }).waitFor();
+      await phone.connected();
+    });
+
+    await t.test('a chat is whole on both, whichever sends or receives', async () => {
+      await Promise.all([phone.go(toBob), laptop.go(toBob), bob.go(toAnn)]);
+      for (const [device, text] of [[phone, 'one'], [laptop, 'two']]) {
+        await device.say(`${text}?`);
+        await bob.sees(`${text}?`);
+        await bob.say(`${text}!`);
+        for (const p of [phone, laptop]) await p.sees(`${text}!`);
+      }
+      for (const p of [phone, laptop]) {
+        await p.sees('two?', '✓✓');
+        assert.deepEqual(await textsOf(p), ['from before', 'an early answer', 'one?', 'one!', 'two?', 'two!']);
+      }
+      await sendPhoto(laptop, 'sent.png');
+      await sendPhoto(bob, 'received.png');
+      for (const p of [phone, laptop, bob]) for (const name of ['sent.png', 'received.png']) await photo(p, name).waitFor();
+      await auditPage(phone, 'a copied chat');
+    });
+
+    await t.test('the released page chats with both devices and with the friend', async () => {
+      await gran.go(toAnn);
+      await gran.sees('hello Gran');
+      for (const [p, text] of [[laptop, 'laptop'], [phone, 'phone'], [bob, 'friend']]) {
+        await Promise.all([p.go(`chats/${gran.key}`), gran.go(`chats/${p.key}`)]);
+        await p.say(`from the ${text}`);
+        await gran.sees(`from the ${text}`);
+        await gran.say(`to the ${text}`);
+        await p.sees(`to the ${text}`);
+      }
+      await laptop.sees('to the phone');
+      await gran.go(family);
+      await gran.sees('from the laptop');
+      await gran.say('from Gran');
+      for (const p of [phone, laptop, bob]) await p.go(family).then(() => p.sees('from Gran'));
+      await gran.page.close();
+    });
+
+    await t.test('reading on one device clears the count and the notification on the other', async () => {
+      await turnOn(phone, 1);
+      await Promise.all([phone.go('chats'), laptop.go('chats'), bob.go(toAnn)]);
+      await phone.page.evaluate(() => Object.defineProperty(document, 'hidden', { value: true }));
+      await bob.say('unread');
+      await bob.go(family);
+      await bob.say('unread too');
+      const shown = () => phone.page.evaluate(() => (globalThis.shown ?? []).filter((n) => !n.isClosed).map((n) => n.title).sort().join());
+      await until(async () => (await shown()) === 'Bobby,Group: Family');
+      await laptop.go(toBob);
+      await until(async () => (await shown()) === 'Group: Family');
+      await laptop.go(family);
+      await until(async () => (await shown()) === '');
+      assert.equal(await phone.page.locator('.contacts .unread').count(), 0);
+    });
+
+    await t.test('what one device deletes goes on the other', async () => {
+      await Promise.all([phone.go(family), bob.go(family)]);
+      await phone.sees('from the laptop');
+      await phone.choose(/^Delete/, 'from the laptop');
+      for (const p of [laptop, bob]) await message(p, 'from the laptop').waitFor({ state: 'detached' });
+      await Promise.all([phone.go(toBob), laptop.go(toBob), bob.go(toAnn)]);
+      await laptop.choose(/^Delete/, 'one!');
+      await message(phone, 'one!').waitFor({ state: 'detached' });
+      await bob.sees('one!');
+      await laptop.go(`chats/${gran.key}`);
+      await laptop.click('Details');
+      await laptop.click('Remove');
+      await phone.go('chats');
+      await phone.page.locator(`.contacts [data-key="${gran.key}"]`).waitFor({ state: 'detached' });
+    });
+
+    await t.test('the closed phone is notified, although the laptop takes the letter and has no notifications', async () => {
+      const receive = await pushReceiver(phone, new URL(relay.url).origin);
+      await phone.disconnect('chats');
+      await phone.page.close();
+      await laptop.go('chats');
+      let count = phone.pushes().length;
+      const notification = async () => {
+        await until(() => phone.pushes().length > count);
+        return (await receive(phone.pushes()[count++])).at(-1);
+      };
+      await bob.say('are you there?');
+      await bob.sees('are you there?', '✓✓');
+      assert.deepEqual(await notification(), ['Bobby', 'are you there?']);
+
+      const trip = await laptop.createGroup('Trip');
+      await laptop.click('Add Bobby');
+      await bob.go(trip);
+      await bob.say('a new group');
+      assert.deepEqual(await notification(), ['Group: Trip', 'Bob: a new group']);
+
+      await phone.open();
+      await row(phone, 'Trip').getByText('a new group').waitFor();
+      await subscribed(phone, 2);
+      await laptop.go(trip);
+      await laptop.choose('Leave');
+      await row(phone, 'Trip').waitFor({ state: 'detached' });
+      assert.equal(await phone.page.locator('#alerts .problem').count(), 0);
+    });
+
+    await t.test('the recovery key gives a fourth browser the same, with nobody else online', async () => {
+      const key = await recoveryKeyOf(laptop);
+      await laptop.go(toBob);
+      await laptop.sees('are you there?');
+      const texts = await textsOf(laptop);
+      await phone.page.locator('.contacts .unread').first().waitFor({ state: 'detached' });
+      for (const p of [phone, laptop, bob]) await p.page.close();
+
+      const tablet = await come(t, 'nobody');
+      await Promise.all([tablet.page.waitForEvent('load'), enter(tablet, key)]);
+      await tablet.go('chats');
+      await row(tablet, 'Family').getByText('unread too').waitFor();
+      await row(tablet, 'Bobby').getByText('are you there?').waitFor();
+      await tablet.page.locator('.contacts .unread').first().waitFor({ state: 'detached' });
+      assert.deepEqual(await tablet.page.locator('.contacts .name').allTextContents(), ['Bobby', 'Family']);
+      await tablet.go(toBob);
+      for (const name of ['early.png', 'sent.png', 'received.png']) await photo(tablet, name).waitFor();
+      assert.deepEqual(await textsOf(tablet), texts);
+      assert.ok(!texts.includes('one!'));
+      await tablet.go('me');
+      assert.equal(await tablet.page.getByLabel('Your name').first().inputValue(), 'Ann');
+      assert.deepEqual([phone, laptop, bob, tablet].flatMap((p) => p.faults), []);
+    });
+  });
+
+  test('a letter is acknowledged only after its copy is stored', async (t) => {
+    const [ann, bot] = await Promise.all([come(t, 'Ann'), programAt(t, sdk, relay)]);
+    await recoveryKeyOf(ann);
+    const held = [];
+    let isHolding = true;
+    await ann.page.routeWebSocket(/./, (ws) => {
+      const server = ws.connectToServer();
+      ws.onMessage((frame) => (isHolding && frame[2] === frameTypes.append ? held.push(() => server.send(frame)) : server.send(frame)));
+    });
+    await ann.page.reload();
+    await ann.go(`chats/${bot.key}`);
+    await ann.connected();
+    const statuses = [];
+    bot.on('receipt', ({ status }) => statuses.push(status));
+    await bot.send(ann.key, 'precious');
+    await until(() => held.length > 0);
+    await ann.say('a later answer'); // an acknowledgement would have come before it
+    await new Promise((resolve) => bot.once('message', resolve));
+    assert.ok(!statuses.includes('read'), statuses.join());
+    isHolding = false;
+    for (const send of held) send();
+    await until(() => statuses.includes('read'));
+  });
+
+  test('a stranger’s group is a request, which is neither joined nor notifies until it is accepted', async (t) => {
+    const [ann, eve] = await Promise.all([come(t, 'Ann', phoneSize), programAt(t, sdk, relay)]);
+    await turnOn(ann, 0);
+    await ann.go('chats');
+    const invite = async (title) => {
+      const group = await eve.createGroup();
+      await (await sdk.openLog(eve, group, 'chat')).append(JSON.stringify({ name: 'Mum', title, text: 'send money' }));
+      await eve.invite(group, ann.key);
+      await ann.page.getByRole('button', { name: /^Decline/ }).waitFor();
+      return group;
+    };
+    const declined = await invite('Mum');
+    await ann.page.reload();
+    await ann.page.getByRole('button', { name: /^Decline/ }).waitFor();
+    await subscribed(ann, 0);
+    assert.equal(await ann.page.getByText(/Mum|send money/).count(), 0);
+    await ann.page.getByRole('button', { name: /^Decline/ }).click();
+    await until(() => declined.members.length === 0);
+
+    await invite('Choir');
+    await ann.page.getByRole('button', { name: /^Join/ }).click();
+    await subscribed(ann, 1);
+    await ann.go('chats');
+    await row(ann, 'Choir').waitFor();
+    assert.equal(await ann.page.locator('.contacts li').count(), 1);
+  });
+
+  test('a letter that has expired is not delivered, and can be sent again', async (t) => {
+    const brief = new Relay(program, ['--limit', 'brep-inbox-ttl=2s']);
+    await brief.start();
+    const [ann, bot] = await Promise.all([Person.come(chromium, brief), programAt(t, sdk, brief)]);
+    t.after(() => ann.context.close().then(() => brief.stop()));
+    const received = [];
+    bot.on('message', ({ text }) => received.push(text));
+    bot.disconnect();
+    await ann.add(bot, 'Bot');
+    await ann.say('too late');
+    await ann.sees('too late', /not delivered.*expired after 2 seconds/);
+    await bot.connect();
+    await ann.click('Send again');
+    await ann.sees('too late', '✓✓');
+    assert.deepEqual(received, ['too late']);
+  });
+});
