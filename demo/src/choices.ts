@@ -22,6 +22,9 @@ export interface ChoicesOptions {
   onError(err: unknown): void;
 }
 
+/** How long leaving a group waits for the relay to take the news for the other devices, in ms. */
+const flushPatience = 2000;
+
 /** Shortens a contact's key or a group's name, since the map has little room. */
 function shortID(chat: string): string {
   return chat.split('/').map((part) => part.slice(0, 16)).join('/');
@@ -40,7 +43,7 @@ export class Choices {
     book.onMute = (key, muted) => this.set(`muted/${shortID(key)}`, muted || undefined);
     groups.onMute = book.onMute;
     groups.onRename = (name) => this.set('name', name);
-    groups.onLeave = (id, hasLeft) => this.set(`left/${shortID(id)}`, hasLeft || undefined);
+    groups.onLeave = (id, hasLeft) => this.setLeft(id, hasLeft);
     blocks.onBlock = (name, isBlocked) => this.set(`blocked/${name}`, isBlocked || undefined);
     requests.onAnswer = (id, accept) => void this.set(`answer/${shortID(id)}`, [accept, Date.now()]).catch(options.onError);
   }
@@ -136,6 +139,12 @@ export class Choices {
     if (lastRead === undefined || this.positions.get(chat) === lastRead.id) return;
     this.positions.set(chat, lastRead.id);
     if (elsewhere > unread) this.set(key, markOf(lastRead)).catch(this.options.onError);
+  }
+
+  /** The other devices should know before they see the membership end, or they would report a removal. */
+  private async setLeft(id: string, hasLeft: boolean): Promise<void> {
+    await this.set(`left/${shortID(id)}`, hasLeft || undefined);
+    if (hasLeft) await this.map?.flush(AbortSignal.timeout(flushPatience)).catch(() => undefined); // it is sent later
   }
 
   private takeAnswers(changed: string[]): void {

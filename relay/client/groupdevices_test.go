@@ -97,6 +97,31 @@ func TestOwnerRecoversGroupWithoutMembers(t *testing.T) {
 	})
 }
 
+func TestNewDeviceDoesNotBringBackAGroupThatItsOwnerHasEnded(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+		phone.host(t)
+		require.NoError(t, phone.Leave(t.Context()))
+		require.NoError(t, phone.Close())
+		laptop := phone.device()
+		require.Nil(t, laptop.state(), "not even for a moment")
+	})
+}
+
+func TestGroupOfDeviceLogsIsNotAmongTheGroups(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, browser *teammate) {
+		browser.host(t)
+		forDevices := browser.Client.Group(browser.key, crypto.GroupID([]byte("devices1abcdefgh")))
+		require.NoError(t, forDevices.change(t.Context(), groups.Create))
+		require.NoError(t, forDevices.change(t.Context(), groups.Host))
+		require.NoError(t, browser.Close())
+		laptop := browser.device()
+		require.Len(t, laptop.Groups(), 1)
+		accepted, err := laptop.AcceptedGroups(t.Context())
+		require.NoError(t, err)
+		require.Len(t, accepted, 1)
+	})
+}
+
 func TestMemberRecoversAloneAfterRemovals(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)

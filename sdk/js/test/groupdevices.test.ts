@@ -57,6 +57,18 @@ test('an owner recovers a group without members', async () => {
   assert.deepEqual(entries[0]!.texts, ['milk']);
 });
 
+test('a new device does not bring back a group that its owner has ended', async () => {
+  const { owner } = await Team.start(relay);
+  const ended = await owner.client.createGroup();
+  await (await openLog(owner.client, ended, 'notes')).append('milk');
+  await owner.client.leaveGroup(ended);
+  await owner.client.close();
+  const { client } = await deviceOf(owner);
+  await until(() => !client.groupKeys.login.listing);
+  assert.equal(client.groupKeys.table.get(ended), undefined, 'not even for a moment');
+  assert.equal(client.groups.length, 1);
+});
+
 test('a member that closes right after opening a log finds the group on its next device', async () => {
   const team = await Team.start(relay);
   const isAboutRecords = (payload: Uint8Array) => Buffer.from(payload).includes('"list_records"');

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 )
@@ -59,6 +60,15 @@ func (a *Accepted) current() acceptedRecord {
 func (a *Accepted) includes(n Name) bool {
 	g := a.current()[n]
 	return g.wasJoined() && g.Merge(a.own(n)).IsActive()
+}
+
+// isIgnored reports whether the client passes over a group of its own identity that the relay lists: one for device logs,
+// which only the SDK uses, or one that another device has ended. The relay is not told when an owner leaves.
+func (a *Accepted) isIgnored(n Name) bool {
+	if n.Owner != a.driver.Table.Self || a.driver.Table.Get(n).State != nil {
+		return false
+	}
+	return roster.IsDeviceGroup(n.ID) || a.current()[n].wasJoined() && !a.includes(n)
 }
 
 // isRequested reports whether one of the identity's devices has asked to join a group, and still waits.
@@ -140,7 +150,7 @@ func (a *Accepted) run() {
 func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
 	d, now := a.driver, a.current()
 	for n, g := range now {
-		if !g.wasJoined() {
+		if !g.wasJoined() || a.isIgnored(n) {
 			continue
 		}
 		isActive, isJoined := g.Merge(a.own(n)).IsActive(), d.Table.Get(n).IsJoined()
@@ -261,7 +271,7 @@ func (a *Accepted) List(ctx context.Context) ([]Alias, error) {
 	a.addOwn(r, func(n Name, g acceptedGroup) { r[n] = g })
 	var all []Alias
 	for _, n := range r.names() {
-		if r[n].isAccepted() {
+		if r[n].isAccepted() && !a.isIgnored(n) {
 			all = append(all, Alias{n, r[n].alias})
 		}
 	}

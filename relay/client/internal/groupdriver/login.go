@@ -159,7 +159,7 @@ func (l Login) pass(link *exchange.Link, row logs.GroupRow) {
 	d, n := l.driver, Name{row.Owner, row.ID}
 	_ = d.locked(link.Context, func() {
 		isKnown := d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.Accepted.includes(n)
-		if d.link == link && (isKnown || d.consent.isPossible()) {
+		if d.link == link && !d.Accepted.isIgnored(n) && (isKnown || d.consent.isPossible()) {
 			row.Used = row.Used || !row.Left && d.Accepted.includes(n) && !d.Table.Get(n).IsJoined() // so it is no invitation
 			g := d.group(n.Address(), n)
 			g.rank = row.Rank

@@ -49,6 +49,13 @@ export class Accepted {
     return wasJoined(entry) && isActive(this.withOwn(group, entry));
   }
 
+  /** Reports whether another device has ended a group that the identity owns. The relay is not told of that, and still lists it. */
+  hasEnded(group: GroupName): boolean {
+    const { self, table } = this.options;
+    const entry = this.current().get(formatGroupName(group)) ?? emptyEntry;
+    return group.owner === self && table.get(group) === undefined && wasJoined(entry) && !this.includes(group);
+  }
+
   /** Reports whether one of the identity's devices still waits to join a group, or any. */
   hasRequest(name?: string): boolean {
     const record = this.current();

@@ -222,7 +222,7 @@ export class Groups {
       const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
       if (page === 0 && rows.length + this.table.states().length > 0) await this.accepted.refresh(link.signal);
       const isKnown = (row: Row) => this.table.get(row) !== undefined || row.owner === this.self || this.accepted.includes(row);
-      const wanted = rows.filter((row) => isKnown(row) || this.consent.isPossible);
+      const wanted = rows.filter((row) => (isKnown(row) || this.consent.isPossible) && !this.accepted.hasEnded(row));
       // What another device has accepted is no invitation.
       for (const row of wanted) row.used ||= !row.left && this.accepted.includes(row) && !isJoined(this.table.get(row)?.stored);
       accepted.push(...wanted.filter((row) => !row.left && this.accepted.includes(row)));
