@@ -340,6 +340,9 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 		return err
 	}
 	if call.Op == groups.Leave {
+		if n.Owner == d.Table.Self {
+			d.Accepted.Settle(ctx) // the end of a group can be recorded only if its beginning has been
+		}
 		defer d.Accepted.Settle(ctx) // the program may exit next
 	} else {
 		defer d.consent.grant(n)()

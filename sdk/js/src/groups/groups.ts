@@ -405,6 +405,8 @@ export class Groups {
 
   /** Runs an operation to its end. Members that could not be told are reported, unless they are the ones being added. */
   private async call(group: GroupName, op: Op, keys: Key[] = [], acceptsLoss = false): Promise<void> {
+    // The end of a group can be recorded only if its beginning has been.
+    if (op === 'leave' && group.owner === this.self) await this.settleRecord();
     const request = () => this.request(group, { op, keys, acceptsLoss });
     const { err, failures } = await (op === 'leave' ? request() : this.consent.grant(group, request));
     const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
