@@ -11,8 +11,8 @@ import { compareWords } from './question.js';
 const deviceFragment = '#device=';
 
 /** What it costs to link a device, or to take the recovery key. */
-export const sharingCost = 'From then on, whoever gets hold of one of your devices or your recovery key can also read ' +
-  'your earlier messages, as far as the relay still has them or somebody has recorded them.';
+export const sharingCost = 'Once you link a device or take the recovery key, the keys to your messages are no longer ' +
+  'thrown away. Whoever steals a device or the recovery key can then read old messages that the relay has kept.';
 
 const unexportable = 'This identity cannot be linked to another device. An early version of this page made it with a key ' +
   'that the browser never hands out.';

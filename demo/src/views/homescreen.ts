@@ -55,5 +55,6 @@ export function welcomeCard(open: (link: string) => void): HTMLElement {
     h('label', { for: 'welcome-link' }, 'Paste the invitation link'), link,
     h('button', { class: 'primary' }, 'Open'),
     h('a', { href: '#/me/link', class: 'button quiet' }, 'I have joined in Safari'),
+    h('a', { href: '#/me/link', class: 'small' }, 'I already use sotto on another device'),
     h('a', { href: '#/me', class: 'small with-token' }, 'I have an access token'));
 }

@@ -68,7 +68,7 @@ export class InvitationView {
         h('output', { id: 'code', 'aria-label': 'Your code' }, h('strong', {}, words), h('span', { class: 'mono muted' }, `@${relay}`)),
         copyButton('code', () => code)),
       h('div', { class: 'qr', id: 'code-qr' }, qr(link, 'QR code that opens this page with your code')),
-      h('p', { class: 'small' }, 'They scan this, or enter the code under “Chats”.'),
+      h('p', { class: 'small' }, 'They scan this, or enter the code under “Chats”, “New”.'),
     );
     this.command.replaceChildren(copyRow('For the command line', h('output', { class: 'mono', id: 'code-command' }, `sotto pair ${code}`), 'command'));
   }

@@ -7,7 +7,7 @@ import { h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { probablySameRelay } from '../relays.js';
 import { messageOf, sentenceOf } from '../text.js';
-import { isOnHomeScreen } from './homescreen.js';
+import { isInSafari, isOnHomeScreen } from './homescreen.js';
 import { codeIn, purpose as contactPurpose } from './pairing.js';
 import { ask, compareWords, showProgress } from './question.js';
 
@@ -28,10 +28,11 @@ export class NewDeviceView {
 
   constructor(private readonly app: App, private readonly notifier: Notifier) {
     this.form = h('form', { class: 'stack', submit: (e: Event) => this.submit(e) },
-      h('p', { class: 'small' }, 'On the device that you already use, choose “Link a device” under “Me”, and enter its code here. ' +
-        'If you do not have it with you, enter your recovery key.'),
+      h('p', { class: 'small' }, 'On the device that you already use, choose “Link a device” under “Me”, and enter ' +
+        'its code here. If you do not have it with you, enter your recovery key.'),
       isOnHomeScreen() && h('p', { class: 'small' }, 'If you have joined in Safari on this device, go back there, choose ' +
         '“Show my recovery key” under “Me”, copy the key, and paste it here.'),
+      isInSafari() && h('p', { class: 'small' }, 'For notifications, add sotto to your Home Screen first, and enter the code there.'),
       h('label', { for: 'link-text' }, 'Device code or recovery key'), this.text, this.problem, this.next);
     this.element = h('section', { class: 'card stack', id: 'new-device' },
       h('h1', {}, 'Link this device'), this.form, this.step, h('a', { class: 'small', href: '#/me' }, 'Back to your settings'));
@@ -114,11 +115,11 @@ export class NewDeviceView {
     const { book, groups, invites, identity } = this.app;
     this.form.hidden = true;
     const count = book.list().length + book.unreadable.size + groups.list().length + groups.unreadable.size + invites.pending.length;
-    if (count === 0) return true;
+    if (count === 0 && identity.extractable) return true;
     const loss = identity.extractable
-      ? 'Unless you have them on another device, or have saved this browser’s recovery key, you lose them for good.'
-      : 'It has no recovery key, so you lose them for good.';
-    const body = h('p', {}, `This browser has an identity of its own, with chats or groups. ${loss}`);
+      ? 'Unless you have it on another device, or have saved its recovery key, you lose it'
+      : 'It has no recovery key, so you lose it';
+    const body = h('p', {}, `This browser has an identity of its own. ${loss} for good, with its chats and groups.`);
     return ask(this.step, 'Replace what this browser has?', [body], 'Replace', signal);
   }
 
