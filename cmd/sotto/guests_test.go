@@ -50,7 +50,7 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 	laptop := &member{t: t, env: environment{"SOTTO_IDENTITY": filepath.Join(t.TempDir(), "identity"), "SOTTO_RELAY": r.url}}
 	assert.Contains(t, laptop.exits(1, "device join --yes 4821-harbor-corn").errOut, "sotto device recovery-key")
 	assert.Contains(t, laptop.exits(1, "device join --yes 482193745-harbor-corn").errOut, "device code is unknown")
-	linking, code := offerLink(t, bob.env)
+	linking, code := offerLink(t, environment{"SOTTO_IDENTITY": bob.env["SOTTO_IDENTITY"], "SOTTO_RELAY": r.url})
 	assert.NotContains(t, laptop.runs("device join --yes", code).errOut, "token")
 	linking.exits(0)
 	assert.Contains(t, laptop.runs("read team --last 1").out, "hello")

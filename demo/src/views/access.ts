@@ -15,7 +15,8 @@ export class AccessForm {
   constructor(private readonly app: App) {
     this.element = h('form', { id: 'access', class: 'card stack', hidden: true, submit: (e: Event) => this.submit(e) },
       this.reason, this.entry,
-      h('p', { class: 'muted small' }, 'If you use this relay on another device, ', h('a', { href: '#/me/link' }, 'link this one to it'), '.'),
+      h('p', { class: 'muted small' }, 'If you use this relay on another device, ',
+        h('a', { href: '#/me/link' }, 'link this one to it'), '.'),
       h('p', { class: 'muted small' }, 'The relay’s operator can let you in by your key: ', h('span', { class: 'mono' }, app.key)));
     app.watch({ link: () => void this.draw() });
     void this.draw();

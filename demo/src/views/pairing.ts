@@ -70,7 +70,7 @@ export async function addPeer(app: App, channel: Channel, ownName: string, given
 /** Returns an error of pairing as a sentence. */
 export function explainPairing(err: unknown): string {
   if (err instanceof PurposeError && err.purpose === devicePurpose) {
-    return 'This code is for linking a device. If it is your own, enter it under “Me”, “I already use sotto on another device”.';
+    return 'This code is for linking a device. If it is yours, enter it under “Me”, “I already use sotto on another device”.';
   }
   if (err instanceof PurposeError) return 'This code is not for adding a contact. If it is from sotto share, use it with sotto get.';
   return sentenceOf(err);

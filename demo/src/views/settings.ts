@@ -66,8 +66,10 @@ export class RecoveryCard {
     try {
       const key = await formatRecoveryKey(this.app.identity);
       await this.app.share();
-      const save = h('a', { class: 'button quiet', href: `data:text/plain,${key}%0A`, download: 'sotto-recovery-key.txt' }, 'Save as a file');
-      this.shown.replaceChildren(copyRow('Your recovery key', h('output', { class: 'mono', id: 'recovery-key' }, key), 'recovery key'), save);
+      const href = `data:text/plain,${key}%0A`;
+      const save = h('a', { class: 'button quiet', href, download: 'sotto-recovery-key.txt' }, 'Save as a file');
+      const text = h('output', { class: 'mono', id: 'recovery-key' }, key);
+      this.shown.replaceChildren(copyRow('Your recovery key', text, 'recovery key'), save);
       save.focus();
     } catch (err) {
       this.problem.textContent = sentenceOf(err);

@@ -7,9 +7,10 @@ import (
 )
 
 func FuzzDevicePass(f *testing.F) {
-	for _, seed := range []string{"sotto-pass.device.482193745", "sotto-pass.device.0482193745", "482193745", `{"number":482193745}`} {
+	for _, seed := range []string{"sotto-pass.device.482193745", "sotto-pass.device.0482193745", "482193745"} {
 		f.Add(seed)
 	}
+	f.Add(`{"number":482193745}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if number := DeviceNumber(text); number != 0 {
 			require.Equal(t, text, DeviceToken(number))

@@ -37,6 +37,25 @@ var (
 	errStandingChanged = &relay.Refusal{Code: relay.CodeGoingAway, RetryAfter: time.Millisecond}
 )
 
+// A restriction names the rules for a session that a pass has admitted.
+type restriction uint8
+
+const (
+	unrestricted restriction = iota
+	asApplicant
+	asNewDevice // see newdevice.go
+)
+
+func restrictionOf(stage guests.Stage) restriction {
+	switch stage {
+	case guests.Applicant:
+		return asApplicant
+	case guests.NewDevice:
+		return asNewDevice
+	}
+	return unrestricted
+}
+
 // claimAsUserOrGuest is Port.Claim for a client that may be a guest, or have a pass as its token.
 func (s *session) claimAsUserOrGuest(ctx context.Context, claim relay.Claim) error {
 	server, conn := host.Of(s.port)
@@ -56,8 +75,7 @@ func (s *session) claimAsUserOrGuest(ctx context.Context, claim relay.Claim) err
 	}
 	err := s.port.Claim(claim)
 	if err == nil {
-		s.isApplicant = s.standing().Stage == guests.Applicant
-		s.isNewDevice = s.standing().Stage == guests.NewDevice
+		s.restriction = restrictionOf(s.standing().Stage)
 		return nil
 	}
 	switch {

@@ -21,12 +21,11 @@ import (
 // The session creates one for each call, so that an idle session stores only the requestState.
 type requestHandler struct {
 	*peerConn
-	state     *requestState
-	secondary bool // the session does not consume the inbox at present
-	standby   bool
-	applicant bool
-	newDevice bool
-	reader    *session // nil unless the session can hold back pushes
+	state       *requestState
+	secondary   bool // the session does not consume the inbox at present
+	standby     bool
+	restriction restriction
+	reader      *session // nil unless the session can hold back pushes
 }
 
 // A requestState is what a session's requestHandler remembers between calls. It may be used only during
@@ -134,10 +133,10 @@ func (h requestHandler) handle(ctx context.Context, f *frame.Brep) {
 
 func (h requestHandler) carryOut(ctx context.Context, q *request) error {
 	var err error
-	switch {
-	case h.applicant:
+	switch h.restriction {
+	case asApplicant:
 		err = h.checkApplicantRequest(q)
-	case h.newDevice:
+	case asNewDevice:
 		err = checkNewDeviceRequest(q)
 	}
 	if err != nil {
@@ -217,7 +216,7 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 }
 
 func (h requestHandler) capabilities(ctx context.Context, q *request) error {
-	if !h.applicant && !h.newDevice {
+	if h.restriction == unrestricted {
 		err := h.greetDevice(ctx, q)
 		if err == nil {
 			err = h.listenIfAsked(q)
@@ -262,10 +261,10 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	h.listFeatures(&c)
 	h.listLifetimes(&c.Limits)
 	switch p := h.pushes(); {
-	case h.applicant:
+	case h.restriction == asApplicant:
 		restrictFeatures(&c, reasonApplicant, "receipts", "cards", "durable")
 		c.Features = append(c.Features, passwire.ApplicantFeature)
-	case h.newDevice:
+	case h.restriction == asNewDevice:
 		restrictFeatures(&c, reasonNewDevice, "matchmaking", "channels")
 	case p != nil:
 		c.PushKey = p.Sender.PublicKey()

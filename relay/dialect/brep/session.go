@@ -25,8 +25,7 @@ type session struct {
 	form        uint8
 	options     uint8           // the flags of the client's answer in the handshake
 	heard       bool            // a frame has arrived; see life
-	isApplicant bool            // see applicant.go
-	isNewDevice bool            // see newdevice.go
+	restriction restriction     // of a session that a pass has admitted
 	number      uint32          // in the memory; zero in a legacy session
 	life        *life           // nil unless the relay sends PINGs
 	keepalive   *keepalive      // nil without Dialect.Keepalive
@@ -61,9 +60,9 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	}
 	s.heard = true
 	switch {
-	case s.isApplicant:
+	case s.restriction == asApplicant:
 		return s.receiveFromApplicant(ctx, &f, msg)
-	case s.isNewDevice:
+	case s.restriction == asNewDevice:
 		return s.receiveFromNewDevice(ctx, &f, msg)
 	case f.Type == frame.TypeHandshake:
 		return &relay.Refusal{Code: relay.CodeDenied, Reason: "the handshake is over"}
@@ -135,9 +134,8 @@ func (s *session) receiveFile(f *frame.Brep) {
 // handler returns the handler of the session's requests.
 func (s *session) handler() requestHandler {
 	h := requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
-	h.applicant = s.isApplicant
-	h.newDevice = s.isNewDevice
-	if s.form == formExtended && s.readsLetters() && !s.isApplicant && !s.isNewDevice {
+	h.restriction = s.restriction
+	if s.form == formExtended && s.readsLetters() && s.restriction == unrestricted {
 		h.reader = s
 	}
 	return h
@@ -255,11 +253,11 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	if err := s.claimAsUserOrGuest(ctx, claim); err != nil {
 		return err
 	}
-	if !s.isNewDevice {
+	if s.restriction != asNewDevice {
 		s.rememberLogin(ctx)
 	}
 	if peer.Version == 2 {
-		if !s.isApplicant && !s.isNewDevice {
+		if s.restriction == unrestricted {
 			s.connectPush(ctx)
 			s.renewRecords(ctx)
 		}

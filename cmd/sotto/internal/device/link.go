@@ -96,7 +96,8 @@ func Join(ctx context.Context, o *LinkOptions) error {
 	// remembered all the same, since the new identity is going to use the relay.
 	o.Temporary, o.AnyRelayKey = true, false
 	err = o.runWithTokenOrPass(ctx, receive)
-	if account.IsRefusedLogin(err) && o.Status().Logins == 0 && o.Meeting.Code.Pass() == "" && slot.Current != nil { // the relay may admit only listed keys
+	isLockedOut := account.IsRefusedLogin(err) && o.Status().Logins == 0 && o.Meeting.Code.Pass() == ""
+	if isLockedOut && slot.Current != nil { // the relay may admit only listed keys
 		o.Temporary, o.Identity = false, slot.Current // without its state directory, which is about to be moved
 		err = o.Meeting.RunClient(ctx, receive)
 	}
