@@ -27,6 +27,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
   const note = (p) => p.page.getByLabel('Shared note');
   const noteIs = (p, text) => p.page.waitForFunction((want) => document.querySelector('[aria-label="Shared note"]')?.value === want, text);
   const select = (p, from, to = from) => note(p).evaluate((area, range) => [area.focus(), area.setSelectionRange(...range)], [from, to]);
+  const id = () => path.replace('groups/', '');
   const short = ({ key }) => `${key.slice(0, 6)}…${key.slice(-4)}`;
 
   async function callSelf(p, name) {
@@ -56,7 +57,10 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.go(`${path}/members`);
     await click(ann, 'Add Benjamin');
 
-    await ben.page.getByRole('link', { name: 'Chats 1 unread' }).click();
+    await ben.page.getByRole('link', { name: 'Chats 1 unread' }).waitFor();
+    await ben.join(id());
+    await ben.sees('before <i>Ben</i>');
+    await ben.page.getByRole('link', { name: 'Back to the list' }).click();
     await ben.page.getByRole('link', { name: title }).click();
     await ben.sees('before <i>Ben</i>', 'Ann');
     assert.equal(await ben.page.getByRole('log').getByText(short(ann)).count(), 0);
@@ -70,6 +74,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     cat.link = await cat.page.locator('#pairing-link').textContent();
     await invite(cat);
     await cat.page.getByRole('link', { name: 'Chats 1 unread' }).waitFor();
+    await cat.join(id());
     await ann.go(path);
     for (const p of [ben, cat]) {
       await p.go(path);
@@ -160,6 +165,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ben.sees('without Cat');
     assert.deepEqual((await said(cat)).slice(-2), ['back', 'too late']);
     await invite(cat);
+    await cat.join(id());
     await cat.sees('without Cat');
     await ann.go(path);
     await ann.sees('too late');
@@ -206,7 +212,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await noteIs(ben, 'clean');
   });
 
-  test('a gap is shown, and a stranger can add somebody to two groups only', async (t) => {
+  test('a gap is shown, and a stranger can invite somebody to two groups only', async (t) => {
     const eve = await program(t);
     const groups = [await eve.createGroup(), await eve.createGroup(), await eve.createGroup()];
     const log = await sdk.openLog(eve, groups[0], 'chat');
@@ -214,10 +220,12 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await log.erase();
     await log.append('kept');
     for (const group of groups) await eve.invite(group, cat.key);
-    await cat.page.getByRole('alert').getByText('was refused. Add its owner as a contact').waitFor();
-    await cat.page.getByRole('link', { name: 'kept' }).click();
-    await cat.sees('Some messages may be missing');
-    assert.equal(await cat.page.locator('.contacts li').count(), 2);
+    await cat.page.getByRole('alert').getByText('was refused. Answer the other requests').waitFor();
+    assert.equal(await cat.page.locator('.requests li').count(), 2);
+    await cat.join(groups[0].name);
+    await cat.sees('kept');
+    const notices = cat.page.locator('.note:not(.day, .divider)').filter({ hasText: /\w/, visible: true });
+    assert.match((await notices.allInnerTexts()).join('|'), /^Some messages may be missing[^|]*$/);
   });
 
   test('a group opens at its first unread message, loads earlier pages in place, and forgets deleted messages', async (t) => {
@@ -233,6 +241,8 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     const texts = Array.from({ length: 140 }, (_, i) => `<${i}>`);
     const posted = await Promise.all(texts.map((text, i) => log.post(JSON.stringify({ name: i < 139 ? 'Bobby' : 'Robert', title: 'Hearsay', text }))));
     await posted.at(-1).stored;
+    await dan.add(eve, 'Eve');
+    await dan.go('me');
     await eve.invite(group, dan.key);
     await dan.page.getByRole('link', { name: 'Chats 50 unread' }).waitFor();
     await log.delete(posted[100].id);

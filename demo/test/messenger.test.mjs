@@ -123,7 +123,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await bob.click('Refuse scan.dat');
     await alice.click('Send again scan.dat');
     await bob.click('Accept scan.dat');
-    await alice.page.locator('.messages li:last-child').getByText('scan.dat').waitFor();
+    await alice.page.locator('.messages li:last-child').getByAltText('scan.dat').waitFor();
     await pick(alice, 'vector.png', Buffer.from('<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'));
     await bob.page.getByRole('link', { name: 'Save vector.png' }).waitFor();
     await previews(bob, 2);

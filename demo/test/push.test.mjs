@@ -175,8 +175,9 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await until(() => bob.pushes().length === 3);
     await bob.open();
     await shows(bob, 'a letter');
-    await bob.go('groups');
-    for (const name of [text, 'Second']) await shows(bob, name);
+    await shows(bob, text);
+    await bob.join(group.name);
+    await shows(bob, 'Second');
 
     await subscribed(bob, 2);
     await bob.disconnect('chats');

@@ -30,7 +30,7 @@ export class NewContactForm {
       this.nameLabel, this.name,
       this.help, this.problem,
       h('button', { class: 'primary' }, 'Add'),
-      h('a', { href: '#/me', class: 'button quiet' }, 'Show my code instead'),
+      h('a', { href: '#/me/invite', class: 'button quiet' }, 'Show my code instead'),
     );
   }
 

@@ -24,11 +24,12 @@ export class Position {
   private since: number | undefined; // when the list came into sight; undefined while it is not
   private top = 0;
 
-  constructor(private readonly scroll: HTMLElement, private readonly unread: Unread) {
+  constructor(private readonly scroll: HTMLElement, private readonly unread: Unread, signal: AbortSignal) {
     scroll.addEventListener('scroll', () => {
       this.look();
       this.count();
     });
+    document.addEventListener('visibilitychange', () => this.keep(), { signal });
     const observer = new ResizeObserver(() => this.keep());
     for (const e of [scroll, scroll.firstElementChild!]) observer.observe(e);
   }

@@ -88,11 +88,10 @@ export class TalkView {
     this.composer.focus();
   }
 
-  /** Draws what depends on other chats, on the user's name, or on the page being in sight. */
+  /** Draws what depends on other chats, or on the user's name. */
   refresh(): void {
     this.drawHead();
     this.composer.draw();
-    this.timeline.position.keep();
   }
 
   close(): void {

@@ -47,6 +47,7 @@ export class Timeline<T extends Item> {
   private days = new Map<string, HTMLElement>();
   /** The number of items before the first row. */
   private skipped = 0;
+  private readonly closed = new AbortController();
   private timer: number | undefined;
 
   constructor(private readonly source: Source<T>) {
@@ -54,11 +55,12 @@ export class Timeline<T extends Item> {
     this.position = new Position(this.scroll, {
       list: () => source.unread().map(({ id, at }) => ({ element: this.rows.get(id)?.element, at })),
       seen: (left) => source.seen(left),
-    });
+    }, this.closed.signal);
     this.scroll.addEventListener('scroll', () => this.extendNearTop());
   }
 
   close(): void {
+    this.closed.abort();
     clearTimeout(this.timer);
     for (const row of this.rows.values()) row.close();
   }
@@ -157,7 +159,7 @@ export class Timeline<T extends Item> {
 
   private extendNearTop(): void {
     const { scrollTop, clientHeight } = this.scroll;
-    if (scrollTop >= clientHeight) return;
+    if (scrollTop >= clientHeight) return; // also if the list is not shown
     if (this.skipped === 0) this.source.nearStart?.();
     else this.timer ??= setTimeout(() => this.draw(batch));
   }

@@ -51,6 +51,11 @@ test('somebody who closes the page while waiting to join is notified of posts', 
   const [link] = /http\S+/.exec(await ann('group', 'invite', 'team'));
   await firefox.join(link, 'Ben');
   await firefox.sees('Waiting to join');
+  await firefox.go('new');
+  await firefox.type('#add-key', /[0-9a-f]{64}/.exec(await cat('id'))[0]); // a stranger's group would only be a request
+  await firefox.type('#add-name', 'Cat');
+  await firefox.click('Add');
+  await firefox.find('h2', 'Cat');
   key = await firefox.key();
   await firefox.clickOn('#notify');
   await firefox.subscribed(key, 1);
@@ -70,7 +75,7 @@ test('a post is opened after another member has been removed', async () => {
   await firefox.notified('team', 'Ann: under a new key');
 });
 
-test('a group notifies to which the user is added directly', async () => {
+test('a group notifies to which a contact adds the user directly', async () => {
   await cat('group', 'create', 'choir', '--as', 'Cat');
   await cat('group', 'invite', 'choir', key);
   await cat('post', 'choir', '-m', 'welcome');
