@@ -48,6 +48,9 @@ export class CopyWriter {
 
   /** Copies, in the background, whatever a chat has that the other devices lack. */
   look(chat: Key): void {
+    // What has just been written does not wait for a history that is still being copied.
+    const recent = this.book.talk(chat).slice(-mostAtOnce).filter(({ at }) => Date.now() - at < liveTime);
+    for (const entry of recent) if (isBehind(entry)) this.copy(chat, entry).catch(this.onProblem);
     this.due.texts.add(chat);
     this.due.files.add(chat);
     this.copyTexts();

@@ -146,6 +146,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       await sendPhoto(bob, 'received.png');
       for (const p of [phone, laptop, bob]) for (const name of ['sent.png', 'received.png']) await photo(p, name).waitFor();
       await auditPage(phone, 'a copied chat');
+      for (const p of [phone, laptop]) assert.deepEqual(await p.page.locator('#alerts .problem').allTextContents(), []);
     });
 
     await t.test('the released page chats with both devices and with the friend', async () => {
