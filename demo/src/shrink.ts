@@ -24,10 +24,11 @@ export async function prepareFile(file: File): Promise<File | undefined> {
   const format = await formatOf(file);
   if (format === undefined) return file;
   const stripped = file.size > mostBytesToStrip ? undefined : withoutMetadata(format, new Uint8Array(await file.arrayBuffer()));
-  const whole = stripped && new File(stripped.parts, file.name, { type: `image/${format}` });
-  if (stripped?.isAnimated) return whole;
-  const redrawn = await redraw(file, format, stripped).catch(() => undefined);
-  if (redrawn === undefined) return whole;
+  const redrawn = stripped?.isAnimated ? undefined : await redraw(file, format, stripped).catch(() => undefined);
+  if (redrawn === undefined) {
+    // The parts are joined, because Firefox may not recognize an image whose first part is short.
+    return stripped && new File([await new Blob(stripped.parts).arrayBuffer()], file.name, { type: `image/${format}` });
+  }
   const ending = redrawn.type === 'image/png' ? '.png' : '.jpg';
   const name = redrawn.type === `image/${format}` ? file.name : file.name.replace(/\.\w{1,5}$/, '') + ending;
   return new File([redrawn], name, { type: redrawn.type });
