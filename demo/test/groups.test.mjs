@@ -154,7 +154,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await cat.disconnect(path);
     await cat.say('too late');
     await ann.go(`${path}/members`);
-    await ann.page.getByRole('button', { name: short(cat) }).click();
+    await ann.page.getByRole('button', { name: new RegExp(`^Remove .*${short(cat)}`) }).click();
     await shows(ann, '2 members');
     await ann.go(path);
     await ann.say('without Cat');
@@ -224,8 +224,8 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.equal(await cat.page.locator('.requests li').count(), 2);
     await cat.join(groups[0].name);
     await cat.sees('kept');
-    const notices = cat.page.locator('.note:not(.day, .divider)').filter({ hasText: /\w/, visible: true });
-    assert.match((await notices.allInnerTexts()).join('|'), /^Some messages may be missing[^|]*$/);
+    const notices = cat.page.locator('.note:not(.day, .divider)');
+    assert.match((await notices.allInnerTexts()).filter((text) => text.trim() !== '').join('|'), /^Some messages may be missing[^|]*$/);
   });
 
   test('a group opens at its first unread message, loads earlier pages in place, and forgets deleted messages', async (t) => {
