@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
@@ -92,21 +91,15 @@ func (d *guestDoor) sweep(time.Duration) {
 	}
 }
 
-// An invitation is what a session that may be a guest's has presented.
-type invitation struct {
-	pass   string // the token, if that is a pass
-	passID string
-}
-
 // hook returns the function that is consulted in place of Server.Authenticate.
-func (d *guestDoor) hook(in invitation) authenticator {
+func (d *guestDoor) hook(in host.Pass) authenticator {
 	return func(ctx context.Context, c Credentials) (Permit, error) {
 		key, _ := c.Address.Key()
-		if c.Token == in.pass {
+		if c.Token == in.Token {
 			c.Token = ""
 		}
 		_, err := d.table.Standing(key)
-		c.Invited = in.passID != "" || err != guests.ErrStranger
+		c.Invited = in.ID != "" || err != guests.ErrStranger
 		permit, err := d.server.Authenticate(ctx, c)
 		if err == nil || !c.Invited || !isRejection(AsRefusal(err)) {
 			return permit, err
@@ -137,11 +130,11 @@ func guestRefusal(err error) error {
 	return &Refusal{Code: CodeOverloaded, Close: transport.CloseTryLater, Reason: "the relay cannot check its guests now", Err: err}
 }
 
-func (d *guestDoor) admitInvited(ctx context.Context, key guests.Key, in invitation) (Permit, error) {
-	if number := passwire.DeviceNumber(in.pass); number != 0 {
-		return d.admitNewDevice(ctx, key, number)
+func (d *guestDoor) admitInvited(ctx context.Context, key guests.Key, in host.Pass) (Permit, error) {
+	if in.DeviceNumber != 0 {
+		return d.admitNewDevice(ctx, key, in)
 	}
-	return d.admit(ctx, key, in.passID)
+	return d.admit(ctx, key, in.ID)
 }
 
 // admit returns the permit of a key that may have presented the pass with an ID. A guest needs no pass.
@@ -243,7 +236,7 @@ func (d *guestDoor) sponsorOf(ctx context.Context, key guests.Key, token string)
 	call := func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
 		return consult(ctx, s, conn.Dialect, hook, c)
 	}
-	permit, r := s.authenticate(d.hook(invitation{}), c, call)
+	permit, r := s.authenticate(d.hook(host.Pass{}), c, call)
 	if r != nil {
 		return "", r
 	}
@@ -313,9 +306,9 @@ func (d *guestDoor) recheck(selected func(guests.Stage, Address) bool) {
 }
 
 // AdmitGuests implements host.Conn.
-func (c hostConn) AdmitGuests(pass, passID string) {
+func (c hostConn) AdmitGuests(pass host.Pass) {
 	if c.server.guests != nil {
-		c.auth.hook = c.server.guests.hook(invitation{pass, passID})
+		c.auth.hook = c.server.guests.hook(pass)
 	}
 }
 

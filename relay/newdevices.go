@@ -4,19 +4,19 @@ import (
 	"context"
 	"time"
 
-	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // This file admits a new device for as long as it takes to link it (spec guests.md, "Linking a device").
 
-// admitNewDevice returns the permit of a key that has presented the pass of the code with a number. It stores nothing.
-func (d *guestDoor) admitNewDevice(ctx context.Context, key guests.Key, number uint32) (Permit, error) {
+// admitNewDevice returns the permit of a key that has presented a device pass. It stores nothing.
+func (d *guestDoor) admitNewDevice(ctx context.Context, key guests.Key, in host.Pass) (Permit, error) {
 	own, err := d.permitOfEntry(ctx, key)
 	if err == nil && own.guest.Stage != guests.Applicant {
 		return own, nil
 	}
-	pass, err := d.table.DevicePass(number)
+	pass, err := d.table.DevicePass(in.DeviceNumber)
 	if err != nil {
 		return Permit{}, err
 	}
@@ -36,7 +36,7 @@ func (d *guestDoor) admitNewDevice(ctx context.Context, key guests.Key, number u
 		TokenID: ofMaker.TokenID,
 		Basis:   guestBasis,
 		Expires: expires,
-		Groups:  &GroupPermissions{Games: []string{passwire.MeetingName(number)}},
+		Groups:  &GroupPermissions{Games: []string{in.Game}},
 		Topics:  new(TopicPermissions),
 		Logs:    new(LogPermissions),
 		Files:   new(FilePermissions),

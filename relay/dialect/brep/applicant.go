@@ -60,16 +60,13 @@ func restrictionOf(stage guests.Stage) restriction {
 func (s *session) claimAsUserOrGuest(ctx context.Context, claim relay.Claim) error {
 	server, conn := host.Of(s.port)
 	connectionToken, _ := s.port.Info().Value(transport.TokenKey).(string)
-	var pass, passID string
-	if token := cmp.Or(claim.Token, connectionToken); passwire.IsPass(token) {
-		pass, passID = token, passwire.ID(token)
-	}
+	pass := readPass(cmp.Or(claim.Token, connectionToken))
 	if server.Guests != nil && !claim.Weak {
-		conn.AdmitGuests(pass, passID)
-		if number := passwire.DeviceNumber(pass); number != 0 {
-			server.Guests.AwaitDevicePass(ctx, number)
+		conn.AdmitGuests(pass)
+		if pass.DeviceNumber != 0 {
+			server.Guests.AwaitDevicePass(ctx, pass.DeviceNumber)
 		}
-		if pass != "" || server.Guests.StageOf(s.key) == guests.Applicant {
+		if pass.Token != "" || server.Guests.StageOf(s.key) == guests.Applicant {
 			claim.Selects = s.selectsForApplicant(claim.Selects)
 		}
 	}
@@ -79,7 +76,7 @@ func (s *session) claimAsUserOrGuest(ctx context.Context, claim relay.Claim) err
 		return nil
 	}
 	switch {
-	case pass == "" || !lacksCredentials(err):
+	case pass.Token == "" || !lacksCredentials(err):
 		return err
 	case server.Guests == nil:
 		return errNoGuests
@@ -87,6 +84,17 @@ func (s *session) claimAsUserOrGuest(ctx context.Context, claim relay.Claim) err
 		return errPassV1
 	}
 	return err
+}
+
+func readPass(token string) host.Pass {
+	if !passwire.IsPass(token) {
+		return host.Pass{}
+	}
+	pass := host.Pass{Token: token, ID: passwire.ID(token), DeviceNumber: passwire.DeviceNumber(token)}
+	if pass.DeviceNumber != 0 {
+		pass.Game = passwire.MeetingName(pass.DeviceNumber)
+	}
+	return pass
 }
 
 // lacksCredentials reports whether a login has failed for want of credentials, rather than by a ban or a failure.

@@ -24,7 +24,7 @@ type Conn interface {
 
 	// AdmitGuests lets the session's claim succeed for a guest or an applicant, whom the dialect must then restrict. pass is
 	// the session's token if that is a pass, or else empty like its ID. It may be called only before the claim.
-	AdmitGuests(pass, passID string)
+	AdmitGuests(Pass)
 
 	// Invitation returns the standing by which the session was admitted, if any, and its relay.Permit.Sponsor.
 	Invitation() (standing guests.Standing, sponsor string)
@@ -68,4 +68,14 @@ type Conn interface {
 
 	// Announce has the Keepers of all nodes woken for an address.
 	Announce(inbox.Address)
+}
+
+// A Pass is the token of a session that may be a guest's, as its dialect has read it. It is zero unless that is a pass.
+type Pass struct {
+	Token string
+	ID    string
+
+	// These are set for a device pass: the number of its code, and the game in which its maker waits.
+	DeviceNumber uint32
+	Game         string
 }
