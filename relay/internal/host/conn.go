@@ -22,8 +22,8 @@ type Conn interface {
 	Permissions() (read, write bool)
 	FilePermissions() (read, write bool)
 
-	// AdmitGuests lets the session's claim succeed for a guest or an applicant, whom the dialect must then restrict. pass is
-	// the session's token if that is a pass, or else empty like its ID. It may be called only before the claim.
+	// AdmitGuests lets the session's claim succeed for a guest, or for an applicant or a new device, whom the dialect must
+	// then restrict. It may be called only before the claim.
 	AdmitGuests(Pass)
 
 	// Invitation returns the standing by which the session was admitted, if any, and its relay.Permit.Sponsor.
