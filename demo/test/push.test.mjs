@@ -161,7 +161,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await sotto(['post', 'team'], `${text}\n`);
     await until(() => bob.pushes().length > 0);
     const [push] = bob.pushes();
-    assert.deepEqual(await receive(push), [['team', `Alice: ${text}`]]);
+    assert.deepEqual(await receive(push), [['Group: team', `Alice: ${text}`]]);
     const unopened = JSON.parse(push.plaintext);
     delete unopened.notification.data.frame;
     assert.ok((await receive({ plaintext: JSON.stringify(unopened) })).some(([, body]) => body === 'Probably in “team”'));

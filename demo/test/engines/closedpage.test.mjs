@@ -62,9 +62,9 @@ test('somebody who closes the page while waiting to join is notified of posts', 
   await firefox.closePage();
 
   await ann('post', 'team', '-m', 'first'); // which also answers the request
-  await firefox.notified('team', 'Ann: first');
+  await firefox.notified('Group: team', 'Ann: first');
   await ann('post', 'team', '-m', 'done');
-  await firefox.notified('team', 'Ann: done');
+  await firefox.notified('Group: team', 'Ann: done');
 });
 
 test('a post is opened after another member has been removed', async () => {
@@ -72,21 +72,21 @@ test('a post is opened after another member has been removed', async () => {
   await ann('group', 'invite', 'team', address);
   await ann('group', 'remove', 'team', address);
   await ann('post', 'team', '-m', 'under a new key');
-  await firefox.notified('team', 'Ann: under a new key');
+  await firefox.notified('Group: team', 'Ann: under a new key');
 });
 
 test('a group notifies to which a contact adds the user directly', async () => {
   await cat('group', 'create', 'choir', '--as', 'Cat');
   await cat('group', 'invite', 'choir', key);
   await cat('post', 'choir', '-m', 'welcome');
-  await firefox.notified('choir', 'Cat: welcome');
+  await firefox.notified('Group: choir', 'Cat: welcome');
 });
 
 test('the worker replaces a subscription that the push service has dropped', async () => {
   pushService.dropSubscriptions();
   await until('a new subscription', () => pushService.subscriptions.size === 1);
   await postUntilPushed('still here');
-  await firefox.notified('team', 'Ann: still here');
+  await firefox.notified('Group: team', 'Ann: still here');
 });
 
 test('if the relay is down then, the user is told, and the page repairs it', async () => {
@@ -104,6 +104,6 @@ test('if the relay is down then, the user is told, and the page repairs it', asy
   await firefox.waitFor((lock) => navigator.locks.request(lock, () => true), `sotto/record/push/${key}`); // the relay has it then
   await firefox.closePage();
   await cat('post', 'choir', '-m', 'repaired');
-  await firefox.notified('choir', 'Cat: repaired');
+  await firefox.notified('Group: choir', 'Cat: repaired');
   assert.deepEqual(pushService.errors, []);
 });

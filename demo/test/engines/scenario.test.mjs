@@ -120,7 +120,7 @@ for (const [engine, open] of Object.entries(engines)) {
         await ben.closePage();
         await ann.go(group);
         await ann.say('we leave at dawn');
-        await ben.notified('Hikers', 'Ann: we leave at dawn');
+        await ben.notified('Group: Hikers', 'Ann: we leave at dawn');
         await until('Firefox to acknowledge the push', () => pushService.pushes.some((push) => push.ack === 100));
         assert.deepEqual(pushService.errors, []);
       });
