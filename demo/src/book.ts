@@ -2,7 +2,6 @@
 
 import type { Spool } from '../../sdk/js/src/files/index.js';
 import type { Key, Status, Storage } from '../../sdk/js/src/index.js';
-import type { State } from './copyformat.js';
 
 export interface Contact {
   key: Key;
@@ -44,6 +43,9 @@ export interface Entry {
   /** What the user's other devices have been told: where the copies are, the references of the file, and the latest state. */
   copy?: { places: string[]; files: string[]; state: State };
 }
+
+/** How far a message of the user's has come. */
+export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
 
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
 export const mostFileBytes = 256 << 20;

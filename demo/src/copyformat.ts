@@ -1,10 +1,7 @@
 // The entries of the device logs by which a person's devices share their chats between two (spec messenger.md, "Copies of letters").
 
 import type { Key } from '../../sdk/js/src/index.js';
-import type { Entry, Progress } from './book.js';
-
-/** How far a message of the user's has come. */
-export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
+import type { Entry, Progress, State } from './book.js';
 
 export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'kind' | 'text' | 'size' | 'signed'>;
 

@@ -3,8 +3,8 @@
 import type { DeviceLogEntry } from '../../sdk/js/src/devices/index.js';
 import { openFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
-import type { Book, Entry } from './book.js';
-import { decodeItem, isLater, type Item, messageOf, type State, stateOf } from './copyformat.js';
+import type { Book, Entry, State } from './book.js';
+import { decodeItem, isLater, type Item, messageOf, stateOf } from './copyformat.js';
 import type { CopyLogs } from './copywriter.js';
 import { serial } from './serial.js';
 
