@@ -99,9 +99,14 @@ export class Browser {
     return this.#act(selector, null, 'click');
   }
 
-  /** Types at the end of a field. For a file input, the text is a file's path. */
+  /** Types at the end of a field. */
   type(selector, text) {
     return this.#act(selector, null, 'value', { text });
+  }
+
+  /** Sends a file in the open chat. Its input is hidden. */
+  async pick(path) {
+    await this.session.elementCommand(await this.waitFor(() => document.querySelector('#pick')), 'value', { text: path });
   }
 
   /** Waits until the page shows a text. */

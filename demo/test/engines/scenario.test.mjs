@@ -72,7 +72,7 @@ for (const [engine, open] of Object.entries(engines)) {
       };
       await ann.page.setInputFiles('#pick', fileWith('summit.png', png(400)));
       await ben.waitFor(showsPhotos, 1);
-      await ben.type('#pick', fileWith('valley.png', png(300)));
+      await ben.pick(fileWith('valley.png', png(300)));
       await ann.page.waitForFunction(showsPhotos, 2);
     });
 
@@ -82,7 +82,7 @@ for (const [engine, open] of Object.entries(engines)) {
       await ben.click('Download');
       assert.ok(readFileSync(await ben.downloaded('route.bin', bytes.length)).equals(bytes));
 
-      await ben.type('#pick', fileWith('track.bin', bytes));
+      await ben.pick(fileWith('track.bin', bytes));
       const saving = ann.page.waitForEvent('download');
       await ann.click('Download');
       assert.ok(readFileSync(await (await saving).path()).equals(bytes));
