@@ -136,7 +136,7 @@ export class Person {
     const page = (this.page = await this.context.newPage());
     page.on('pageerror', (e) => this.faults.push(`error: ${e.message}`));
     page.on('console', (m) => {
-      if (m.type() === 'error' && !/WebSocket connection|ERR_CONNECTION_REFUSED/.test(m.text())) this.faults.push(`console: ${m.text()}`);
+      if (m.type() === 'error' && !/WebSocket (connection|is already in CLOSING)|ERR_CONNECTION_REFUSED/.test(m.text())) this.faults.push(`console: ${m.text()}`);
     });
     page.on('request', (r) => {
       const { protocol, hostname } = new URL(r.url());

@@ -36,7 +36,8 @@ describe('the layout', { skip: !existsSync(browser) && `there is no ${browser}` 
   const said = () => page.locator('.said').allTextContents();
   const titles = () => page.locator('.contacts .title').allTextContents();
   const post = (name, text) => log.append(JSON.stringify({ name, title: 'Mum', text }));
-  const storedDrafts = () => page.evaluate(() => Object.entries(localStorage).filter(([name]) => name.includes('draft')).map(([, text]) => text));
+  const storedDrafts = () => page.evaluate(() =>
+    Object.entries(localStorage).filter(([name]) => name.includes('draft')).map(([, text]) => text));
 
   /** Counts the messages that are wholly in sight, after the next two frames. */
   const countVisible = () => page.locator('.messages').evaluate(async (list) => {
@@ -59,7 +60,8 @@ describe('the layout', { skip: !existsSync(browser) && `there is no ${browser}` 
 
   test('the empty list leads on, and a name is asked for before the first message', async () => {
     await ann.go('chats');
-    assert.equal(await page.getByRole('link', { name: 'I already use sotto on another device' }).getAttribute('href'), '#/me/link');
+    const linking = page.getByRole('link', { name: 'I already use sotto on another device' });
+    assert.equal(await linking.getAttribute('href'), '#/me/link');
     await page.getByRole('link', { name: 'Create a group' }).tap();
     await page.getByLabel('Group name').fill('Nameless');
     await page.getByLabel('Your name').fill(' ');

@@ -36,7 +36,8 @@ export class Composer {
       h('div', { class: 'composer-row' },
         h('label', { for: 'my-name' }, 'Your name'), this.name, h('button', { class: 'primary' }, 'Save')));
     // The field keeps the focus, so that a phone's keyboard stays open.
-    const send = h('button', { class: 'tool primary', 'aria-label': 'Send', mousedown: (e: Event) => e.preventDefault() }, icon('send'));
+    const mousedown = (e: Event): void => e.preventDefault();
+    const send = h('button', { class: 'tool primary', 'aria-label': 'Send', mousedown }, icon('send'));
     this.writing = h('form', { class: 'composer-row', submit: (e: Event) => this.say(e) },
       ...filePicker(to.area, (file) => this.sendFile(file)), this.text, send);
     this.element = h('div', { class: 'composer' }, this.problem, this.naming, this.writing);

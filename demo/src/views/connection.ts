@@ -24,7 +24,8 @@ export function showConnection(app: App, element: HTMLElement, fail: (err: unkno
     element.dataset.link = app.link;
     element.replaceChildren(h('span', {}, words[app.link], reason !== '' && h('span', { class: 'why' }, ` ${reason}`)));
     if (app.link !== 'disconnected' && app.link !== 'ended') return;
-    element.append(' ', code === 'key-mismatch' ? button('Relay key changed', askToTrust) : button('Reconnect', () => app.connect()));
+    if (code === 'key-mismatch') element.append(' ', button('Relay key changed', askToTrust));
+    else element.append(' ', button('Reconnect', () => app.connect()));
   };
   const askToTrust = (): void => {
     const question = `${messageOf(app.why).split(';')[0]}.\n\n` +

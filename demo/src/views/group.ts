@@ -32,7 +32,9 @@ export class GroupView {
   constructor(private readonly app: App, drafts: Drafts, private readonly chat: GroupChat) {
     const tab = (path: string, symbol: Icon, label: string): HTMLElement =>
       h('a', { href: `#/groups/${chat.id}${path}`, class: 'button tool tab', title: label }, icon(symbol), h('span', {}, label));
-    this.tabs = { chat: tab('', 'chats', 'Chat'), note: tab('/note', 'paper', 'Note'), members: tab('/members', 'people', 'Members') };
+    this.tabs = {
+      chat: tab('', 'chats', 'Chat'), note: tab('/note', 'paper', 'Note'), members: tab('/members', 'people', 'Members'),
+    };
     this.messages = new MessagesView(app, drafts, chat);
     this.members = new MembersView(app, chat);
     this.element = h('section', { class: 'talk', 'aria-label': 'Group' },

@@ -16,7 +16,6 @@ import { notificationsCard, RecoveryCard } from './settings.js';
 
 export class MeView {
   readonly title = 'Me';
-  readonly icon = 'me';
   readonly element = h('div', {});
   private readonly cards: HTMLElement;
   private readonly name: OwnName;

@@ -49,7 +49,9 @@ function newChoice(href: string, label: string, form: HTMLElement): Choice {
 
 /** An installed page may not get the links that the user taps elsewhere. */
 function linkForm(): HTMLElement {
-  const link = h('input', { id: 'link-to-open', required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' });
+  const link = h('input', {
+    id: 'link-to-open', required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false',
+  });
   const submit = (e: Event): void => {
     e.preventDefault();
     holdLink(link.value);

@@ -19,7 +19,8 @@ export class NewContactForm {
 
   constructor(private readonly app: App) {
     this.who = h('input', {
-      id: 'add-key', required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', 'aria-describedby': 'add-help',
+      id: 'add-key', required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false',
+      'aria-describedby': 'add-help',
     });
     this.who.addEventListener('input', () => this.drawForm());
     this.ownName = new OwnName(app, 'join-name');

@@ -44,7 +44,8 @@ export class RequestsView {
       h('div', { class: 'grow' },
         h('p', { class: 'words' }, 'Invitation to a group'),
         h('p', { class: 'muted small', id: about }, `From ${inviter}.`),
-        h('p', { class: 'actions' }, answer('Join', 'primary', () => this.join(id)), answer('Decline', 'quiet', () => this.decline(id)))));
+        h('p', { class: 'actions' },
+          answer('Join', 'primary', () => this.join(id)), answer('Decline', 'quiet', () => this.decline(id)))));
   }
 
   private async join(id: string): Promise<void> {
