@@ -32,6 +32,8 @@ export interface GroupHost {
   readonly options: GroupsOptions;
   /** What the user is called in groups. */
   readonly name: string;
+  /** The identity has come to this browser a short while ago. */
+  readonly isRestoring: boolean;
   place(what: 'groupfile', id: string): string;
   connectedClient(): Promise<Client>;
   recallName(name: string | undefined): void;
@@ -276,6 +278,8 @@ export class GroupChat {
       [this.page, this.entry, record.cursor, record.shortened] = [page, undefined, page.cursor, page.more];
       record.expired = page.expired;
       for (const entry of page.entries) this.take(entry);
+      // On a new device, a group keeps its place in the list.
+      if (this.groups.isRestoring && page.entries.length > 0) record.last = this.latestActivity(page);
       this.changed();
     }
     for await (const entry of log.read(this.cursor, signal)) {
@@ -284,6 +288,11 @@ export class GroupChat {
       if (entry.caughtUp && this.log === undefined) this.caughtUp(log);
       this.changed();
     }
+  }
+
+  private latestActivity({ entries }: Page): number {
+    const latest = this.record.unsent.at(-1) ?? this.record.lines.at(-1);
+    return latest?.at ?? Math.min(entries.at(-1)!.time.getTime(), Date.now());
   }
 
   /** Finds the entries of a version 1 record's lines, so that pages and deletions recognize them. */

@@ -5,7 +5,7 @@ import { after, before, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
 import { Identity } from '../src/index.js';
-import { newClient, type Relay, scratch, startRelay } from './relay.js';
+import { newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
 const sdk = new URL('../../', import.meta.url);
 let relay: Relay;
@@ -59,6 +59,15 @@ test('the example of channels does what it says', async (t) => {
   const client = await newClient(relay);
   t.after(() => client.close());
   assert.deepEqual(await runExample(t, 'Channels', { client, friend: client.key }), ['HELLO', 'e2e4']);
+});
+
+test('the example of several devices does what it says', async (t) => {
+  const [client, friend] = [await newClient(relay, { sharedIdentity: true }), await newClient(relay)];
+  t.after(() => Promise.all([client.close(), friend.close()]));
+  const said = await runExample(t, 'Several devices', { client });
+  await friend.send(client.key, 'hello', { until: 'read' });
+  await until(() => said.length === 2);
+  assert.deepEqual(said, ['dark', 'hello']);
 });
 
 test('the example of pairing does what it says', async (t) => {
