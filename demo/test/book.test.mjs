@@ -80,7 +80,8 @@ test('a message goes before a file that has overtaken it, but not before one of 
 test('a conversation in an unknown format is reported and kept', async () => {
   const contact = { key: 'ann', name: '', known: true, unread: 0, last: 1 };
   for (const [stored, talk] of [[null, []], [{ ...contact, version: 2 }, []], [contact, { version: 2 }], [contact, null]]) {
-    const storage = { list: async () => [['demo/contact/me/ann', stored]], get: async () => talk, set: assert.fail, delete: assert.fail };
+    const kept = [['demo/contact/me/ann', stored], ['demo/talk/me/ann', talk]];
+    const storage = { list: async (prefix) => kept.filter(([name]) => name.startsWith(prefix)), set: assert.fail, delete: assert.fail };
     const book = new Book(storage, 'me', () => {});
     await book.load();
     assert.deepEqual([...book.unreadable], ['ann']);

@@ -1,0 +1,99 @@
+// The rules by which devices merge their chats, without a browser.
+
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { scratch } from './kit.mjs';
+
+const outfile = join(scratch(), 'copies.mjs');
+const contents = ['book', 'copyformat', 'copyreader', 'expiry', 'readmarks'].map((name) => `export * from './${name}.ts';`).join('');
+await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, bundle: true, format: 'esm', outfile });
+const { Book, CopyReader, countAfter, decodeItem, encodeItem, expiryOf, markOf } = await import(outfile);
+
+const chat = 'ab'.repeat(32);
+const bytes = (text) => new TextEncoder().encode(text);
+const theirs = (id, at) => ({ id: `${chat}/${id}`, mine: false, at, kind: 'text', text: id, progress: 'received' });
+const mine = (id, at, progress = 'written') => ({ ...theirs(id, at), mine: true, progress });
+const copyOf = (message, after) => ({ type: 'message', chat, message, after: after && `${chat}/${after}` });
+
+function device() {
+  const book = new Book({ set: async () => {}, delete: async () => {} }, 'me', () => {});
+  const [deleted, leftovers] = [new Set(), []];
+  const reader = new CopyReader({ book, deleted, onLeftover: (place) => leftovers.push(place), onRemove() {}, onProblem: assert.fail });
+  let count = 0;
+  const takeFrom = (log, items) => reader.take(log, items.map((item) => ({ id: `${count++}`, data: bytes(encodeItem(item)) })));
+  const take = (...items) => takeFrom('contacts', items);
+  return { book, deleted, leftovers, take, takeFrom, texts: () => book.talk(chat).map(({ text }) => text) };
+}
+
+test('an answer stays behind its question although the clocks differ, and a second copy adds nothing', async () => {
+  const { book, take, texts } = device();
+  await take(copyOf(mine('question', 5000)), copyOf(theirs('answer', 1000), 'question'), copyOf(theirs('old', 10)));
+  await take(copyOf(theirs('answer', 1000), 'question'));
+  assert.deepEqual(texts(), ['old', 'question', 'answer']);
+  assert.deepEqual([book.get(chat).unread, book.talk(chat)[2].copy.places], [2, ['contacts/1', 'contacts/3']]);
+});
+
+test('the state of a message ends the same in any order, and an earlier attempt does not undo a later one', async () => {
+  const states = [{ progress: 'stored' }, { progress: 'failed', note: 'expired' }, { progress: 'stored', attempt: 1 }];
+  for (const order of ['012', '021', '102', '120', '201', '210']) {
+    const { book, take } = device();
+    await take(copyOf(mine('m', 1)), ...[...order].map((i) => ({ type: 'state', chat, id: `${chat}/m`, state: states[i] })));
+    const [{ progress, attempt, note }] = book.talk(chat);
+    assert.deepEqual([progress, attempt, note], ['stored', 1, undefined], order);
+  }
+});
+
+test('deletions remove what is unread too, and a copy that comes late is erased instead of shown', async () => {
+  const { book, deleted, leftovers, take, texts } = device();
+  await take(...['a', 'b', 'c'].map((id, i) => copyOf(theirs(id, i))), { type: 'delete', chat, id: `${chat}/c` });
+  assert.deepEqual([texts(), book.get(chat).unread], [['a', 'b'], 2]);
+  deleted.add(`${chat}/late`);
+  await take(copyOf(theirs('late', 9)), { type: 'clear', chat, until: 0 });
+  assert.deepEqual([texts(), leftovers], [['b'], ['contacts/4']]);
+  await take({ type: 'clear', chat, until: 1 });
+  assert.equal(book.get(chat), undefined);
+});
+
+test('a contact’s history is kept whole even if it arrives before the contact, and a stranger’s is bounded', async () => {
+  for (const [log, kept] of [['contacts', 300], ['strangers', 100]]) {
+    const { book, takeFrom } = device();
+    await takeFrom(log, Array.from({ length: 300 }, (_, i) => copyOf(theirs(`${i}`, i))));
+    assert.equal(book.talk(chat).length, kept);
+    assert.ok(book.get(chat).unread <= kept);
+  }
+});
+
+test('a read position is found by its message, and otherwise by its time', () => {
+  const messages = [theirs('first message', 30), theirs('second message', 10), theirs('third message', 20)];
+  assert.deepEqual(messages.map((message) => countAfter(messages, markOf(message))), [2, 1, 0]);
+  assert.deepEqual([5, 15, 40].map((at) => countAfter(messages, ['unknown', at])), [3, 1, 0]);
+});
+
+test('only a stored message expires, and not if its recipient has written while it waited', () => {
+  const stored = { ...mine('m', 0, 'stored'), storedAt: 100 };
+  const expiry = (entry, ...others) => expiryOf(entry, [entry, ...others], 50);
+  assert.deepEqual([expiry(stored), expiry(stored, theirs('before', 90), theirs('after', 160))], [150, 150]);
+  assert.deepEqual([expiry(stored, theirs('meanwhile', 120)), expiry(mine('m', 0, 'read'))], [Infinity, Infinity]);
+});
+
+test('an item with any field replaced is refused, or can be applied', async () => {
+  const file = { ...theirs('f', 1), kind: 'file', progress: 'done', size: 3 };
+  const valid = [copyOf(file, 'a'), { type: 'state', chat, id: 'x', state: { progress: 'read' } }, { type: 'clear', chat, until: 1 }];
+  const wrong = [undefined, null, 7, 1e300, '', 'sending', '__proto__', [], {}, true];
+  const variants = (value) => (typeof value !== 'object' ? wrong : [...wrong, ...Object.keys(value).flatMap((name) =>
+    variants(value[name]).map((field) => ({ ...value, [name]: field })))]);
+  let accepted = 0;
+  for (const item of valid.flatMap((original) => variants({ version: 1, ...original }))) {
+    const decoded = decodeItem(bytes(JSON.stringify(item) ?? ''));
+    if (decoded === undefined) continue;
+    accepted++;
+    const { book, take } = device();
+    await take(decoded);
+    for (const entry of book.talk(chat)) assert.ok(new Date(entry.at).toISOString() && typeof entry.text === 'string');
+  }
+  assert.ok(accepted > 10);
+  assert.equal(decodeItem(bytes(JSON.stringify({ ...valid[2], version: 2 }))), undefined);
+});
