@@ -1,7 +1,6 @@
 // How a contact is entered, and shown in lists and conversations.
 
 import { type Key, type Pairing, parseKey, parsePairing } from '../../../sdk/js/src/index.js';
-import { refuseLinks } from '../../../sdk/js/src/pasted.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
@@ -65,7 +64,6 @@ export async function readContact(app: App, text: string): Promise<Key | undefin
 
 async function readAnyKey(app: App, text: string): Promise<Key | undefined> {
   if (!/[g-wyz]/i.test(text)) return parseKey(text); // nothing but a key, possibly with 0x
-  refuseLinks(text);
   return acceptPairing(app, parsePairing(text));
 }
 
