@@ -180,7 +180,9 @@ func letterOfEntry(e *inbox.Entry) (l push.Letter, ok bool) {
 }
 
 // notifyWhenAppended implements host.Server.Appending.
-func (s *Server) notifyWhenAppended(log [32]byte, author push.Key, id [16]byte, isDeviceLog bool) func(uint64, iter.Seq[push.Key]) {
+func (s *Server) notifyWhenAppended(
+	log [32]byte, author push.Key, id [16]byte, isDeviceLog bool,
+) (stored func(uint64, iter.Seq[push.Key])) {
 	var m *push.Message
 	if p := s.host.Push; p != nil && (isDeviceLog || p.Table.Lists(log)) {
 		group := binary.BigEndian.Uint64(log[:]) // the id of a log begins with the address of its group

@@ -5,8 +5,8 @@ import type { Key } from '../../sdk/js/src/index.js';
 export const mostGroups = { all: 50, requests: 8, requestsOfOneStranger: 2 };
 
 /**
- * Reports whether a stranger's invitation can be shown, given the owner of each open request. A restored identity may get all of its
- * groups as requests, if it was last used with a release that did not record them.
+ * Reports whether a stranger's invitation can be shown, given the owner of each open request. A restored identity may get all
+ * of its groups as requests, if it was last used with a release that did not record them.
  */
 export function hasRoomForRequest(owner: Key, open: Key[], isRestoring: boolean): boolean {
   if (isRestoring) return open.length < mostGroups.all;

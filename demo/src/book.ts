@@ -63,7 +63,10 @@ export class Book {
   readonly spools = new Map<string, Spool>();
   /** The contacts whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<Key>();
-  /** These are told of the user's choices before the book changes, which it does not if they fail. A removed contact has no name. */
+  /**
+   * These are told of the user's choices before the book changes, which it does not if they fail. A removed contact has no
+   * name.
+   */
   onContact = async (_key: Key, _name: string | undefined): Promise<void> => {};
   onMute = async (_key: Key, _muted: boolean): Promise<void> => {};
   onDelete = async (_key: Key, _entries: Entry[], _isAll: boolean): Promise<void> => {};
@@ -259,6 +262,7 @@ export class Book {
       c.dropped = (c.dropped ?? 0) + 1;
       this.deleteFile(old.id).catch(() => undefined); // the next visit tries again
     }
+    if (c.unread > limit) c.unread = Math.min(c.unread, talk.filter((t) => !t.mine).length);
   }
 
   /** Stores a file, and then its entry. Both survive a reload once it has resolved. */

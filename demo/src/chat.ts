@@ -298,13 +298,17 @@ export class Chat {
     // The relay delivers a stored file again if the page ended before acknowledging it.
     if (this.book.files.has(entry.id)) return new WritableStream({ close: () => this.copies.secure(o.from, entry.id) });
     if (!this.hasRoom(o.from)) return 'later';
-    if (seemsPhoto(o)) this.copies.arrived(entry);
     if (o.size > mostFileBytes) {
       await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
       return false;
     }
     const known = this.book.get(o.from)?.known;
-    if (known && seemsPhoto(o)) return this.book.put(o.from, Object.assign(entry, { progress: 'running' })).then(() => this.sink(o.from, entry));
+    if (known && seemsPhoto(o)) {
+      entry.progress = 'running';
+      this.copies.arrived(entry);
+      await this.book.put(o.from, entry);
+      return this.sink(o.from, entry);
+    }
     if (!known && !this.announceStranger(o.from)) return 'later';
     const answer = new Promise<boolean>((resolve) => this.offers.set(entry.id, resolve));
     await this.book.put(o.from, entry);

@@ -1,5 +1,5 @@
-// What the user has chosen, on all devices: the name, contacts, blocked keys, muted chats, read positions and groups that were left.
-// The shared map decides. The page's own records follow it, and fill in only what it has never had.
+// What the user has chosen, on all devices: the name, contacts, blocked keys, muted chats, read positions and groups that were
+// left. The shared map decides. The page's own records follow it, and fill in only what it has never had.
 
 import { SharedMap } from '../../sdk/js/src/devices/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
@@ -88,7 +88,9 @@ export class Choices {
     });
     const contact = book.get(key);
     if (contact === undefined) return;
-    this.compare(`muted/${shortID(key)}`, contact.muted || undefined, (value) => book.adoptMute(key, value === true).catch(onError));
+    this.compare(`muted/${shortID(key)}`, contact.muted || undefined, (value) => {
+      book.adoptMute(key, value === true).catch(onError);
+    });
     const incoming = book.talk(key).filter((entry) => !entry.mine);
     this.compareRead(key, incoming, contact.unread, (left) => book.seen(key, left).catch(onError));
   }
@@ -97,7 +99,9 @@ export class Choices {
   compareGroups(): void {
     const { groups, isShared, onError } = this.options;
     if (this.map === undefined || !isShared()) return;
-    this.compare('name', groups.name || undefined, (value) => typeof value === 'string' && groups.adoptName(value).catch(onError));
+    this.compare('name', groups.name || undefined, (value) => {
+      if (typeof value === 'string') groups.adoptName(value).catch(onError);
+    });
     for (const chat of groups.list()) {
       const { lines, unread, removed } = chat.record;
       const state = `${lines.at(-1)?.id} ${unread} ${removed}`;

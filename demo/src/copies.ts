@@ -43,7 +43,12 @@ export class Copies {
     const stored = await storage.list(this.place('')).catch(() => []);
     for (const [name, deletion] of stored as [string, Deletion | null][]) {
       if (deletion?.version !== 1) continue;
-      await finish(current.client, current.logs, deletion).then(() => storage.delete(name)).catch((err: unknown) => this.report(err));
+      try {
+        await finish(current.client, current.logs, deletion);
+        await storage.delete(name);
+      } catch (err) {
+        this.report(err);
+      }
     }
   });
 

@@ -1,4 +1,5 @@
-// The entries of the device logs by which a person's devices share their chats between two (spec messenger.md, "Copies of letters").
+// The entries of the device logs by which a person's devices share their chats between two (spec messenger.md, "Copies of
+// letters").
 
 import type { Key } from '../../sdk/js/src/index.js';
 import type { Entry, Progress, State } from './book.js';

@@ -10,8 +10,8 @@ const receiptTime = 1000;
 const longestPause = 3_600_000;
 
 /**
- * Returns when a message counts as not delivered, or Infinity if it never will. Some clients confirm a letter only to a sender who is
- * online. So if the recipient has written while the letter waited, that shows too that it has been fetched.
+ * Returns when a message counts as not delivered, or Infinity if it never will. Some clients confirm a letter only to a sender
+ * who is online. So if the recipient has written while the letter waited, that shows too that it has been fetched.
  */
 export function expiryOf(entry: Entry, talk: Entry[], lifetime: number): number {
   if (!entry.mine || entry.progress !== 'stored') return Infinity;

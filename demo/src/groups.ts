@@ -124,7 +124,9 @@ export class Groups implements GroupHost {
     await Promise.all([this.forget(chat), this.onMute(chat.id, false)]);
   }
 
-  /** Takes the news of whether the user is leaving a group on another device. It is deleted here once the membership has ended. */
+  /**
+   * Takes the news of whether the user is leaving a group on another device. It is deleted here once the membership has ended.
+   */
   async adoptLeaving(chat: GroupChat, hasLeft: boolean): Promise<void> {
     chat.leaving = hasLeft;
     if (hasLeft && chat.record.removed) await this.forget(chat);

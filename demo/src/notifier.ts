@@ -52,7 +52,9 @@ export class Notifier {
   private readonly tell = serial(async () => {
     const [before, chats] = [this.unread, this.chats()];
     this.unread = new Map(chats.map(([id, count]) => [id, count]));
-    if (this.registration) await this.dismissal.closeRead(this.registration).catch((err: unknown) => this.app.log.add(messageOf(err), true));
+    if (this.registration !== undefined) {
+      await this.dismissal.closeRead(this.registration).catch((err: unknown) => this.app.log.add(messageOf(err), true));
+    }
     if (!document.hidden || (this.status !== 'on' && this.status !== 'failed')) return;
     for (const [id, count, notice] of chats) {
       if (count > (before.get(id) ?? 0)) await notify(this.registration!, notice()).catch((err: unknown) => this.app.log.add(messageOf(err), true));

@@ -8,7 +8,7 @@ const longSide = 1600;
 const shortSide = 720;
 const mostPixels = 8e6;
 
-const quality = 0.8;
+const quality = 0.7;
 
 /** A drawing or a screenshot within these limits keeps its pixels, because scaling and JPEG would blur its text. */
 const lossless = { bytes: 1 << 20, longSide: 3000 };

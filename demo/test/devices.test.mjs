@@ -46,7 +46,8 @@ async function recoveryKeyOf(p) {
 async function releasedPage(chromium, relay) {
   const dir = scratch();
   try {
-    execFileSync('git', ['archive', '-o', join(dir, 'dist.tar'), 'b8e068f6', 'demo/dist'], { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
+    const cwd = fileURLToPath(new URL('../..', import.meta.url));
+    execFileSync('git', ['archive', '-o', join(dir, 'dist.tar'), 'b8e068f6', 'demo/dist'], { cwd });
   } catch {
     return undefined;
   }
@@ -88,7 +89,9 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
   }
 
   test('a phone and a laptop chat with a friend and a released page, and a recovery key brings it all back', async (t) => {
-    const [phone, laptop, bob, gran] = await Promise.all([come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay)]);
+    const [phone, laptop, bob, gran] = await Promise.all([
+      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay),
+    ]);
     if (gran === undefined) return t.skip('this checkout lacks the release');
     t.after(() => gran.context.close());
     const [toBob, toAnn] = [`chats/${bob.key}`, `chats/${phone.key}`];

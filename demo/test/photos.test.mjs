@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { build } from 'esbuild';
 import { auditPage, browser, buildSotto, launch, Person, png, Relay, scratch } from './kit.mjs';
+import { until } from './pushkit.mjs';
 
 const outfile = join(scratch(), 'metadata.mjs');
 await build({ entryPoints: [fileURLToPath(new URL('../src/metadata.ts', import.meta.url))], outfile, format: 'esm', bundle: true });
@@ -141,15 +142,22 @@ describe('photos', { skip: !existsSync(browser) && `there is no ${browser}` }, (
 
   test('12 megapixels travel upright, without their place, in a fifth of the bytes, and before a later text', async (t) => {
     const original = taggedJPEG(await image({ width: 4032, height: 3024 }));
+    // A shared identity is the worst case, since it uploads a copy for its other devices.
+    await ann.go('me');
+    await ann.click('Show my recovery key');
+    await ann.page.locator('#recovery-key').waitFor();
+    await ann.go(`chats/${ben.key}`);
     ann.sent = [];
     await pick('Photo or file', file('large.jpg', original), file('small.jpg', small));
     await ann.say('two photos');
     await ben.sees('two photos');
     const large = await received('large.jpg');
+    await until(() => Buffer.concat(ann.sent).length > 2 * large.content.length);
+    await ann.sees('two photos', '✓✓');
     const sent = Buffer.concat(ann.sent).length;
     ann.sent = undefined;
     t.diagnostic(`${sent} bytes were sent for ${original.length}`);
-    assert.ok(sent > large.content.length && sent <= original.length / 5);
+    assert.ok(sent <= original.length / 5);
     const unscaled = await received('small.jpg');
     assert.deepEqual([large.size, unscaled.size], [[1200, 1600], [200, 300]]);
     for (const { content } of [large, unscaled]) assert.ok(!content.includes(place) && !content.includes('Exif'));

@@ -5,33 +5,9 @@ import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, programAt, readQR, Relay, scratch } from './kit.mjs';
-
-/** The headless shell has no notifications, so there the test sees only what the worker asks it to show. */
-const isShell = /headless.shell/.test(browser);
-
-async function until(f) {
-  for (const end = Date.now() + 90_000; Date.now() < end; await wait(20)) if (await f()) return;
-  assert.fail(`still false: ${f}`);
-}
-
-/** Runs in every page. It replaces the browser's subscription with the mock's, and notes the page's own notifications. */
-function replaceSubscriptions() {
-  const current = () => {
-    const { made, key } = JSON.parse(localStorage.push ?? '{}');
-    return made ? { toJSON: () => made, options: { applicationServerKey: Uint8Array.from(key).buffer }, unsubscribe: async () => delete localStorage.push } : null;
-  };
-  if (!globalThis.PushManager) return;
-  PushManager.prototype.getSubscription = async () => current();
-  PushManager.prototype.subscribe = async ({ applicationServerKey }) => {
-    localStorage.push = JSON.stringify({ made: await subscribeAtMock([...applicationServerKey]), key: [...applicationServerKey] });
-    return current();
-  };
-  Object.defineProperty(Notification, 'permission', { value: 'granted' });
-  ServiceWorkerRegistration.prototype.showNotification = async (title, how) => void (globalThis.shown ??= []).push({ title, ...how });
-}
+import { auditPage, browser, buildSotto, launch, loadPushService, loadSDK, programAt, readQR, Relay, scratch } from './kit.mjs';
+import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
 
 const shows = (p, text) => p.page.locator('#main').getByText(text).filter({ visible: true }).first().waitFor();
 
@@ -41,44 +17,6 @@ async function joinAs(p, link, name) {
   await p.connected();
   assert.equal(new URL(p.page.url()).hash, '#/groups');
   await p.click('Join');
-}
-
-/** Waits until the page has stored a subscription to so many logs, which it does once the relay has it. */
-function subscribed(p, logs) {
-  return until(async () => logs === await p.page.evaluate(async (key) => {
-    const result = (request) => new Promise((resolve) => request.addEventListener('success', () => resolve(request.result)));
-    return (await result((await result(indexedDB.open('sotto'))).transaction('values').objectStore('values').get(`push/${key}`)))?.logs.length;
-  }, p.key));
-}
-
-async function turnOn(p, logs) {
-  await p.go('me');
-  await p.page.getByRole('switch').check();
-  await subscribed(p, logs);
-}
-
-/** Returns a function that wakes a person's service worker with a push, and resolves to the notification's title and body. */
-async function pushReceiver(p, origin) {
-  const page = await p.context.newPage();
-  await page.goto(`${origin}/demo/licenses.txt`);
-  const cdp = await p.context.newCDPSession(page);
-  const next = (event, matches) => new Promise((resolve) => cdp.on(event, (e) => matches(e) && resolve(e)));
-  const registered = next('ServiceWorker.workerRegistrationUpdated', (e) => e.registrations.length > 0);
-  await cdp.send('ServiceWorker.enable');
-  const [{ registrationId }] = (await registered).registrations;
-  return async ({ plaintext }) => {
-    const deliver = () => cdp.send('ServiceWorker.deliverPushMessage', { origin, registrationId, data: plaintext });
-    if (isShell) {
-      const [worker] = p.context.serviceWorkers();
-      await worker.evaluate(() => void (self.shown = new Promise((resolve) => (registration.showNotification = async (title, { body }) => resolve([[title, body]])))));
-      return deliver().then(() => worker.evaluate(() => self.shown));
-    }
-    await cdp.send('BackgroundService.setRecording', { shouldRecord: true, service: 'notifications' });
-    await cdp.send('BackgroundService.startObserving', { service: 'notifications' });
-    await cdp.send('ServiceWorker.stopAllWorkers');
-    await Promise.all([next('BackgroundService.backgroundServiceEventReceived', (e) => /displayed/.test(e.backgroundServiceEvent.eventName)), deliver()]);
-    return page.evaluate(async () => (await (await navigator.serviceWorker.ready).getNotifications()).map((n) => [n.title, n.body]));
-  };
 }
 
 describe('links and notifications', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
@@ -96,14 +34,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     service?.close();
   });
 
-  async function come() {
-    const made = {};
-    const p = await Person.come(chromium, relay, { permissions: ['notifications'] }, async (context) => {
-      await context.exposeFunction('subscribeAtMock', (key) => Object.assign(made, service.subscribe(Uint8Array.from(key)), made.replacement));
-      await context.addInitScript(replaceSubscriptions);
-    });
-    return Object.assign(p, { made, pushes: () => service.pushes.filter(({ endpoint }) => endpoint === made.endpoint) });
-  }
+  const come = () => comeWithPushes(chromium, relay, service);
 
   test('a newcomer joins the program’s group by a link, and is notified while the page is closed', async (t) => {
     const home = scratch();

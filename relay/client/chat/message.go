@@ -34,7 +34,8 @@ type Message struct {
 	File  *File  // may be nil
 }
 
-// A File is a stored file that is attached to a message. To read it, pass Ref to [files.ParseRef], and the result to [files.Open].
+// A File is a stored file that is attached to a message. To read it, pass Ref to [files.ParseRef], and the result to
+// [files.Open].
 type File struct {
 	Ref   string `json:"ref"`
 	Name  string `json:"name"`            // do not use it as a path without checking it

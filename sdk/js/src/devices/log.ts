@@ -23,8 +23,8 @@ export interface DeviceLogEntry {
 }
 
 /**
- * A feed for what an identity's devices share and what grows, such as copies of letters. It lies in a group without members, which
- * the client makes when it is first needed, and does not list among its groups. The relay keeps it as it keeps any feed.
+ * A feed for what an identity's devices share and what grows, such as copies of letters. It lies in a group without members,
+ * which the client makes when it is first needed, and does not list among its groups. The relay keeps it as it keeps any feed.
  */
 export class DeviceLog {
   readonly #client: Client;
@@ -60,7 +60,9 @@ export class DeviceLog {
     return `${group.id}.${id}`;
   }
 
-  /** Has the relay drop the content of entries. Devices that have read them are not told. Ids that it no longer has are ignored. */
+  /**
+   * Has the relay drop the content of entries. Devices that have read them are not told. Ids that it no longer has are ignored.
+   */
   async delete(ids: string[]): Promise<void> {
     check('the ids', ids, { wanted: 'an array of strings', test: (value) => Array.isArray(value) && value.every(aString.test) });
     for (const group of await listDeviceGroups(this.#client)) {
@@ -74,7 +76,8 @@ export class DeviceLog {
    * storage remembers what was taken, so each entry comes once, unless the client ends before the promise of `take` resolves.
    * `hasGap` says that entries may have expired or been lost before this device could read them.
    *
-   * A failure is an `error` event of the client, and reading continues after the next login. It ends with the client or the signal.
+   * A failure is an `error` event of the client, and reading continues after the next login. It ends with the client or the
+   * signal.
    */
   follow(take: (entries: DeviceLogEntry[], hasGap: boolean) => unknown, signal?: AbortSignal): void {
     check('take', take, aFunction);

@@ -84,13 +84,18 @@ export class SharedMap extends Emitter<SharedMapEvents> {
     if (text !== old?.text) await this.#write(key, { time: Math.max(Date.now(), (old?.time ?? 0) + 1), text });
   }
 
-  /** Like `set`, but loses against every `set` of any device, earlier or later. It is for what a device had before it was linked. */
+  /**
+   * Like `set`, but loses against every `set` of any device, earlier or later. It is for what a device had before it was
+   * linked.
+   */
   async setDefault(key: string, value: unknown): Promise<void> {
     check('the key', key, aString);
     if (!this.#parts[partOf(key)]!.has(key)) await this.#write(key, { time: 0, text: textOf(value) });
   }
 
-  /** Resolves when the relay has this device's changes so far. It waits for a connection, and rejects as `records.update` does. */
+  /**
+   * Resolves when the relay has this device's changes so far. It waits for a connection, and rejects as `records.update` does.
+   */
   async flush(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
     const failures: unknown[] = [];

@@ -49,7 +49,9 @@ export class Accepted {
     return wasJoined(entry) && isActive(this.withOwn(group, entry));
   }
 
-  /** Reports whether another device has ended a group that the identity owns. The relay is not told of that, and still lists it. */
+  /**
+   * Reports whether another device has ended a group that the identity owns. The relay is not told of that, and still lists it.
+   */
   hasEnded(group: GroupName): boolean {
     const { self, table } = this.options;
     const entry = this.current().get(formatGroupName(group)) ?? emptyEntry;

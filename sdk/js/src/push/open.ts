@@ -29,7 +29,10 @@ import type { PushRecord, SubscribedLog } from './record.js';
 type PushContent =
   /** A sealed or signed letter. `text` is undefined unless its type is `text`. */
   | { kind: 'letter'; letter: Letter; text: string | undefined }
-  /** An entry by a present member, or by another device in a device log. `log` is the name of its log, and `text` is its first item if that is UTF-8. */
+  /**
+   * An entry by a present member, or by another device in a device log. `log` is the name of its log, and `text` is its first
+   * item if that is UTF-8.
+   */
   | { kind: 'entry'; group: string; log: string; id: string; items: Bytes[]; text: string | undefined }
   /** An invitation to a group that the page has not joined. Only its owner's names the group. */
   | { kind: 'invitation'; group: string | undefined; text?: undefined }

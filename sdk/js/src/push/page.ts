@@ -72,8 +72,9 @@ export async function resumePush(client: Client, registration: ServiceWorkerRegi
 }
 
 /**
- * Changes the options. While notifications are off, it changes only `logs` and `muted` for the other devices of a shared identity.
- * If the client is offline, it only stores them, and the next login tells the relay. Otherwise it rejects as `enablePush` does.
+ * Changes the options. While notifications are off, it changes only `logs` and `muted` for the other devices of a shared
+ * identity. If the client is offline, it only stores them, and the next login tells the relay. Otherwise it rejects as
+ * `enablePush` does.
  */
 export async function updatePush(client: Client, registration: ServiceWorkerRegistration, options: PushOptions): Promise<void> {
   const subscriber = subscriberOf(client, registration);
