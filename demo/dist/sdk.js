@@ -1,1 +1,1 @@
-import{a as r,d as o,q as t}from"./chunk-QS22DETX.js";import"./chunk-4TUCEU5W.js";import"./chunk-BSROI5TJ.js";import{Ta as e}from"./chunk-QXCMUNU7.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{a as r,d as o,u as t}from"./chunk-HXAQ2ROR.js";import"./chunk-YVH77YGL.js";import"./chunk-7PIRVY3G.js";import{Sa as e}from"./chunk-J3CDYIJX.js";export{r as CallError,o as Channels,t as Client,e as Identity};
