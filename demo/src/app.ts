@@ -1,8 +1,8 @@
 // The application without its pages: one client, and what belongs to it.
 
 import { Channels } from '../../sdk/js/src/channel/index.js';
+import { followAttention } from '../../sdk/js/src/devices/index.js';
 import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type Pairing, type RelayInfo, replaceIdentity } from '../../sdk/js/src/index.js';
-import { followAttention } from './attention.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
@@ -227,7 +227,7 @@ export class App {
     this.started = this.choices.listen(client).catch((err: unknown) => this.reportUnshared(err));
     if (this.isShared) {
       this.copies.listen(client);
-      followAttention(client, (err) => log.add(messageOf(err), true));
+      followAttention(client);
     }
     watchExpiry(client, this.book, (to, entry, lifetime) => {
       this.chat.expire(to, entry, lifetime).catch((err: unknown) => log.add(messageOf(err), true));

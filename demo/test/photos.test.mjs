@@ -7,11 +7,12 @@ import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { build } from 'esbuild';
-import { auditPage, browser, buildSotto, launch, Person, png, Relay, scratch } from './kit.mjs';
+import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, Relay, scratch } from './kit.mjs';
 import { until } from './pushkit.mjs';
 
 const outfile = join(scratch(), 'metadata.mjs');
-await build({ entryPoints: [fileURLToPath(new URL('../src/metadata.ts', import.meta.url))], outfile, format: 'esm', bundle: true });
+const source = fileURLToPath(new URL('../../sdk/js/src/photos/metadata.ts', import.meta.url));
+await build({ entryPoints: [source], outfile, format: 'esm', bundle: true });
 const { withoutMetadata } = await import(outfile);
 
 const seed = Number(process.env.TEST_SEED ?? Math.floor(Math.random() * 2 ** 31) + 1);
@@ -65,8 +66,13 @@ const strip = (format, file) => {
   return result && Buffer.concat(result.parts);
 };
 
-test('removing metadata leaves exactly the picture', () => {
-  for (const [format, tagged, clean] of samples) assert.deepEqual(strip(format, tagged), clean, format);
+test('removing metadata leaves exactly the picture, also without a browser', async () => {
+  const { preparePhoto } = await loadSDK();
+  for (const [format, tagged, clean] of samples) {
+    const prepared = await preparePhoto(new File([tagged], 'photo'));
+    assert.deepEqual([prepared.type, Buffer.from(await prepared.arrayBuffer())], [`image/${format}`, clean]);
+  }
+  await assert.rejects(preparePhoto(plainJPEG), /must be a File/);
 });
 
 test('a damaged file is refused, or yields one with nothing left to remove', () => {

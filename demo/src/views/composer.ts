@@ -5,7 +5,7 @@ import { announce, h, submitOnEnter } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import { icon } from '../icons.js';
 import { cutName } from '../text.js';
-import { filePicker } from './parts.js';
+import { FilePicker } from './picker.js';
 
 /** What a composer writes to. */
 interface Recipient {
@@ -26,11 +26,13 @@ export class Composer {
   });
   private readonly name = h('input', { id: 'my-name', required: true, autocomplete: 'nickname', maxlength: 40 });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly picker: FilePicker;
   private readonly naming: HTMLElement;
   private readonly writing: HTMLElement;
 
   constructor(private readonly app: App, private readonly drafts: Drafts, private readonly to: Recipient) {
     this.text.value = drafts.get(to.id);
+    this.picker = new FilePicker(to.area, (file) => this.sendFile(file));
     this.naming = h('form', { class: 'naming', submit: (e: Event) => this.rename(e) },
       h('p', { class: 'small muted' }, 'Before you write: what should your groups and new contacts call you?'),
       h('div', { class: 'composer-row' },
@@ -38,8 +40,7 @@ export class Composer {
     // The field keeps the focus, so that a phone's keyboard stays open.
     const mousedown = (e: Event): void => e.preventDefault();
     const send = h('button', { class: 'tool primary', 'aria-label': 'Send', mousedown }, icon('send'));
-    this.writing = h('form', { class: 'composer-row', submit: (e: Event) => this.say(e) },
-      ...filePicker(to.area, (file) => this.sendFile(file)), this.text, send);
+    this.writing = h('form', { class: 'composer-row', submit: (e: Event) => this.say(e) }, this.picker.element, this.text, send);
     this.element = h('div', { class: 'composer' }, this.problem, this.naming, this.writing);
     this.draw();
   }
@@ -94,8 +95,9 @@ export class Composer {
     const text = this.text.value.trim();
     if (text === '') return;
     this.setText(''); // and not later, when there may be something else
+    await this.picker.pending; // a caption follows its photo
     const isTaken = await this.attempt(() => this.to.say(text));
-    if (!isTaken && this.isEmpty) this.setText(text);
+    if (!isTaken) this.setText(this.isEmpty ? text : `${text}\n${this.text.value}`);
   }
 
   private sendFile(file: File): void {

@@ -1,11 +1,9 @@
 // What conversations and groups have in common: their texts and files.
 
+import { typedByContent } from '../../../sdk/js/src/files/index.js';
 import { h } from '../dom.js';
 import { icon } from '../icons.js';
-import { typedByContent } from '../photos.js';
 import { enlarge } from './enlarged.js';
-
-export { filePicker } from './picker.js';
 
 /** A message's text, in which http and https addresses are links. */
 export function said(text: string): HTMLElement {

@@ -1,85 +1,57 @@
 // How files get into a chat: picked, dropped or pasted.
 
+import { preparePhoto } from '../../../sdk/js/src/files/index.js';
 import { h } from '../dom.js';
 import { icon } from '../icons.js';
-import { prepareFile } from '../shrink.js';
 import { plainName } from '../text.js';
 
 /**
- * Returns the button that picks files. They can also be dropped on `area`, or pasted there. Photos are scaled down and lose
- * their metadata, unless the user chooses the original.
+ * The button that picks files. They can also be dropped on `area`, or pasted there. Photos are scaled down and lose their
+ * metadata, unless the user chooses the original.
  */
-export function filePicker(area: HTMLElement, send: (file: File) => unknown): HTMLElement[] {
-  const queue = new Queue();
-  const sendPrepared = (files: Iterable<File>): void => {
-    for (const file of files) queue.add(() => prepareAndSend(file, send));
-  };
-  const sendOriginals = (files: Iterable<File>): void => {
-    for (const file of files) queue.add(() => void send(file));
-  };
-  const control = attachControl(sendPrepared, sendOriginals);
-  queue.onBusy = (isBusy) => control.classList.toggle('busy', isBusy);
-  acceptDrops(area, sendPrepared);
-  area.addEventListener('paste', (e) => {
-    if (e.clipboardData === null || e.target instanceof HTMLInputElement || !meansFiles(e.clipboardData)) return;
-    e.preventDefault();
-    sendPrepared(e.clipboardData.files);
-  });
-  holdTexts(area, control, queue);
-  return [control];
+export class FilePicker {
+  readonly element: HTMLElement;
+  /** Resolves when the files that were picked so far have been passed on. It is undefined if there are none left. */
+  pending: Promise<void> | undefined;
+
+  constructor(area: HTMLElement, send: (file: File) => void) {
+    const sendPrepared = (files: FileList): void => {
+      for (const file of files) this.enqueue(() => prepareAndSend(file, send));
+    };
+    const sendOriginals = (files: FileList): void => {
+      for (const file of files) this.enqueue(() => send(file));
+    };
+    this.element = attachControl(sendPrepared, sendOriginals);
+    acceptDrops(area, sendPrepared);
+    area.addEventListener('paste', (e) => {
+      if (e.clipboardData === null || e.target instanceof HTMLInputElement || !meansFiles(e.clipboardData)) return;
+      e.preventDefault();
+      sendPrepared(e.clipboardData.files);
+    });
+  }
+
+  /** Runs steps in order. One at a time also bounds the memory for decoded photos. */
+  private enqueue(step: () => void | Promise<void>): void {
+    const done = Promise.resolve(this.pending).then(step).catch(reportError).then(() => {
+      if (this.pending !== done) return;
+      this.pending = undefined;
+      this.element.classList.remove('busy');
+    });
+    this.pending = done;
+    this.element.classList.add('busy');
+  }
 }
 
 async function prepareAndSend(file: File, send: (file: File) => unknown): Promise<void> {
   const name = plainName(file.name);
   let prepared: File | undefined;
   try {
-    prepared = await prepareFile(file);
+    prepared = await preparePhoto(file);
   } catch {
     return alert(`${name} was not sent, because it cannot be read. It may be a folder, or have been moved.`);
   }
   const question = `This browser cannot remove details such as the location from ${name}. Send the original with them?`;
   if (prepared !== undefined || confirm(question)) send(prepared ?? file);
-}
-
-/** Runs steps in order. One at a time also bounds the memory for decoded photos. */
-class Queue {
-  onBusy: (isBusy: boolean) => unknown = () => undefined;
-  private last = Promise.resolve();
-  private length = 0;
-
-  get isBusy(): boolean {
-    return this.length > 0;
-  }
-
-  add(step: () => void | Promise<void>): void {
-    this.length++;
-    this.onBusy(true);
-    this.last = this.last.then(step).catch(reportError).then(() => {
-      this.length--;
-      this.onBusy(this.isBusy);
-    });
-  }
-}
-
-/** Makes a text wait for the files that were picked before it. Its field is free for the next one meanwhile. */
-function holdTexts(area: HTMLElement, control: HTMLElement, queue: Queue): void {
-  area.addEventListener('submit', (e) => {
-    const form = control.closest('form');
-    const field = form?.querySelector('textarea');
-    if (!queue.isBusy || !e.isTrusted || e.target !== form || !field) return;
-    e.preventDefault();
-    e.stopPropagation();
-    const held = field.value;
-    field.value = '';
-    queue.add(() => {
-      const { value: draft, selectionStart, selectionEnd } = field;
-      field.value = held;
-      form!.dispatchEvent(new SubmitEvent('submit', { cancelable: true })); // requestSubmit fails once the user has left the chat
-      field.value = [field.value, draft].filter(Boolean).join('\n'); // a text that was refused is still there
-      if (field.value === draft) field.setSelectionRange(selectionStart, selectionEnd);
-      field.dispatchEvent(new Event('input', { bubbles: true }));
-    });
-  }, { capture: true });
 }
 
 /** Word processors add a picture of the text that was copied. File managers add the names of the files as text. */

@@ -1,3 +1,5 @@
+export { typedByContent } from '../photos/format.js';
+export { preparePhoto } from '../photos/prepare.js';
 export { Spool } from '../spool/spool.js';
 export { openFile, type OpenFileOptions, type StoredFile } from './open.js';
 export type { FileContent } from './plaintext.js';

@@ -1,7 +1,8 @@
 // Prepares a photo for sending: without metadata, upright, and no larger than a screen needs.
 
+import { check } from '../check.js';
+import { type Format, formatOf } from './format.js';
 import { type Stripped, withoutMetadata } from './metadata.js';
-import { type Format, formatOf } from './photos.js';
 
 /** In pixels. A panorama or a long screenshot may exceed the long side, so that its short side stays legible. */
 const longSide = 1600;
@@ -17,10 +18,13 @@ const lossless = { bytes: 1 << 20, longSide: 3000 };
 const mostBytesToStrip = 128 << 20;
 
 /**
- * Returns the file to send in place of one that the user has picked, which is the same unless it is an image.
- * It returns undefined for an image whose metadata this browser cannot remove.
+ * Returns the file to send in place of one that the user has picked, which is the same unless it is an image. An image loses its
+ * metadata, such as its location. In a page, it is also scaled down to about 1,600 pixels; Node and workers keep its size.
+ *
+ * It returns undefined for an image whose metadata it cannot remove, such as HEIC in a browser that cannot decode that.
  */
-export async function prepareFile(file: File): Promise<File | undefined> {
+export async function preparePhoto(file: File): Promise<File | undefined> {
+  check('the file', file, { wanted: 'a File', test: (value) => typeof (value as File | undefined)?.name === 'string' });
   const format = await formatOf(file);
   if (format === undefined) return file;
   const stripped = file.size > mostBytesToStrip ? undefined : withoutMetadata(format, new Uint8Array(await file.arrayBuffer()));
@@ -36,7 +40,7 @@ export async function prepareFile(file: File): Promise<File | undefined> {
 
 /** Returns the picture as a new JPEG, or as a PNG if it is transparent. It returns undefined if the old pixels should stay. */
 async function redraw(file: Blob, format: Format, stripped: Stripped | undefined): Promise<Blob | undefined> {
-  if (!isCanvasFaithful()) return undefined;
+  if (typeof document === 'undefined' || !isCanvasFaithful()) return undefined;
   const picture = await createImageBitmap(file); // which applies the orientation
   const canvas = document.createElement('canvas');
   try {

@@ -1,12 +1,19 @@
-// Has letters, offers of files and the moves of games come to the device that the person is using.
+// Has letters and offers of files come to the device that the person is using.
 
-import type { Client } from '../../sdk/js/src/index.js';
+import { check, withMethod } from '../check.js';
+import type { Client } from '../client.js';
+import { asError, malformed } from '../errors.js';
 
 /** How long the page does not ask again after the relay has refused, in ms. */
 const refusalPause = 10_000;
 
-/** Claims the primary role whenever the user turns to this page, for as long as the client runs. */
-export function followAttention(client: Client, onError: (err: unknown) => void): void {
+/**
+ * Calls `claimPrimary` whenever the user turns to this page, for as long as the client runs. That must have the option
+ * `sharedIdentity` or `standby`. A refusal is an `error` event of the client.
+ */
+export function followAttention(client: Client): void {
+  check('the client', client, withMethod('claimPrimary', 'a Client'));
+  if (typeof document === 'undefined') throw malformed('followAttention works only in a page; elsewhere, call claimPrimary');
   const stopped = new AbortController();
   let isWanted = !document.hidden;
   let notBefore = 0;
@@ -17,7 +24,7 @@ export function followAttention(client: Client, onError: (err: unknown) => void)
     isWanted = false;
     if (!client.secondary || Date.now() < notBefore) return;
     notBefore = Date.now() + refusalPause;
-    client.claimPrimary().then(() => (notBefore = 0), onError);
+    client.claimPrimary().then(() => (notBefore = 0), (err: unknown) => client.logPort.onError(asError(err)));
   };
   const attend = (): void => {
     isWanted = !document.hidden;
@@ -28,4 +35,5 @@ export function followAttention(client: Client, onError: (err: unknown) => void)
   }
   client.on('connected', claim);
   client.on('disconnected', ({ retryIn }) => retryIn === undefined && stopped.abort());
+  claim();
 }

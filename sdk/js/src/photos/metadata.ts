@@ -1,8 +1,7 @@
 // Removes the metadata of an image without decoding it. Only the parts that are known to make up the picture are copied.
 
-import type { Format } from './photos.js';
-
-type Bytes = Uint8Array<ArrayBuffer>;
+import type { Bytes } from '../bytes.js';
+import type { Format } from './format.js';
 
 export interface Stripped {
   parts: Bytes[];
