@@ -24,7 +24,7 @@ for (const [engine, open] of Object.entries(engines)) {
   describe(engine, () => {
     let pushService, relay, chromium;
     let ann; // in Chromium
-    let ben; // in the engine
+    let ben, laptop; // one person, in the engine
     let group; // its page in the demo
 
     before(async () => {
@@ -38,6 +38,7 @@ for (const [engine, open] of Object.entries(engines)) {
 
     after(async () => {
       await ben?.close();
+      await laptop?.close();
       await chromium?.close();
       await relay?.stop();
       pushService?.close();
@@ -112,6 +113,42 @@ for (const [engine, open] of Object.entries(engines)) {
       await ann.sees('only for Ann');
     });
 
+    test('a large photo arrives smaller, and without its metadata', async () => {
+      const jpeg = Buffer.from(await ann.page.evaluate(() => {
+        const canvas = Object.assign(document.createElement('canvas'), { width: 4032, height: 3024 });
+        return canvas.toDataURL('image/jpeg').split(',')[1];
+      }), 'base64');
+      const comment = Buffer.from('\xff\xfe\x00\x08Secret', 'latin1');
+      await ben.pick(fileWith('large.jpg', Buffer.concat([jpeg.subarray(0, 2), comment, jpeg.subarray(2)])));
+      await ann.page.waitForFunction(() => document.querySelector('.preview')?.naturalWidth === 1600);
+      await ann.click('Enlarge large.jpg');
+      const saving = ann.page.waitForEvent('download');
+      await ann.page.getByRole('dialog').getByRole('link', { name: 'Save' }).click();
+      assert.ok(!readFileSync(await (await saving).path()).includes('Secret'));
+      await ann.page.keyboard.press('Escape');
+    });
+
+    test('a linked device gets the chat with its photo, and both stay in step', async () => {
+      laptop = await open();
+      await laptop.goto(`${relay.url}demo/#/me/link`);
+      await ben.go('me');
+      await ben.click('Link a device');
+      await laptop.type('#link-text', await ben.waitFor(() => document.querySelector('#device-code')?.textContent));
+      await laptop.click('Continue');
+      await laptop.click('The words match');
+      await ben.click('The words match');
+      await ben.sees('The other device is linked.');
+      await until('the laptop to reload', () => laptop.sees('Hikers').catch(() => false));
+      for (const device of [ben, laptop]) await device.go(`chats/${ann.key}`);
+      await laptop.sees('only for Ann');
+      await laptop.waitFor(() => document.querySelector('.preview')?.naturalWidth === 1600);
+      await laptop.say('from the laptop');
+      await ann.sees('from the laptop');
+      await ann.say('to both');
+      for (const device of [ben, laptop]) for (const text of ['from the laptop', 'to both']) await device.sees(text);
+      await laptop.go('chats');
+    });
+
     if (engine === 'Firefox') {
       test('a notification shows the decrypted message while the page is closed', async () => {
         const key = await ben.key();
@@ -123,6 +160,13 @@ for (const [engine, open] of Object.entries(engines)) {
         await ben.notified('Group: Hikers', 'Ann: we leave at dawn');
         await until('Firefox to acknowledge the push', () => pushService.pushes.some((push) => push.ack === 100));
         assert.deepEqual(pushService.errors, []);
+      });
+
+      test('so does one for a letter that the other device has taken', async () => {
+        await ann.go(`chats/${await laptop.key()}`);
+        await ann.say('bring the map');
+        await ann.sees('bring the map', '✓✓');
+        await until('the notification', async () => (await ben.notifications()).some(([, text]) => text === 'bring the map'));
       });
     }
 
