@@ -325,6 +325,13 @@ export class App {
     await this.close();
   }
 
+  /** Erases what the relay has of the user, except for the messages in groups. */
+  async erase(): Promise<void> {
+    await this.copies.erase();
+    await this.client.erase();
+    await this.blocks.clear();
+  }
+
   /** Trusts whatever key the relay has now: after a relay was set up anew. */
   async trustAnew(): Promise<void> {
     await this.client.forgetRelay(this.url);

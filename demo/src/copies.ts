@@ -68,7 +68,7 @@ export class Copies {
     for (const name of logNames) {
       logs[name].follow(async (entries, hasGap) => {
         if (hasGap && name === 'contacts') {
-          alert('Some messages of your other devices may be missing here: they have expired, or the relay has lost them.');
+          alert('Some messages of your other devices may be missing here: the relay no longer has them.');
         }
         await reader.take(name, entries);
       });
@@ -114,6 +114,15 @@ export class Copies {
     });
   }
 
+  /** Erases all copies at the relay. The devices keep their chats, and copy only what is new. */
+  async erase(): Promise<void> {
+    const { current, options: { book } } = this;
+    if (current === undefined) return;
+    for (const name of logNames) await current.logs[name].erase().catch(ignore('unsupported-version')); // a relay without logs
+    const entries = book.list().flatMap(({ key }) => book.talk(key));
+    await eraseFiles(current.client, entries.flatMap(({ copy }) => copy?.files ?? []));
+  }
+
   private async queue(deletion: Deletion): Promise<void> {
     await this.options.storage.set(this.place(`${Date.now()}-${crypto.randomUUID()}`), deletion);
     this.finishDeletions();
@@ -138,9 +147,16 @@ async function finish(client: Client, logs: CopyLogs, { item, places, files }: D
     if (item !== undefined) await logs[name].append(encodeItem(item));
     await logs[name].delete(places.filter((place) => place.startsWith(`${name}/`)).map((place) => place.slice(name.length + 1)));
   }
-  for (const file of files) {
-    await eraseFile(client, file).catch((err: unknown) => {
-      if ((err as { code?: string }).code !== 'not-found') throw err;
-    });
-  }
+  await eraseFiles(client, files);
+}
+
+async function eraseFiles(client: Client, files: string[]): Promise<void> {
+  for (const file of files) await eraseFile(client, file).catch(ignore('not-found'));
+}
+
+/** Returns a handler that throws every error but those with a code. */
+function ignore(code: string): (err: unknown) => void {
+  return (err) => {
+    if ((err as { code?: string }).code !== code) throw err;
+  };
 }

@@ -29,7 +29,8 @@ export class GroupRequests {
 
   /** A new client asks again about every open invitation. */
   listen(client: Client): void {
-    for (const id of this.open.keys()) this.settle(id, false);
+    this.open.clear();
+    this.groups.options.onChange();
     client.on('group', ({ name }) => this.settle(name, true)); // joined by a link, or on another device
   }
 

@@ -42,12 +42,12 @@ async function recoveryKeyOf(p) {
   return p.page.locator('#recovery-key').textContent();
 }
 
-/** Opens the page as release b8e068f6 has built it. It returns undefined in a checkout without that commit. */
-async function releasedPage(chromium, relay) {
+/** Opens the page as a release has built it. It returns undefined in a checkout without that commit. */
+async function releasedPage(chromium, relay, release = 'b8e068f6') {
   const dir = scratch();
   try {
     const cwd = fileURLToPath(new URL('../..', import.meta.url));
-    execFileSync('git', ['archive', '-o', join(dir, 'dist.tar'), 'b8e068f6', 'demo/dist'], { cwd });
+    execFileSync('git', ['archive', '-o', join(dir, 'dist.tar'), release, 'demo/dist'], { cwd });
   } catch {
     return undefined;
   }
@@ -64,6 +64,13 @@ async function releasedPage(chromium, relay) {
   p.key = await p.keyOf();
   p.ready = async () => {}; // it does not insist on a name
   return p;
+}
+
+/** Replaces a released page by the current one, which finds its storage. */
+async function upgrade(p) {
+  await p.context.unrouteAll();
+  await p.page.reload();
+  await p.page.locator('#pages [href="#/more"]').waitFor();
 }
 
 describe('one person on several devices', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
@@ -167,6 +174,9 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       await gran.sees('from the laptop');
       await gran.say('from Gran');
       for (const p of [phone, laptop, bob]) await p.go(family).then(() => p.sees('from Gran'));
+      await upgrade(gran);
+      await gran.sees('from Gran');
+      assert.deepEqual(await textsOf(gran), ['in the group', 'from the laptop', 'from Gran']);
       await gran.page.close();
     });
 
@@ -239,8 +249,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       await phone.page.locator('.contacts .unread').first().waitFor({ state: 'detached' });
       for (const p of [phone, laptop, bob]) await p.page.close();
 
-      const tablet = await come(t, 'nobody');
-      await Promise.all([tablet.page.waitForEvent('load'), enter(tablet, key)]);
+      const tablet = await recover(t, key);
       await tablet.go('chats');
       await row(tablet, 'Family').getByText('unread too').waitFor();
       await row(tablet, 'Bobby').getByText('are you there?').waitFor();
@@ -254,6 +263,51 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       assert.equal(await tablet.page.getByLabel('Your name').first().inputValue(), 'Ann');
       assert.deepEqual([phone, laptop, bob, tablet].flatMap((p) => p.faults), []);
     });
+  });
+
+  async function recover(t, key) {
+    const p = await come(t, 'nobody');
+    await Promise.all([p.page.waitForEvent('load'), enter(p, key)]);
+    return p;
+  }
+
+  for (const release of ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6']) {
+    test(`a chat that the page of ${release} has stored opens whole`, async (t) => {
+      const [ann, bot] = await Promise.all([releasedPage(chromium, relay, release), programAt(t, sdk, relay)]);
+      if (ann === undefined) return t.skip('this checkout lacks the release');
+      t.after(() => ann.context.close());
+      bot.on('message', ({ from }) => bot.send(from, 'an old answer'));
+      await ann.go(`chats/${bot.key}`);
+      await ann.say('an old question');
+      await ann.sees('an old answer');
+      await bot.send(ann.key, 'and more', { until: 'read' });
+
+      await upgrade(ann);
+      const devices = release === 'b8e068f6' ? [ann, await recover(t, await recoveryKeyOf(ann))] : [ann];
+      for (const p of devices) {
+        await p.go(`chats/${bot.key}`);
+        await p.sees('and more');
+        assert.deepEqual(await textsOf(p), ['an old question', 'an old answer', 'and more']);
+      }
+    });
+  }
+
+  test('erasing the data at the relay includes the copies, and later messages are copied again', async (t) => {
+    const [ann, bot] = await Promise.all([come(t, 'Ann'), programAt(t, sdk, relay)]);
+    const key = await recoveryKeyOf(ann);
+    await ann.add(bot, 'Bot');
+    await bot.send(ann.key, 'erased', { until: 'read' });
+    await ann.go('relay');
+    await ann.click('Erase my data on the relay');
+    await ann.page.getByText('the relay has erased your data').waitFor();
+    await ann.page.reload();
+    await ann.go(`chats/${bot.key}`);
+    await ann.say('afterwards');
+
+    const fresh = await recover(t, key);
+    await fresh.go(`chats/${bot.key}`);
+    await fresh.sees('afterwards');
+    assert.deepEqual([await textsOf(ann), await textsOf(fresh)], [['erased', 'afterwards'], ['afterwards']]);
   });
 
   test('a letter is acknowledged only after its copy is stored', async (t) => {

@@ -71,11 +71,15 @@ export class RelayView {
   }
 
   private async erase(): Promise<void> {
-    if (!confirm('This erases your undelivered messages, block list and published encryption keys from the relay. New contacts may be unable to write to you until you reload this page. Continue?')) return;
+    const question = [
+      'This erases your undelivered messages, block list and published encryption keys from the relay.',
+      this.app.isShared && 'It also erases the copies of your chats: your devices keep what they have, but a new one gets none.',
+      'New contacts may be unable to write to you until you reload this page. Continue?',
+    ];
+    if (!confirm(question.filter(Boolean).join(' '))) return;
     if (this.app.link !== 'connected') this.app.log.add('offline: your data will be erased once the connection is back');
     try {
-      await this.app.client.erase();
-      await this.app.blocks.clear();
+      await this.app.erase();
       this.app.log.add('the relay has erased your data');
     } catch (err) {
       this.app.log.add(messageOf(err), true);

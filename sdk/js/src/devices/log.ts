@@ -71,6 +71,17 @@ export class DeviceLog {
     }
   }
 
+  /** Has the relay drop all entries. A device that has not read them all gets a gap. The log can be used again. */
+  async erase(): Promise<void> {
+    for (const group of await listDeviceGroups(this.#client)) {
+      try {
+        await (await openLog(this.#client, group, this.#name)).erase();
+      } catch (err) {
+        if (!isUnusable(err)) throw err;
+      }
+    }
+  }
+
   /**
    * Calls `take` with the entries of all devices, including this one, and then with new ones as they are stored. The client's
    * storage remembers what was taken, so each entry comes once, unless the client ends before the promise of `take` resolves.
