@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/sotto-relay/sotto/relay/client"
@@ -81,20 +82,32 @@ func (c *Chat) End() history.Cursor { return c.end }
 
 // Read yields the messages after a position, and then new ones as they are stored. The zero Cursor is the start. It includes
 // the client's own messages, and leaves out introductions. The sequence ends as that of [history.Log.Read] does.
+//
+// Resuming at a message's Cursor repeats its entry if that has further messages, so that none is missed.
 func (c *Chat) Read(ctx context.Context, from history.Cursor) iter.Seq2[Message, error] {
 	return func(yield func(Message, error) bool) {
+		before := from
 		for e, err := range c.log.Read(ctx, from) {
 			if err != nil {
 				yield(Message{}, err)
 				return
 			}
-			for _, m := range MessagesOf(e) {
+			messages := MessagesOf(e)
+			for _, m := range messages {
 				c.noteTitle(m)
-				m.Cursor = e.Cursor()
-				if !m.IsIntroduction() && !yield(m, nil) {
+			}
+			messages = slices.DeleteFunc(messages, Message.IsIntroduction)
+			after := e.Cursor()
+			for i, m := range messages {
+				m.Cursor = before
+				if i == len(messages)-1 {
+					m.Cursor = after
+				}
+				if !yield(m, nil) {
 					return
 				}
 			}
+			before = after
 		}
 	}
 }

@@ -61,3 +61,35 @@ func TestTheOwnerDeletesAMembersFile(t *testing.T) {
 	_, err = files.Open(ctx, ann, ref)
 	require.ErrorIs(t, err, files.ErrNotFound)
 }
+
+func TestResumingInsideAnEntryMissesNothing(t *testing.T) {
+	ctx := t.Context()
+	relay, err := node.New(node.Config{Identity: newIdentity(), Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer relay.Close()
+	ann := connect(ctx, relay)
+	defer ann.Close()
+	group, err := ann.NewGroup(ctx)
+	require.NoError(t, err)
+	room, err := chat.Open(ctx, ann, group, nil)
+	require.NoError(t, err)
+	log, err := history.Open(ctx, group, chat.LogName, nil)
+	require.NoError(t, err)
+	require.NoError(t, log.Append(ctx, []byte("a")))
+	require.NoError(t, log.Append(ctx, []byte("b"), []byte("c"), chat.Message{Name: "Ann"}.Encode()))
+	require.NoError(t, log.Append(ctx, []byte("d")))
+
+	var resumed []string
+	for m, err := range room.Read(ctx, history.Cursor{}) {
+		require.NoError(t, err)
+		if m.Text == "d" {
+			break
+		}
+		for next, err := range room.Read(ctx, m.Cursor) {
+			require.NoError(t, err)
+			resumed = append(resumed, next.Text)
+			break
+		}
+	}
+	require.Equal(t, []string{"b", "b", "d"}, resumed)
+}

@@ -26,7 +26,7 @@ type Message struct {
 	ID     string           // of its entry, which may have further messages
 	From   crypto.PublicKey // the author
 	Time   time.Time        // by the author's clock
-	Cursor history.Cursor   // the position after its entry; only [Chat.Read] sets it
+	Cursor history.Cursor   // where to resume once it is handled; only [Chat.Read] sets it
 
 	Name  string // what the author calls itself; may be empty
 	Title string // what the author calls the group; may be empty

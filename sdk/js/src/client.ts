@@ -378,6 +378,14 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
+   * Acknowledges a message only once `work` has resolved, and leaves it at the relay if that rejects. Unlike a listener that
+   * awaits the work, it lets up to 31 further messages reach the listeners meanwhile. Call it from a `message` listener.
+   */
+  acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {
+    this.receiver.acknowledgeAfter(letter, work);
+  }
+
+  /**
    * Deletes a message at the relay without confirming that it was read. The sender of a sealed
    * message is told. Call it from a `message` listener.
    */

@@ -42,7 +42,7 @@ export interface Delivery {
   waited?: boolean;
   /** Answers the relay. A skipped letter may be taken or discarded later. */
   settle(outcome: Outcome): Promise<void>;
-  /** Lets the next letter about a group be handed over, while this one waits for the relay. */
+  /** Lets the next letter of its lane be handed over, while this one still waits. */
   proceed?(): void;
 }
 
@@ -143,11 +143,11 @@ export class Inbox {
       release();
     };
     const drop = isKept(frame) ? forget : undefined;
-    const handle = async () => {
+    const handle = async (): Promise<void> => {
       if (!contested) await this.hand(a, opened);
       else if (!(await role.alone(key, () => this.handUnlessTaken(a, opened)))) {
         // A frozen tab is in the middle of it. Later letters go ahead.
-        return void role.untilFree(key).then(() => this.queue(lane, { run: handle, drop }));
+        return void role.untilFree(key).then(() => this.queue(lane, { run: untilProceeding, drop }));
       }
       release();
     };
@@ -155,7 +155,7 @@ export class Inbox {
       a.proceed = resolve;
       void handle().finally(resolve);
     });
-    this.queue(lane, { run: lane === 'groups' ? untilProceeding : handle, drop });
+    this.queue(lane, { run: untilProceeding, drop });
   }
 
   /** Drops the letters that have not been handed over, because the relay may now give them to another session. */
@@ -267,7 +267,7 @@ export class Inbox {
 
   /** Whether a letter is being handled. */
   get busy(): boolean {
-    return this.lanes.size > 0;
+    return this.waiting > 0;
   }
 
   /** Hands over no more letters, and waits briefly until those whose listeners have returned are acknowledged. */

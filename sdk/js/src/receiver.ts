@@ -2,6 +2,7 @@
 
 import { isKept } from './acks.js';
 import { type Bytes, equal, fromUTF8, hex } from './bytes.js';
+import { check, withMethod } from './check.js';
 import { ContentType, isControl } from './crypto/content.js';
 import { decodeControl, decodePart } from './crypto/filepart.js';
 import { GroupKey } from './crypto/group.js';
@@ -13,7 +14,7 @@ import type { FileSender } from './filesend.js';
 import type { Groups } from './groups/groups.js';
 import { isAboutGroup } from './groups/letters.js';
 import { reasonOf } from './groups/machine/errors.js';
-import type { Delivery } from './inbox.js';
+import type { Delivery, Outcome } from './inbox.js';
 import type { Keyring } from './keyring.js';
 import { type LateReceipts, lateReceiptIn } from './latereceipts.js';
 import { type Letter, letterOf, openFrame, type Opened } from './letter.js';
@@ -22,6 +23,15 @@ import { type Frame, Type, wantsReply } from './wire/frame.js';
 import { decodeSealed } from './wire/payload.js';
 
 const maxReply = 4 << 10;
+
+/** The most letters that wait for the application's work at a time. */
+const maxUnfinished = 32;
+
+/** What the listeners of a letter have asked for. */
+interface Handling {
+  choice: Outcome;
+  work: Promise<unknown>[];
+}
 
 /** An authentic message that this client cannot read. */
 export interface Unreadable {
@@ -49,8 +59,8 @@ export interface ReceiverOptions {
 }
 
 export class Receiver {
-  /** The letters whose listeners are running, and what is to become of them. */
-  private readonly choices = new Map<Letter, 'take' | 'skip' | 'discard'>();
+  /** The letters whose listeners or work are running, and what is to become of them. */
+  private readonly handlings = new Map<Letter, Handling>();
 
   constructor(private readonly options: ReceiverOptions) {}
 
@@ -142,24 +152,40 @@ export class Receiver {
   }
 
   private async deliverLetter(delivery: Delivery, letter: Letter): Promise<void> {
-    this.choices.set(letter, 'take');
+    const handling: Handling = { choice: 'take', work: [] };
+    this.handlings.set(letter, handling);
     try {
       await this.options.onLetter(letter);
-      const choice = this.choices.get(letter)!;
+      if (handling.work.length > 0) {
+        if (this.handlings.size < maxUnfinished) delivery.proceed?.();
+        await Promise.all(handling.work);
+      }
+      const { choice } = handling;
       if (choice === 'discard' && letter.protection === 'sealed') {
         this.options.notices.send(letter.from, delivery.frame.id, 'discarded', wantsReply(delivery.frame));
       }
       if (choice === 'take' && letter.protection === 'sealed' && delivery.waited) this.options.lateReceipts?.send(letter.from, delivery.frame.id);
       await delivery.settle(choice);
     } finally {
-      this.choices.delete(letter);
+      this.handlings.delete(letter);
     }
   }
 
   /** Decides what becomes of a letter when its listeners have returned. */
   choose(letter: Letter, choice: 'skip' | 'discard'): void {
-    if (!this.choices.has(letter)) throw malformed(`${choice} must be called before the message listener returns`);
-    this.choices.set(letter, choice);
+    this.handlingOf(letter, choice).choice = choice;
+  }
+
+  acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {
+    check('the work', work, withMethod('catch', 'a promise'));
+    this.handlingOf(letter, 'acknowledgeAfter').work.push(work);
+    work.catch(() => undefined); // it is awaited only when the listeners have returned
+  }
+
+  private handlingOf(letter: Letter, method: string): Handling {
+    const handling = this.handlings.get(letter);
+    if (handling === undefined) throw malformed(`${method} must be called before the message listener returns`);
+    return handling;
   }
 }
 

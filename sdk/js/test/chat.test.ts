@@ -57,6 +57,20 @@ test('the owner deletes a member’s file', async () => {
   await assert.rejects(openFile(ann, m.file!.ref), { code: 'not-found' });
 });
 
+test('a reader that resumes inside an entry misses nothing', async () => {
+  const ann = await newClient(relay);
+  const group = await ann.createGroup();
+  const room = await openChat(ann, group);
+  const log = await openLog(ann, group, chatLog);
+  for (const items of [['a'], ['b', 'c', encodeMessage({ name: 'Ann' })], ['d']]) await log.append(items);
+  const resumed: string[] = [];
+  for await (const m of room.read()) {
+    if (m.text === 'd') break;
+    resumed.push((await room.read(m.cursor).next()).value!.text);
+  }
+  assert.deepEqual(resumed, ['b', 'b', 'd']);
+});
+
 test('the bot of the guide answers in a group and in a chat between two', async (t) => {
   const guide = readFileSync(new URL('docs/history.md', root), 'utf8').split('## Write a bot')[1]!;
   const code = /```js\n([^]*?)```/.exec(guide)![1]!.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'");

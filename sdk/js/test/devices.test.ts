@@ -125,6 +125,43 @@ test('devices that begin a log at the same moment read all of it, and do not see
   await until(() => phone!.entries.length === 2 && laptop!.entries.length === 2);
   assert.deepEqual([phone!.texts().sort(), laptop!.texts().sort()], [['one', 'two'], ['one', 'two']]);
   for (const client of clients) assert.deepEqual([client.groups, await client.acceptedGroups(), events], [[], [], []]);
+
+  const edits = ['a', 'b', 'c', 'd'];
+  for (const [i, edit] of edits.entries()) await [phone, laptop][i % 2]!.log.append(edit);
+  const tablet = device();
+  const late = follow(tablet);
+  await tablet.connect();
+  await until(() => late.entries.length === 6);
+  assert.deepEqual(late.texts().slice(2), edits);
+});
+
+test('letters that are acknowledged later do not hold up the next, up to a limit, and come again after a failure', async () => {
+  const [ann, bob] = [(await person())(), (await person())()];
+  const waiting: { text: string; resolve(value: unknown): void; reject(err: Error): void }[] = [];
+  const read: string[] = [];
+  const errors: string[] = [];
+  ann.on('error', ({ message }) => errors.push(message));
+  ann.on('message', (letter) => {
+    ann.acknowledgeAfter(letter, new Promise((resolve, reject) => waiting.push({ text: letter.text, resolve, reject })));
+  });
+  bob.on('receipt', ({ id, status }) => status === 'read' && read.push(id));
+  await Promise.all([ann.connect(), bob.connect()]);
+  const sent = await Promise.all(Array.from({ length: 40 }, (_, n) => bob.send(ann.key, `${n}`, { until: 'written' })));
+  await until(() => waiting.length >= 32);
+  waiting[0]!.reject(new Error('no copy'));
+  waiting[1]!.resolve(undefined);
+  await until(() => read.length > 0 && errors.length > 0);
+  assert.deepEqual([read, waiting.length], [[sent[1]!.id], 32]);
+
+  await until(() => {
+    for (const { resolve } of waiting) resolve(undefined);
+    return read.length === 39;
+  });
+  ann.disconnect();
+  await until(() => !ann.connected);
+  await ann.connect();
+  await until(() => waiting.length > 40);
+  assert.deepEqual(waiting.map(({ text }) => Number(text)), [...sent.keys(), 0]);
 });
 
 test('a device resumes where it was, and a new one gets what has not been deleted', async () => {

@@ -58,15 +58,19 @@ export class Chat {
   }
 
   /**
-   * Yields the messages after a cursor, or from the start, and then new ones as they are stored. Each has the cursor after
-   * its entry. It includes the client's own messages, and leaves out introductions.
+   * Yields the messages after a cursor, or from the start, and then new ones as they are stored. It includes the client's own
+   * messages, and leaves out introductions. A message's `cursor` is where to resume once it is handled. That repeats its entry
+   * if this has further messages.
    */
   async *read(cursor?: string | null, signal?: AbortSignal): AsyncGenerator<Message & { readonly cursor: string }, void> {
+    let before = cursor ?? '';
     for await (const entry of this.log.read(cursor, signal)) {
-      for (const message of messagesOf(entry)) {
-        this.noteTitle(message);
-        if (message.text !== '' || message.file !== undefined) yield { ...message, cursor: entry.cursor };
-      }
+      const all = messagesOf(entry);
+      for (const message of all) this.noteTitle(message);
+      const messages = all.filter(({ text, file }) => text !== '' || file !== undefined);
+      const after = entry.cursor;
+      for (const message of messages) yield { ...message, cursor: message === messages.at(-1) ? after : before };
+      before = after;
     }
   }
 

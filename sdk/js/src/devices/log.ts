@@ -22,6 +22,8 @@ export interface DeviceLogEntry {
   data: Bytes;
 }
 
+type Take = (entries: DeviceLogEntry[], hasGap: boolean) => unknown;
+
 /**
  * A feed for what an identity's devices share and what grows, such as copies of letters. It lies in a group without members,
  * which the client makes when it is first needed, and does not list among its groups. The relay keeps it as it keeps any feed.
@@ -30,7 +32,7 @@ export class DeviceLog {
   readonly #client: Client;
   readonly #name: string;
   /** The relay may change with each connection, and the log with it. */
-  readonly #writable = new WeakMap<LogLink, Promise<{ group: Group; log: Log }>>();
+  #writable = new WeakMap<LogLink, Promise<{ group: Group; log: Log }>>();
   /** Has the reader look for groups that it does not read yet. */
   #discover = (): void => {};
   #isFollowed = false;
@@ -44,6 +46,11 @@ export class DeviceLog {
     }
     this.#client = client;
     this.#name = name;
+    client.recordTable.onChange((record) => {
+      if (record !== 'groups') return;
+      this.#writable = new WeakMap(); // another device may have made a group that comes first
+      this.#discover();
+    });
   }
 
   /**
@@ -90,23 +97,31 @@ export class DeviceLog {
    * A failure is an `error` event of the client, and reading continues after the next login. It ends with the client or the
    * signal.
    */
-  follow(take: (entries: DeviceLogEntry[], hasGap: boolean) => unknown, signal?: AbortSignal): void {
+  follow(take: Take, signal?: AbortSignal): void {
     check('take', take, aFunction);
     checkSignal(signal);
     if (this.#isFollowed) throw malformed('follow may be called only once for a device log');
     this.#isFollowed = true;
-    const reading = new Set<Group>();
+    const reading = new Map<Group, Promise<void>>(); // each resolves when its reader has caught up or failed
     const report = (err: unknown): void => {
       const { logPort } = this.#client;
       if (!signal?.aborted && logPort.stopped() === undefined && !isUnusable(err)) logPort.onError(asError(err));
     };
-    const start = (group: Group): void => {
-      if (reading.has(group)) return;
-      reading.add(group);
-      void this.#read(group, take, signal).catch(report).finally(() => reading.delete(group));
+    const start = (group: Group): Promise<void> => new Promise((resolve) => {
+      void this.#read(group, take, resolve, signal).catch(report).finally(() => {
+        reading.delete(group);
+        resolve();
+      });
+    });
+    // All devices end up writing to the first group, so the entries of the others are older.
+    const startAll = async (groups: Group[]): Promise<void> => {
+      for (const group of groups.reverse()) {
+        if (!reading.has(group)) reading.set(group, start(group));
+        await reading.get(group);
+      }
     };
     this.#discover = () => {
-      if (!signal?.aborted) listDeviceGroups(this.#client, signal).then((groups) => groups.forEach(start), report);
+      if (!signal?.aborted) listDeviceGroups(this.#client, signal).then(startAll, report);
     };
     const onLogin = (): void => {
       this.#discover();
@@ -114,7 +129,6 @@ export class DeviceLog {
       if (!signal?.aborted) this.#forWriting().catch(report);
     };
     this.#client.on('connected', onLogin);
-    this.#client.recordTable.onChange((name) => name === 'groups' && this.#discover());
     if (this.#client.connected) onLogin();
   }
 
@@ -135,7 +149,7 @@ export class DeviceLog {
     }
   }
 
-  async #read(group: Group, take: (entries: DeviceLogEntry[], hasGap: boolean) => unknown, signal?: AbortSignal): Promise<void> {
+  async #read(group: Group, take: Take, onCaughtUp: () => void, signal?: AbortSignal): Promise<void> {
     const { storage } = this.#client.logPort;
     const place = `${deviceCursorPrefix}${group.name}/${this.#name}`;
     const stored = (await storage.get(place)) as { cursor: string } | undefined;
@@ -144,8 +158,9 @@ export class DeviceLog {
       const entries = batch.flatMap(({ id, items }) => items.map((data) => ({ id: `${group.id}.${id}`, data })));
       const hasGap = batch.some((entry) => entry.gap);
       if (entries.length > 0 || hasGap) await untilAborted(Promise.resolve(take(entries, hasGap)), signal);
-      const { cursor } = batch.at(-1)!;
+      const { cursor, caughtUp } = batch.at(-1)!;
       if (cursor !== stored?.cursor) await storage.set(place, { version: 1, cursor });
+      if (caughtUp) onCaughtUp();
     }
   }
 }
