@@ -2,6 +2,7 @@
 
 import type { Spool } from '../../sdk/js/src/files/index.js';
 import type { Key, Status, Storage } from '../../sdk/js/src/index.js';
+import { arrivalOf } from './readmarks.js';
 
 export interface Contact {
   key: Key;
@@ -25,6 +26,8 @@ export interface Entry {
   sentAs?: string;
   mine: boolean;
   at: number; // ms since 1970
+  /** Of an entry that has come in after a later one: a time just after that one's. Files and texts can overtake each other. */
+  arrival?: number;
   kind: 'text' | 'json' | 'file';
   text: string; // of a file: its name
   size?: number; // of a file
@@ -125,6 +128,11 @@ export class Book {
     return this.talks.get(key) ?? [];
   }
 
+  /** Returns what the other person has sent, in the order in which it has arrived. The unread entries are the last. */
+  incoming(key: Key): Entry[] {
+    return this.talk(key).filter((e) => !e.mine).sort((a, b) => arrivalOf(a) - arrivalOf(b));
+  }
+
   /** Says whether there is a place for somebody: strangers make room, contacts don't. */
   hasPlaceFor(key: Key): boolean {
     return this.contacts.has(key) || this.contacts.size < mostContacts || this.stranger !== undefined;
@@ -192,7 +200,7 @@ export class Book {
     const c = this.contacts.get(key);
     if (c === undefined) return;
     const gone = new Set(entries);
-    const theirs = this.talk(key).filter((e) => !e.mine);
+    const theirs = this.incoming(key);
     c.unread -= theirs.slice(Math.max(0, theirs.length - c.unread)).filter((e) => gone.has(e)).length;
     this.talks.set(key, this.talk(key).filter((e) => !gone.has(e)));
     for (const { id } of entries) this.deleteFile(id).catch(() => undefined); // the next visit tries again
@@ -235,6 +243,8 @@ export class Book {
       Object.assign(talk[i]!, { ...e, note: e.note });
       await this.saveTalk(key);
     } else {
+      const previous = e.mine ? undefined : this.incoming(key).at(-1);
+      if (previous !== undefined && e.at <= arrivalOf(previous)) e.arrival = arrivalOf(previous) + 1;
       this.insert(c, e, e.mine ? talk.length : 1 + talk.findLastIndex((t) => t.mine || precedes(t, e)), limitOf(c));
       await this.save(key);
     }

@@ -43,7 +43,7 @@ export class Chat {
     private readonly alert: (text: string) => void,
   ) {}
 
-  /** Takes a message of somebody's. It is kept when this returns, also for the user's other devices. */
+  /** Takes a message of somebody's. It is acknowledged when it is stored, also for the user's other devices. */
   async receive(m: Letter): Promise<void> {
     if (!this.hasRoom(m.from)) return this.client().skip(m);
     const sealed = m.protection === 'sealed' || m.protection === 'encrypted';
@@ -65,8 +65,8 @@ export class Chat {
       Object.assign(entry, { kind: m.type, text: text.slice(0, mostText) });
       if (text.length > mostText) entry.note = `truncated from ${size(m.bytes.length)}`;
     }
-    await this.book.put(m.from, entry);
-    await this.copies.secure(m.from, entry.id);
+    const stored = this.book.put(m.from, entry);
+    this.client().acknowledgeAfter(m, stored.then(() => this.copies.secure(m.from, entry.id)));
   }
 
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */

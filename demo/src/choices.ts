@@ -91,8 +91,7 @@ export class Choices {
     this.compare(`muted/${shortID(key)}`, contact.muted || undefined, (value) => {
       book.adoptMute(key, value === true).catch(onError);
     });
-    const incoming = book.talk(key).filter((entry) => !entry.mine);
-    this.compareRead(key, incoming, contact.unread, (left) => book.seen(key, left).catch(onError));
+    this.compareRead(key, book.incoming(key), contact.unread, (left) => book.seen(key, left).catch(onError));
   }
 
   /** Must be called when the user's name or any group has changed. */

@@ -4,7 +4,7 @@
 import type { Key } from '../../sdk/js/src/index.js';
 import type { Entry, Progress, State } from './book.js';
 
-export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'kind' | 'text' | 'size' | 'signed'>;
+export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'kind' | 'text' | 'size' | 'signed'>;
 
 export type Item = { chat: Key } & (
   | { type: 'message'; message: Message; after?: string | undefined; file?: string | undefined }
@@ -37,8 +37,9 @@ export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): S
 }
 
 export function messageOf(entry: Message): Message {
-  const { id, mine, at, kind, text, size, signed } = entry;
-  return { id, mine, at, kind, text, ...(size !== undefined && { size }), ...(signed && { signed }), ...stateOf(entry) };
+  const { id, mine, at, arrival, kind, text, size, signed } = entry;
+  const optional = { ...(arrival !== undefined && { arrival }), ...(size !== undefined && { size }), ...(signed && { signed }) };
+  return { id, mine, at, kind, text, ...optional, ...stateOf(entry) };
 }
 
 export function encodeItem(item: Item): string {
@@ -74,7 +75,7 @@ function isComplete(item: Record<string, unknown>, chat: Key): boolean {
 }
 
 function isMessage(m: Record<string, unknown>, chat: Key): boolean {
-  const hasValidTime = typeof m.at === 'number' && !Number.isNaN(new Date(m.at).getTime());
+  const hasValidTime = typeof m.at === 'number' && !Number.isNaN(new Date(m.at).getTime()) && isOptional(m.arrival, 'number');
   const hasValidID = typeof m.id === 'string' && (m.kind !== 'file' || m.id.startsWith(`${chat}/`)); // it names the stored file
   return hasValidID && hasValidTime && typeof m.mine === 'boolean' && isState(m, m.mine) && typeof m.text === 'string' &&
     ['text', 'json', 'file'].includes(m.kind as string) && isOptional(m.size, 'number') && isOptional(m.signed, 'boolean');

@@ -21,6 +21,9 @@ const mostAtOnce = 64;
 /** A letter that is older on its arrival has waited at the relay. In ms, with room for a clock that is off. */
 const liveTime = 60_000;
 
+/** How many characters are copied of a text that is too large for the relay's logs. */
+const excerptLength = 300;
+
 export class CopyWriter {
   private readonly live = new WeakSet<Entry>();
   private readonly running = new Map<Entry, Promise<void>>();
@@ -88,7 +91,13 @@ export class CopyWriter {
     if (entry.copy === undefined) {
       const message = { ...copyOf(entry), ...state };
       const after = talk[talk.indexOf(entry) - 1]?.id;
-      await log.append(encodeItem({ type: 'message', chat, message, after, file }), { notify: this.isNews(chat, entry) });
+      const notify = this.isNews(chat, entry);
+      const append = (text: string): Promise<string> =>
+        log.append(encodeItem({ type: 'message', chat, message: { ...message, text }, after, file }), { notify });
+      await append(message.text).catch((err: unknown) => {
+        if ((err as { code?: string }).code !== 'too-large') throw err;
+        return append(`${message.text.slice(0, excerptLength)}… (too long to copy; another device has the rest)`);
+      });
     } else {
       await log.append(encodeItem({ type: 'state', chat, id: entry.id, state }));
     }

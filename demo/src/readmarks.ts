@@ -7,21 +7,26 @@ export type ReadMark = [idEnd: string, at: number];
 export interface Incoming {
   id: string;
   at: number;
+  arrival?: number;
 }
 
 const idEndLength = 12;
 
-export function markOf({ id, at }: Incoming): ReadMark {
-  return [id.slice(-idEndLength), at];
+export function arrivalOf({ at, arrival }: Incoming): number {
+  return arrival ?? at;
+}
+
+export function markOf(message: Incoming): ReadMark {
+  return [message.id.slice(-idEndLength), arrivalOf(message)];
 }
 
 export function isReadMark(value: unknown): value is ReadMark {
   return Array.isArray(value) && typeof value[0] === 'string' && value[0] !== '' && typeof value[1] === 'number';
 }
 
-/** Returns how many of the messages, which are in the order of the chat, come after a mark. */
+/** Returns how many of the messages, which are in the order of their arrival, come after a mark. */
 export function countAfter(messages: Incoming[], [idEnd, at]: ReadMark): number {
   let lastRead = messages.findLastIndex(({ id }) => id.endsWith(idEnd));
-  if (lastRead < 0) lastRead = messages.findLastIndex((message) => message.at <= at);
+  if (lastRead < 0) lastRead = messages.findLastIndex((message) => arrivalOf(message) <= at);
   return messages.length - 1 - lastRead;
 }

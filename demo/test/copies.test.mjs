@@ -72,6 +72,17 @@ test('a read position is found by its message, and otherwise by its time', () =>
   assert.deepEqual([5, 15, 40].map((at) => countAfter(messages, ['unknown', at])), [3, 1, 0]);
 });
 
+test('texts that a photo has overtaken stay unread when it has been read, on every device', async () => {
+  const [phone, laptop] = [device(), device()];
+  await phone.book.put(chat, { ...theirs('photo', 3), kind: 'file', progress: 'done' });
+  const mark = markOf(phone.book.incoming(chat)[0]);
+  for (const text of [theirs('one', 1), theirs('two', 2)]) await phone.book.put(chat, text);
+  await laptop.take(...phone.book.talk(chat).map((entry) => copyOf(entry)));
+  for (const { book, texts } of [phone, laptop]) {
+    assert.deepEqual([texts(), countAfter(book.incoming(chat), mark)], [['one', 'two', 'photo'], 2]);
+  }
+});
+
 test('only a stored message expires, and not if its recipient has written while it waited', () => {
   const stored = { ...mine('m', 0, 'stored'), storedAt: 100 };
   const expiry = (entry, ...others) => expiryOf(entry, [entry, ...others], 50);

@@ -334,6 +334,22 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     await until(() => statuses.includes('read'));
   });
 
+  test('a letter that is too large for the logs is acknowledged, and its start is copied', async (t) => {
+    const small = new Relay(program, ['--limit', 'log-bytes=8KiB']);
+    await small.start();
+    const [ann, fresh] = await Promise.all([Person.come(chromium, small), Person.come(chromium, small)]);
+    const bot = await programAt(t, sdk, small);
+    t.after(() => Promise.all([ann.context.close(), fresh.context.close()]).then(() => small.stop()));
+    await Promise.all([fresh.page.waitForEvent('load'), enter(fresh, await recoveryKeyOf(ann))]);
+    await fresh.page.close();
+    await ann.go(`chats/${bot.key}`);
+    await bot.send(ann.key, `${'line\n'.repeat(2000)}the end`, { until: 'read', signal: AbortSignal.timeout(60_000) });
+    assert.ok((await message(ann, 'the end').boundingBox()).height < 800);
+    await fresh.open();
+    await fresh.go(`chats/${bot.key}`);
+    await fresh.sees('line line', 'too long to copy');
+  });
+
   test('a stranger’s group is a request, which is neither joined nor notifies until it is accepted', async (t) => {
     const [ann, eve] = await Promise.all([come(t, 'Ann', phoneSize), programAt(t, sdk, relay)]);
     await turnOn(ann, 0);

@@ -5,10 +5,14 @@ import { h } from '../dom.js';
 import { icon } from '../icons.js';
 import { enlarge } from './enlarged.js';
 
+/** A text with more lines scrolls by itself, so that it cannot bury a chat. */
+const mostLines = 50;
+
 /** A message's text, in which http and https addresses are links. */
 export function said(text: string): HTMLElement {
   const parts = text.split(/(\bhttps?:\/\/(?:[^\s\p{C}<>"()]*\([^\s\p{C}<>"()]*\))*(?:[^\s\p{C}<>"()]*[^\s\p{C}<>"().,:;!?'’”\]])?)/iu);
-  return h('p', { class: 'said' }, ...parts.map((part, i) =>
+  const attributes = text.split('\n').length > mostLines ? { class: 'said tall', tabindex: 0 } : { class: 'said' };
+  return h('p', attributes, ...parts.map((part, i) =>
     (i % 2 === 1 && URL.canParse(part) ? h('a', { href: part, target: '_blank', rel: 'noopener noreferrer', dir: 'ltr' }, part) : part)));
 }
 
