@@ -20,6 +20,7 @@ import { Groups, type LinkUser } from './groups/groups.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
 import { IdentityRecords, type RecordOptions } from './identityrecords/application.js';
+import { FormerCards } from './formercards.js';
 import { RecordTable } from './identityrecords/table.js';
 import { Inbox } from './inbox.js';
 import { LateReceipts } from './latereceipts.js';
@@ -131,7 +132,8 @@ export class Client extends Emitter<ClientEvents> {
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError);
-    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, options.sharedIdentity);
+    const former = options.sharedIdentity ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
+    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError,
       online: () => this.connection.online(),

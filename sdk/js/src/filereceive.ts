@@ -162,12 +162,10 @@ export class FileReceiver {
   }
 
   /** Ends the transfers that an offer supersedes, and the abandoned ones that are in its way, the idlest first. */
-  private makeRoom({ from, id }: Transfer, header: FileHeader, storable: boolean): void {
+  private makeRoom(transfer: Transfer, header: FileHeader, storable: boolean): void {
+    const { from } = transfer;
     for (const [key, t] of this.incoming) {
-      const isSameFile = t.offer.from === from && JSON.stringify(t.header) === JSON.stringify(header);
-      if (isSameFile && !storable && !t.storable && areOfDifferentRuns(id, t.transfer.id)) {
-        this.end(key, t, new SottoError('cancelled', 'the sender has restarted, and offers the file again'));
-      }
+      if (!storable && !t.storable && isOtherRunOf(t, transfer, header)) this.end(key, t, restarted());
     }
     for (const [key, t] of [...this.incoming].sort(([, a], [, b]) => a.touched - b.touched)) {
       const inTheWay = t.next > 0 && !this.hasRoom(from) && this.hasRoom(from, t);
@@ -291,6 +289,7 @@ export class FileReceiver {
     } catch (err) {
       return this.end(key, t, asError(err), 'postpone', reasonOfWriteError(err));
     }
+    this.dropEarlierRuns(t);
     this.incoming.delete(key);
     t.transfer.last = t.layout.parts - 1;
     this.remember(key, t.transfer);
@@ -299,6 +298,20 @@ export class FileReceiver {
     void this.say(t.transfer, t.transfer.last);
     await t.transfer.held.release('take');
     this.useRoom();
+  }
+
+  /** Drops the starts of a whole file that its sender has left before a restart. Their parts came first, so no more will follow. */
+  private dropEarlierRuns(whole: Incoming): void {
+    for (const [key, t] of this.incoming) {
+      if (t === whole) return;
+      if (!isOtherRunOf(t, whole.transfer, whole.header) || t.began === undefined || t.transfer.missed !== undefined) continue;
+      const { next } = t;
+      setTimeout(() => { // some may still be waiting to be written
+        if (t.cancelled || t.next !== next || next === t.layout.parts) return;
+        this.stop(key, t, restarted());
+        void t.transfer.held.cancel().then(() => this.useRoom());
+      }, holdTime);
+    }
   }
 
   /** Takes a position, which may be the reason why its sender is about to cancel a transfer. */
@@ -373,5 +386,11 @@ export class FileReceiver {
 function miss(transfer: Transfer, p: FilePart): void {
   transfer.missed = Math.min(transfer.missed ?? Infinity, p.index);
 }
+
+function isOtherRunOf(t: Incoming, { from, id }: Transfer, header: FileHeader): boolean {
+  return t.offer.from === from && JSON.stringify(t.header) === JSON.stringify(header) && areOfDifferentRuns(id, t.transfer.id);
+}
+
+const restarted = (): SottoError => new SottoError('cancelled', 'the sender has restarted, and offers the file again');
 
 const damaged = () => new SottoError('malformed', 'the file does not match its announced size or checksum; ask the sender to send it again');

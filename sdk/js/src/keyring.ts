@@ -6,7 +6,7 @@
 // the keys are derived from the identity and the number of the card, which follows
 // from the time. The Go client has the same, so both can have one identity.
 
-import { base64, type Bytes, equal, fromBase64, view } from './bytes.js';
+import { base64, type Bytes, equal, fromBase64, hex, view } from './bytes.js';
 import {
   type Card, type CardSecret, decodeCard, maxCardLife, newCard, newCardSecret, openKeysOf,
 } from './crypto/card.js';
@@ -14,6 +14,7 @@ import type { Identity } from './crypto/identity.js';
 import { derivedOpenKey, type OpenKey } from './crypto/seal.js';
 import { clockSkew, isValid } from './contacts.js';
 import { asError, type SottoError } from './errors.js';
+import type { FormerCards } from './formercards.js';
 import { sleep } from './pacer.js';
 import { pauseIfBusy } from './pause.js';
 import { type Requests, textField } from './requests.js';
@@ -44,7 +45,7 @@ interface OwnCard {
 
 export class Keyring {
   private readonly derivedKey: OpenKey;
-  private stored: OwnCard[] = []; // with random keys, the newest last
+  private stored: (OwnCard & { secret: CardSecret })[] = []; // with random keys, the newest last
   private readonly names = new Set<string>(); // of the records that were read or written
   private derived: OwnCard[] = []; // this period's first
   private period = NaN; // the number of derived[0]
@@ -60,9 +61,13 @@ export class Keyring {
     private readonly identity: Identity, private readonly storage: Storage, private readonly prefix: string,
     private readonly requests: Requests, private readonly onError: (err: SottoError) => void,
     private readonly role: { readonly secondary: boolean } = { secondary: false },
-    private readonly sharedIdentity = false, // only derived cards are published
+    readonly former?: FormerCards, // of a shared identity, which publishes only derived cards
   ) {
     this.derivedKey = derivedOpenKey(identity);
+  }
+
+  private get sharedIdentity(): boolean {
+    return this.former !== undefined;
   }
 
   /** Returns the keys to open with what is sealed to the key with this id. `sent` is when the relay accepted it. */
@@ -71,6 +76,8 @@ export class Keyring {
     const all = () => [...this.stored, ...this.derived];
     const isKnown = () => all().some(({ card }) => equal(card.id, id));
     if (!isKnown()) await this.tend();
+    const secret = isKnown() ? undefined : this.former?.secretOf(id);
+    if (secret !== undefined) return openKeysOf({ id }, secret);
     const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
     return [...all(), ...earlier].flatMap((own) => own.keys);
   }
@@ -127,11 +134,22 @@ export class Keyring {
   private async tendAndPut(): Promise<void> {
     try {
       await this.tend();
+      this.shareFormer().catch((err: unknown) => this.report(err));
       await this.publish();
     } catch (err) {
-      const e = asError(err);
-      if (!['closed', 'unknown-verb', 'legacy-session', 'disconnected'].includes(e.code)) this.onError(e);
+      this.report(err);
     }
+  }
+
+  private report(err: unknown): void {
+    const e = asError(err);
+    if (!['closed', 'unknown-verb', 'legacy-session', 'disconnected'].includes(e.code)) this.onError(e);
+  }
+
+  /** Contacts look up a card again once it is due for renewal, so the keys of older ones stay on this device. */
+  private async shareFormer(): Promise<void> {
+    const fresh = this.stored.filter(({ card }) => isFresh(card, Date.now()));
+    await this.former?.share(fresh.map(({ card, secret }) => [hex(card.id), hex(secret), card.notAfter + keyTime]));
   }
 
   private async publish(): Promise<void> {
@@ -222,7 +240,7 @@ export class Keyring {
       try {
         const { card, secret } = value as { card: Bytes; secret: CardSecret };
         const decoded = await decodeCard(card);
-        this.stored.push({ card: decoded, keys: await openKeysOf(decoded, secret) });
+        this.stored.push({ card: decoded, secret, keys: await openKeysOf(decoded, secret) });
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others serve
       }
@@ -254,7 +272,7 @@ export class Keyring {
     const card = await newCard(this.identity, serial, now - clockSkew, now - clockSkew + maxCardLife, secret);
     await this.storage.set(this.name(card), { card: card.encoded, secret });
     this.names.add(this.name(card));
-    this.stored.push({ card, keys: await openKeysOf(card, secret) });
+    this.stored.push({ card, secret, keys: await openKeysOf(card, secret) });
   }
 
   private name(card: Card): string {

@@ -76,16 +76,24 @@ export class Receiver {
         return this.unreadable(f, 'was encrypted to another X25519 key, and stays at the relay; read it with the identity file that has that key');
       }
       if (asError(err).code !== 'unknown-key') throw err;
-      const { suite } = decodeSealed(f.payload);
+      const { suite, keyID } = decodeSealed(f.payload);
       if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite; upgrade this client to read it');
-      this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
-      return this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
-        'read it on the device that used this identity before, or wait for the sender, who is asked to send it again');
+      void this.lacksKey(f, keyID); // it may wait for an answer of the relay, which comes after this frame
+      return undefined;
     }
     if (opened.content.type > ContentType.link) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
     // Malformed content would be left at the relay if it were found only on delivery.
     validators[opened.content.type]?.(opened.content.data);
     return opened;
+  }
+
+  /** Asks the sender to seal a letter again, unless another device has shared its key. */
+  private async lacksKey(f: Frame, keyID: Bytes): Promise<void> {
+    const { keyring: { former }, notices } = this.options;
+    if (former !== undefined && (await former.find(keyID))) return;
+    notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+    this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
+      'read it on the device that used this identity before, or wait for the sender, who is asked to send it again');
   }
 
   /** A secondary session takes only the controls and notices about what it has sent itself. */

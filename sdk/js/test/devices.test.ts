@@ -164,6 +164,29 @@ test('letters that are acknowledged later do not hold up the next, up to a limit
   assert.deepEqual(waiting.map(({ text }) => Number(text)), [...sent.keys(), 0]);
 });
 
+test('a new device opens a letter that is sealed to the card from before the identity was shared', async () => {
+  const [identity, storage] = [await Identity.generate(), new Disk()];
+  const [alone, friend] = [idleClient(relay, { identity, storage }), (await person())()];
+  alone.on('message', () => undefined);
+  await Promise.all([alone.connect(), friend.connect()]);
+  await friend.send(identity.key, 'before', { until: 'read' });
+  await alone.close();
+  const phone = idleClient(relay, { identity, storage, sharedIdentity: true });
+  await phone.connect();
+  await phone.recordTable.sync();
+  await phone.close();
+  await friend.send(identity.key, 'dinner at 7');
+  await friend.close();
+
+  const laptop = idleClient(relay, { identity, storage: new Disk(), sharedIdentity: true });
+  const events: string[] = [];
+  laptop.on('message', ({ text }) => events.push(text));
+  laptop.on('unreadable', () => events.push('unreadable'));
+  await laptop.connect();
+  await until(() => events.length > 0);
+  assert.deepEqual(events, ['dinner at 7']);
+});
+
 test('a device resumes where it was, and a new one gets what has not been deleted', async () => {
   const device = await person();
   const disk = new Disk();

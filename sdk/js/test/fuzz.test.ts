@@ -18,6 +18,7 @@ import { SottoError } from '../src/errors.js';
 import { decodeHasLeft } from '../src/groups/leaving.js';
 import { decodeLetter, encodeLetter } from '../src/groups/letters.js';
 import { decodeGroupList } from '../src/groups/list.js';
+import { decodeFormerCards } from '../src/formercards.js';
 import { parseGroupName } from '../src/groups/name.js';
 import { decodeRosterNotice } from '../src/groups/notice.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
@@ -107,6 +108,7 @@ const decoders: Record<string, Decoder> = {
     decode: decodeNotice,
     encode: (b) => encodeNotice(decodeNotice(b)).data,
   },
+  formerCards: { seeds: [utf8('[1,["0a","0b",5]]')], decode: decodeFormerCards },
   groupKey: { seeds: [new Uint8Array(52).fill(3)], decode: (b) => new GroupKey(b), encode: (b) => new GroupKey(b).encode() },
   keyBlock: {
     seeds: [encodeKeyBlock({ earlier: id, frames: [utf8('one'), utf8('two')] })],

@@ -87,7 +87,7 @@ export async function newCard(
 }
 
 /** Returns the keys to open what is sealed to a card. */
-export async function openKeysOf(card: Card, secret: CardSecret): Promise<OpenKey[]> {
+export async function openKeysOf(card: Pick<Card, 'id'>, secret: CardSecret): Promise<OpenKey[]> {
   return [
     { suite: 3, id: card.id, seed: secret.slice(32) },
     { suite: 2, id: card.id, pair: await importPair('X25519', secret.slice(0, 32), false) },
