@@ -91,6 +91,7 @@ export class App {
       talk: (who) => {
         this.choices.compareContact(who);
         this.copies.look(who);
+        this.chat.endAnswered(who);
       },
       groups: () => this.choices.compareGroups(),
     });
@@ -265,7 +266,10 @@ export class App {
         this.tell('alert', 'failure', `A message or file for ${shortKey(r.to)} did not arrive: ${r.error.message}.`);
       }
     });
-    client.on('unreadable', ({ from, error }) => this.tell('alert', 'unreadable', error.message.replace(/^.*?: a/, 'A').replace(from, shortKey(from))));
+    client.on('unreadable', ({ from, error }) => {
+      const text = error.message.replace(/^.*?: a/, 'A').replace(from, () => this.book.get(from)?.name || shortKey(from));
+      this.tell('alert', 'unreadable', text);
+    });
     client.on('clock', ({ message }) => this.tell('alert', 'clock', `Wrong time: ${message}.`));
     client.on('file', (p) => this.chat.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));

@@ -53,6 +53,9 @@ export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'st
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
 export const mostFileBytes = 256 << 20;
 
+/** The note of a transfer that has ended with the page. It may go on later, or on another device. */
+export const interruptedNote = 'interrupted';
+
 /** A conversation keeps so many messages, and as many files. */
 const mostEntries = { contact: 1000, stranger: 100 };
 const mostContacts = 500;
@@ -390,6 +393,7 @@ function isTalk(value: unknown): value is Entry[] {
 
 /** What was going on when the page ended does not go on. */
 function interrupted(e: Entry): Entry {
+  if (e.progress === 'offered' && e.copy !== undefined) return e; // another device may have the offer
   if (e.held !== undefined || !['sending', 'offered', 'running'].includes(e.progress)) return e;
-  return { ...e, progress: 'failed', note: 'interrupted' };
+  return { ...e, progress: 'failed', note: interruptedNote };
 }

@@ -2,9 +2,9 @@
 
 import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt } from '../../sdk/js/src/index.js';
 import { Spool } from '../../sdk/js/src/files/index.js';
-import { type Book, type Entry, mostFileBytes, type Progress } from './book.js';
+import { type Book, type Entry, interruptedNote, mostFileBytes, type Progress } from './book.js';
 import type { Copies } from './copies.js';
-import { seemsPhoto } from './photos.js';
+import { mostPhotoBytes, seemsPhoto } from './photos.js';
 import { duration, messageOf, plainName, shortKey, size } from './text.js';
 
 /** So many files go to one contact at a time. Its client refuses a fifth. */
@@ -12,6 +12,9 @@ const mostAtOnce = 3;
 
 /** How long later messages wait for the offer of a file while there is a connection, in ms. */
 const offerPatience = 8000;
+
+/** How long an offer that another device has answered stays open here, so that the sender hears that device first, in ms. */
+const answerLead = 30_000;
 
 /** A signed file travels in one message, together with its name and signature. */
 const mostSignedBytes = (4 << 20) - 1024;
@@ -30,7 +33,7 @@ const mostText = 20_000;
 const steps: Progress[] = ['sending', 'queued', 'written', 'handed', 'stored', 'read'];
 
 export class Chat {
-  private readonly offers = new Map<string, (accept: boolean) => void>();
+  private readonly offers = new Map<string, (accept: boolean | 'later') => void>();
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
   /** Later messages wait for a file until it is `offered` or `overdue`. */
   private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
@@ -86,12 +89,13 @@ export class Chat {
   /** Offers the files again that were held when the page ended. The book must be loaded. */
   restoreOffers(): void {
     for (const { key } of this.book.list()) {
-      for (const e of this.book.talk(key)) if (e.progress === 'offered') this.askAbout(key, e.id);
+      for (const e of this.book.talk(key)) if (e.progress === 'offered' && this.book.files.has(e.id)) this.askAbout(key, e.id);
     }
   }
 
   private askAbout(from: Key, id: string): void {
     this.offers.set(id, (accept) => {
+      if (accept === 'later') return;
       if (!accept) void this.book.deleteFile(id);
       void this.book.change(from, id, () => (accept ? { progress: 'done' } : { progress: 'failed', note: 'refused' }));
     });
@@ -200,12 +204,12 @@ export class Chat {
     if (r.status === 'stored') await this.warnIfLegacy(r.to, entry.id);
   }
 
-  /** Of the files that have arrived, only photos are kept, for their previews. */
+  /** Of the files that have arrived, only small ones are kept, such as photos. */
   private async advance(to: Key, e: Entry, progress: Progress): Promise<void> {
     await this.book.change(to, e.id, () => ({
       progress, ...(progress === 'stored' && { storedAt: Date.now() }), ...(e.progress === 'failed' && { note: undefined }),
     }));
-    if (progress === 'read' && e.kind === 'file' && !seemsPhoto({ name: e.text, size: e.size! })) await this.book.deleteFile(e.id);
+    if (progress === 'read' && e.kind === 'file' && e.size! > mostPhotoBytes) await this.book.deleteFile(e.id);
   }
 
   private entryOf(r: Receipt): Entry | undefined {
@@ -302,17 +306,18 @@ export class Chat {
       await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
       return false;
     }
+    this.copies.arrived(entry);
     const known = this.book.get(o.from)?.known;
     if (known && seemsPhoto(o)) {
       entry.progress = 'running';
-      this.copies.arrived(entry);
       await this.book.put(o.from, entry);
       return this.sink(o.from, entry);
     }
     if (!known && !this.announceStranger(o.from)) return 'later';
-    const answer = new Promise<boolean>((resolve) => this.offers.set(entry.id, resolve));
+    const answer = new Promise<boolean | 'later'>((resolve) => this.offers.set(entry.id, resolve));
     await this.book.put(o.from, entry);
-    return (await answer) && this.sink(o.from, entry);
+    const accept = await answer;
+    return accept === true ? this.sink(o.from, entry) : accept;
   }
 
   /** Returns a stream that stores a file when it is closed. Only after that is the sender told that it has arrived. */
@@ -342,10 +347,31 @@ export class Chat {
     const id = idOf(p.from, p.transfer);
     const ended = p.whole || p.error !== undefined;
     if (ended) this.offers.delete(id);
-    if (this.book.files.has(id)) return; // its entry is final
+    const talk = this.book.talk(p.from);
+    const entry = talk.findLast((e) => e.id === id);
+    if (entry === undefined || entry.progress === 'done') return;
+    const isRepeat = (e: Entry): boolean => e.progress === 'done' && e.text === entry.text && e.size === entry.size && e.at > entry.at;
+    // The sender's page has been reloaded, and has sent the file again.
+    if (p.error?.code === 'cancelled' && entry.progress === 'running' && talk.some(isRepeat)) return this.book.delete(p.from, entry);
+    const note = p.error?.code === 'closed' ? interruptedNote : p.error?.message;
     await this.book.change(p.from, id, (e) => ({
-      done: p.done, progress: p.whole ? 'done' : p.error ? 'failed' : 'running', ...(p.error && { note: e.note ?? p.error.message }),
+      done: p.done, progress: p.whole ? 'done' : p.error ? 'failed' : 'running', ...(p.error && { note: e.note ?? note }),
     }), ended);
+  }
+
+  /** Reports whether this device has the offer of a file. */
+  canAnswer(e: Entry): boolean {
+    return e.progress === 'offered' && this.offers.has(e.id);
+  }
+
+  /** Ends the offers that another device has answered, because the client takes only a few at a time. */
+  endAnswered(from: Key): void {
+    for (const { id, progress } of this.book.talk(from)) {
+      const decide = this.offers.get(id);
+      if (decide === undefined || (progress !== 'done' && progress !== 'failed')) continue;
+      this.offers.delete(id);
+      setTimeout(() => decide('later'), answerLead);
+    }
   }
 
   /** Accepts an offer, or refuses it. */

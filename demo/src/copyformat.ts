@@ -2,7 +2,7 @@
 // letters").
 
 import type { Key } from '../../sdk/js/src/index.js';
-import type { Entry, Progress, State } from './book.js';
+import { type Entry, interruptedNote, type Progress, type State } from './book.js';
 
 export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'kind' | 'text' | 'size' | 'signed'>;
 
@@ -16,19 +16,20 @@ export const copyLogs = { contacts: 'messenger.contacts', strangers: 'messenger.
 
 const version = 1;
 
-/** The states that are copied, each replacing those before it. A receipt can still come for a message that was given up. */
+/** The states of a message, each replacing those before it. A receipt can still come for a message that was given up. */
 const ownSteps: Progress[] = ['written', 'handed', 'stored', 'failed', 'read'];
-const theirSteps: Progress[] = ['received', 'done'];
+const theirSteps: Progress[] = ['received', 'offered', 'running', 'failed', 'done'];
 
 /** Reports whether an entry is far enough to be copied. Until then, only the device that handles it can do anything with it. */
-export function isCopyable({ mine, progress }: Pick<Entry, 'mine' | 'progress'>): boolean {
-  return (mine ? ownSteps : theirSteps).includes(progress);
+export function isCopyable({ mine, progress, note }: Pick<Entry, 'mine' | 'progress' | 'note'>): boolean {
+  if (mine) return ownSteps.includes(progress);
+  return theirSteps.includes(progress) && progress !== 'running' && note !== interruptedNote;
 }
 
 /** Reports whether a state of a message is later than another. */
 export function isLater(next: State, old: State): boolean {
   const attempts = (next.attempt ?? 0) - (old.attempt ?? 0);
-  const steps = [...ownSteps, ...theirSteps];
+  const steps = [next, old].every(({ progress }) => theirSteps.includes(progress)) ? theirSteps : ownSteps;
   return attempts === 0 ? steps.indexOf(next.progress) > steps.indexOf(old.progress) : attempts > 0;
 }
 

@@ -106,6 +106,5 @@ export class CopyReader {
 /** Takes the state that a copy has, unless the entry's own is later. */
 function advance(entry: Entry, state: State): void {
   if (isLater(state, entry.copy!.state)) entry.copy!.state = stateOf(state);
-  const isLeftBehind = !entry.mine && entry.progress === 'failed'; // the file has arrived at another device instead
-  if (isLeftBehind || isLater(state, entry)) Object.assign(entry, stateOf(state));
+  if (isLater(state, entry)) Object.assign(entry, stateOf(state));
 }

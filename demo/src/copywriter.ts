@@ -5,7 +5,7 @@ import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book, Entry } from './book.js';
 import { encodeItem, isCopyable, isLater, messageOf as copyOf, stateOf } from './copyformat.js';
-import { mostPhotoBytes, seemsPhoto } from './photos.js';
+import { mostPhotoBytes } from './photos.js';
 import { serial } from './serial.js';
 import { messageOf } from './text.js';
 
@@ -88,10 +88,10 @@ export class CopyWriter {
     if (!isCopyable(entry) && file === undefined) return; // it is being sent again
     const log = this.book.get(chat)?.known ? this.logs.contacts : this.logs.strangers;
     const state = stateOf(isCopyable(entry) ? entry : { ...entry, progress: 'written' });
-    if (entry.copy === undefined) {
+    if (entry.copy === undefined || !entry.mine) { // the content of a file follows its offer
       const message = { ...copyOf(entry), ...state };
       const after = talk[talk.indexOf(entry) - 1]?.id;
-      const notify = this.isNews(chat, entry);
+      const notify = entry.copy === undefined && this.isNews(chat, entry);
       const append = (text: string): Promise<string> =>
         log.append(encodeItem({ type: 'message', chat, message: { ...message, text }, after, file }), { notify });
       await append(message.text).catch((err: unknown) => {
@@ -115,11 +115,11 @@ export class CopyWriter {
     return this.live.has(entry) && contact.unread > 0 && !contact.muted;
   }
 
-  /** Photos are copied, and other files that have come in and are no larger. Of the rest, the other devices get only the name. */
+  /** Of a file that is larger than a photo can be, the other devices get only the name. */
   private needsUpload(entry: Entry): boolean {
-    const blob = entry.copy === undefined ? this.book.files.get(entry.id) : undefined;
-    if (blob === undefined) return false;
-    return entry.mine ? seemsPhoto({ name: entry.text, size: blob.size }) : blob.size <= mostPhotoBytes;
+    const blob = this.book.files.get(entry.id);
+    const isDue = entry.mine ? entry.copy === undefined : entry.progress === 'done';
+    return isDue && blob !== undefined && blob.size <= mostPhotoBytes;
   }
 
   /** Returns a reference that also erases the file, or undefined if the relay does not take it. */

@@ -159,6 +159,24 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       for (const p of [phone, laptop]) assert.deepEqual(await p.page.locator('#alerts .problem').allTextContents(), []);
     });
 
+    await t.test('an offered file shows on both, and either answers it for both', async () => {
+      const send = (p, name) => p.page.setInputFiles('#pick', { name, mimeType: 'application/pdf', buffer: Buffer.alloc(40_000) });
+      for (const [name, device, answer] of [['refused.pdf', phone, 'Refuse'], ['taken.pdf', laptop, 'Accept']]) {
+        await send(bob, name);
+        for (const p of [phone, laptop]) await p.sees(name, 'offered to you');
+        await device.page.locator('#say').click();
+        await device.click(`${answer} ${name}`);
+      }
+      await send(laptop, 'own.pdf');
+      await bob.click('Accept own.pdf');
+      for (const p of [phone, laptop]) {
+        await p.sees('refused.pdf', 'was refused');
+        for (const name of ['taken.pdf', 'own.pdf']) await p.page.getByRole('link', { name: `Save ${name}` }).waitFor();
+        assert.equal(await p.page.getByRole('button', { name: /^Accept/ }).count(), 0);
+      }
+      await bob.sees('taken.pdf', '✓✓');
+    });
+
     await t.test('the released page chats with both devices and with the friend', async () => {
       await gran.go(toAnn);
       await gran.sees('hello Gran');

@@ -23,6 +23,7 @@ export class DevicesCard {
   private readonly outcome = h('p', { class: 'small outcome', id: 'device-outcome', role: 'status' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly start = button('Link a device', () => this.link(), { class: 'primary' });
+  private readonly cancel = button('Cancel', () => this.finish(this.outcome, ''), { class: 'quiet' });
   private offering: AbortController | undefined;
 
   constructor(private readonly app: App) {
@@ -51,6 +52,7 @@ export class DevicesCard {
     let handover: Promise<void>;
     const confirm = async (question: Question): Promise<boolean> => {
       if (!(await compareWords(this.step, question))) return false;
+      this.step.append(this.cancel);
       await app.share(handover);
       return true;
     };
@@ -86,7 +88,7 @@ export class DevicesCard {
           h('strong', {}, words), h('span', { class: 'mono muted' }, `@${relay}`)),
         copy),
       h('p', { class: 'muted small' }, `The code allows one attempt until ${time(offer.expires)}. ${sharingCost}`),
-      button('Cancel', () => this.finish(this.outcome, ''), { class: 'quiet' }));
+      this.cancel);
     copy.focus({ preventScroll: true });
     this.step.scrollIntoView({ block: 'nearest' });
   }

@@ -131,7 +131,7 @@ export class GroupView {
   private async leave(): Promise<void> {
     const { app, chat } = this;
     const question = chat.owner === app.key ? 'You own this group, so leaving ends it for everybody, and erases its messages and note from the relay and this browser. Continue?'
-      : `${chat.record.removed ? 'Delete the group’s' : 'Leave this group, and delete its'} messages and note from this browser?`;
+      : `${chat.record.removed ? 'Delete the group’s' : 'Leave this group, and delete its'} messages and note from your devices?`;
     if (!confirm(question)) return;
     try {
       await app.groups.leave(chat);

@@ -24,6 +24,7 @@ export class NewContactForm {
     });
     this.who.addEventListener('input', () => this.drawForm());
     this.ownName = new OwnName(app, 'join-name');
+    this.ownName.input.required = true; // the other side learns it only now
     this.name = h('input', { id: 'add-name', autocomplete: 'off', maxlength: 40 });
     this.element = h('form', { class: 'card stack', submit: (e: Event) => this.add(e) },
       h('h2', {}, 'Add a contact'),

@@ -131,7 +131,9 @@ export class TalkView {
       h('p', { class: 'grow muted' }, source ?? 'This is not one of your contacts.'),
       button('Add', () => this.add(c.name), { class: 'primary' }), button('Block', () => this.block(), { class: 'quiet' }),
     );
-    this.actions.replaceChildren(...(c.known ? [button('Rename', () => this.rename(), { class: 'quiet' }), button('Remove', () => this.remove(), { class: 'quiet' })] : []), this.muter);
+    const actions: Actions = known ? { Rename: () => this.rename(), Remove: () => this.remove(), Block: () => this.block() } : {};
+    const buttons = Object.entries(actions).map(([label, action]) => button(label, action, { class: 'quiet' }));
+    this.actions.replaceChildren(...buttons, this.muter);
   }
 
   private toggleDetails(): void {
@@ -163,11 +165,13 @@ export class TalkView {
   }
 
   private async block(): Promise<void> {
+    if (!confirm('Block this person, and delete the conversation?')) return;
     if (this.app.link !== 'connected') this.composer.report('There is no connection: the sender will be blocked once it is back.');
     try {
       await this.app.blocks.block(this.who);
       this.app.chat.endAll(this.who);
       await this.app.book.remove(this.who);
+      for (const { id, inviter } of this.app.requests.list()) if (inviter === this.who) await this.app.requests.decline(id);
       this.app.log.add(`blocked ${shortKey(this.who)}; you can undo this under “More”`);
       location.hash = '#/chats';
     } catch (err) {
@@ -229,7 +233,7 @@ class Row {
     const word = mine && progress === 'failed' ? 'not delivered' : words[progress];
     const state = [amount, word, note].filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
-    const stage = `${progress} ${blob !== undefined} ${this.app.book.awaitsFile(entry)}`;
+    const stage = `${progress} ${blob !== undefined} ${this.app.book.awaitsFile(entry)} ${this.app.chat.canAnswer(entry)}`;
     if (stage === this.drawn) return;
     this.drawn = stage;
     this.receipt.textContent = progress === 'read' ? ' received' : '';
@@ -255,14 +259,22 @@ class Row {
   }
 
   private actionsOf(e: Entry): HTMLElement[] {
-    const { chat, book } = this.app;
+    const { chat } = this.app;
     const action = (label: string, click: () => unknown, how = 'quiet') =>
       button(label, click, { class: how, 'aria-label': this.file && `${label} ${e.text}` });
-    if (e.progress === 'offered') return [action('Accept', () => chat.answer(e.id, true), 'primary'), action('Refuse', () => chat.answer(e.id, false))];
+    if (chat.canAnswer(e)) return [action('Accept', () => chat.answer(e.id, true), 'primary'), action('Refuse', () => chat.answer(e.id, false))];
     if (chat.canCancel(e)) return [action('Cancel', () => chat.cancel(this.who, e))];
     if (chat.canRetry(e)) return [action('Send again', () => chat.retry(this.who, e))];
-    if (e.progress !== 'done' || book.files.has(e.id)) return [];
-    if (book.awaitsFile(e)) return [h('span', { class: 'small muted' }, 'This file has not come from your other device yet.')];
-    return [h('span', { class: 'small muted' }, 'This file is not stored in this browser; ask the sender to send it again.')];
+    const hint = this.whereIsFile(e);
+    return hint === undefined ? [] : [h('span', { class: 'small muted' }, hint)];
+  }
+
+  private whereIsFile(e: Entry): string | undefined {
+    const { book, isShared } = this.app;
+    if (e.progress === 'offered' && isShared) return 'This was offered to your other device. Tap the chat to answer here.';
+    if (book.awaitsFile(e)) return 'This file has not come from your other device yet.';
+    if (e.progress !== 'done' || book.files.has(e.id)) return undefined;
+    if (isShared) return 'This file is only on the device that has received it.';
+    return 'This file is not stored in this browser; ask the sender to send it again.';
   }
 }
