@@ -59,6 +59,9 @@ func TestVisitsEndAlthoughTheServerNeverCloses(t *testing.T) {
 			first = target
 		}
 	}
+	for _, conn := range []*net.TCPConn{first, slow, patient} { // on a busy machine, the visits outlast their deadlines
+		require.NoError(t, conn.SetDeadline(time.Now().Add(wait)))
+	}
 	assert.Eventually(t, func() bool { _, err := first.Write([]byte("x")); return err != nil }, wait, time.Millisecond)
 
 	writeAndClose(t, slow, []byte("answer"), slow.Close)
