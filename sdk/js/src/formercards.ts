@@ -3,7 +3,7 @@
 
 import { type Bytes, equal, fromHex, fromUTF8, hex, utf8 } from './bytes.js';
 import type { CardSecret } from './crypto/card.js';
-import { SottoError } from './errors.js';
+import { malformed } from './errors.js';
 import { NoRecords, type RecordTable } from './identityrecords/table.js';
 
 const recordName = 'cards';
@@ -68,5 +68,5 @@ export function decodeFormerCards(data: Bytes): FormerCard[] {
   } catch {
     // It is reported below.
   }
-  throw new SottoError('unsupported-version', 'the record of former cards is damaged or from a newer version; upgrade the client');
+  throw malformed('the record of former cards is damaged or from a newer version; upgrade the client');
 }

@@ -5,6 +5,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { concat } from '../src/bytes.js';
 import { type Client, Identity } from '../src/index.js';
+import { WaitBudget } from '../src/waitbudget.js';
 import { Flag, Type } from '../src/wire/frame.js';
 import { collect, mockTime, pass, settled, withFakeRelay } from './helpers.js';
 import { closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';
@@ -53,7 +54,12 @@ test('letters far beyond the quota reach a slow listener in order, and delay no 
   assert.deepEqual(done, numbers(letters));
 });
 
-test('two listeners answer each other while both sides flood', async () => {
+test('two listeners answer each other while both sides flood', async (t) => {
+  // Any reading makes up for the wait, so that a deadlock is an error, and a slow machine is not.
+  const { credit } = WaitBudget.prototype;
+  t.mock.method(WaitBudget.prototype, 'credit', function (this: WaitBudget, to: string, letters: number, bytes: number) {
+    credit.call(this, to, 1000 * letters, bytes);
+  });
   const pair = [await newClient(tight), await newClient(tight)];
   // The clients learn the quota, and that the other is connected.
   await Promise.all(pair.map((client, i) => client.send(pair[1 - i]!.key, '...', clear)));

@@ -39,7 +39,7 @@ class Reader {
 
   number(size: number, isLittleEndian = false): number {
     const digits = this.take(size);
-    return (isLittleEndian ? digits.toReversed() : digits).reduce((sum, digit) => sum * 256 + digit, 0);
+    return (isLittleEndian ? digits.slice().reverse() : digits).reduce((sum, digit) => sum * 256 + digit, 0);
   }
 
   text(size: number): string {
