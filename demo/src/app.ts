@@ -214,7 +214,8 @@ export class App {
     const { storage, identity, log } = this;
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
-      url, identity, storage, backoff: { min: 300, max: 5000 }, acceptFile: (o) => this.chat.offered(o),
+      url, identity, storage, backoff: { min: 300, max: 5000 },
+      acceptFile: async (o) => !(await this.isBlocked(o.from)) && this.chat.offered(o),
       acceptGroup: (owner, id, inviter) => this.requests.decide(owner, id, inviter),
       token: (relay) => (this.pass?.isInUse && this.pass.relay === relay ? this.pass.token : this.tokens.get(relay)),
       lateReceipts: true,
@@ -251,6 +252,7 @@ export class App {
     client.on('message', async (m) => {
       const play = m.type === 'json' && m.protection === 'sealed' ? playOf(m.text) : undefined;
       if (play !== undefined) return this.tables.take(m.from, play);
+      if (await this.isBlocked(m.from)) return client.discard(m);
       const what = `${m.protection} ${m.type} from ${shortKey(m.from)}, ${m.bytes.length} bytes`;
       if (!this.book.hasPlaceFor(m.from) || this.book.unreadable.has(m.from)) {
         client.skip(m);
@@ -280,6 +282,10 @@ export class App {
     });
     client.on('serversChanged', () => this.tell('servers'));
     this.connect();
+  }
+
+  private async isBlocked(key: Key): Promise<boolean> {
+    return !this.book.get(key)?.known && this.blocks.has(key);
   }
 
   /** Ends the client, as another page takes over. */

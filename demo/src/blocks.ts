@@ -20,6 +20,11 @@ export class Blocks {
     return (await this.storage.list(prefix)).map(([name]) => name.slice(prefix.length));
   }
 
+  /** The relay still delivers what it has accepted before a block, so the page checks too. */
+  async has(key: Key): Promise<boolean> {
+    return (await this.storage.get(this.prefix + this.nameOf(key))) !== undefined;
+  }
+
   async block(key: Key): Promise<void> {
     await this.client().block(key);
     await this.choose(key, true);

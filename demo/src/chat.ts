@@ -317,6 +317,7 @@ export class Chat {
     const answer = new Promise<boolean | 'later'>((resolve) => this.offers.set(entry.id, resolve));
     await this.book.put(o.from, entry);
     const accept = await answer;
+    if (accept === false) await this.book.change(o.from, entry.id, () => ({ progress: 'failed', note: 'the file was refused' }));
     return accept === true ? this.sink(o.from, entry) : accept;
   }
 

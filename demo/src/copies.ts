@@ -36,6 +36,7 @@ export class Copies {
   private current: { client: Client; logs: CopyLogs; writer: CopyWriter } | undefined;
   private readonly deleted = new Set<string>();
   private readonly reported = new Set<string>();
+  private hasErased = false; // a gap in the logs is no news then
 
   private readonly finishDeletions = serial(async () => {
     const { current, options: { storage } } = this;
@@ -67,7 +68,7 @@ export class Copies {
     this.current = { client, logs, writer };
     for (const name of logNames) {
       logs[name].follow(async (entries, hasGap) => {
-        if (hasGap && name === 'contacts') {
+        if (hasGap && name === 'contacts' && !this.hasErased) {
           alert('Some messages of your other devices may be missing here: the relay no longer has them.');
         }
         await reader.take(name, entries);
@@ -118,6 +119,7 @@ export class Copies {
   async erase(): Promise<void> {
     const { current, options: { book } } = this;
     if (current === undefined) return;
+    this.hasErased = true;
     for (const name of logNames) await current.logs[name].erase().catch(ignore('unsupported-version')); // a relay without logs
     const entries = book.list().flatMap(({ key }) => book.talk(key));
     await eraseFiles(current.client, entries.flatMap(({ copy }) => copy?.files ?? []));

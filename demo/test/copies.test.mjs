@@ -69,7 +69,12 @@ test('a contact’s history is kept whole even if it arrives before the contact,
 test('a read position is found by its message, and otherwise by its time', () => {
   const messages = [theirs('first message', 30), theirs('second message', 10), theirs('third message', 20)];
   assert.deepEqual(messages.map((message) => countAfter(messages, markOf(message))), [2, 1, 0]);
-  assert.deepEqual([5, 15, 40].map((at) => countAfter(messages, ['unknown', at])), [3, 1, 0]);
+  assert.deepEqual([5, 15, 40].map((at) => countAfter(messages, [0, at])), [3, 1, 0]);
+});
+
+test('a read position tells files apart, although the ids of one sender’s transfers end alike', () => {
+  const files = [1, 2].map((n) => theirs(`${n}01020304616e6577`, n));
+  assert.equal(countAfter(files, markOf(files[0])), 1);
 });
 
 test('texts that a photo has overtaken stay unread when it has been read, on every device', async () => {

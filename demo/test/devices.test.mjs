@@ -395,6 +395,19 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     assert.equal(await ann.page.locator('.contacts li').count(), 1);
   });
 
+  test('letters that were waiting when their sender was blocked do not bring the chat back', async (t) => {
+    const [ann, eve, bot] = await Promise.all([come(t, 'Ann'), programAt(t, sdk, relay), programAt(t, sdk, relay)]);
+    await Promise.all(Array.from({ length: 101 }, () => eve.send(ann.key, 'spam')));
+    await ann.page.locator('#alerts').getByText('are waiting at the relay').waitFor();
+    await ann.go(`chats/${eve.key}`);
+    await ann.click('Block');
+    await ann.page.waitForURL(/#\/chats$/);
+    await ann.page.reload();
+    await bot.send(ann.key, 'after the block');
+    await row(ann, 'after the block').waitFor();
+    assert.equal(await row(ann, 'spam').count(), 0);
+  });
+
   test('a letter that has expired is not delivered, and can be sent again', async (t) => {
     const brief = new Relay(program, ['--limit', 'brep-inbox-ttl=2s']);
     await brief.start();
