@@ -8,7 +8,7 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const dir = scratch();
-await build({ entryPoints: [fileURLToPath(new URL('../src/book.ts', import.meta.url))], outfile: join(dir, 'book.mjs'), format: 'esm' });
+await build({ entryPoints: [fileURLToPath(new URL('../src/book.ts', import.meta.url))], outfile: join(dir, 'book.mjs'), format: 'esm', bundle: true });
 const { Book } = await import(join(dir, 'book.mjs'));
 
 test('strangers make room, contacts do not', async () => {

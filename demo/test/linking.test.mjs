@@ -69,6 +69,7 @@ describe('linking a device', { skip: !existsSync(browser) && `there is no ${brow
     await auditPage(old, 'the code');
     await fresh.go('new');
     await fresh.page.getByLabel('Pairing link or key').fill(code);
+    await fresh.page.locator('#join-name:invalid').fill('Ann');
     await fresh.click('Add');
     await shows(fresh, 'This code is for linking a device');
     await enter(fresh, await old.page.locator('#code').textContent());

@@ -44,7 +44,8 @@ async function enter(p, code, { name = '', ownName } = {}) {
   await p.go('new');
   await p.page.getByLabel('Code, pairing link or key').fill(code);
   await p.page.getByLabel('Their name').fill(name);
-  if (ownName !== undefined) await p.page.getByLabel('Your name').fill(ownName);
+  const own = p.page.getByLabel('Your name');
+  await own.fill(ownName ?? ((await own.inputValue()) || p.name));
   await click(p, 'Add');
 }
 
