@@ -54,8 +54,6 @@ export class App {
   readonly tokens: Tokens;
   private readonly choices: Choices;
   private readonly copies: Copies;
-  /** Resolves when the present client has read the choices that this browser has stored. */
-  private started: Promise<void> | undefined;
   private isClosed = false;
   /** That of the invitation link which the page shows. It is presented only once a relay has refused the client. */
   private pass: { token: string; relay: string; isInUse: boolean } | undefined;
@@ -102,17 +100,23 @@ export class App {
     });
   }
 
+  /** Loads enough to show the list of chats. Everything else has to wait for `finishOpening`. */
   static async open(url: string): Promise<App> {
     const storage = new IndexedDBStorage();
     const app = new App(await AllowedRelays.load(url), storage, await loadOrCreateIdentity(storage, { extractable: true }));
     const [shared, restored] = await Promise.all([
-      storage.get(sharedPlace(app.key)), storage.get(restoredPlace(app.key)), app.book.load(), app.groups.load(),
+      storage.get(sharedPlace(app.key)), storage.get(restoredPlace(app.key)), app.book.loadContacts(), app.groups.load(),
     ]);
     app.isShared = shared !== undefined || restored !== undefined;
-    app.chat.restoreOffers();
-    app.start();
-    await app.started;
+    app.makeClient();
     return app;
+  }
+
+  /** Loads the conversations, and connects. */
+  async finishOpening(): Promise<void> {
+    await Promise.all([this.book.loadTalks(), this.groups.loadFiles()]);
+    this.chat.restoreOffers();
+    await this.runClient();
   }
 
   static deleteIdentity(): Promise<void> {
@@ -211,6 +215,18 @@ export class App {
 
   /** Begins with a client, which goes on until it is refused for good. */
   private start(): void {
+    this.makeClient();
+    void this.runClient();
+  }
+
+  /** Resolves when the client has read the choices that this browser has stored. It does not wait for the relay. */
+  private async runClient(): Promise<void> {
+    const listening = this.choices.listen(this.client);
+    this.connect();
+    await listening.catch((err: unknown) => this.reportUnshared(err));
+  }
+
+  private makeClient(): void {
     const { storage, identity, log } = this;
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
@@ -226,7 +242,6 @@ export class App {
     this.groups.listen(client);
     this.invites.listen(client);
     this.requests.listen(client);
-    this.started = this.choices.listen(client).catch((err: unknown) => this.reportUnshared(err));
     if (this.isShared) {
       this.copies.listen(client);
       followAttention(client);
@@ -281,7 +296,6 @@ export class App {
       if ((err as { code?: string }).code === 'unsupported-version') this.tell('alert', 'storage', err.message);
     });
     client.on('serversChanged', () => this.tell('servers'));
-    this.connect();
   }
 
   private async isBlocked(key: Key): Promise<boolean> {

@@ -3,6 +3,7 @@
 import type { Spool } from '../../sdk/js/src/files/index.js';
 import type { Key, Status, Storage } from '../../sdk/js/src/index.js';
 import { arrivalOf } from './readmarks.js';
+import { previewOf } from './text.js';
 
 export interface Contact {
   key: Key;
@@ -12,6 +13,8 @@ export interface Contact {
   unread: number;
   last: number; // when something was said, ms since 1970
   muted?: boolean;
+  /** What the list shows of the latest entry, so that it need not wait for the talks. */
+  preview?: string;
   /** How many old entries have made room for new ones. */
   dropped?: number;
 }
@@ -43,8 +46,13 @@ export interface Entry {
   attempt?: number | undefined;
   /** When the relay stored it for the recipient, ms since 1970. */
   storedAt?: number | undefined;
-  /** What the user's other devices have been told: where the copies are, the references of the file, and the latest state. */
-  copy?: { places: string[]; files: string[]; state: State };
+  // The rest describes its copies for the user's other devices. Nested objects would triple the time that a talk takes to load.
+  /** The rank of the latest state that has been copied. */
+  copiedRank?: number;
+  /** Where the copies are, separated by spaces. */
+  copyPlaces?: string;
+  /** The references of the file's copies. */
+  copyFiles?: string[];
 }
 
 /** How far a message of the user's has come. */
@@ -83,19 +91,36 @@ export class Book {
   /** onChange is told whose talk or entry in the list of contacts is another. */
   constructor(private readonly storage: Storage, private readonly self: Key, private readonly onChange: (who: Key) => void) {}
 
-  async load(): Promise<void> {
-    const [contacts, talks, files] = await Promise.all([this.readAll('contact'), this.readAll('talk'), this.readAll('file')]);
-    for (const [key, contact] of contacts) {
+  /** Reads what the list of chats needs. Only `list` and `get` may be called until `loadTalks` has finished too. */
+  async loadContacts(): Promise<void> {
+    for (const [key, contact] of await this.readAll('contact')) {
+      if (isContact(contact)) this.contacts.set(key, contact);
+      else this.unreadable.add(key);
+    }
+  }
+
+  async loadTalks(): Promise<void> {
+    const [talks, files] = await Promise.all([this.readAll('talk'), this.readAll('file')]);
+    for (const key of this.contacts.keys()) {
       const talk = talks.has(key) ? talks.get(key) : [];
-      if (isContact(contact) && isTalk(talk)) {
-        this.contacts.set(key, contact);
+      if (isTalk(talk)) {
         this.talks.set(key, talk);
       } else {
+        this.contacts.delete(key);
         this.unreadable.add(key);
       }
     }
     await this.loadFiles(files);
-    for (const [key, talk] of this.talks) this.talks.set(key, talk.map((e) => (this.files.has(e.id) ? e : interrupted(e))));
+    for (const [key, talk] of this.talks) this.talks.set(key, talk.map((e) => (this.wasInterrupted(e) ? interrupted(e) : e)));
+    for (const c of this.contacts.values()) { // earlier releases have stored no preview
+      if (c.preview !== this.previewOf(c.key)) this.saveContact(c).catch(() => undefined); // the next visit tries again
+    }
+  }
+
+  /** Reports whether a stored entry was in progress when the page ended, and cannot go on. */
+  private wasInterrupted({ id, progress, held, copiedRank }: Entry): boolean {
+    const isLocalOffer = progress === 'offered' && copiedRank === undefined; // another device may have any other
+    return (progress === 'sending' || progress === 'running' || isLocalOffer) && held === undefined && !this.files.has(id);
   }
 
   private async readAll(what: string): Promise<Map<string, unknown>> {
@@ -149,7 +174,7 @@ export class Book {
 
   /** Says whether the content of an entry is at the relay, where another device has put it, and not here yet. */
   awaitsFile(e: Entry): boolean {
-    return e.copy !== undefined && e.copy.files.length > 0 && !this.files.has(e.id);
+    return e.copyFiles !== undefined && e.copyFiles.length > 0 && !this.files.has(e.id);
   }
 
   async add(key: Key, name: string): Promise<void> {
@@ -310,7 +335,7 @@ export class Book {
     const [from, to] = [talk.indexOf(e), talk.findLastIndex(hasOvertaken)];
     if (from < 0 || to <= from) return;
     talk.splice(to, 0, ...talk.splice(from, 1));
-    await this.saveTalk(key);
+    await Promise.all([this.saveContact(this.ensure(key)), this.saveTalk(key)]);
   }
 
   private ensure(key: Key): Contact {
@@ -336,7 +361,13 @@ export class Book {
     void this.forget(stranger.key);
   }
 
+  private previewOf(key: Key): string {
+    const latest = this.talk(key).at(-1);
+    return previewOf(latest?.text, latest?.mine === true);
+  }
+
   private async saveContact(c: Contact): Promise<void> {
+    c.preview = this.previewOf(c.key);
     this.onChange(c.key);
     if (!this.closed && this.contacts.get(c.key) === c) await this.storage.set(this.place('contact', c.key), c);
   }
@@ -391,9 +422,6 @@ function isTalk(value: unknown): value is Entry[] {
   return Array.isArray(value) && value.every((e: Partial<Entry> | null) => typeof e?.text === 'string' && typeof e.at === 'number');
 }
 
-/** What was going on when the page ended does not go on. */
 function interrupted(e: Entry): Entry {
-  if (e.progress === 'offered' && e.copy !== undefined) return e; // another device may have the offer
-  if (e.held !== undefined || !['sending', 'offered', 'running'].includes(e.progress)) return e;
   return { ...e, progress: 'failed', note: interruptedNote };
 }

@@ -110,8 +110,8 @@ export class Copies {
     await this.queue({
       version: 1,
       item: isAll ? { type: 'clear', chat, until } : { type: 'delete', chat, id: entries[0]!.id },
-      places: entries.flatMap(({ copy }) => copy?.places ?? []),
-      files: entries.flatMap(({ copy }) => copy?.files ?? []),
+      places: entries.flatMap(({ copyPlaces }) => copyPlaces?.split(' ') ?? []),
+      files: entries.flatMap(({ copyFiles }) => copyFiles ?? []),
     });
   }
 
@@ -122,7 +122,7 @@ export class Copies {
     this.hasErased = true;
     for (const name of logNames) await current.logs[name].erase().catch(ignore('unsupported-version')); // a relay without logs
     const entries = book.list().flatMap(({ key }) => book.talk(key));
-    await eraseFiles(current.client, entries.flatMap(({ copy }) => copy?.files ?? []));
+    await eraseFiles(current.client, entries.flatMap(({ copyFiles }) => copyFiles ?? []));
   }
 
   private async queue(deletion: Deletion): Promise<void> {

@@ -19,6 +19,7 @@ const version = 1;
 /** The states of a message, each replacing those before it. A receipt can still come for a message that was given up. */
 const ownSteps: Progress[] = ['written', 'handed', 'stored', 'failed', 'read'];
 const theirSteps: Progress[] = ['received', 'offered', 'running', 'failed', 'done'];
+const ranksPerAttempt = 10;
 
 /** Reports whether an entry is far enough to be copied. Until then, only the device that handles it can do anything with it. */
 export function isCopyable({ mine, progress, note }: Pick<Entry, 'mine' | 'progress' | 'note'>): boolean {
@@ -26,11 +27,9 @@ export function isCopyable({ mine, progress, note }: Pick<Entry, 'mine' | 'progr
   return theirSteps.includes(progress) && progress !== 'running' && note !== interruptedNote;
 }
 
-/** Reports whether a state of a message is later than another. */
-export function isLater(next: State, old: State): boolean {
-  const attempts = (next.attempt ?? 0) - (old.attempt ?? 0);
-  const steps = [next, old].every(({ progress }) => theirSteps.includes(progress)) ? theirSteps : ownSteps;
-  return attempts === 0 ? steps.indexOf(next.progress) > steps.indexOf(old.progress) : attempts > 0;
+/** Returns a number that is greater for each later state of a message. */
+export function rankOf(mine: boolean, { progress, attempt = 0 }: State): number {
+  return attempt * ranksPerAttempt + (mine ? ownSteps : theirSteps).indexOf(progress);
 }
 
 export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): State {
@@ -39,8 +38,8 @@ export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): S
 
 export function messageOf(entry: Message): Message {
   const { id, mine, at, arrival, kind, text, size, signed } = entry;
-  const optional = { ...(arrival !== undefined && { arrival }), ...(size !== undefined && { size }), ...(signed && { signed }) };
-  return { id, mine, at, kind, text, ...optional, ...stateOf(entry) };
+  const fields = Object.entries({ id, mine, at, arrival, kind, text, size, signed, ...stateOf(entry) });
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as Message;
 }
 
 export function encodeItem(item: Item): string {

@@ -4,7 +4,7 @@ import type { DeviceLogEntry } from '../../sdk/js/src/devices/index.js';
 import { openFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book, Entry, State } from './book.js';
-import { decodeItem, isLater, type Item, messageOf, stateOf } from './copyformat.js';
+import { decodeItem, type Item, messageOf, rankOf, stateOf } from './copyformat.js';
 import type { CopyLogs } from './copywriter.js';
 import { serial } from './serial.js';
 
@@ -56,7 +56,7 @@ export class CopyReader {
         return this.applyMessage(item, log, place);
       case 'state': {
         const entry = talk.findLast(({ id }) => id === item.id);
-        if (entry?.copy !== undefined) advance(entry, item.state);
+        if (entry?.copiedRank !== undefined) advance(entry, item.state);
         return;
       }
       case 'delete':
@@ -75,9 +75,8 @@ export class CopyReader {
       entry = messageOf(message);
       book.insertCopy(chat, entry, after, log === 'contacts');
     }
-    entry.copy ??= { places: [], files: [], state: stateOf(message) };
-    if (!entry.copy.places.includes(place)) entry.copy.places.push(place);
-    if (file !== undefined && !entry.copy.files.includes(file)) entry.copy.files.push(file);
+    entry.copyPlaces = [...new Set(entry.copyPlaces?.split(' ')).add(place)].join(' ');
+    if (file !== undefined && !entry.copyFiles?.includes(file)) (entry.copyFiles ??= []).push(file);
     advance(entry, message);
   }
 
@@ -90,7 +89,7 @@ export class CopyReader {
   private async fetch(chat: Key, entry: Entry): Promise<void> {
     const { client, book } = this.options;
     while (book.awaitsFile(entry) && book.talk(chat).includes(entry)) {
-      const { files } = entry.copy!;
+      const files = entry.copyFiles!;
       try {
         const blob = await (await openFile(client, files[0]!)).blob();
         if (book.talk(chat).includes(entry)) await book.putFile(chat, entry, blob);
@@ -105,6 +104,7 @@ export class CopyReader {
 
 /** Takes the state that a copy has, unless the entry's own is later. */
 function advance(entry: Entry, state: State): void {
-  if (isLater(state, entry.copy!.state)) entry.copy!.state = stateOf(state);
-  if (isLater(state, entry)) Object.assign(entry, stateOf(state));
+  const rank = rankOf(entry.mine, state);
+  entry.copiedRank = Math.max(entry.copiedRank ?? 0, rank);
+  if (rank > rankOf(entry.mine, entry)) Object.assign(entry, stateOf(state));
 }

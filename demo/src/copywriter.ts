@@ -4,7 +4,7 @@ import type { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book, Entry } from './book.js';
-import { encodeItem, isCopyable, isLater, messageOf as copyOf, stateOf } from './copyformat.js';
+import { encodeItem, isCopyable, messageOf as copyOf, rankOf, stateOf } from './copyformat.js';
 import { mostPhotoBytes } from './photos.js';
 import { serial } from './serial.js';
 import { messageOf } from './text.js';
@@ -88,10 +88,10 @@ export class CopyWriter {
     if (!isCopyable(entry) && file === undefined) return; // it is being sent again
     const log = this.book.get(chat)?.known ? this.logs.contacts : this.logs.strangers;
     const state = stateOf(isCopyable(entry) ? entry : { ...entry, progress: 'written' });
-    if (entry.copy === undefined || !entry.mine) { // the content of a file follows its offer
+    if (entry.copiedRank === undefined || !entry.mine) { // the content of a file follows its offer
       const message = { ...copyOf(entry), ...state };
       const after = talk[talk.indexOf(entry) - 1]?.id;
-      const notify = entry.copy === undefined && this.isNews(chat, entry);
+      const notify = entry.copiedRank === undefined && this.isNews(chat, entry);
       const append = (text: string): Promise<string> =>
         log.append(encodeItem({ type: 'message', chat, message: { ...message, text }, after, file }), { notify });
       await append(message.text).catch((err: unknown) => {
@@ -102,8 +102,7 @@ export class CopyWriter {
       await log.append(encodeItem({ type: 'state', chat, id: entry.id, state }));
     }
     // The entry is stored with its places when this device reads the copy, as any other does.
-    entry.copy ??= { places: [], files: [], state };
-    if (isLater(state, entry.copy.state)) entry.copy.state = state;
+    entry.copiedRank = Math.max(entry.copiedRank ?? 0, rankOf(entry.mine, state));
   }
 
   /**
@@ -118,7 +117,7 @@ export class CopyWriter {
   /** Of a file that is larger than a photo can be, the other devices get only the name. */
   private needsUpload(entry: Entry): boolean {
     const blob = this.book.files.get(entry.id);
-    const isDue = entry.mine ? entry.copy === undefined : entry.progress === 'done';
+    const isDue = entry.mine ? entry.copiedRank === undefined : entry.progress === 'done';
     return isDue && blob !== undefined && blob.size <= mostPhotoBytes;
   }
 
@@ -137,7 +136,7 @@ export class CopyWriter {
 
 /** Reports whether the other devices lack an entry, or its state. */
 function isBehind(entry: Entry): boolean {
-  return isCopyable(entry) && (entry.copy === undefined || isLater(entry, entry.copy.state));
+  return isCopyable(entry) && (entry.copiedRank === undefined || rankOf(entry.mine, entry) > entry.copiedRank);
 }
 
 /** Reports whether an upload has failed for a reason that another attempt would meet too. */

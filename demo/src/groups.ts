@@ -35,6 +35,9 @@ export class Groups implements GroupHost {
       if (isGroupRecord(record)) this.add(place.slice(prefix.length), record);
       else this.unreadable.add(place.slice(prefix.length));
     }
+  }
+
+  async loadFiles(): Promise<void> {
     await Promise.all([...this.chats.values()].map((chat) => chat.files.load(chat.fileIDs)));
   }
 

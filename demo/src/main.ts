@@ -71,7 +71,7 @@ async function start(): Promise<void> {
   if (problem !== undefined) return fail(problem);
   await alone(async (taken) => {
     const app = await App.open(relayBeside(location.href));
-    show(app);
+    await show(app);
     await taken;
     await app.close();
     location.reload(); // finds the lock taken, and leaves no control that could log in again
@@ -111,7 +111,7 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
   await run({ ifAvailable: true });
 }
 
-function show(app: App): void {
+async function show(app: App): Promise<void> {
   const chats = new ChatsView(app);
   const views: Record<string, View> = {
     chats, groups: chats, new: new NewView(app), me: new MeView(app, new Notifier(app)),
@@ -120,6 +120,7 @@ function show(app: App): void {
   const links = sections.map(({ name }) => h('a', { href: `#/${name}` }, icon(name), h('span', {}, views[name]!.title)));
   byID('pages').replaceChildren(...links.map((a) => h('li', {}, a)));
   let shown: View | undefined;
+  let shownHash = '';
   const route = (): void => {
     const hash = location.hash.slice(1);
     if (hash === 'main') return main.focus();
@@ -134,8 +135,9 @@ function show(app: App): void {
     if (shown !== view) shown?.hide?.();
     view.show?.(codeLink?.route === name ? codeLink.rest : rest);
     codeLink = undefined;
-    if (shown !== undefined && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
+    if (shown !== undefined && hash !== shownHash && !main.contains(document.activeElement)) main.focus({ preventScroll: true });
     shown = view;
+    shownHash = hash;
     showUnread();
   };
 
@@ -150,9 +152,22 @@ function show(app: App): void {
     links[0]!.append(unreadMark(total) || '');
   };
   app.watch({ talk: showUnread, groups: showUnread, alert: showAlert });
+  if (['', '#/chats'].includes(location.hash)) {
+    route();
+    await nextFrame();
+  }
+  await app.finishOpening();
   if (app.book.unreadable.size + app.groups.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
   addEventListener('hashchange', route);
   route();
+}
+
+/** Resolves when the page has been drawn, or soon if it is hidden and therefore is not. */
+function nextFrame(): Promise<void> {
+  return new Promise((resolve) => {
+    requestAnimationFrame(() => setTimeout(resolve));
+    setTimeout(resolve, document.hidden ? 0 : 1000);
+  });
 }
 
 /** Counts the unread messages of the chats that are not muted, and the requests that wait for an answer. */

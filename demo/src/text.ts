@@ -44,6 +44,14 @@ export function shortTime(ms: number): string {
   return isToday(ms) ? clock(ms) : days.short.format(ms);
 }
 
+/** More characters than a row of the list has room for. */
+export const previewLength = 100;
+
+export function previewOf(text: string | undefined, mine: boolean): string {
+  if (text === undefined) return 'No messages yet';
+  return (mine ? 'You: ' : '') + text.slice(0, previewLength);
+}
+
 /** A hue for somebody, from the key. */
 export function hue(key: Key): number {
   return Math.floor((parseInt(key.slice(0, 4), 16) / 0x10000) * 12);

@@ -66,20 +66,26 @@ async function share(p) {
     const result = (request) => new Promise((resolve) => request.addEventListener('success', () => resolve(request.result)));
     const store = (await result(indexedDB.open('sotto'))).transaction('values').objectStore('values');
     const talks = await result(store.getAll(IDBKeyRange.bound('demo/talk/', 'demo/talk0')));
-    return talks.flat().every((entry) => entry.copy?.places.length > 0);
+    return talks.flat().every((entry) => entry.copyPlaces);
   });
   const start = Date.now();
   while (!(await isCopied())) await p.page.waitForTimeout(1000);
   console.log(`copying the conversations took ${Math.round((Date.now() - start) / 1000)} s`);
 }
 
-/** Runs in the page: `usable` is the time after the first frame that has the list. */
+/** Runs in the page: `usable` is the time after the first frame that has the list. `opened` is that for a chat that is tapped then. */
 function noteUsable(rows) {
-  globalThis.usable = new Promise((resolve) => new MutationObserver((_, observer) => {
-    if (!document.querySelector('.side') || document.querySelectorAll('.contacts li').length < rows) return;
+  const drawn = (isThere) => new Promise((resolve) => new MutationObserver((_, observer) => {
+    if (!isThere()) return;
     observer.disconnect();
     requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
   }).observe(document, { childList: true, subtree: true }));
+  globalThis.usable = drawn(() => document.querySelector('.side') && document.querySelectorAll('.contacts li').length >= rows);
+  globalThis.opened = globalThis.usable.then((time) => {
+    if (rows === 0) return time;
+    document.querySelector('.contacts a').click();
+    return drawn(() => document.querySelector('.messages .said'));
+  });
 }
 
 async function timeOpening(p, rows) {
@@ -87,7 +93,7 @@ async function timeOpening(p, rows) {
   await page.addInitScript(noteUsable, rows);
   await (await p.context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate: 4 });
   await page.goto(`${relay.url}demo/`, { waitUntil: 'commit' });
-  const time = await page.evaluate(() => globalThis.usable);
+  const time = await page.evaluate(() => Promise.all([globalThis.usable, globalThis.opened]));
   await page.locator('#link[data-link="connected"]').waitFor();
   await page.close();
   return time;
@@ -118,9 +124,11 @@ for (const c of cases) {
 for (let round = 0; round < rounds; round++) {
   for (const c of cases) c.times.push(await timeOpening(c.person, c.rows));
 }
-const median = (times) => times.toSorted((a, b) => a - b)[times.length >> 1];
+const median = (times, column) => times.map((row) => row[column]).sort((a, b) => a - b)[times.length >> 1];
 for (const { name, times } of cases) {
-  console.log(`${name.padEnd(36)} ${median(times).toFixed(0).padStart(5)} ms  ${(median(times) / median(cases[0].times)).toFixed(2)}`);
+  const [usable, opened] = [median(times, 0), median(times, 1)];
+  const ratio = usable / median(cases[0].times, 0);
+  console.log(`${name.padEnd(36)} list ${usable.toFixed(0)} ms (${ratio.toFixed(2)}), chat ${opened.toFixed(0)} ms`);
 }
 for (const cleanup of cleanups) await cleanup();
 await relay.stop();

@@ -41,13 +41,15 @@ test('a page that another one has taken over from keeps nothing and takes nothin
   await old.put('ann', message('before'));
   const page = new Book(storage, 'me', () => {});
   old.close();
-  await page.load();
+  await page.loadContacts();
+  await page.loadTalks();
   await page.put('ann', message('after'));
   await old.change('ann', 'before', () => ({ progress: 'failed' })); // as its client ends
   await assert.rejects(old.put('ann', message('late')), /another tab/); // so the relay keeps it
   await old.seen('ann');
   const next = new Book(storage, 'me', () => {});
-  await next.load();
+  await next.loadContacts();
+  await next.loadTalks();
   assert.deepEqual(next.talk('ann').map((e) => [e.id, e.progress]), [['before', 'received'], ['after', 'received']]);
   assert.equal(next.get('ann').unread, 2);
 });
@@ -83,7 +85,8 @@ test('a conversation in an unknown format is reported and kept', async () => {
     const kept = [['demo/contact/me/ann', stored], ['demo/talk/me/ann', talk]];
     const storage = { list: async (prefix) => kept.filter(([name]) => name.startsWith(prefix)), set: assert.fail, delete: assert.fail };
     const book = new Book(storage, 'me', () => {});
-    await book.load();
+    await book.loadContacts();
+    await book.loadTalks();
     assert.deepEqual([...book.unreadable], ['ann']);
     await assert.rejects(book.add('ann', ''), /newer version/);
   }
@@ -94,6 +97,7 @@ test('a conversation in the released format opens', async () => {
   const talk = [{ id: 'ann/00', mine: false, at: 1, kind: 'text', text: 'hello', progress: 'received' }];
   const kept = new Map([['demo/contact/me/ann', contact], ['demo/talk/me/ann', talk]]);
   const book = new Book({ get: async (name) => kept.get(name), list: async (prefix) => [...kept].filter(([name]) => name.startsWith(prefix)) }, 'me', () => {});
-  await book.load();
+  await book.loadContacts();
+  await book.loadTalks();
   assert.deepEqual([book.list(), book.talk('ann')], [[contact], talk]);
 });

@@ -33,7 +33,7 @@ test('an answer stays behind its question although the clocks differ, and a seco
   await take(copyOf(mine('question', 5000)), copyOf(theirs('answer', 1000), 'question'), copyOf(theirs('old', 10)));
   await take(copyOf(theirs('answer', 1000), 'question'));
   assert.deepEqual(texts(), ['old', 'question', 'answer']);
-  assert.deepEqual([book.get(chat).unread, book.talk(chat)[2].copy.places], [2, ['contacts/1', 'contacts/3']]);
+  assert.deepEqual([book.get(chat).unread, book.talk(chat)[2].copyPlaces], [2, 'contacts/1 contacts/3']);
 });
 
 test('the state of a message ends the same in any order, and an earlier attempt does not undo a later one', async () => {

@@ -7,11 +7,8 @@ import type { Drafts } from '../drafts.js';
 import type { GroupChat } from '../groupchat.js';
 import { hasOnlyFile } from '../grouprecord.js';
 import { nameOf } from '../names.js';
-import { shortTime } from '../text.js';
+import { previewLength, previewOf, shortTime } from '../text.js';
 import { avatar, groupAvatar, suggestionFor } from './contact.js';
-
-/** More characters than a row has room for. */
-const previewLength = 100;
 
 /** All that a row shows. */
 interface Summary {
@@ -62,9 +59,8 @@ export class ChatList {
   }
 
   private ofContact(c: Contact): Summary {
-    const latest = this.app.book.talk(c.key).at(-1);
     const name = c.name || (suggestionFor(this.app, c.key)?.name ?? '');
-    const preview = previewOf(latest?.text, latest?.mine === true);
+    const { preview = '' } = c;
     const label = nameOf({ ...c, name });
     return { id: c.key, isGroup: false, name, label, preview, last: c.last, unread: c.unread, muted: c.muted === true };
   }
@@ -80,11 +76,6 @@ export class ChatList {
     const { id, title } = chat;
     return { id, isGroup: true, name: title, label: title, preview, last, unread: unread + requests, muted: muted === true };
   }
-}
-
-function previewOf(text: string | undefined, mine: boolean): string {
-  if (text === undefined) return 'No messages yet';
-  return (mine ? 'You: ' : '') + text.slice(0, previewLength);
 }
 
 class Row {
