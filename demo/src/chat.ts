@@ -351,9 +351,12 @@ export class Chat {
     const talk = this.book.talk(p.from);
     const entry = talk.findLast((e) => e.id === id);
     if (entry === undefined || entry.progress === 'done') return;
-    const isRepeat = (e: Entry): boolean => e.progress === 'done' && e.text === entry.text && e.size === entry.size && e.at > entry.at;
+    const isRepeat = (e: Entry): boolean =>
+      e.progress === 'done' && e.text === entry.text && e.size === entry.size && e.at > entry.at;
     // The sender's page has been reloaded, and has sent the file again.
-    if (p.error?.code === 'cancelled' && entry.progress === 'running' && talk.some(isRepeat)) return this.book.delete(p.from, entry);
+    if (p.error?.code === 'cancelled' && entry.progress === 'running' && talk.some(isRepeat)) {
+      return this.book.delete(p.from, entry);
+    }
     const note = p.error?.code === 'closed' ? interruptedNote : p.error?.message;
     await this.book.change(p.from, id, (e) => ({
       done: p.done, progress: p.whole ? 'done' : p.error ? 'failed' : 'running', ...(p.error && { note: e.note ?? note }),

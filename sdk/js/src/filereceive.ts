@@ -300,7 +300,7 @@ export class FileReceiver {
     this.useRoom();
   }
 
-  /** Drops the starts of a whole file that its sender has left before a restart. Their parts came first, so no more will follow. */
+  /** Drops the starts of a whole file that its sender has left before a restart. No more of their parts will come. */
   private dropEarlierRuns(whole: Incoming): void {
     for (const [key, t] of this.incoming) {
       if (t === whole) return;
