@@ -89,6 +89,9 @@ type Result struct {
 	// error, or an error of the implementation. If there are several reasons to refuse an entry, it may be any
 	// of them. A refused entry evicts nothing.
 	Err error
+	// Previous is optional. Unless it is zero, it is the Seq of an earlier entry of the same recipient, and the store has
+	// none between that and the new one. A relay can then pass an entry of a log to its readers without reading it back.
+	Previous uint64
 }
 
 // Reasons for which Put refuses an entry. Compare with [errors.Is].

@@ -179,7 +179,11 @@ func (m *Memory) put(ctx context.Context, e *Entry, q Quota, replacements []*Ent
 			s.replace(rec, r)
 		}
 	}
-	res.Seq = s.Add(e, len(data), expires, q, kept{data, e.Stored, e.Expires, e.Form, e.Flags}).Seq
+	rec := s.Add(e, len(data), expires, q, kept{data, e.Stored, e.Expires, e.Form, e.Flags})
+	res.Seq = rec.Seq
+	if slots := rec.box.slots; len(slots) > 1 {
+		res.Previous = slots[len(slots)-2].seq
+	}
 	return res
 }
 

@@ -37,6 +37,7 @@ func (ed *logEditor) add(e logEntry, body draft) {
 	if e.id != (inbox.ID{}) {
 		key = ed.id.idKey(e.from, e.id)
 		_ = ed.group.batch.Set(key, seqValue(e.seq, key), nil)
+		ed.catalog.logs.runs.added(runOf(ed.id, e.from, e.id))
 	}
 	if e.early {
 		key = ed.id.earlyKey(deadline, e.seq)

@@ -20,6 +20,7 @@ type logIndex struct {
 	// Owned by the committer.
 	changed   map[*logInfo]bool // logs whose heads have yet to be added to a batch
 	unwritten map[*logInfo]bool // logs with changes that Pebble may not have
+	runs      runCache
 }
 
 // A logInfo is what memory holds of a log. A copy is a snapshot, since the elements of its slices never change.

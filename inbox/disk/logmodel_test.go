@@ -197,6 +197,7 @@ func (w *twin) step(to inbox.Address) {
 		page, more, err := s.(feedStore).PageBefore(ctx, to, cmp.Or(picked(seqs)[0], math.MaxUint64), limit, maxBytes)
 		return []any{plain(page...), more, err}
 	})
+	w.checkPage(to)
 	w.same("Count", func(s inbox.Store, _ map[int64]uint64) any { return fmt.Sprint(s.Count(ctx, to)) })
 	w.same("Totals", func(s inbox.Store, _ map[int64]uint64) any { return fmt.Sprint(s.Totals(ctx)) })
 }

@@ -72,6 +72,7 @@ func (p *put) applyToLog(g *group, id logID) error {
 	}
 	e.seq = db.catalog.index.Last() + 1
 	db.catalog.index.Skip(e.seq)
+	p.res.Previous = ed.last
 	ed.add(e, p.entry)
 	p.entry = draft{} // e.data refers to it, so it cannot be reused
 	p.finishWrite(g, e.seq)
@@ -80,6 +81,9 @@ func (p *put) applyToLog(g *group, id logID) error {
 
 // findRepeat sets the result if the log has the entry already. It removes a copy that is expired or damaged.
 func (p *put) findRepeat(ed *logEditor, now stamp) {
+	if p.e.ID == (inbox.ID{}) || ed.isNew(p.e.From, p.e.ID) {
+		return
+	}
 	old := ed.find(p.e.From, p.e.ID)
 	if old == nil {
 		return

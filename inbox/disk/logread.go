@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"syscall"
+	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
 )
@@ -153,8 +154,9 @@ func (s store) reveal(ctx context.Context, id logID, e *logEntry) (revealed *inb
 }
 
 // isVisible reports whether an entry is neither expired nor leased. The caller holds catalog.mu.
-func (s store) isVisible(e *logEntry) bool {
-	now := s.clock.now()
+func (s store) isVisible(e *logEntry) bool { return s.isVisibleAt(e, s.clock.now()) }
+
+func (s store) isVisibleAt(e *logEntry, now time.Duration) bool {
 	return s.clock.expiry(e.expires.time()) > now && s.catalog.logs.leases[e.seq] <= now
 }
 

@@ -94,11 +94,8 @@ func (v *logView) lookup(key []byte, use func(body []byte) error) bool {
 	return err == nil
 }
 
-// find returns the entry with a sender and an ID, or nil.
+// find returns the entry with a sender and an ID that is not zero, or nil.
 func (v *logView) find(from inbox.Address, id inbox.ID) *logEntry {
-	if id == (inbox.ID{}) {
-		return nil
-	}
 	for i := range v.added {
 		if e := &v.added[i]; e.id == id && e.from == from && !v.isRemoved(e.seq) {
 			return e
@@ -160,10 +157,7 @@ func (v *logView) scan(from, last uint64, yield func(logEntry) bool) bool {
 
 // current returns the entry at the iterator.
 func (v *logView) current() (logEntry, error) {
-	body, err := v.it.ValueAndErr()
-	if err == nil {
-		body, err = unseal(body, v.it.Key())
-	}
+	body, err := bodyAt(v.it)
 	if err != nil {
 		return logEntry{}, err
 	}
@@ -172,6 +166,15 @@ func (v *logView) current() (logEntry, error) {
 		e = v.replaced[i]
 	}
 	return e, err
+}
+
+// bodyAt returns the body of the value at an iterator, which is valid until that moves.
+func bodyAt(it *pebble.Iterator) ([]byte, error) {
+	value, err := it.ValueAndErr()
+	if err != nil {
+		return nil, err
+	}
+	return unseal(value, it.Key())
 }
 
 // resume returns the first Seq after a damaged one at which the iterator works again. It searches like the

@@ -211,7 +211,7 @@ func (p *put) finish(err error) {
 		err = inbox.ErrStorageFull
 	}
 	if err != nil && p.res.Err == nil { // what it pushed out is gone all the same
-		p.res.Seq, p.res.Repeat, p.res.Err = 0, false, err
+		p.res.Seq, p.res.Previous, p.res.Repeat, p.res.Err = 0, 0, false, err
 	}
 	p.done(p.res)
 	*p = put{db: p.db, entry: draft{body: p.entry.body[:0]}}

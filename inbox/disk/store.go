@@ -218,9 +218,11 @@ func (s store) data(rec *record) (data []byte, err error) {
 	return complete(data, rec.Size, err)
 }
 
-// readParts reads external data with engine.get or engine.lookup.
+// readParts reads external data with a function like engine.lookup.
 func readParts(get func(key []byte, use func([]byte) error) error, seq uint64, size int) (data []byte, err error) {
-	data = make([]byte, 0, size)
+	if parts(size) > 1 { // otherwise append allocates, and need not clear the memory first
+		data = make([]byte, 0, size)
+	}
 	for i := 0; i < parts(size) && err == nil; i++ {
 		err = get(partKey(seq, i), func(body []byte) error {
 			data = append(data, body...)

@@ -181,6 +181,17 @@ var brokenStores = map[string]struct {
 		}, &inboxtest.Options{Seed: 1}),
 		[]string{"quotas", "random_operations"}, "too many from one sender",
 	},
+	"names the wrong entry as the previous one": {
+		storeSuite(func() inbox.Store {
+			return withPut(func(m *inbox.Memory, e inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+				m.Put(background, &e, q, func(r inbox.Result) {
+					r.Previous /= 2
+					done(r)
+				})
+			})
+		}, &inboxtest.Options{Seed: 1}),
+		[]string{"random_operations"}, "entries between them",
+	},
 	"retains the data": {
 		storeSuite(func() inbox.Store {
 			return withPut(func(m *inbox.Memory, e inbox.Entry, q inbox.Quota, done func(inbox.Result)) {

@@ -250,6 +250,10 @@ func (r *rig) randomPut(m *model, rnd *rand.Rand, to inbox.Address) {
 	if got.Seq <= m.last[to] {
 		r.Fatalf("number %d after %d", got.Seq, m.last[to])
 	}
+	between := m.of(to, func(other *modelEntry) bool { return other.Seq > got.Previous })
+	if got.Previous != 0 && (got.Previous >= got.Seq || len(between) > 0) {
+		r.Fatalf("Previous is %d for number %d, but the store has %d entries between them", got.Previous, got.Seq, len(between))
+	}
 	m.last[to] = got.Seq
 	e.Seq = got.Seq
 	m.entries = append(m.entries, &modelEntry{Entry: *e, total: q.SenderTotal > 0})
