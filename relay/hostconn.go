@@ -87,6 +87,17 @@ func (c hostConn) SendPage(frame []byte) {
 	}
 }
 
+func (c hostConn) TrySendPage(frame []byte, f *sendq.Flusher) bool {
+	if c.muted.Load() {
+		return true
+	}
+	result := c.queue.TryPushPage(frame, c.server.limits.FlushBytes)
+	if result == sendq.NeedsFlush {
+		f.Schedule(&c.queue)
+	}
+	return result != sendq.Full
+}
+
 func (c hostConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
 	if c.muted.Load() {
 		hold.Release()

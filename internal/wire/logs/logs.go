@@ -3,6 +3,7 @@
 package logs
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"strings"
@@ -215,7 +216,16 @@ type Entry struct {
 }
 
 // Append appends the encoded payload to dst.
-func (r *Reply) Append(dst []byte) []byte { return AppendBody(r.AppendPrefix(dst), r.Entries) }
+func (r *Reply) Append(dst []byte) []byte {
+	dst = r.AppendPrefix(dst)
+	for i, e := range r.Entries {
+		if i > 0 {
+			dst = e.appendHead(dst)
+		}
+		dst = append(dst, e.Frame...)
+	}
+	return dst
+}
 
 // AppendPrefix appends the encoded payload up to the first entry's frame. The rest, its body, is the same
 // for all readers of these entries.
@@ -231,18 +241,23 @@ func (r *Reply) AppendPrefix(dst []byte) []byte {
 	return dst
 }
 
-// AppendBody appends the body of a reply with the given entries. That of a single entry is its frame.
-func AppendBody(dst []byte, entries []Entry) []byte {
+// Body returns the body of a reply with the given entries. That of a single entry is its frame, and not a copy.
+func Body(entries []Entry) []byte {
+	if len(entries) == 1 {
+		return entries[0].Frame
+	}
+	parts, heads := make([][]byte, 0, 2*len(entries)), make([]byte, 0, entrySize*len(entries))
 	for i, e := range entries {
 		if i > 0 {
-			dst = e.appendHead(dst)
+			heads = e.appendHead(heads)
+			parts = append(parts, heads[len(heads)-entrySize:])
 		}
-		dst = append(dst, e.Frame...)
+		parts = append(parts, e.Frame)
 	}
-	return dst
+	return bytes.Join(parts, nil) // unlike make, it need not clear the memory first
 }
 
-// BodySize returns the number of bytes that AppendBody appends.
+// BodySize returns the length of Body.
 func BodySize(entries []Entry) int {
 	size := 0
 	for _, e := range entries {

@@ -37,10 +37,15 @@ type hookedStore struct {
 	read    func(*inbox.Entry) // before an entry is yielded
 	delete  func() error       // before a Delete, which an error prevents
 	queries atomic.Int64       // calls of Entries
+
+	withoutPrevious bool // like most stores of embedders
 }
 
 func (s *hookedStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
 	s.Store.Put(ctx, e, q, func(r inbox.Result) {
+		if s.withoutPrevious {
+			r.Previous = 0
+		}
 		if s.commit == nil {
 			done(r)
 		} else {
@@ -130,6 +135,7 @@ func TestSimultaneousLargeAppendsWaitForTheStore(t *testing.T) {
 
 func TestLiveReadersShareOneReadOfTheStore(t *testing.T) {
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, store *hookedStore) {
+		store.withoutPrevious = true
 		owner.add(feed, "a")
 		reads := make(map[*logPeer]*frame.Brep)
 		for range 20 {

@@ -146,7 +146,7 @@ func TestWatchersShareOneLoadOfTheSnapshot(t *testing.T) {
 		store.queries.Store(0)
 		owner.add(document, "b")
 		each(func(p *logPeer, read *frame.Brep) { require.Equal(t, "b", p.untold(read)) })
-		require.EqualValues(t, 2, store.queries.Load(), "one page and one check of its anchor")
+		require.Zero(t, store.queries.Load())
 
 		time.Sleep(3 * time.Minute)
 		each((*logPeer).silent)

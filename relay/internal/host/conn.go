@@ -59,6 +59,9 @@ type Conn interface {
 	SendHeldPage(prefix, body []byte, hold budget.Hold)
 	SharesPages() bool
 
+	// TrySendPage is SendPage if WaitForRoom would not wait, and reports whether that is so. The write is left to f.
+	TrySendPage(frame []byte, f *sendq.Flusher) bool
+
 	// WaitForSmallRoom is WaitForRoom for a page of a few hundred bytes. It does not wait for the large pages,
 	// which a long read would keep replacing.
 	WaitForSmallRoom() bool

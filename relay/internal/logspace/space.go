@@ -16,13 +16,14 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
 const (
-	maxCredits = 1 << 14
+	creditCost = 256 // the memory of a credit, in bytes
 	creditTime = time.Hour
 	sweepSize  = 1000 // logs that one Sweep counts
 )
@@ -56,6 +57,7 @@ type credit struct{ left, overhead, recorded int64 }
 func New(c Config) *Space {
 	meter, _ := inbox.As[inbox.Meter](c.Inbox)
 	logMeter, _ := inbox.As[logMeter](c.Inbox)
+	maxCredits := int(memlimit.Share(128*creditCost, 1<<20)) // the appends to further logs need Admit
 	return &Space{
 		config: c, gauge: gauge{meter: meter, logs: logMeter, realm: c.Realm}, credits: ttlcache.New[logs.ID, *credit](maxCredits),
 		ledger: ledger{state: c.State, log: c.Log, records: make(map[logs.ID]Record), sources: make(map[Source]holding)},

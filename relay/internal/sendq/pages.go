@@ -26,6 +26,20 @@ type heldPage struct {
 func (q *Queue) PushPage(data []byte) Result {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.pushPage(data)
+}
+
+// TryPushPage is PushPage, but returns Full if WaitForPageRoom would wait.
+func (q *Queue) TryPushPage(data []byte, limit int) Result {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.lacksPageRoom(limit) {
+		return Full
+	}
+	return q.pushPage(data)
+}
+
+func (q *Queue) pushPage(data []byte) Result {
 	if r := q.reserve(page, len(data)); r != Pushed {
 		return r
 	}
@@ -61,9 +75,11 @@ func (q *Queue) PushHeldPage(prefix, body []byte, hold budget.Hold) Result {
 // WaitForPageRoom waits until the unwritten pages have less than limit bytes, the small ones among them
 // less than SmallPageBytes, and they cannot use up the queue's slots. It returns false if ctx is done first.
 func (q *Queue) WaitForPageRoom(ctx context.Context, limit int) bool {
-	q.waitWhile(ctx, func() bool {
-		u := &q.usage
-		return u.pages > 0 && (u.pages >= limit || u.pages-u.heldPages >= SmallPageBytes || 2*u.slots >= q.config.Messages)
-	})
+	q.waitWhile(ctx, func() bool { return q.lacksPageRoom(limit) })
 	return ctx.Err() == nil
+}
+
+func (q *Queue) lacksPageRoom(limit int) bool {
+	u := &q.usage
+	return u.pages > 0 && (u.pages >= limit || u.pages-u.heldPages >= SmallPageBytes || 2*u.slots >= q.config.Messages)
 }

@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"bytes"
 	"errors"
 	"iter"
 	"sync"
@@ -23,8 +24,8 @@ const (
 	serverAppendBytes  = 32 << 20
 )
 
-// An appender confirms appends. The store's callbacks must not block, so it does that on a goroutine of its
-// own, with one write for each connection and one announcement for each log that a commit has touched.
+// An appender confirms appends, and passes their entries to the tails. The store's callbacks must not block, so it does
+// that on a goroutine of its own, with one write for each connection that a commit concerns.
 type appender struct {
 	pending membership.Window
 
@@ -37,8 +38,9 @@ type pendingAppend struct {
 	session *Session
 	group   *group
 	id      [16]byte
-	address inbox.Address
-	cost    int // in the windows
+	log     logs.ID
+	frame   []byte // a copy for the log's tail, or nil
+	cost    int    // in the windows
 	result  inbox.Result
 	notify  func(seq uint64, members iter.Seq[[32]byte]) // may be nil
 }
@@ -58,7 +60,11 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	}
 	e := newEntry(h.Log, s.key, withFlags(encoded, 0), time.Now().Add(k.TTL))
 	e.ID = f.ID
-	p := &pendingAppend{session: s, group: g, id: f.ID, address: e.To, cost: len(encoded) + appendOverhead}
+	p := &pendingAppend{session: s, group: g, id: f.ID, log: h.Log, cost: len(encoded) + appendOverhead}
+	// In a cluster, the tail reads the store, since it has to check the roster there anyway.
+	if !k.Clustered && len(e.Data) <= sendq.SmallPageBytes && k.tailOf(h.Log) != nil {
+		p.frame = bytes.Clone(e.Data)
+	}
 	if f.Flags&logs.FlagQuiet == 0 {
 		p.notify = k.Appending(h.Log, s.key, f.ID, g.holdsDeviceLogs())
 	}
@@ -125,8 +131,8 @@ func (p *pendingAppend) storeWithin(v logspace.Verdict, quota inbox.Quota, put f
 	r := put(quota)
 	if refused && errors.Is(r.Err, inbox.ErrInboxFull) {
 		r.Err = s.refuse(v)
-		if id := logs.ID([]byte(p.address.Name)); id.Kind() == logs.KindDocument {
-			k.askForRoom(id)
+		if p.log.Kind() == logs.KindDocument {
+			k.askForRoom(p.log)
 		}
 	} else if v.Short != nil && len(r.Dropped) > 0 {
 		counters, _ := s.shortage(v)
@@ -155,29 +161,10 @@ func (a *appender) take() (batch []*pendingAppend) {
 }
 
 func (a *appender) run() {
-	var f sendq.Flusher
-	changed := make(map[inbox.Address]*Session)
 	for batch := a.take(); len(batch) > 0; batch = a.take() {
-		f.Hold()
+		confirmAndDeliver(batch)
 		for _, p := range batch {
-			s := p.session
-			if p.result.Err == nil && !p.result.Repeat {
-				s.keeper.Appended.Add(1)
-				changed[p.address] = s
-			}
-			s.answer(p.id, s.lastReply(p.group, p.result.Err), &f)
-			if f.Urgent() {
-				f.Release()
-				f.Hold()
-			}
-		}
-		for address, s := range changed {
-			s.conn.Announce(address)
-		}
-		clear(changed)
-		f.Release()
-		for _, p := range batch {
-			if p.notify != nil && p.result.Err == nil && !p.result.Repeat {
+			if p.notify != nil && p.isNew() {
 				p.notify(p.result.Seq, p.group.members)
 			}
 			p.session.appending.Release(p.cost)
@@ -185,4 +172,49 @@ func (a *appender) run() {
 			p.session.keeper.Tasks.End()
 		}
 	}
+}
+
+func confirmAndDeliver(batch []*pendingAppend) {
+	var f sendq.Flusher
+	f.Hold()
+	defer f.Release()
+	extended := make(map[*tail]struct{})
+	changed := make(map[logs.ID]*Session) // the logs whose tails have to read the store
+	for _, p := range batch {
+		s := p.session
+		if p.isNew() {
+			s.keeper.Appended.Add(1)
+			if t := p.extendTail(); t != nil {
+				extended[t] = struct{}{}
+			} else {
+				changed[p.log] = s
+			}
+		}
+		s.answer(p.id, s.lastReply(p.group, p.result.Err), &f)
+		if f.Urgent() {
+			f.Release()
+			f.Hold()
+		}
+	}
+	for t := range extended {
+		t.deliverSoon(&f)
+	}
+	for log, s := range changed {
+		s.conn.Announce(addressOf(log))
+	}
+}
+
+// isNew reports whether the entry has been stored, and was not there before.
+func (p *pendingAppend) isNew() bool { return p.result.Err == nil && !p.result.Repeat }
+
+// extendTail adds a new entry to the tail of its log, and returns that. It returns nil if it cannot.
+func (p *pendingAppend) extendTail() *tail {
+	if p.frame == nil {
+		return nil
+	}
+	t := p.session.keeper.tailOf(p.log)
+	if t == nil || !t.extend(logs.Entry{Seq: p.result.Seq, Frame: p.frame}, p.result.Previous) {
+		return nil
+	}
+	return t
 }

@@ -105,6 +105,14 @@ func (g *group) current(ctx context.Context) (*storedRoster, error) {
 	return g.roster.Load(), nil
 }
 
+// known is current without I/O. It also returns nil if the store would have to be asked.
+func (g *group) known() *storedRoster {
+	if g.loaded.Load() < g.doubts.Load() {
+		return nil
+	}
+	return g.roster.Load()
+}
+
 func (g *group) load(ctx context.Context) error {
 	id, old, from := g.address.Roster(), g.roster.Load(), uint64(0)
 	if old != nil {

@@ -1,10 +1,22 @@
 // Package logstore keeps the rosters, logs and snapshots of groups in a relay's inbox, and answers the
 // frames of spec logs.md.
 //
-// A [Session] serves one connection. It passes appends to the store without waiting for their commits,
-// and has one goroutine for all its reads, only while they have something to send. A second one serves the
-// reads that wait for memory; see turnMemory. The sessions of a server share a keeper, which caches the
-// rosters of the groups that were used last, and the tail of each log that is being read.
+// A [Session] serves one connection. The sessions of a server share a keeper, which caches the rosters of the groups
+// that were used last, and has a tail for each log that is being read.
+//
+// # The path of an entry
+//
+//  1. Session.append checks it and passes it to the store, without waiting for the commit.
+//  2. After the commit, the appender confirms it and adds it to the log's tail.
+//  3. tail.deliver puts it into the send queue of each read that has caught up.
+//
+// If the entry is large or another node's, or if the store does not say what precedes it, the tail is only woken in step 2.
+// The refresher then reads the store, once for all reads, and does step 3.
+//
+// A read that is behind, or cannot take an entry at once, gets turns on a goroutine of its session (send.go). A turn sends
+// one page from the tail or the store. A second goroutine serves the reads that wait for memory; see turnMemory.
+//
+// # Other parts
 //
 // To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
 // store. Only the marks that say who has used or left a group are stored in addition to the rosters, and a
@@ -13,11 +25,10 @@
 // A [Listener] sends a connection the notices of changed rosters, which the keeper's notifier derives from the
 // announcements of all nodes.
 //
-// Locks are taken in this order: group.changing and the cluster's lock, tail.filling, group.loading,
-// keeper.mu, Session.mu. The first three are held during calls of the store. A place in keeper.loads is taken
-// before all of them, and index.mu and scanner.mu are leaves. A read waits for the memory of a page before
-// all of them too, and for that of a load between tail.filling and group.loading. Under notifier.mu, only
-// Listener.mu is taken.
+// Locks are taken in this order: group.changing and the cluster's lock, tail.checking, group.loading, then keeper.mu or
+// tail.mu, then Session.mu. Those before keeper.mu are held during calls of the store. A place in keeper.loads is taken
+// before all of them, and index.mu, scanner.mu and refresher.mu are leaves. A read waits for the memory of a page before
+// all of them too, and for that of a load before group.loading. Under notifier.mu, only Listener.mu is taken.
 package logstore
 
 import (
@@ -40,12 +51,13 @@ import (
 // A keeper is what the sessions of a server share. It is safe for concurrent use.
 type keeper struct {
 	*host.Server
-	store    store
-	space    *space
-	appends  appender
-	cached   cacheBudget
-	readPool *budget.Pool // see readCharge
-	notifier *notifier
+	store     store
+	space     *space
+	appends   appender
+	refresher refresher
+	cached    cacheBudget
+	readPool  *budget.Pool // see readCharge
+	notifier  *notifier
 
 	lister     inbox.Lister // nil if the store is none; see catalogBucket
 	index      *index
@@ -80,6 +92,7 @@ func newKeeper(server *host.Server) *keeper {
 	k.readPool = newReadPool(server.LimitSources)
 	k.cached.limit, k.unused.limit = int(memlimit.Share(32, 32<<20)), int(memlimit.Share(64, 256<<20))
 	k.notifier = newNotifier(k)
+	k.refresher.keeper = k
 	k.lister, _ = inbox.As[inbox.Lister](server.Inbox)
 	k.scanner.keeper, k.scanner.announced = k, make(map[logs.Group]struct{})
 	return k
@@ -116,33 +129,47 @@ func (k *keeper) release(g *group) {
 	}
 }
 
-// follow has r woken by changes to a log or its roster, until unfollow.
+// follow adds a read to the tail of a log, until unfollow.
 func (k *keeper) follow(r *read, log logs.ID) {
 	g := k.acquire(log.Group())
 	k.mu.Lock()
-	defer k.mu.Unlock()
 	if g.tails == nil {
 		g.tails = make(map[logs.ID]*tail)
 	}
 	if g.tails[log] == nil {
-		g.tails[log] = newTail(g, log)
+		g.tails[log] = newTail(g, log, r.session.loadBytes())
 	}
-	g.tails[log].add(r)
+	r.tail = g.tails[log]
+	r.tail.users++
+	k.mu.Unlock()
+	r.tail.add(r)
 	k.Reads.Add(1)
 }
 
 func (k *keeper) unfollow(r *read) {
 	t, g := r.tail, r.tail.group
+	t.remove(r)
 	defer k.release(g)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if t.remove(r); t.reads == nil {
+	t.users--
+	if t.users == 0 {
 		if delete(g.tails, t.log); len(g.tails) == 0 {
 			g.tails = nil // a map never shrinks
 		}
 		t.share.close(&k.cached)
 	}
 	k.Reads.Add(-1)
+}
+
+// tailOf returns the tail of a log, or nil if nobody reads that.
+func (k *keeper) tailOf(log logs.ID) *tail {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if g := k.groups[log.Group()]; g != nil {
+		return g.tails[log]
+	}
+	return nil
 }
 
 // Wake implements host.Keeper.
@@ -173,7 +200,8 @@ func (k *keeper) Wake(a inbox.Address) {
 		}
 	case g.tails[id.Log()] == nil:
 	case id.Kind() == logs.KindSnapshot:
-		g.tails[id.Log()].wakeWatchers()
+		g.tails[id.Log()].snapshotDoubts.Add(1)
+		g.tails[id.Log()].wake()
 	default:
 		g.tails[id].wake()
 	}
@@ -203,12 +231,15 @@ func (k *keeper) WakeAll() {
 	k.asked.Sweep(time.Now())
 	k.cramped.Sweep(time.Now())
 	k.splits.Sweep(time.Now())
+	var tails []*tail
 	for _, g := range k.groups {
+		g.reload()
 		for _, t := range g.tails {
 			t.snapshotDoubts.Add(1)
+			tails = append(tails, t)
 		}
-		g.wake()
 	}
+	k.refresher.addRoutine(tails)
 }
 
 // AnnouncementsLost implements host.Keeper.

@@ -56,10 +56,13 @@ func (m *turnMemory) awaitPage() (err error) {
 // beginLoad must be called before entries are read from the store.
 func (m *turnMemory) beginLoad() (err error) {
 	if s := m.read.session; m.load.Size() == 0 {
-		m.load, err = s.keeper.Loads.Hold(s.conn.Context(), s.conn.Source(), nil, max(s.maxEntry, pageBytes))
+		m.load, err = s.keeper.Loads.Hold(s.conn.Context(), s.conn.Source(), nil, s.loadBytes())
 	}
 	return err
 }
+
+// loadBytes returns the most memory that one page can take.
+func (s *Session) loadBytes() int { return max(s.maxEntry, pageBytes) }
 
 func (m *turnMemory) endLoad() { m.load.Release() }
 

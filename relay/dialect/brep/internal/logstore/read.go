@@ -14,16 +14,17 @@ type read struct {
 	session        *Session
 	id             [16]byte
 	tail           *tail
-	previous, next *read // among the reads of the tail; guarded by keeper.mu
+	previous, next *read // among the reads of the tail; guarded by tail.mu
 	charge         readCharge
-	state          readState // guarded by Session.mu
+	state          turnState // guarded by Session.mu
 	mode           logs.Mode
 
-	// These belong to the goroutine that gives the read its turn.
+	// These belong to the goroutine that gives the read its turn. While it is idle, Session.mu guards them.
 	live     bool // it has reached the end of the log, and uses the tail
 	reported bool // the last reply said that it had caught up
 	after    logs.Anchor
 	credit   int
+	roster   [16]byte // the id of the one that has admitted its last turn
 	snapshot [16]byte // the id of the last snapshot that it has sent or reported
 	awaited  *pageKey // the page for which its last turn had no memory, or nil
 }
@@ -218,6 +219,7 @@ func (r *read) replyWith(m *turnMemory, p page, loadErr error) (page, *logs.Repl
 	if reply.Roster == [16]byte{} {
 		return page{}, nil, errNotMember
 	}
+	r.roster = reply.Roster
 	if p.atEnd {
 		reply.Flags = logs.CaughtUp
 	}
@@ -226,17 +228,21 @@ func (r *read) replyWith(m *turnMemory, p page, loadErr error) (page, *logs.Repl
 
 // nextPage returns the next reply to a read of a log, or nil if there is nothing to say or no memory for it.
 func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
-	s, g, log, ctx := r.session, r.tail.group, r.tail.log, r.session.conn.Context()
+	s, t, ctx := r.session, r.tail, r.session.conn.Context()
 	if reply, err := r.snapshotChange(m); reply != nil || err != nil {
 		return reply, err
 	}
 	var p page
 	var err error
-	fromStore := true
+	cached, wakes := false, t.wakes.Load()
 	if r.live {
-		p, fromStore, err = r.tail.pageAfter(ctx, m, r.after, r.credit)
-	} else {
-		p, err = g.pageAfter(ctx, m, log, r.after, r.credit)
+		p, cached = t.pageAfter(r.after, r.credit)
+	}
+	if !cached {
+		err = m.beginLoad()
+	}
+	if !cached && err == nil {
+		p, err = t.load(ctx, r.after, r.credit)
 	}
 	p, reply, err := r.replyWith(m, p, err)
 	if reply == nil {
@@ -247,14 +253,15 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	if r.mode == logs.Watch && p.isSnapshot() {
 		r.snapshot = snapshotHash(p.entries[0].Frame)
 	}
-	if p.atEnd {
-		if _, write := s.conn.Permissions(); write && fromStore && log.Kind() == logs.KindDocument && r.tail.wantsSnapshot(ctx, m) {
-			reply.Flags |= logs.SnapshotWanted
-		}
+	if p.atEnd && !cached {
+		t.place(p.next, wakes)
+	}
+	if p.atEnd && r.isAskedForSnapshot(m, cached) {
+		reply.Flags |= logs.SnapshotWanted
 	}
 	if r.credit <= 0 {
 		reply.Flags |= logs.Last
-	} else if !p.atEnd || p.stale {
+	} else if !p.atEnd && len(p.entries) > 0 { // otherwise the tail will schedule it
 		s.schedule(r)
 	}
 	if len(p.entries) == 0 && (reply.Flags == 0 || reply.Flags == logs.CaughtUp && r.reported) {
@@ -262,7 +269,7 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	}
 	r.reported = p.atEnd
 	if isStart {
-		reply.Flags |= g.outlivedFlag(log)
+		reply.Flags |= t.group.outlivedFlag(t.log)
 	}
 	return reply, nil
 }

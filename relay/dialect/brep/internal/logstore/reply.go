@@ -21,12 +21,7 @@ func (s *Session) sendPage(id [16]byte, r *logs.Reply, m *turnMemory) {
 		s.encode(id, r, s.conn.SendPage)
 		return
 	}
-	body := m.page.Bytes(func() []byte {
-		if len(r.Entries) == 1 {
-			return r.Entries[0].Frame
-		}
-		return logs.AppendBody(make([]byte, 0, m.page.Size()), r.Entries)
-	})
+	body := m.page.Bytes(func() []byte { return logs.Body(r.Entries) })
 	f := frame.Brep{Type: frame.TypeLogReply, ID: id, Sender: s.relay, Payload: r.AppendPrefix(nil)}
 	prefix := f.Append(make([]byte, 0, f.Size()))
 	const lengthOffset = frame.BrepIDOffset - 4

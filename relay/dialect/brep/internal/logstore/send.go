@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
 
 // A lane is a queue of reads that may have something to send. It has a goroutine while it is not empty.
@@ -13,26 +14,68 @@ type lane struct {
 	running bool
 }
 
-// A readState says whether a read is in a lane.
-type readState uint8
+// A turnState says whether a read or a tail is waiting for a goroutine, or has one.
+type turnState uint8
 
 const (
-	idle readState = iota
+	idle turnState = iota
 	queued
-	sending
-	sendingAgain // it has been scheduled during its turn
+	running
+	runningAgain // another turn has been requested during this one
 )
+
+// request asks for a turn, and reports whether the caller must queue it.
+func (s *turnState) request() bool {
+	switch *s {
+	case idle:
+		*s = queued
+		return true
+	case running:
+		*s = runningAgain
+	}
+	return false
+}
+
+// finish ends a turn, and reports whether another one has been requested meanwhile.
+func (s *turnState) finish() (again bool) {
+	again = *s == runningAgain
+	*s = idle
+	return again
+}
+
+// sendNow sends a read what its tail has for it, unless that takes a turn because something has to be checked or waited
+// for. It reports whether the read then has everything. The caller holds the tail's lock, and f does the write.
+func (r *read) sendNow(roster [16]byte, f *sendq.Flusher) bool {
+	s := r.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reads[r.id] != r || r.state != idle || !r.live || r.roster != roster {
+		return false
+	}
+	if mayRead, _ := s.conn.Permissions(); !mayRead {
+		return false
+	}
+	p, ok := r.tail.cached(r.after, r.credit)
+	if !ok || !p.atEnd || p.bytes >= r.credit || logs.BodySize(p.entries) > sendq.SmallPageBytes {
+		return false
+	}
+	if len(p.entries) == 0 {
+		return r.reported
+	}
+	reply := logs.Reply{Flags: logs.CaughtUp, Roster: roster, Entries: p.entries}
+	s.encode(r.id, &reply, func(b []byte) { ok = s.conn.TrySendPage(b, f) })
+	if ok {
+		r.after, r.credit, r.reported = p.next, r.credit-p.bytes, true
+	}
+	return ok
+}
 
 // schedule gives a read a turn, unless it has ended.
 func (s *Session) schedule(r *read) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.reads[r.id] != r:
-	case r.state == idle:
+	if s.reads[r.id] == r && r.state.request() {
 		s.enqueue(&s.due, r)
-	case r.state == sending:
-		r.state = sendingAgain
 	}
 }
 
@@ -58,14 +101,12 @@ func (s *Session) next(l *lane, last *read) (r *read) {
 	case last == nil || s.reads[last.id] != last:
 	case last.awaited != nil:
 		s.enqueue(&s.waiting, last)
-	case last.state == sendingAgain:
+	case last.state.finish():
 		s.enqueue(&s.due, last)
-	default:
-		last.state = idle
 	}
 	if l.running = len(l.reads) > 0; l.running {
 		r = l.reads[0]
-		r.state, l.reads = sending, slices.Delete(l.reads, 0, 1)
+		r.state, l.reads = running, slices.Delete(l.reads, 0, 1)
 	}
 	return r
 }

@@ -40,13 +40,11 @@ func parseSnapshot(e *inbox.Entry) snapshot {
 	return snapshot{logs.Entry{Seq: e.Seq, Frame: e.Data}, h.Anchor}
 }
 
-// pageAfter is store.pageAfter with snapshots. The group's next roster is at least as new as the page.
-func (g *group) pageAfter(ctx context.Context, m *turnMemory, id logs.ID, after logs.Anchor, credit int) (page, error) {
-	if err := m.beginLoad(); err != nil {
-		return page{}, err
-	}
-	defer g.doubt()
-	store, fromStart := g.keeper.store, after == logs.Anchor{}
+// load is store.pageAfter with snapshots. The caller holds memory of keeper.Loads. The group's next roster is at least as
+// new as the page.
+func (t *tail) load(ctx context.Context, after logs.Anchor, credit int) (page, error) {
+	defer t.group.doubt()
+	store, id, fromStart := t.group.keeper.store, t.log, after == logs.Anchor{}
 	p, err := store.pageAfter(ctx, id, after, credit)
 	gone := errors.Is(err, errAnchorGone)
 	if id.Kind() != logs.KindDocument || !gone && (err != nil || !fromStart) {
@@ -62,7 +60,7 @@ func (g *group) pageAfter(ctx context.Context, m *turnMemory, id logs.ID, after 
 		}
 	}
 	// The snapshot is read last, because entries are deleted only after it has been stored.
-	switch s, err := m.read.tail.loadSnapshot(ctx, false); {
+	switch s, err := t.loadSnapshot(ctx, false); {
 	case err != nil:
 		return page{}, err
 	case gone && s.anchor != after:
@@ -136,6 +134,16 @@ func (s store) holdsBefore(ctx context.Context, id logs.ID, end uint64, size int
 		size -= int64(len(e.Data))
 	}
 	return size <= 0, nil
+}
+
+// isAskedForSnapshot is wantsSnapshot for a read that has caught up. Of those that are served by the tail, only the
+// first that may write checks.
+func (r *read) isAskedForSnapshot(m *turnMemory, cached bool) bool {
+	t, conn := r.tail, r.session.conn
+	if _, mayWrite := conn.Permissions(); !mayWrite || t.log.Kind() != logs.KindDocument {
+		return false
+	}
+	return (t.unchecked.Swap(false) || !cached) && t.wantsSnapshot(conn.Context(), m)
 }
 
 // wantsSnapshot reports whether the caller must ask its reader for a snapshot.

@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -119,7 +120,6 @@ type page struct {
 	bytes   int
 	next    logs.Anchor // after which to continue
 	atEnd   bool        // the log had no later entry
-	stale   bool        // it may have one by now
 
 	backwards bool // it is for the mode logs.Before: atEnd says that there is no earlier entry, and next and bytes are unused
 }
@@ -128,16 +128,22 @@ func (p *page) isSnapshot() bool {
 	return len(p.entries) > 0 && frame.Type(p.entries[0].Frame[frame.BrepTypeOffset]) == frame.TypeSnapshot
 }
 
-// add appends an entry, unless the page is full or has used up the credit.
+// hasRoom reports whether the page is neither too full for an entry nor has used up the credit.
+func (p *page) hasRoom(e logs.Entry, credit int) bool {
+	return len(p.entries) == 0 || p.bytes < credit && p.bytes+len(e.Frame) <= pageBytes
+}
+
+// add appends an entry if there is room for it.
 func (p *page) add(e logs.Entry, credit int) bool {
-	if len(p.entries) > 0 && (p.bytes >= credit || p.bytes+len(e.Frame) > pageBytes) {
+	if !p.hasRoom(e, credit) {
 		return false
 	}
 	p.entries, p.bytes, p.next = append(p.entries, e), p.bytes+len(e.Frame), anchorOf(e)
 	return true
 }
 
-// A pager is a store that reads an anchor and the entries after it at one moment, as that of cluster/postgres does.
+// A pager is a store that reads an anchor and the entries after it at one moment, as those on disk and in PostgreSQL do.
+// It may leave a page to Entries by returning errors.ErrUnsupported.
 type pager interface {
 	Page(ctx context.Context, to inbox.Address, after uint64, maxBytes int) (anchor *inbox.Entry, entries []*inbox.Entry, more bool, err error)
 }
@@ -150,6 +156,9 @@ func (s store) pageAfter(ctx context.Context, id logs.ID, after logs.Anchor, cre
 		return s.scanPage(ctx, id, after, credit)
 	}
 	anchor, entries, more, err := pager.Page(ctx, addressOf(id), after.Seq, min(max(credit, 1), pageBytes))
+	if errors.Is(err, errors.ErrUnsupported) {
+		return s.scanPage(ctx, id, after, credit)
+	}
 	if err != nil {
 		return page{}, err
 	}

@@ -42,16 +42,6 @@ func (r *read) snapshotChange(m *turnMemory) (*logs.Reply, error) {
 	return reply, nil
 }
 
-// wakeWatchers has the reads in the mode logs.Watch check the snapshot. The caller holds keeper.mu.
-func (t *tail) wakeWatchers() {
-	t.snapshotDoubts.Add(1)
-	for r := t.reads; r != nil; r = r.next {
-		if r.mode == logs.Watch {
-			r.session.schedule(r)
-		}
-	}
-}
-
 // snapshotID returns the id of the current snapshot, or zero. Concurrent callers share one load.
 func (t *tail) snapshotID(ctx context.Context, m *turnMemory) (id [16]byte, err error) {
 	doubts := t.snapshotDoubts.Load()
@@ -60,10 +50,10 @@ func (t *tail) snapshotID(ctx context.Context, m *turnMemory) (id [16]byte, err 
 		return v == nil || v.doubts < doubts
 	}
 	if isStale() {
-		if err := t.filling.acquire(ctx); err != nil { // so that only one caller takes memory for the load
+		if err := t.checking.acquire(ctx); err != nil { // so that only one caller takes memory for the load
 			return id, err
 		}
-		defer t.filling.release()
+		defer t.checking.release()
 		if isStale() {
 			if err := m.beginLoad(); err != nil {
 				return id, err
