@@ -139,6 +139,7 @@ func TestRoutineChecksOfOtherLogsDoNotDelayAnEntry(t *testing.T) {
 		for n := range 1000 {
 			log := logID(logs.KindFeed, byte(n))
 			log[18] = byte(1 + n>>8)
+			owner.add(log, "a")
 			member.catchUp(member.follow(log, logs.Anchor{}))
 		}
 		const delay = 100 * time.Millisecond
@@ -152,7 +153,7 @@ func TestRoutineChecksOfOtherLogsDoNotDelayAnEntry(t *testing.T) {
 		start = time.Now()
 		owner.add(feed, strings.Repeat("x", 20_000)) // which has to be read from the store
 		require.Len(t, member.catchUp(read), 1)
-		require.Less(t, time.Since(start), 15*delay)
+		require.Less(t, time.Since(start), 8*delay, "it needs a few queries of its own")
 	})
 }
 
@@ -188,6 +189,7 @@ func (r *simulatedReader) take(credit uint32) {
 		r.read = r.readFrame(q)
 		r.send(r.read)
 	}
+	defer time.AfterFunc(time.Minute, func() { _ = r.Close() }).Stop() // a lost entry must fail the test
 	reply := r.reply(r.read)
 	require.Zero(r.t, reply.Code, reply.Reason)
 	r.got = append(r.got, reply.Entries...)

@@ -137,7 +137,7 @@ func (k *keeper) follow(r *read, log logs.ID) {
 		g.tails = make(map[logs.ID]*tail)
 	}
 	if g.tails[log] == nil {
-		g.tails[log] = newTail(g, log, r.session.loadBytes())
+		g.tails[log] = newTail(g, log)
 	}
 	r.tail = g.tails[log]
 	r.tail.users++

@@ -6,8 +6,10 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
 
-// maxRefreshes is how many tails are refreshed at once. A database answers their queries in batches.
-const maxRefreshes = 64
+const (
+	maxRefreshes        = 64 // tails at once; a database answers their queries in batches
+	maxRoutineRefreshes = 8  // so that they leave processors and memory for loads to new entries
+)
 
 // A refresher calls tail.refresh, for each tail on one goroutine at a time. It has goroutines only while tails are
 // waiting, and each tail waits at most once in each queue. It is safe for concurrent use.
@@ -34,7 +36,7 @@ func (q *refresher) addRoutine(tails []*tail) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.routine = tails
-	for range min(len(tails), maxRefreshes) {
+	for range min(len(tails), maxRoutineRefreshes-q.workers) {
 		q.startWorker()
 	}
 }
@@ -72,13 +74,13 @@ func (q *refresher) next(last *tail) *tail {
 	if last != nil && last.state.finish() {
 		q.enqueue(last)
 	}
-	for len(q.woken) == 0 && len(q.routine) > 0 {
+	for len(q.woken) == 0 && len(q.routine) > 0 && q.workers <= maxRoutineRefreshes {
 		q.routine[0].wakes.Add(1)
 		q.enqueue(q.routine[0])
-		q.routine = q.routine[1:]
+		q.routine[0], q.routine = nil, q.routine[1:]
 	}
 	if len(q.woken) == 0 {
-		q.woken, q.routine = nil, nil
+		q.woken = nil
 		q.workers--
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,12 +19,11 @@ const idleTime = 10 * time.Second
 // A tail passes the new entries of a log to all its reads. It gets them from the appender, or else from the store, and
 // keeps them only for the reads that cannot take them at once. It is safe for concurrent use.
 type tail struct {
-	group     *group
-	log       logs.ID
-	loadBytes int       // see Session.loadBytes
-	users     int       // guarded by keeper.mu
-	state     turnState // guarded by refresher.mu
-	share     cacheShare
+	group *group
+	log   logs.ID
+	users int       // guarded by keeper.mu
+	state turnState // guarded by refresher.mu
+	share cacheShare
 
 	wakes    atomic.Uint64 // counts the events after which the store may have more
 	outdated atomic.Bool   // entries may have been replaced since they were read
@@ -51,8 +49,8 @@ type tail struct {
 	grown   time.Time // when that was
 }
 
-func newTail(g *group, log logs.ID, loadBytes int) *tail {
-	return &tail{group: g, log: log, loadBytes: loadBytes, checking: newLock()}
+func newTail(g *group, log logs.ID) *tail {
+	return &tail{group: g, log: log, checking: newLock()}
 }
 
 func (t *tail) add(r *read) {
@@ -138,8 +136,8 @@ func (t *tail) refresh(f *sendq.Flusher) {
 	ctx, cancel := context.WithCancel(k.Context)
 	defer cancel()
 	wakes := t.wakes.Load()
-	end, isBehind := t.beginRefresh(cancel)
-	if !isBehind {
+	end, reader := t.beginRefresh(cancel)
+	if reader == nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.deliver(t.group.known(), f)
@@ -147,7 +145,7 @@ func (t *tail) refresh(f *sendq.Flusher) {
 	}
 
 	var p page
-	load, err := k.Loads.Hold(ctx, netip.Prefix{}, nil, t.loadBytes)
+	load, err := k.Loads.Hold(ctx, reader.conn.Source(), nil, reader.loadBytes())
 	defer load.Release()
 	if err == nil {
 		p, err = t.load(ctx, end, math.MaxInt)
@@ -169,19 +167,19 @@ func (t *tail) refresh(f *sendq.Flusher) {
 	t.deliver(roster, f)
 }
 
-// beginRefresh returns the tail's last entry, and whether the store may have more after that. If so, nobody else
-// adds an entry until the refresh has ended.
-func (t *tail) beginRefresh(cancel func()) (end logs.Anchor, isBehind bool) {
+// beginRefresh returns the tail's last entry, and the session whose source is charged for loading what follows. That is
+// nil if the store has nothing more. Otherwise nobody else adds an entry until the refresh has ended.
+func (t *tail) beginRefresh(cancel func()) (end logs.Anchor, reader *Session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.outdated.Swap(false) {
 		t.reset(t.end())
 	}
-	isBehind = t.count > 0 && t.placed && !t.isComplete()
-	if isBehind {
-		t.cancel = cancel
+	if t.reads == nil || !t.placed || t.isComplete() {
+		return t.end(), nil
 	}
-	return t.end(), isBehind
+	t.cancel = cancel
+	return t.end(), t.reads.session
 }
 
 // pageAfter returns the page after an anchor, if the tail has that anchor.
