@@ -39,10 +39,9 @@ func TestEveryRow(t *testing.T) {
 	require.NoError(t, err)
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
 	s.shareSize, s.shareFiles, s.shareText = 1<<20, 20, 300_000
-	s.release = "" // building it would take longer than all rows
 	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
 	s.groupMembers, s.groups, s.deviceGroups = 4, 4, 4
-	s.invitations = 4
+	s.invitations, s.chats = 4, 2
 	s.crowd, s.postSize, s.chatMessages, s.silence = 5, 140_000, 5, 0
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder

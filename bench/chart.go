@@ -31,14 +31,14 @@ func (r *report) chart() string {
 		switch t {
 		case memoryTable:
 			title += " (NATS ÷ sotto)"
-		case routingTable:
+		case routingTable, logTable:
 			title += " (for latency, NATS ÷ sotto)"
 		}
 		y += rowHeight + 6
 		fmt.Fprintf(&bars, `<text x="16" y="%d" font-weight="bold" fill="#111">%s</text>`+"\n", y-6, title)
 		for _, row := range rows {
 			advantage := row.ratio(value)
-			if t == memoryTable || row.unit == latencyUnit {
+			if t == memoryTable || row.unit == latencyUnit || row.unit == delayUnit {
 				advantage = 1 / advantage
 			}
 			drawBar(&bars, y, row.name, advantage)

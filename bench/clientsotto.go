@@ -108,6 +108,7 @@ func (o sottoClients) connect(t *trial, id *crypto.Identity) (*client.Client, er
 	if err != nil {
 		return nil, err
 	}
+	context.AfterFunc(t.ctx, func() { c.Close() }) // at once, or thousands of clients would keep reconnecting
 	t.cleanup(func() { c.Close() })
 	if o.secondary || o.noExtraCard {
 		return c, nil

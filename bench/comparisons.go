@@ -29,6 +29,7 @@ var (
 	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
+	chatTable    = &table{"chats", "More groups, and a cluster", "server", "1,000 groups"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
 	pageTable    = &table{"pages", "Reading a feed from its end", "", "baseline"}
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
@@ -41,11 +42,15 @@ var (
 
 	tables = []*table{
 		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
-		routingTable, memoryTable, logTable, logCostTable, pageTable, peakTable, groupTable, deviceTable, ntfyTable, privateTable,
+		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
+		deviceTable, ntfyTable, privateTable,
 	}
 )
 
-const latencyUnit = "µs, lower is better"
+const (
+	latencyUnit = "µs, lower is better"
+	delayUnit   = "ms, lower is better"
+)
 
 // A measurement starts a server, puts load on it and returns what it has observed.
 type measurement func(*trial) (sample, error)
@@ -119,12 +124,6 @@ var comparisons = []comparison{
 	}},
 	{shareTable, "%", nil, []row{
 		{"size of that text log after gzip -1", gzippedPercent},
-	}},
-	{shareTable, "MB/s", released(shareLargeFile), []row{
-		{"share, 1 GiB, against " + release, shareLargeFile},
-	}},
-	{shareTable, "files/s", released(shareSmallFiles), []row{
-		{"share, 10,000 small files, against " + release, shareSmallFiles},
 	}},
 
 	{fileTable, "MB/s", shareLargeFile, []row{
@@ -234,12 +233,26 @@ var comparisons = []comparison{
 
 	{logTable, "entries/s", appends(openStream("always")), []row{
 		{"log, 64 writers", appends(openLog)},
+		{"log, 64 writers, minimal clients", appends(openRawLog)},
 	}},
-	{logTable, "items/s", catchUp(openStream("2m"), 1, 4), []row{
-		{"log, catching up in batches", catchUp(openLog, 100, 0.04)},
+	{logTable, "items/s", catchUp(openStream("2m"), 100, 0.4), []row{
+		{"log, catching up in batches", catchUp(openLog, 100, 0.4)},
+		{"log, catching up in batches, minimal clients", catchUp(openRawLog, 100, 0.4)},
 	}},
-	{logTable, "items/s", catchUp(openStream("2m"), 100, 0.04), []row{
-		{"log, catching up, both in batches", catchUp(openLog, 100, 0.04)},
+	{logTable, "posts/s", chatRate(openStreamChats, 1), []row{
+		{"chat, 1,000 groups", chatRate(openClientChats, 1)},
+		{"chat, 1,000 groups, minimal clients", chatRate(openRawChats, 1)},
+	}},
+	{logTable, delayUnit, chatDelay(openStreamChats), []row{
+		{"chat, 99th percentile", chatDelay(openClientChats)},
+		{"chat, 99th percentile, minimal clients", chatDelay(openRawChats)},
+	}},
+
+	{chatTable, "posts/s", chatRate(openRawChats, 1), []row{
+		{"chat, 10,000 groups", chatRate(openRawChats, 10)},
+	}},
+	{chatTable, "posts/s", chatRate(openClusterChats, 1), []row{
+		{"chat, 10,000 groups, cluster", chatRate(openClusterChats, 10)},
 	}},
 
 	{logCostTable, "items/s", verification, []row{

@@ -9,7 +9,12 @@ import (
 	"sync/atomic"
 )
 
-const logWindow = 16 // entries that have not reached all live readers
+const (
+	logWindow = 16 // entries that have not reached all live readers
+
+	// logTime multiplies the setting duration, so that a measurement includes the stores' background work.
+	logTime = 8
+)
 
 // A store is one log on a server.
 type store interface {
@@ -102,7 +107,7 @@ func appends(open storeOpener) measurement {
 		if err != nil {
 			return sample{}, err
 		}
-		s := t.steadyRate(1)
+		s := t.steadyRateFor(logTime*t.duration, 1)
 		read, err := l.readBack()
 		if err == nil {
 			read()
@@ -129,7 +134,10 @@ func withBacklog(open storeOpener, items int, multiple float64, measure func(*tr
 
 // catchUp measures the items that a client reads from the start of a log.
 func catchUp(open storeOpener, items int, multiple float64) measurement {
-	return withBacklog(open, items, multiple, (*trial).observe)
+	return withBacklog(open, items, multiple, func(t *trial, read func() float64) sample {
+		t.awaitIdleServer()
+		return t.observe(read)
+	})
 }
 
 // readingMemory measures by how many KiB the relay's memory grows while a client reads a log. It takes the
@@ -203,6 +211,6 @@ func liveReaders(useLog bool) measurement {
 		}
 		out := newMessage(messageSize, 0)
 		f.start(1, 1, func(n, _ int64) error { return send(out.numbered(n)) })
-		return t.steadyRate(1), nil
+		return t.steadyRateFor(logTime*t.duration, 1), nil
 	}
 }

@@ -27,6 +27,11 @@ type sottoGroup struct {
 	t *trial
 }
 
+// startLogRelay starts a relay whose logs hold all that a trial writes. The flags select its store.
+func startLogRelay(t *trial, flags ...string) error {
+	return startSotto(t, "ws", "", append(flags, "--limits", "off", "--limit", "log-entries=10000000", "--limit", "log-bytes=4GB")...)
+}
+
 // startGroup starts a relay, and makes a group of the first n users.
 func startGroup(t *trial, n int) (*sottoGroup, error) {
 	return startGroupWith(t, n, []string{"--data", "data"})
@@ -34,7 +39,7 @@ func startGroup(t *trial, n int) (*sottoGroup, error) {
 
 // startGroupWith is startGroup for the store that the flags select.
 func startGroupWith(t *trial, n int, flags []string) (g *sottoGroup, err error) {
-	if err := startSotto(t, "ws", "", append(flags, "--limits", "off", "--limit", "log-entries=10000000", "--limit", "log-bytes=4GB")...); err != nil {
+	if err := startLogRelay(t, flags...); err != nil {
 		return nil, err
 	}
 	g = &sottoGroup{t: t}
@@ -90,14 +95,18 @@ func (g *sottoGroup) publish(b []byte) error {
 	return err
 }
 
-// followLog passes the log's items to received. It returns when the reader has caught up.
 func (g *sottoGroup) followLog(m member, received func([]byte)) error {
-	ready, caughtUp := context.WithCancel(g.t.ctx)
+	return followLog(g.t, m.log, received)
+}
+
+// followLog passes a log's items to received. It returns when the reader has caught up.
+func followLog(t *trial, log *history.Log, received func([]byte)) error {
+	ready, caughtUp := context.WithCancel(t.ctx)
 	go func() {
 		defer caughtUp()
-		for e, err := range m.log.Read(g.t.ctx, history.Cursor{}) {
+		for e, err := range log.Read(t.ctx, history.Cursor{}) {
 			if err != nil {
-				g.t.fail(err)
+				t.fail(err)
 				return
 			}
 			caughtUp() // the log is empty at first
@@ -107,7 +116,7 @@ func (g *sottoGroup) followLog(m member, received func([]byte)) error {
 		}
 	}()
 	<-ready.Done()
-	return context.Cause(g.t.ctx)
+	return context.Cause(t.ctx)
 }
 
 func (g *sottoGroup) followTopic(m member, received func([]byte)) error {
@@ -133,10 +142,14 @@ type natsStream struct {
 	stream jetstream.Stream
 }
 
+func jetStreamConfig(syncInterval string) string {
+	return `jetstream { store_dir: "data", sync_interval: "` + syncInterval + `" }`
+}
+
 // openStream returns an opener for a server with the given sync_interval.
 func openStream(syncInterval string) storeOpener {
 	return func(t *trial) (store, error) {
-		p, err := connectNATS(t, `jetstream { store_dir: "data", sync_interval: "`+syncInterval+`" }`)
+		p, err := connectNATS(t, jetStreamConfig(syncInterval))
 		if err != nil {
 			return nil, err
 		}

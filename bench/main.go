@@ -6,8 +6,9 @@
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
 // libraries, those named share* measure sotto share, direct.go measures direct paths, groups.go measures
-// the traffic of a group's members, those named log* measure the logs of groups, history.go measures
-// a relay that stores many entries, and readers.go one that has little memory and many readers.
+// the traffic of a group's members, those named log* measure the logs of groups, those named chat* measure
+// posts to many groups, history.go measures a relay that stores many entries, and readers.go one that has little
+// memory and many readers.
 package main
 
 import (
@@ -44,10 +45,9 @@ type settings struct {
 	settle   time.Duration // how long connections are idle before their memory is measured
 	fileSize int
 
-	shareSize  int    // of the large file of sotto share
-	shareFiles int    // in its folder of small files
-	shareText  int    // the size of its text log
-	release    string // the commit with which it is compared; empty for the working tree
+	shareSize  int // of the large file of sotto share
+	shareFiles int // in its folder of small files
+	shareText  int // the size of its text log
 
 	chatMessages int // whose delays are measured beside uploads
 
@@ -56,6 +56,7 @@ type settings struct {
 	logEntries  int // in the longest log that is read
 	logWriters  int
 	liveReaders int
+	chats       int // groups whose members each have a connection of their own
 
 	historyEntries int // in all logs of the larger store
 
@@ -88,8 +89,8 @@ func parseFlags(args []string) (*settings, error) {
 	s := &settings{warmUp: 300 * time.Millisecond, settle: 1500 * time.Millisecond, fileSize: 48 << 20, shareSize: 1 << 30, shareFiles: 10_000,
 		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000,
 		groupMembers: 250, groups: 500, deviceGroups: 100,
-		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, release: release, chatMessages: 500, silence: 2 * time.Minute,
-		invitations: 512}
+		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, chatMessages: 500, silence: 2 * time.Minute,
+		invitations: 512, chats: 1000}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

@@ -26,14 +26,20 @@ func inMemory(*trial) ([]string, error) { return nil, nil }
 func onDisk(*trial) ([]string, error)   { return []string{"--data", "data"}, nil }
 
 func inPostgres(t *trial) ([]string, error) {
-	server, stop, err := pgtest.Launch(nil)
+	_, flags, err := startPostgres(t, nil)
+	return flags, err
+}
+
+// startPostgres returns a database, and the flags of a node that uses it.
+func startPostgres(t *trial, o *pgtest.Options) (*pgtest.Server, []string, error) {
+	server, stop, err := pgtest.Launch(o)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	t.cleanup(stop)
 	key := filepath.Join(t.dir, "relay.key")
 	_, err = crypto.LoadOrCreateIdentity(key)
-	return []string{"--cluster", server.URL(), "--identity", key}, err
+	return server, []string{"--cluster", server.URL(), "--identity", key}, err
 }
 
 // withFeed returns a measurement that fills a feed with logEntries, or shortLog, and passes measure its group.

@@ -81,7 +81,7 @@ func (p *brepPeer) write(f *frame.Brep) {
 
 // splitBrep is the splitter of brep.
 func splitBrep(b []byte) (int, error) {
-	_, n, err := frame.NextBrep(b, maxReadBuffer)
+	_, n, err := frame.NextBrep(b, maxReplyBytes)
 	return n, err
 }
 

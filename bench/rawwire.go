@@ -28,6 +28,7 @@ var mask = bytes.Repeat([]byte{0x5b, 0xc1, 0x9e, 0x47}, 1024)
 type wire struct {
 	conn      net.Conn
 	websocket bool
+	maxBuffer int
 
 	out []byte // to be written by flush
 
@@ -39,16 +40,17 @@ type wire struct {
 }
 
 // dialWire connects to the trial's server, until the trial ends. The path applies to WebSocket only.
-func dialWire(t *trial, path string) (*wire, error) { return dialWireWith(t, new(net.Dialer), path) }
+func dialWire(t *trial, path string) (*wire, error) {
+	return t.server.dialWire(t, new(net.Dialer), path)
+}
 
-func dialWireWith(t *trial, dialer *net.Dialer, path string) (*wire, error) {
-	s := t.server
+func (s *server) dialWire(t *trial, dialer *net.Dialer, path string) (*wire, error) {
 	conn, err := dialer.DialContext(t.ctx, "tcp", s.address)
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(t.ctx, func() { conn.Close() })
-	w := &wire{conn: conn, buf: make([]byte, minReadBuffer)}
+	w := &wire{conn: conn, maxBuffer: maxReadBuffer, buf: make([]byte, minReadBuffer)}
 	if s.tls != nil {
 		w.conn = tls.Client(conn, s.tls)
 	}
@@ -150,7 +152,7 @@ func (w *wire) batch(split splitter, handle func([]byte) error) error {
 
 // read reads from the connection once, and adds the data to in. Earlier slices of in become invalid.
 func (w *wire) read() error {
-	if w.isFilled && len(w.buf) < maxReadBuffer {
+	if w.isFilled && len(w.buf) < w.maxBuffer {
 		w.buf = make([]byte, 2*len(w.buf))
 	}
 	kept := copy(w.buf, w.in)

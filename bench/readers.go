@@ -115,7 +115,7 @@ func loginFrom(t *trial, host byte, user int) (logPeer, error) {
 	if hasProc() {
 		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}
 	}
-	w, err := dialWireWith(t, &dialer, "")
+	w, err := t.server.dialWire(t, &dialer, "")
 	if err != nil {
 		return logPeer{}, err
 	}
@@ -128,33 +128,44 @@ func gatherCrowd(t *trial, n int) (owner logPeer, members []logPeer, feed logs.I
 	if owner, err = loginFrom(t, ownerHost, 0); err != nil {
 		return owner, nil, feed, err
 	}
-	r := roster.Roster{
-		Admins: roster.SignAdmins(t.users[0], crypto.GroupID{1}, 1, nil),
-		Serial: 1, Epoch: 1, Relay: owner.relay, KeyBlock: make([]byte, 4),
-	}
+	var listed []crypto.PublicKey
 	for i := range n {
 		p, err := loginFrom(t, crowdHost, 2+i)
 		if err != nil {
 			return owner, nil, feed, err
 		}
-		members, r.Members = append(members, p), append(r.Members, roster.Member{Key: p.key, Since: 1})
+		members, listed = append(members, p), append(listed, p.key)
 	}
-	signed, err := roster.Sign(t.users[0], r)
+	payload, feed, err := firstRoster(t.users[0], crypto.GroupID{1}, owner.relay, listed)
 	if err != nil {
 		return owner, nil, feed, err
 	}
-	feed = signed.Address().Roster()
+	return owner, members, feed, owner.call(frame.TypeRoster, payload)
+}
+
+// firstRoster returns the payload of a new group's ROSTER frame, which has no keys, and a feed of that group.
+func firstRoster(owner *crypto.Identity, id crypto.GroupID, relay crypto.PublicKey, keys []crypto.PublicKey) ([]byte, logs.ID, error) {
+	var members []roster.Member
+	for _, key := range keys {
+		members = append(members, roster.Member{Key: key, Since: 1})
+	}
+	signed, err := roster.Sign(owner, roster.Roster{
+		Admins: roster.SignAdmins(owner, id, 1, nil), Members: members,
+		Serial: 1, Epoch: 1, Relay: relay, KeyBlock: make([]byte, 4),
+	})
+	if err != nil {
+		return nil, logs.ID{}, err
+	}
+	feed := signed.Address().Roster()
 	feed[len(logs.Group{})] = byte(logs.KindFeed)
-	return owner, members, feed, owner.call(frame.TypeRoster, slices.Concat([]byte{0}, signed.Encoded, signed.KeyBlock))
+	return slices.Concat([]byte{0}, signed.Encoded, signed.KeyBlock), feed, nil
 }
 
 var errQuota = errors.New("quota")
 
 // call sends a frame, and waits for its first reply.
 func (p logPeer) call(typ frame.Type, payload []byte) error {
-	f := frame.Brep{Type: typ, Payload: payload}
-	_, _ = rand.Read(f.ID[:])
-	p.write(&f)
+	p.write(&frame.Brep{Type: typ, ID: randomID(), Payload: payload})
 	b, err := p.exchange(splitBrep)
 	for err == nil && frame.Type(b[frame.BrepTypeOffset]) == frame.TypePing {
 		b, err = p.next(splitBrep)

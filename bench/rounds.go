@@ -16,6 +16,7 @@ type rig struct {
 	*settings
 	programs string             // the directory of the servers' programs
 	users    []*crypto.Identity // by number; generated ahead, so that this is in no figure
+	chatPace float64            // posts a second; see chatDelay
 }
 
 // measureAll builds the servers and measures the comparisons. If one fails, the report has those before it.
@@ -25,11 +26,11 @@ func measureAll(ctx context.Context, s *settings, selected []comparison) (*repor
 		return nil, fmt.Errorf("cannot create a temporary directory; choose another place with -dir: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	g := &rig{settings: s, users: make([]*crypto.Identity, max(s.connections, mailRecipients+mailSenders))}
+	g := &rig{settings: s, users: make([]*crypto.Identity, max(s.connections, chatMembers*s.chats, mailRecipients+mailSenders))}
 	if g.programs, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
-	if err := checkDescriptors(max(s.connections, subscribers) + 100); err != nil {
+	if err := checkDescriptors(max(s.connections, chatMembers*s.chats, subscribers) + 100); err != nil {
 		return nil, err
 	}
 	log.Print("building sotto and nats-server")

@@ -122,7 +122,7 @@ func startNATS(t *trial, scheme, config string) error {
 // command returns a process that lives in the trial's directory, and is killed when the trial ends.
 func (t *trial) command(program string, args ...string) *exec.Cmd {
 	if !filepath.IsAbs(program) {
-		program = programPath(filepath.Join(t.programs, t.commit), program)
+		program = programPath(t.programs, program)
 	}
 	cmd := exec.CommandContext(t.ctx, program, args...)
 	cmd.Dir = t.dir

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -13,9 +12,6 @@ import (
 	"sync"
 	"time"
 )
-
-// release is the commit whose speed sotto share is to keep.
-const release = "a673ede"
 
 func (t *trial) smallFiles() source { return source{files: t.shareFiles, size: 1 << 10} }
 
@@ -66,22 +62,6 @@ func shareMemory(divisor int) measurement {
 		t.stopping.Store(true)
 		t.senders.Wait()
 		return sample{value: peak}, nil
-	}
-}
-
-// released returns a measurement that uses the program of the release, which its first trial builds.
-func released(measure measurement) measurement {
-	return func(t *trial) (sample, error) {
-		t.commit = t.release
-		if dir := filepath.Join(t.programs, t.commit); os.Mkdir(dir, 0o700) == nil {
-			const script = `git -C .. archive "$1" | tar -xf - -C "$2" && GOTMPDIR="$2" go build -C "$2" -buildvcs=false ./cmd/sotto`
-			t.timeout.Stop()
-			if out, err := exec.CommandContext(t.ctx, "sh", "-c", script, "sh", t.commit, dir).CombinedOutput(); err != nil {
-				return sample{}, fmt.Errorf("cannot build %s; use a Git clone with its history: %w\n%s", t.commit, err, out)
-			}
-			t.timeout.Reset(trialTimeout)
-		}
-		return measure(t)
 	}
 }
 

@@ -24,14 +24,16 @@ type trial struct {
 	dir     string
 	server  *server
 	env     []string // additional environment variables of its processes
-	commit  string   // whose sotto it runs; empty for the working tree
 
 	throttled bool         // the server's rate limits are the bound, once their bursts are used up
 	progress  atomic.Int64 // messages, or other units of work, that have arrived
 	stopping  atomic.Bool  // senders are to stop and wait for what is under way
 	senders   sync.WaitGroup
 
-	cleanups []func()
+	serverCPU func() time.Duration // so far; that of server, unless there are several processes
+
+	cleanupsMu sync.Mutex
+	cleanups   []func()
 }
 
 func (g *rig) runTrial(ctx context.Context, measure measurement) (sample, error) {
@@ -41,6 +43,7 @@ func (g *rig) runTrial(ctx context.Context, measure measurement) (sample, error)
 	}
 	defer os.RemoveAll(dir)
 	t := &trial{rig: g, dir: dir}
+	t.serverCPU = func() time.Duration { return cpuTime(t.server.pid) }
 	t.ctx, t.fail = context.WithCancelCause(ctx)
 	t.timeout = time.AfterFunc(g.duration+trialTimeout, func() { t.fail(errTimeout) })
 	defer t.timeout.Stop()
@@ -59,8 +62,12 @@ func (g *rig) runTrial(ctx context.Context, measure measurement) (sample, error)
 	return s, err
 }
 
-// cleanup registers f to run at the end of the trial. Only the trial's own goroutine may call it.
-func (t *trial) cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
+// cleanup registers f to run at the end of the trial.
+func (t *trial) cleanup(f func()) {
+	t.cleanupsMu.Lock()
+	defer t.cleanupsMu.Unlock()
+	t.cleanups = append(t.cleanups, f)
+}
 
 // check fails the trial if err is not nil.
 func (t *trial) check(err error) {
@@ -81,18 +88,21 @@ func (t *trial) sleep(d time.Duration) {
 
 // observe runs work, which returns how many units it has completed, and returns their rate and cost.
 func (t *trial) observe(work func() (units float64)) sample {
-	server, clients, start := cpuTime(t.server.pid), cpuTime(os.Getpid()), time.Now()
+	server, clients, start := t.serverCPU(), cpuTime(os.Getpid()), time.Now()
 	units := work()
 	return sample{
 		value:     units / time.Since(start).Seconds(),
-		serverCPU: float64((cpuTime(t.server.pid) - server).Microseconds()) / units,
+		serverCPU: float64((t.serverCPU() - server).Microseconds()) / units,
 		clientCPU: float64((cpuTime(os.Getpid()) - clients).Microseconds()) / units,
 	}
 }
 
 // steadyRate measures the progress of the running senders, in multiples of unit. It then stops
 // them, and returns when all that they have sent has arrived.
-func (t *trial) steadyRate(unit float64) sample {
+func (t *trial) steadyRate(unit float64) sample { return t.steadyRateFor(t.duration, unit) }
+
+// steadyRateFor is steadyRate for another length of time.
+func (t *trial) steadyRateFor(d time.Duration, unit float64) sample {
 	t.sleep(t.warmUp)
 	if t.throttled {
 		t.sleep(3 * t.warmUp)
@@ -100,13 +110,22 @@ func (t *trial) steadyRate(unit float64) sample {
 	s := t.observe(func() float64 {
 		before := t.progress.Load()
 		for t.progress.Load() == before && t.ctx.Err() == nil { // a very short time may see no progress
-			t.sleep(t.duration)
+			t.sleep(d)
 		}
 		return float64(t.progress.Load()-before) / unit
 	})
 	t.stopping.Store(true)
 	t.senders.Wait()
 	return s
+}
+
+// awaitIdleServer waits until the server has finished the work that an earlier load has left, such as compactions.
+func (t *trial) awaitIdleServer() {
+	for busy := true; busy && t.ctx.Err() == nil; {
+		before := t.serverCPU()
+		t.sleep(t.settle)
+		busy = t.serverCPU()-before > t.settle/20
+	}
 }
 
 // inParallel calls do for the numbers below n, 32 at a time, until the trial fails.

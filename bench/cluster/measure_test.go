@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"flag"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -64,15 +63,13 @@ func durableDatabase(b *testing.B) *pgtest.Server {
 
 // A target is a cluster or a single relay under load.
 type target struct {
-	name       string
-	nodes      []*servetest.Process
-	postmaster int // the database's process ID, or zero
+	name     string
+	nodes    []*servetest.Process
+	database *pgtest.Server // nil for a single relay
 }
 
 func clusterTarget(b *testing.B, name string, db *pgtest.Server, args ...string) *target {
-	pid, err := strconv.Atoi(db.SQL(b, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)`))
-	require.NoError(b, err)
-	return &target{name, servetest.StartCluster(b, servetest.Thrice(db.URL()), append(args, "--limits", "off")...), pid}
+	return &target{name, servetest.StartCluster(b, servetest.Thrice(db.URL()), append(args, "--limits", "off")...), db}
 }
 
 func singleTarget(b *testing.B) *target {
@@ -103,35 +100,26 @@ func (t *target) cpuTimes() map[string]time.Duration {
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &self)
 	times := map[string]time.Duration{"load": time.Duration(self.Utime.Nano() + self.Stime.Nano())}
 	for _, node := range t.nodes {
-		own, _ := cpuTime("/proc/" + strconv.Itoa(node.PID()))
-		times["relay"] += own
+		times["relay"] += cpuTime(node.PID())
 	}
-	if t.postmaster != 0 {
-		times["postgres"], _ = cpuTime("/proc/" + strconv.Itoa(t.postmaster))
-		dirs, _ := filepath.Glob("/proc/[0-9]*")
-		for _, dir := range dirs {
-			if own, parent := cpuTime(dir); parent == t.postmaster {
-				times["postgres"] += own
-			}
-		}
+	if t.database != nil {
+		times["postgres"] = t.database.CPUTime()
 	}
 	return times
 }
 
-// cpuTime returns the CPU time of a process and its ended children, and its parent's ID. Both are
-// zero if the process is gone.
-func cpuTime(dir string) (total time.Duration, parent int) {
-	stat, _ := os.ReadFile(dir + "/stat")
+// cpuTime returns the CPU time of a process, or zero if it is gone.
+func cpuTime(pid int) (total time.Duration) {
+	stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 15 {
-		return 0, 0
+	if len(fields) < 13 {
+		return 0
 	}
-	for _, field := range fields[11:15] { // utime, stime, cutime and cstime
+	for _, field := range fields[11:13] { // utime and stime
 		ticks, _ := strconv.Atoi(field)
 		total += time.Duration(ticks) * 10 * time.Millisecond
 	}
-	parent, _ = strconv.Atoi(fields[1])
-	return total, parent
+	return total
 }
 
 // metric returns the sum of a metric without labels over all nodes.
