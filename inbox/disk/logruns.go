@@ -20,50 +20,66 @@ func runOf(log logID, from inbox.Address, id inbox.ID) (r run, number uint32) {
 	return run{log: log, from: from, prefix: [12]byte(id[:])}, binary.BigEndian.Uint32(id[12:])
 }
 
-// runSlots makes a runCache take 2 MiB.
-const runSlots = 1 << 17
+// runBuckets makes a runCache take 2 MiB, for 131,072 runs.
+const runBuckets = 1 << 15
 
 var runSeed = maphash.MakeSeed()
 
 // A runCache knows for recent runs a number that none of their stored IDs exceeds. An entry with a greater number is
 // no repeat, so most puts need not read the disk. The committer owns it. The zero value is empty.
 type runCache struct {
-	slots []runSlot // by hash; a run displaces the one that has its slot
+	buckets [][4]cachedRun // by hash; in each, the latest first
 }
 
-type runSlot struct {
+type cachedRun struct {
 	hash    uint64
 	highest uint32
 }
 
-// slot returns the place of a run, and the hash that it has if the run is there.
-func (c *runCache) slot(r run) (slot *runSlot, hash uint64) {
-	if c.slots == nil {
-		c.slots = make([]runSlot, runSlots)
+func (c *runCache) bucketOf(r run) (bucket []cachedRun, hash uint64) {
+	if c.buckets == nil {
+		c.buckets = make([][4]cachedRun, runBuckets)
 	}
 	hash = maphash.Comparable(runSeed, r)
-	return &c.slots[hash%runSlots], hash
+	return c.buckets[hash%runBuckets][:], hash
+}
+
+// find returns nil if the cache lacks the run.
+func (c *runCache) find(r run) *cachedRun {
+	bucket, hash := c.bucketOf(r)
+	for i := range bucket {
+		if bucket[i].hash == hash {
+			return &bucket[i]
+		}
+	}
+	return nil
+}
+
+// insert adds a run that the cache lacks, in place of the oldest of its bucket.
+func (c *runCache) insert(r run, highest uint32) {
+	bucket, hash := c.bucketOf(r)
+	copy(bucket[1:], bucket)
+	bucket[0] = cachedRun{hash: hash, highest: highest}
 }
 
 // added must be called for each entry with an ID that is added to a log.
 func (c *runCache) added(r run, number uint32) {
-	slot, hash := c.slot(r)
-	if slot.hash == hash {
-		slot.highest = max(slot.highest, number)
+	if cached := c.find(r); cached != nil {
+		cached.highest = max(cached.highest, number)
 	}
 }
 
 // isNew reports whether an ID is greater than all others of its run. If not, the log may still lack it.
 func (ed *logEditor) isNew(from inbox.Address, id inbox.ID) bool {
+	runs := &ed.catalog.logs.runs
 	r, number := runOf(ed.id, from, id)
-	slot, hash := ed.catalog.logs.runs.slot(r)
-	if slot.hash == hash {
-		return number > slot.highest
+	if cached := runs.find(r); cached != nil {
+		return number > cached.highest
 	}
 	if ed.mayHaveFrom(r, number, id) {
 		return false
 	}
-	*slot = runSlot{hash: hash, highest: number}
+	runs.insert(r, number)
 	return true
 }
 

@@ -55,11 +55,11 @@ func TestRepeatsWithinRuns(t *testing.T) {
 	}
 }
 
-// forgetRuns is an op that has the effect of other runs taking all slots.
+// forgetRuns is an op that has the effect of other runs displacing all cached ones.
 type forgetRuns struct {
 	db   *DB
 	done *sync.WaitGroup
 }
 
-func (f forgetRuns) apply(*group) { clear(f.db.catalog.logs.runs.slots) }
+func (f forgetRuns) apply(*group) { clear(f.db.catalog.logs.runs.buckets) }
 func (f forgetRuns) finish(error) { f.done.Done() }

@@ -177,7 +177,8 @@ func (l *Log) Snapshot(ctx context.Context, at Cursor, state []byte) error {
 	return err
 }
 
-// Erase deletes the log's entries and snapshot at the relay. Only the group's owner may do that.
+// Erase deletes the log's entries and snapshot at the relay. Only the group's owner may do that. Readers go on,
+// and get an entry with Gap set.
 //
 // For a document, it then erases the two logs in which the SDK's Yjs provider keeps large updates. After an
 // error, call it again to erase the rest.

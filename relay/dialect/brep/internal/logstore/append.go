@@ -64,6 +64,7 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	// In a cluster, the tail reads the store, since it has to check the roster there anyway.
 	if !k.Clustered && len(e.Data) <= sendq.SmallPageBytes && k.tailOf(h.Log) != nil {
 		p.frame = bytes.Clone(e.Data)
+		p.cost += len(p.frame)
 	}
 	if f.Flags&logs.FlagQuiet == 0 {
 		p.notify = k.Appending(h.Log, s.key, f.ID, g.holdsDeviceLogs())

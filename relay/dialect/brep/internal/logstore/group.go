@@ -62,7 +62,7 @@ func (g *group) cost() int {
 	return (n + 1023) &^ 1023
 }
 
-// wake makes all readers check the roster. The caller holds keeper.mu.
+// wake makes all tails check the roster. The caller holds keeper.mu.
 func (g *group) wake() {
 	g.reload()
 	for _, t := range g.tails {

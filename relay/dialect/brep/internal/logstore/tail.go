@@ -50,7 +50,11 @@ type tail struct {
 }
 
 func newTail(g *group, log logs.ID) *tail {
-	return &tail{group: g, log: log, checking: newLock()}
+	t := &tail{group: g, log: log}
+	if log.Kind() == logs.KindDocument {
+		t.checking = newLock()
+	}
+	return t
 }
 
 func (t *tail) add(r *read) {
