@@ -60,14 +60,24 @@ type chatLoad struct {
 	turns atomic.Int64
 }
 
-// startChats returns a load for a multiple of the setting chats, after each member has posted once.
-func startChats(t *trial, open chatOpener, multiple int) (*chatLoad, error) {
-	t.timeout.Reset(time.Duration(multiple) * trialTimeout)
+// A chatSize is a number of groups, and that of the posts that precede the measurement, as multiples of the setting chats.
+type chatSize struct{ groups, posts int }
+
+var (
+	fewChats  = chatSize{groups: 1, posts: chatMembers} // each member has posted once
+	manyChats = chatSize{groups: 10, posts: 10 * chatMembers}
+
+	// fewBusyChats is the baseline of manyChats. Its store is as full, and so has as much to compact.
+	fewBusyChats = chatSize{groups: 1, posts: manyChats.posts}
+)
+
+func startChats(t *trial, open chatOpener, size chatSize) (*chatLoad, error) {
+	t.timeout.Reset(3 * trialTimeout) // a cluster needs minutes for the first posts
 	server, err := open(t)
 	if err != nil {
 		return nil, err
 	}
-	l := &chatLoad{t: t, chats: make([]*chat, multiple*t.chats)}
+	l := &chatLoad{t: t, chats: make([]*chat, size.groups*t.chats)}
 	want := newMessage(messageSize, 0)
 	t.inParallel(len(l.chats), func(group int) (err error) {
 		c := &chat{posts: int64(group), arrived: make(chan struct{}, 1)} // so that every group expects other posts
@@ -82,7 +92,7 @@ func startChats(t *trial, open chatOpener, multiple int) (*chatLoad, error) {
 		return err
 	})
 	rand.New(rand.NewPCG(1, 0)).Shuffle(len(l.chats), func(i, j int) { l.chats[i], l.chats[j] = l.chats[j], l.chats[i] })
-	t.inParallel(chatMembers*len(l.chats), func(int) error {
+	t.inParallel(size.posts*t.chats, func(int) error {
 		l.postNext()
 		return nil
 	})
@@ -118,10 +128,10 @@ func (l *chatLoad) postNext() []time.Duration {
 	}
 }
 
-// chatRate measures the highest rate of posts to a multiple of the setting chats.
-func chatRate(open chatOpener, multiple int) measurement {
+// chatRate measures the highest rate of posts.
+func chatRate(open chatOpener, size chatSize) measurement {
 	return func(t *trial) (sample, error) {
-		l, err := startChats(t, open, multiple)
+		l, err := startChats(t, open, size)
 		if err != nil {
 			return sample{}, err
 		}
@@ -145,7 +155,7 @@ func (l *chatLoad) highestRate() sample {
 // is half of the highest rate of the first server that is measured, which is the baseline.
 func chatDelay(open chatOpener) measurement {
 	return func(t *trial) (sample, error) {
-		l, err := startChats(t, open, 1)
+		l, err := startChats(t, open, fewChats)
 		if err != nil {
 			return sample{}, err
 		}

@@ -29,7 +29,7 @@ var (
 	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
-	chatTable    = &table{"chats", "More groups, and a cluster", "server", "1,000 groups"}
+	chatTable    = &table{"chats", "More groups, and a cluster", "server", "baseline"}
 	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
 	pageTable    = &table{"pages", "Reading a feed from its end", "", "baseline"}
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
@@ -239,20 +239,20 @@ var comparisons = []comparison{
 		{"log, catching up in batches", catchUp(openLog, 100, 0.4)},
 		{"log, catching up in batches, minimal clients", catchUp(openRawLog, 100, 0.4)},
 	}},
-	{logTable, "posts/s", chatRate(openStreamChats, 1), []row{
-		{"chat, 1,000 groups", chatRate(openClientChats, 1)},
-		{"chat, 1,000 groups, minimal clients", chatRate(openRawChats, 1)},
+	{logTable, "posts/s", chatRate(openStreamChats, fewChats), []row{
+		{"chat, 1,000 groups", chatRate(openClientChats, fewChats)},
+		{"chat, 1,000 groups, minimal clients", chatRate(openRawChats, fewChats)},
 	}},
 	{logTable, delayUnit, chatDelay(openStreamChats), []row{
 		{"chat, 99th percentile", chatDelay(openClientChats)},
 		{"chat, 99th percentile, minimal clients", chatDelay(openRawChats)},
 	}},
 
-	{chatTable, "posts/s", chatRate(openRawChats, 1), []row{
-		{"chat, 10,000 groups", chatRate(openRawChats, 10)},
+	{chatTable, "posts/s", chatRate(openRawChats, fewBusyChats), []row{
+		{"chat, 10,000 groups", chatRate(openRawChats, manyChats)},
 	}},
-	{chatTable, "posts/s", chatRate(openClusterChats, 1), []row{
-		{"chat, 10,000 groups, cluster", chatRate(openClusterChats, 10)},
+	{chatTable, "posts/s", chatRate(openClusterChats, fewBusyChats), []row{
+		{"chat, 10,000 groups, cluster", chatRate(openClusterChats, manyChats)},
 	}},
 
 	{logCostTable, "items/s", verification, []row{
