@@ -50,6 +50,11 @@ func connectChatPeer(t *trial, node *server, user int) (*chatPeer, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.onPing = func(payload []byte) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		t.check(w.pong(payload))
+	}
 	go p.readAll()
 	return p, nil
 }

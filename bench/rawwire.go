@@ -18,17 +18,22 @@ const (
 
 	opBinary = 2
 	opClose  = 8 // the first of the control frames
+	opPing   = 9
+	opPong   = 10
+
+	final, masked = 0x80, 0x80 // in the first and the second byte of a frame
 )
 
 // mask repeats the masking key of all WebSocket frames that are sent.
 var mask = bytes.Repeat([]byte{0x5b, 0xc1, 0x9e, 0x47}, 1024)
 
 // A wire is a connection of a raw client, over TCP or WebSocket, that presents what it receives as
-// a stream of bytes. It ignores pings. One goroutine may read while another writes.
+// a stream of bytes. It ignores pings unless onPing is set. One goroutine may read while another writes.
 type wire struct {
 	conn      net.Conn
 	websocket bool
 	maxBuffer int
+	onPing    func(payload []byte) // may be nil
 
 	out []byte // to be written by flush
 
@@ -80,7 +85,6 @@ func (w *wire) upgrade(host, path string) error {
 // beginMessage prepares for a message of n bytes, less than 64 KiB. The caller appends it to out
 // and then calls endMessage.
 func (w *wire) beginMessage(n int) {
-	const final, masked = 0x80, 0x80
 	switch {
 	case !w.websocket:
 	case n < 126:
@@ -94,6 +98,14 @@ func (w *wire) endMessage(n int) {
 	for b := w.out[len(w.out)-n:]; w.websocket && len(b) > 0; {
 		b = b[subtle.XORBytes(b, b, mask):]
 	}
+}
+
+// pong answers a WebSocket ping.
+func (w *wire) pong(payload []byte) error {
+	w.out = append(append(w.out, final|opPong, masked|byte(len(payload))), mask[:4]...)
+	w.out = append(w.out, payload...)
+	w.endMessage(len(payload))
+	return w.flush()
 }
 
 func (w *wire) flush() error {
@@ -190,6 +202,9 @@ func (w *wire) unwrap(b []byte) error {
 		case b[0]&0x0f == opClose:
 			return fmt.Errorf("the server has closed the WebSocket: %q", b[header:header+size])
 		default:
+			if b[0]&0x0f == opPing && w.onPing != nil {
+				w.onPing(b[header : header+size])
+			}
 			b = b[header+size:]
 		}
 	}
