@@ -99,6 +99,30 @@ func TestDeliveredEntriesAreNotKept(t *testing.T) {
 	})
 }
 
+func TestSlowReadersShareTheLoadsOfABurstOfLargeEntries(t *testing.T) {
+	withMemory(t, 512<<20, func(s *relay.Server) { s.Limits.Unmetered = true }, func(t *testing.T, r *smallRelay) {
+		const readers, posts = 10, 4
+		var peers []streamPeer
+		var reads []*frame.Brep
+		for i := range readers {
+			peers = append(peers, r.streamPeerAt(crowdMember(i), byte(1+i)))
+			reads = append(reads, peers[i].followTimes(1)[0])
+		}
+		r.store.queries.Store(0)
+		var sums []uint32
+		for range posts {
+			sums = append(sums, r.put(r.owner.entry(feed, strings.Repeat("x", 600_000))))
+			synctest.Wait()
+		}
+		var downloads sync.WaitGroup
+		for i, p := range peers {
+			downloads.Go(func() { p.download(reads[i], sums...) })
+		}
+		downloads.Wait()
+		require.LessOrEqual(t, r.store.queries.Load(), int64(2*posts), "for each entry, one page and one check of its anchor")
+	})
+}
+
 // A decliningPager leaves every page to Entries, as the disk store does with one that has a damaged entry.
 type decliningPager struct{ inbox.Store }
 

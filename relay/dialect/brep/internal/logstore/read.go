@@ -261,7 +261,7 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	}
 	if r.credit <= 0 {
 		reply.Flags |= logs.Last
-	} else if !p.atEnd && len(p.entries) > 0 { // otherwise the tail will schedule it
+	} else if len(p.entries) > 0 && (!p.atEnd || cached) { // a paused tail waits for that turn
 		s.schedule(r)
 	}
 	if len(p.entries) == 0 && (reply.Flags == 0 || reply.Flags == logs.CaughtUp && r.reported) {

@@ -18,6 +18,9 @@ const idleTime = 10 * time.Second
 
 // A tail passes the new entries of a log to all its reads. It gets them from the appender, or else from the store, and
 // keeps them only for the reads that cannot take them at once. It is safe for concurrent use.
+//
+// After a large page, the tail is paused until a read is ready for more. Otherwise the next page would displace that
+// one before slow readers have taken it, and each of them would load it again.
 type tail struct {
 	group *group
 	log   logs.ID
@@ -35,11 +38,12 @@ type tail struct {
 	snapshotDoubts atomic.Uint64                   // counts the events after which the snapshot may be another
 	checking       lock                            // see snapshotID
 
-	mu      sync.Mutex  // guards the rest, and is never held during I/O
-	reads   *read       // the first of a list
-	count   int         // of reads
-	cancel  func()      // ends the refresh that is reading the store, or is nil
-	placed  bool        // base is set, because a read has reached the end of the log
+	mu      sync.Mutex // guards the rest, and is never held during I/O
+	reads   *read      // the first of a list
+	count   int        // of reads
+	cancel  func()     // ends the refresh that is reading the store, or is nil
+	placed  bool       // base is set, because a read has reached the end of the log
+	paused  bool
 	atEnd   bool        // the last read of the store has reached the end of the log
 	filled  uint64      // the value of wakes before that read
 	base    logs.Anchor // the entry before entries
@@ -96,14 +100,11 @@ func (t *tail) wake() {
 func (t *tail) place(end logs.Anchor, wakes uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.placed {
-		return
+	if !t.placed {
+		t.reset(end)
+		t.placed, t.atEnd, t.filled = true, true, wakes
 	}
-	t.reset(end)
-	t.placed, t.atEnd, t.filled = true, true, wakes
-	if !t.isComplete() {
-		t.group.keeper.refresher.add(t)
-	}
+	t.resume()
 }
 
 // extend adds an entry that has just been stored, and reports whether it could. That requires that it directly follows
@@ -111,7 +112,7 @@ func (t *tail) place(end logs.Anchor, wakes uint64) {
 func (t *tail) extend(e logs.Entry, previous uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.isComplete() || previous == 0 || previous != t.end().Seq {
+	if t.paused || !t.isComplete() || previous == 0 || previous != t.end().Seq {
 		return false
 	}
 	t.push([]logs.Entry{e}, len(e.Frame))
@@ -172,14 +173,14 @@ func (t *tail) refresh(f *sendq.Flusher) {
 }
 
 // beginRefresh returns the tail's last entry, and the session whose source is charged for loading what follows. That is
-// nil if the store has nothing more. Otherwise nobody else adds an entry until the refresh has ended.
+// nil if nothing is to be loaded. Otherwise nobody else adds an entry until the refresh has ended.
 func (t *tail) beginRefresh(cancel func()) (end logs.Anchor, reader *Session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.outdated.Swap(false) {
 		t.reset(t.end())
 	}
-	if t.reads == nil || !t.placed || t.isComplete() {
+	if t.reads == nil || !t.placed || t.paused || t.isComplete() {
 		return t.end(), nil
 	}
 	t.cancel = cancel
@@ -192,6 +193,9 @@ func (t *tail) pageAfter(after logs.Anchor, credit int) (p page, ok bool) {
 	defer t.mu.Unlock()
 	p, ok = t.cached(after, credit)
 	p.entries = slices.Clone(p.entries) // trim clears them
+	if ok && len(p.entries) == 0 && t.paused {
+		t.resume()
+	}
 	return p, ok
 }
 
@@ -201,8 +205,8 @@ func (t *tail) pageAfter(after logs.Anchor, credit int) (p page, ok bool) {
 // is at least as new as the entries, or nil.
 func (t *tail) deliver(roster *storedRoster, f *sendq.Flusher) {
 	t.unchecked.Store(true)
-	// A turn also renews the roster, and looks after a document's snapshot.
-	needTurns := roster == nil || t.group.keeper.needsRenewal(roster.expires) || t.log.Kind() != logs.KindFeed
+	// A turn also resumes the tail, renews the roster, and looks after a document's snapshot.
+	needTurns := t.paused || roster == nil || t.group.keeper.needsRenewal(roster.expires) || t.log.Kind() != logs.KindFeed
 	allServed := true
 	for r := t.reads; r != nil; r = r.next {
 		if needTurns || !r.sendNow(roster.ID, f) {
@@ -233,7 +237,16 @@ func (t *tail) fill(p page, wakes uint64) {
 		t.push(p.entries, p.bytes)
 	}
 	t.filled, t.atEnd = wakes, p.atEnd
-	if !p.atEnd {
+	t.paused = p.bytes > sendq.SmallPageBytes
+	if !t.paused && !p.atEnd {
+		t.resume()
+	}
+}
+
+// resume has the next page loaded, if there may be one.
+func (t *tail) resume() {
+	t.paused = false
+	if !t.isComplete() {
 		t.group.keeper.refresher.add(t)
 	}
 }
