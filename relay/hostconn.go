@@ -27,6 +27,8 @@ func (c hostConn) WaitForRoom() bool {
 	return c.queue.WaitForPageRoom(c.ctx, c.server.limits.FlushBytes)
 }
 
+func (c hostConn) HasRoom() bool { return c.queue.HasPageRoom(c.server.limits.FlushBytes) }
+
 func (c hostConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx, math.MaxInt) }
 
 func (c hostConn) ClaimRole() error { return c.server.backend.claims.claimRole(c.port()) }
@@ -81,28 +83,25 @@ func (c hostConn) Answer(frame []byte, f *sendq.Flusher) {
 	c.port().reply(transport.Binary, frame, f)
 }
 
-func (c hostConn) SendPage(frame []byte) {
+func (c hostConn) SendPage(frame []byte, f *sendq.Flusher) {
 	if !c.muted.Load() && c.queue.PushPage(frame) == sendq.NeedsFlush {
-		c.queue.Flush()
+		c.flush(f)
 	}
 }
 
-func (c hostConn) TrySendPage(frame []byte, f *sendq.Flusher) bool {
-	if c.muted.Load() {
-		return true
-	}
-	result := c.queue.TryPushPage(frame, c.server.limits.FlushBytes)
-	if result == sendq.NeedsFlush {
-		f.Schedule(&c.queue)
-	}
-	return result != sendq.Full
-}
-
-func (c hostConn) SendHeldPage(prefix, body []byte, hold budget.Hold) {
+func (c hostConn) SendHeldPage(prefix, body []byte, hold budget.Hold, f *sendq.Flusher) {
 	if c.muted.Load() {
 		hold.Release()
 	} else if c.queue.PushHeldPage(prefix, body, hold) == sendq.NeedsFlush {
+		c.flush(f)
+	}
+}
+
+func (c hostConn) flush(f *sendq.Flusher) {
+	if f == nil {
 		c.queue.Flush()
+	} else {
+		f.Schedule(&c.queue)
 	}
 }
 

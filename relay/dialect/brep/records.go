@@ -45,7 +45,7 @@ func (c *peerConn) listenForRecords() {
 			defer server.Tasks.End()
 			notice := recordwire.Message{Type: recordwire.NoticeEvent}
 			f := frame.Brep{Type: frame.TypeResponse, Sender: c.dialect.Identity.Public(), Payload: notice.Encode()}
-			conn.SendPage(f.Append(nil))
+			conn.SendPage(f.Append(nil), nil)
 		}()
 	}
 	l.stop = server.Records.Listen(c.key, &l.Listener)

@@ -52,15 +52,13 @@ type Conn interface {
 	// Answer is Port.Reply. If f is not nil, the write is left to it.
 	Answer(frame []byte, f *sendq.Flusher)
 
-	// WaitForRoom must be called before each page is sent, and returns false if the connection ends. The
-	// others are the methods for pages of sendq.Queue.
+	// WaitForRoom must be called before each page is sent, unless HasRoom returns true. It returns false if the connection
+	// ends. The others are the methods for pages of sendq.Queue. If f is not nil, the write is left to it.
 	WaitForRoom() bool
-	SendPage(frame []byte)
-	SendHeldPage(prefix, body []byte, hold budget.Hold)
+	HasRoom() bool
+	SendPage(frame []byte, f *sendq.Flusher)
+	SendHeldPage(prefix, body []byte, hold budget.Hold, f *sendq.Flusher)
 	SharesPages() bool
-
-	// TrySendPage is SendPage if WaitForRoom would not wait, and reports whether that is so. The write is left to f.
-	TrySendPage(frame []byte, f *sendq.Flusher) bool
 
 	// WaitForSmallRoom is WaitForRoom for a page of a few hundred bytes. It does not wait for the large pages,
 	// which a long read would keep replacing.

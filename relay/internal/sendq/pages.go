@@ -26,20 +26,6 @@ type heldPage struct {
 func (q *Queue) PushPage(data []byte) Result {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.pushPage(data)
-}
-
-// TryPushPage is PushPage, but returns Full if WaitForPageRoom would wait.
-func (q *Queue) TryPushPage(data []byte, limit int) Result {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.lacksPageRoom(limit) {
-		return Full
-	}
-	return q.pushPage(data)
-}
-
-func (q *Queue) pushPage(data []byte) Result {
 	if r := q.reserve(page, len(data)); r != Pushed {
 		return r
 	}
@@ -77,6 +63,13 @@ func (q *Queue) PushHeldPage(prefix, body []byte, hold budget.Hold) Result {
 func (q *Queue) WaitForPageRoom(ctx context.Context, limit int) bool {
 	q.waitWhile(ctx, func() bool { return q.lacksPageRoom(limit) })
 	return ctx.Err() == nil
+}
+
+// HasPageRoom reports whether WaitForPageRoom would return at once.
+func (q *Queue) HasPageRoom(limit int) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return !q.lacksPageRoom(limit)
 }
 
 func (q *Queue) lacksPageRoom(limit int) bool {

@@ -239,7 +239,7 @@ func (s *Session) read(r *request) error {
 	const lengthOffset = frame.BrepIDOffset - 4
 	prefix := s.encode(r.id, fileframe.Reply{Last: true})
 	binary.BigEndian.PutUint32(prefix[lengthOffset:], uint32(len(prefix)-frame.BrepHeaderSize+len(body)))
-	s.conn.SendHeldPage(prefix, body, hold)
+	s.conn.SendHeldPage(prefix, body, hold, nil)
 	return nil
 }
 

@@ -90,7 +90,7 @@ func (l *Listener) send() {
 		n, ok = l.applyPolicy(n)
 		if ok {
 			f := frame.Brep{Type: frame.TypeResponse, Sender: l.identity.Public(), Payload: n.Encode()}
-			l.conn.SendPage(f.Append(nil))
+			l.conn.SendPage(f.Append(nil), nil)
 		}
 	}
 }

@@ -15,10 +15,11 @@ func (s *Session) answer(id [16]byte, r *logs.Reply, f *sendq.Flusher) {
 	s.encode(id, r, func(b []byte) { s.conn.Answer(b, f) })
 }
 
-// sendPage sends a reply to a read. If m holds memory for its entries, the connection takes that over.
-func (s *Session) sendPage(id [16]byte, r *logs.Reply, m *turnMemory) {
+// sendPage sends a reply to a read. If m holds memory for its entries, the connection takes that over. If flusher is not
+// nil, the write is left to it.
+func (s *Session) sendPage(id [16]byte, r *logs.Reply, m *turnMemory, flusher *sendq.Flusher) {
 	if len(r.Entries) == 0 || m.page.Size() == 0 {
-		s.encode(id, r, s.conn.SendPage)
+		s.encode(id, r, func(b []byte) { s.conn.SendPage(b, flusher) })
 		return
 	}
 	body := m.page.Bytes(func() []byte { return logs.Body(r.Entries) })
@@ -26,7 +27,7 @@ func (s *Session) sendPage(id [16]byte, r *logs.Reply, m *turnMemory) {
 	prefix := f.Append(make([]byte, 0, f.Size()))
 	const lengthOffset = frame.BrepIDOffset - 4
 	binary.BigEndian.PutUint32(prefix[lengthOffset:], uint32(len(f.Payload)+len(body)))
-	s.conn.SendHeldPage(prefix, body, m.page)
+	s.conn.SendHeldPage(prefix, body, m.page, flusher)
 	m.page = budget.Hold{}
 }
 

@@ -56,18 +56,23 @@ func (r *read) sendNow(roster [16]byte, f *sendq.Flusher) bool {
 		return false
 	}
 	p, ok := r.tail.cached(r.after, r.credit)
-	if !ok || !p.atEnd || p.bytes >= r.credit || logs.BodySize(p.entries) > sendq.SmallPageBytes {
+	if !ok || p.bytes >= r.credit {
 		return false
 	}
 	if len(p.entries) == 0 {
-		return r.reported
+		return p.atEnd && r.reported
 	}
-	reply := logs.Reply{Flags: logs.CaughtUp, Roster: roster, Entries: p.entries}
-	s.encode(r.id, &reply, func(b []byte) { ok = s.conn.TrySendPage(b, f) })
-	if ok {
-		r.after, r.credit, r.reported = p.next, r.credit-p.bytes, true
+	m := turnMemory{read: r}
+	if !s.conn.HasRoom() || !m.reserve(p.entries) {
+		return false
 	}
-	return ok
+	reply := logs.Reply{Roster: roster, Entries: p.entries}
+	if p.atEnd {
+		reply.Flags = logs.CaughtUp
+	}
+	s.sendPage(r.id, &reply, &m, f)
+	r.after, r.credit, r.reported = p.next, r.credit-p.bytes, p.atEnd
+	return p.atEnd
 }
 
 // schedule gives a read a turn, unless it has ended.
@@ -136,6 +141,6 @@ func (r *read) takeTurn() {
 		reply = s.lastReply(r.tail.group, err)
 	}
 	if reply != nil && (reply.Flags&logs.Last == 0 || s.stop(r)) {
-		s.sendPage(r.id, reply, m)
+		s.sendPage(r.id, reply, m, nil)
 	}
 }

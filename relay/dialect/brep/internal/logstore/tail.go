@@ -205,14 +205,15 @@ func (t *tail) pageAfter(after logs.Anchor, credit int) (p page, ok bool) {
 // is at least as new as the entries, or nil.
 func (t *tail) deliver(roster *storedRoster, f *sendq.Flusher) {
 	t.unchecked.Store(true)
-	// A turn also resumes the tail, renews the roster, and looks after a document's snapshot.
-	needTurns := t.paused || roster == nil || t.group.keeper.needsRenewal(roster.expires) || t.log.Kind() != logs.KindFeed
+	// A turn also renews the roster, and looks after a document's snapshot.
+	needTurns := roster == nil || t.group.keeper.needsRenewal(roster.expires) || t.log.Kind() != logs.KindFeed
 	allServed := true
 	for r := t.reads; r != nil; r = r.next {
-		if needTurns || !r.sendNow(roster.ID, f) {
+		served := !needTurns && r.sendNow(roster.ID, f)
+		if !served || t.paused { // the first read that has room again resumes the tail
 			r.session.schedule(r)
-			allServed = false
 		}
+		allServed = allServed && served
 	}
 	if allServed {
 		t.reset(t.end())
