@@ -29,7 +29,8 @@ type sottoGroup struct {
 
 // startLogRelay starts a relay whose logs hold all that a trial writes. The flags select its store.
 func startLogRelay(t *trial, flags ...string) error {
-	return startSotto(t, "ws", "", append(flags, "--limits", "off", "--limit", "log-entries=10000000", "--limit", "log-bytes=4GB")...)
+	flags = append(flags, "--limits", "off", "--limit", "log-entries=10000000", "--limit", "log-bytes=4GB")
+	return startSotto(t, "ws", "", flags...)
 }
 
 // startGroup starts a relay, and makes a group of the first n users.

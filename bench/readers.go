@@ -144,7 +144,9 @@ func gatherCrowd(t *trial, n int) (owner logPeer, members []logPeer, feed logs.I
 }
 
 // firstRoster returns the payload of a new group's ROSTER frame, which has no keys, and a feed of that group.
-func firstRoster(owner *crypto.Identity, id crypto.GroupID, relay crypto.PublicKey, keys []crypto.PublicKey) ([]byte, logs.ID, error) {
+func firstRoster(
+	owner *crypto.Identity, id crypto.GroupID, relay crypto.PublicKey, keys []crypto.PublicKey,
+) ([]byte, logs.ID, error) {
 	var members []roster.Member
 	for _, key := range keys {
 		members = append(members, roster.Member{Key: key, Since: 1})

@@ -16,7 +16,9 @@ import (
 //
 // It reads only the usual case. The error is errors.ErrUnsupported for an inbox that is not in the format of logs, and
 // if an entry turns out to be damaged or gone. Entries gets past those.
-func (s store) Page(ctx context.Context, to inbox.Address, after uint64, maxBytes int) (*inbox.Entry, []*inbox.Entry, bool, error) {
+func (s store) Page(
+	ctx context.Context, to inbox.Address, after uint64, maxBytes int,
+) (*inbox.Entry, []*inbox.Entry, bool, error) {
 	err := s.engine.check(ctx)
 	if err != nil {
 		return nil, nil, false, err
@@ -86,7 +88,8 @@ func (p *forwardPage) list(s store, v *logView) {
 // each other, so one iterator is much cheaper than a lookup of each.
 func (p *forwardPage) loadExternal(v *logView) bool {
 	first, last := p.external[0], p.external[len(p.external)-1]
-	it, err := v.engine.pebble.NewIter(&pebble.IterOptions{LowerBound: partKey(first.Seq, 0), UpperBound: partKey(last.Seq, parts(last.size))})
+	bounds := &pebble.IterOptions{LowerBound: partKey(first.Seq, 0), UpperBound: partKey(last.Seq, parts(last.size))}
+	it, err := v.engine.pebble.NewIter(bounds)
 	if err != nil {
 		return false
 	}

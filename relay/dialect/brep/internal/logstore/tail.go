@@ -38,12 +38,12 @@ type tail struct {
 	snapshotDoubts atomic.Uint64                   // counts the events after which the snapshot may be another
 	checking       lock                            // see snapshotID
 
-	mu      sync.Mutex // guards the rest, and is never held during I/O
-	reads   *read      // the first of a list
-	count   int        // of reads
-	cancel  func()     // ends the refresh that is reading the store, or is nil
-	placed  bool       // base is set, because a read has reached the end of the log
-	paused  bool
+	mu      sync.Mutex  // guards the rest, and is never held during I/O
+	reads   *read       // the first of a list
+	count   int         // of reads
+	cancel  func()      // ends the refresh that is reading the store, or is nil
+	placed  bool        // base is set, because a read has reached the end of the log
+	paused  bool        // see above
 	atEnd   bool        // the last read of the store has reached the end of the log
 	filled  uint64      // the value of wakes before that read
 	base    logs.Anchor // the entry before entries
