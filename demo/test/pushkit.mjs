@@ -19,6 +19,7 @@ function replaceSubscriptions() {
     return made ? { toJSON: () => made, options: { applicationServerKey: Uint8Array.from(key).buffer }, unsubscribe: async () => delete localStorage.push } : null;
   };
   if (!globalThis.PushManager) return;
+  if (location.pathname.endsWith('/licenses.txt')) return; // the page of pushReceiver must see the real notifications
   PushManager.prototype.getSubscription = async () => current();
   PushManager.prototype.subscribe = async ({ applicationServerKey }) => {
     localStorage.push = JSON.stringify({ made: await subscribeAtMock([...applicationServerKey]), key: [...applicationServerKey] });
