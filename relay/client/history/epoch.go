@@ -2,11 +2,13 @@ package history
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
@@ -19,18 +21,18 @@ func currentFlag(link *exchange.Link) uint8 {
 	return 0
 }
 
-// outdated is the refusal of a frame because of its epoch.
+// outdated is the refusal of a frame because of its epoch, or because the relay's roster no longer lists the client.
 type outdated struct {
 	epoch uint32
 	reply *logs.Reply
 }
 
-// outdatedBy returns nil unless a reply asks for a frame to be sealed again.
+// outdatedBy returns nil unless a reply calls for comparing rosters, after which the frame may be sealed again.
 func outdatedBy(link *exchange.Link, r *logs.Reply, epoch uint32) *outdated {
-	if r.Code != frame.CodeExpired || currentFlag(link) == 0 {
-		return nil
+	if r.Code == frame.CodeNotInRoom || r.Code == frame.CodeExpired && currentFlag(link) != 0 {
+		return &outdated{epoch: epoch, reply: r}
 	}
-	return &outdated{epoch: epoch, reply: r}
+	return nil
 }
 
 // sealingView is writableView. After a refusal it insists on a later epoch, so that a relay cannot keep a writer in a loop.
@@ -39,9 +41,25 @@ func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]by
 		return l.writableView(ctx, link, seen)
 	}
 	v, err := l.writableView(ctx, link, &refused.reply.Roster)
-	if err == nil && v.Current.Epoch <= refused.epoch {
-		cause := refusal(refused.reply)
-		return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", cause)
+	switch {
+	case err == nil && v.Current.Epoch > refused.epoch:
+		return v, nil
+	case refused.reply.Code == frame.CodeNotInRoom:
+		return nil, unlistedError(refused.reply, err)
+	case err != nil:
+		return nil, err
 	}
-	return v, err
+	return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", refusal(refused.reply))
+}
+
+// unlistedError returns the error of a reply with the code not-in-room. compared is the result of comparing rosters after it,
+// which tells a removal from a lost roster.
+func unlistedError(r *logs.Reply, compared error) error {
+	switch {
+	case compared == nil:
+		return refusal(r)
+	case errors.Is(compared, client.ErrNoGroupKey):
+		return fmt.Errorf("%w (%w)", compared, refusal(r))
+	}
+	return compared
 }

@@ -131,16 +131,39 @@ func TestUnawareSessionMakesASnapshotUnderTheNewEpoch(t *testing.T) {
 }
 
 func TestUnawareSessionThatWasRemoved(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		w.ann.open(nil)
-		log := w.bob.session(withoutNotices).open(nil)
-		w.write(log, "before")
-		w.removeUnnoticed(w.bob, log)
-		var refused *client.RefusedError
-		require.ErrorAs(w, log.Append(w.Context(), nil), &refused)
-		assert.Equal(w, frame.CodeNotInRoom, refused.Code)
-		assert.ErrorIs(w, log.Append(w.Context(), nil), client.ErrRemoved)
-	})
+	calls := map[string]func(w *world, log *Log) []error{
+		"posts on their way": func(w *world, log *Log) (errs []error) {
+			for _, p := range w.postAll(log, numbers(10)) {
+				errs = append(errs, p.Wait(w.Context()))
+			}
+			return errs
+		},
+		"the first entry of a log": func(w *world, log *Log) []error {
+			log.checked.Store(false)
+			return []error{log.Append(w.Context(), nil)}
+		},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, nil, func(w *world) {
+				w.ann.open(nil)
+				s := w.bob.session(withoutNotices)
+				log := s.open(nil)
+				w.write(log, "before")
+				w.removeUnnoticed(w.bob, log)
+
+				s.network.Set(relaytest.Faults{Delay: time.Second}, relaytest.Faults{})
+				errs := call(w, log)
+				for _, err := range errs {
+					assert.ErrorIs(w, err, client.ErrRemoved)
+				}
+				var refused *client.RefusedError
+				require.ErrorAs(w, errs[0], &refused)
+				assert.Equal(w, frame.CodeNotInRoom, refused.Code)
+				assert.ErrorIs(w, log.Append(w.Context(), nil), client.ErrRemoved)
+			})
+		})
+	}
 }
 
 // The writer's own reader tells it of new epochs, while entries under older ones are still on their way.

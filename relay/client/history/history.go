@@ -111,6 +111,10 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 	}
 	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)
 	l.checked.Store(reply.Code == 0)
+	if reply.Code == frame.CodeNotInRoom {
+		_, err = l.view(ctx, link, &reply.Roster)
+		return unlistedError(reply, err)
+	}
 	return refusal(reply)
 }
 

@@ -91,7 +91,8 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 			case err == groups.ErrKeyLost:
 				return fmt.Errorf("%w: %w", err, ctx.Err())
 			case table.Get(n).State == nil:
-				return fmt.Errorf("client: waiting to be added to the group; check its owner and ID, and for its first log, that the owner is online: %w", ctx.Err())
+				return fmt.Errorf("client: waiting to be added to the group, as also after a removal; "+
+					"check its owner and ID, and for its first log, that the owner is online: %w", ctx.Err())
 			}
 			return fmt.Errorf("client: waiting for the group's owner to give the relay the roster: %w", ctx.Err())
 		}
