@@ -41,6 +41,9 @@ func (o *MeshOptions) run(ctx context.Context, ask func(context.Context, *Client
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	err = o.logIn(ctx, ask)
+	if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
+		<-ctx.Done() // a socket can notice the deadline before the context does
+	}
 	if err != nil && !errors.Is(err, netconn.ErrNoChallenge) {
 		err = cmp.Or(ctx.Err(), err)
 	}
