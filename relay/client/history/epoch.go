@@ -49,7 +49,8 @@ func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]by
 	case err != nil:
 		return nil, err
 	}
-	return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", refusal(refused.reply))
+	cause := refusal(refused.reply)
+	return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", cause)
 }
 
 // unlistedError returns the error of a reply with the code not-in-room. compared is the result of comparing rosters after it,
