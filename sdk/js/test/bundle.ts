@@ -1,10 +1,12 @@
 // The SDK as one file, from the working tree or from the Git history.
 
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
+import type * as chat from '../src/chat/index.js';
+import type * as devices from '../src/devices/index.js';
 import type * as files from '../src/files/index.js';
 import type * as history from '../src/history/index.js';
 import type * as sdk from '../src/index.js';
@@ -42,14 +44,17 @@ export async function loadSDK(commit?: string): Promise<typeof sdk> {
   return import(pathToFileURL(file).href);
 }
 
-export type FullSDK = typeof sdk & typeof files & typeof history & typeof links & typeof node & typeof push;
+export type FullSDK =
+  typeof sdk & typeof chat & typeof devices & typeof files & typeof history & typeof links & typeof node & typeof push;
 
-/** Imports the SDK with stored files, logs, links, FileStorage and pushes. The first release with all of them is b8e068f6. */
+/** Imports the SDK with those of these entry points that it has. b8e068f6 lacks only chat and devices. */
 export async function loadFullSDK(commit?: string): Promise<FullSDK> {
   const outfile = join(scratch(), 'sdk.mjs');
-  const contents = ['.', './files', './history', './links', './node', './push'].map((dir) => `export * from '${dir}/index.ts';`);
+  const resolveDir = sources(commit);
+  const dirs = ['.', './chat', './devices', './files', './history', './links', './node', './push'];
+  const contents = dirs.filter((dir) => existsSync(join(resolveDir, dir))).map((dir) => `export * from '${dir}/index.ts';`);
   await build({
-    stdin: { contents: contents.join('\n'), resolveDir: sources(commit) },
+    stdin: { contents: contents.join('\n'), resolveDir },
     bundle: true, format: 'esm', external: ['node:*'], outfile, nodePaths,
   });
   return import(pathToFileURL(outfile).href);

@@ -10,6 +10,9 @@ import { promisify } from 'node:util';
 import { buildProgram, scratch } from './relay.js';
 import { root } from './vectors.js';
 
+/** The releases that releasedrecord.ts has recorded, the latest last. */
+export const releases = ['b8e068f6', 'd6342203'];
+
 const run = promisify(execFile);
 const cwd = fileURLToPath(root);
 const cache = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'sotto-releases');

@@ -1,10 +1,13 @@
-// Records what a release's SDK stores, in test/released. After `npm test`: node build/test/releasedrecord.js COMMIT
+// Records what a release's SDK exports and stores, in test/released.
+// After `npm test`: node build/test/releasedrecord.js COMMIT
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { loadFullSDK } from './bundle.js';
 import { PushService } from './pushservice.js';
 import { scratch, startRelay } from './relay.js';
+import { describeAPI } from './releasedapi.js';
+import { guestFlags, writeDeviceRecords } from './releaseddevices.js';
 import { releasedProgram } from './releasedprograms.js';
 import { pushFlags, writeRecords } from './releasedwriter.js';
 
@@ -12,10 +15,18 @@ const commit = process.argv[2];
 if (commit === undefined) throw new Error('usage: node build/test/releasedrecord.js COMMIT');
 const pathOf = (name: string) => fileURLToPath(new URL(`../../test/released/${name}`, import.meta.url));
 
+writeFileSync(pathOf(`api-${commit}.ts`), describeAPI(commit));
+
 const service = await PushService.start();
-const relay = await startRelay(['--data', scratch(), ...pushFlags(service)], 0, await releasedProgram(commit));
-rmSync(pathOf(`storage-${commit}`), { recursive: true, force: true });
-const written = await writeRecords(await loadFullSDK(commit), relay, service, pathOf(`storage-${commit}`));
-writeFileSync(pathOf(`written-${commit}.json`), `${JSON.stringify(written, undefined, 2)}\n`);
-await relay.stop();
+const writers = [
+  { name: commit, write: writeRecords, flags: [] },
+  { name: `devices-${commit}`, write: writeDeviceRecords, flags: guestFlags() },
+];
+for (const { name, write, flags } of writers) {
+  const relay = await startRelay(['--data', scratch(), ...pushFlags(service), ...flags], 0, await releasedProgram(commit));
+  rmSync(pathOf(`storage-${name}`), { recursive: true, force: true });
+  const written = await write(await loadFullSDK(commit), relay, service, pathOf(`storage-${name}`));
+  writeFileSync(pathOf(`written-${name}.json`), `${JSON.stringify(written, undefined, 2)}\n`);
+  await relay.stop();
+}
 service.close();

@@ -1,30 +1,39 @@
-// What releasedwriter.ts writes with a release opens in this SDK.
+// What releasedwriter.ts and releaseddevices.ts write with a release opens in this SDK.
 
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock, test, type TestContext } from 'node:test';
+import { utf8 } from '../src/bytes.js';
+import { type Chat, type Message, openChat } from '../src/chat/index.js';
+import { DeviceLog, type DeviceLogEntry, SharedMap } from '../src/devices/index.js';
 import { openFile, parseRef } from '../src/files/index.js';
 import { Cursor } from '../src/history/cursor.js';
 import { type Log, openLog } from '../src/history/index.js';
 import { logID } from '../src/history/logid.js';
 import { type Client, type ClientOptions, type Identity, loadIdentity, parseRecoveryKey } from '../src/index.js';
-import { Links } from '../src/links/index.js';
+import { Links, passOf } from '../src/links/index.js';
 import { FileStorage } from '../src/node/index.js';
-import { pushState } from '../src/push/index.js';
-import { loadFullSDK } from './bundle.js';
+import { connectWhenNeeded, handlePush, pushState, resumePush } from '../src/push/index.js';
+import { Schedule } from '../src/push/schedule.js';
+import { Records } from '../src/records.js';
+import { type FullSDK, loadFullSDK } from './bundle.js';
 import { FakeRelay } from './fakerelay.js';
 import { collect } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
 import { PushService } from './pushservice.js';
-import { closeClients, freePort, idleClient, newClient, scratch, startRelay, until } from './relay.js';
-import { releasedProgram } from './releasedprograms.js';
+import { closeClients, freePort, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
+import {
+  type Device, guestFlags, pushOf, runWorker, token, writeDeviceRecords, type WrittenByDevices,
+} from './releaseddevices.js';
+import { releasedProgram, releases } from './releasedprograms.js';
 import { attachment, pushFlags, type Role, writeRecords, type Written } from './releasedwriter.js';
 
 type NewClient = (options: Partial<ClientOptions> & { identity: Identity }) => Client | Promise<Client>;
+type Writer<W> = (sdk: FullSDK, relay: Relay, service: PushService, dir: string) => Promise<W>;
 
 /** Connects a client to its storage in a directory. */
-async function resume(t: TestContext, dir: string, role: Role, create: NewClient) {
+async function resume(t: TestContext, dir: string, role: Role | Device, create: NewClient) {
   chmodSync(join(dir, role), 0o700);
   const storage = await FileStorage.open(join(dir, role));
   const client = await create({ storage, identity: (await loadIdentity(storage))! });
@@ -45,15 +54,49 @@ async function readAll(log: Log, cursor?: string): Promise<string[]> {
   return texts;
 }
 
-for (const commit of ['b8e068f6']) {
+/** Copies recorded storages, and sets the date to that of their recording. */
+function recorded<W extends { time: number }>(t: TestContext, name: string) {
+  const fixtures = new URL('../../test/released/', import.meta.url);
+  const written = JSON.parse(readFileSync(new URL(`written-${name}.json`, fixtures), 'utf8')) as W;
+  const dir = scratch();
+  cpSync(new URL(`storage-${name}`, fixtures), dir, { recursive: true });
+  mock.timers.enable({ apis: ['Date'], now: written.time });
+  t.after(() => mock.timers.reset());
+  return { written, dir };
+}
+
+/** Has a release write its records anew, since those of a relay expire, and then starts the current relay on its data. */
+async function upgraded<W>(t: TestContext, commit: string, write: Writer<W>, moreFlags: string[] = []) {
+  const service = await PushService.start();
+  t.after(() => service.close());
+  const flags = ['--data', scratch(), ...pushFlags(service), ...moreFlags];
+  const port = await freePort();
+  const dir = scratch();
+  const old = await startRelay(flags, port, await releasedProgram(commit));
+  const written = await write(await loadFullSDK(commit), old, service, dir);
+  await old.stop();
+  const relay = await startRelay(flags, port);
+  t.after(() => closeClients().then(() => relay.stop()));
+  return { written, dir, relay, service };
+}
+
+async function firstMessage(chat: Chat, cursor?: string): Promise<Message> {
+  for await (const message of chat.read(cursor, AbortSignal.timeout(60_000))) return message;
+  assert.fail('the chat has ended');
+}
+
+/** Returns the entries of the device log that a client has yet to take. */
+async function takeCopies(client: Client): Promise<string[]> {
+  const taken: DeviceLogEntry[] = [];
+  new DeviceLog(client, 'copies').follow((entries) => taken.push(...entries));
+  await until(() => taken.length > 0);
+  return taken.map(({ data }) => new TextDecoder().decode(data));
+}
+
+for (const commit of releases) {
   test(`the records that commit ${commit} wrote open whole`, async (t) => {
-    const fixtures = new URL('../../test/released/', import.meta.url);
-    const written = JSON.parse(readFileSync(new URL(`written-${commit}.json`, fixtures), 'utf8')) as Written;
+    const { written, dir } = recorded<Written>(t, commit);
     const { keys } = written;
-    const dir = scratch();
-    cpSync(new URL(`storage-${commit}`, fixtures), dir, { recursive: true });
-    mock.timers.enable({ apis: ['Date'], now: written.time });
-    t.after(() => mock.timers.reset());
     const start = (role: Role) => resume(t, dir, role, async (options) => (await FakeRelay.start()).client(options));
     const maker = await start('maker');
     const member = await start('member');
@@ -85,18 +128,8 @@ for (const commit of ['b8e068f6']) {
     assert.deepEqual([maker, member, waiting, declined].flatMap((p) => p.errors), []);
   });
 
-  // A relay's records expire, so these are written anew.
   test(`clients and a relay of ${commit} go on after an upgrade`, async (t) => {
-    const service = await PushService.start();
-    t.after(() => service.close());
-    const flags = ['--data', scratch(), ...pushFlags(service)];
-    const port = await freePort();
-    const dir = scratch();
-    const old = await startRelay(flags, port, await releasedProgram(commit));
-    const written = await writeRecords(await loadFullSDK(commit), old, service, dir);
-    await old.stop();
-    const relay = await startRelay(flags, port);
-    t.after(() => closeClients().then(() => relay.stop()));
+    const { written, dir, relay, service } = await upgraded(t, commit, writeRecords);
     const start = (role: Role) => resume(t, dir, role, (options) => idleClient(relay, options));
 
     const maker = await start('maker');
@@ -127,5 +160,98 @@ for (const commit of ['b8e068f6']) {
     await until(() => recovered.groups.length > 0);
     assert.deepEqual(await readAll(await openLog(recovered, recovered.groups[0]!, 'chat')), history);
     assert.deepEqual([maker.errors, waiting.errors], [[], []]);
+  });
+}
+
+for (const commit of releases.slice(releases.indexOf('d6342203'))) {
+  test(`the records that devices of ${commit} wrote open whole`, async (t) => {
+    const { written, dir } = recorded<WrittenByDevices>(t, `devices-${commit}`);
+    const relay = await FakeRelay.start();
+    const start = (device: Device) => resume(t, dir, device, (options) => relay.client({ ...options, sharedIdentity: true }));
+    const phone = await start('phone');
+    const laptop = await start('laptop');
+
+    const kinds = [
+      { device: phone, names: ['devicecursor', 'lasting', 'pushdevice', 'pushgroup', 'pushschedule', 'record'] },
+      { device: laptop, names: ['mapchange', 'pushlists'] },
+    ];
+    for (const { device, names } of kinds) {
+      const records = new Records(device.storage, assert.ifError);
+      for (const name of names) assert.notDeepEqual(await records.list(`${name}/`), [], name);
+    }
+
+    assert.deepEqual((await phone.client.records.cached()).get('note'), utf8('noted'));
+    const map = await SharedMap.open(phone.client, 'settings');
+    assert.deepEqual([map.get('theme'), map.isDeleted('deleted')], [{ dark: true }, true]);
+    assert.deepEqual(phone.client.groups.map((g) => g.name), [written.group]);
+    assert.equal(passOf(written.link), written.pass);
+
+    const connect = connectWhenNeeded({ url: () => assert.fail('the worker has stored the keys') });
+    const { registration } = fakeRegistration(() => assert.fail());
+    assert.deepEqual(await runWorker(handlePush, { storage: phone.storage, connect }, registration, written.push), ['pushed']);
+    const schedule = await Schedule.load(phone.storage, phone.client.key);
+    assert.deepEqual([schedule.isDue, schedule.isIdle], [false, false]);
+    assert.deepEqual([phone.errors, laptop.errors], [[], []]);
+  });
+
+  test(`devices, a guest and a private relay of ${commit} go on after an upgrade`, async (t) => {
+    const { written, dir, relay, service } = await upgraded(t, commit, writeDeviceRecords, guestFlags());
+    const identity = await parseRecoveryKey(written.recoveryKeys.owner);
+    const shared = { identity, token, sharedIdentity: true, acceptGroup: () => true };
+    const start = (device: Device) => resume(t, dir, device, (options) => idleClient(relay, { ...shared, ...options }));
+
+    // A new device finds everything at the relay, with nobody else online.
+    const tablet = idleClient(relay, shared);
+    const links = new Links(tablet);
+    const letters = collect(tablet, 'message');
+    const errors = collect(tablet, 'error');
+    await tablet.connect();
+    const accepted = await tablet.acceptedGroups();
+    assert.equal(accepted.find(({ alias }) => alias === 'home')?.group.name, written.group);
+    assert.deepEqual(await tablet.records.read('note'), utf8('noted'));
+    const map = await SharedMap.open(tablet, 'settings');
+    assert.deepEqual([map.get('theme'), map.isDeleted('deleted')], [{ dark: true }, true]);
+    assert.deepEqual(await takeCopies(tablet), ['taken', 'not taken']);
+    await until(() => letters.length > 0);
+    assert.equal(letters[0]!.text, 'to the former card');
+
+    const group = tablet.group(written.group);
+    const chat = await openChat(tablet, group);
+    const first = await firstMessage(chat);
+    assert.deepEqual([first.name, first.title, first.text], ['Ann', 'Family', 'one']);
+    const posted = await firstMessage(chat, written.cursor);
+    assert.deepEqual([posted.name, posted.file?.name], ['Guest', 'a.txt']);
+    assert.equal(await chat.delete(posted), true, "the owner can erase the guest's file");
+    assert.deepEqual((await links.list(group)).map(({ link, uses, used }) => [link.url, uses, used]), [[written.link, 2, 1]]);
+
+    // The laptop sends what it has changed offline, and the phone continues where it was.
+    const laptop = await start('laptop');
+    await SharedMap.open(laptop.client, 'settings');
+    await until(() => map.get('unsent') === true);
+    await resumePush(laptop.client, fakeRegistration(() => assert.fail()).registration);
+    const phone = await start('phone');
+    assert.deepEqual(await takeCopies(phone.client), ['not taken']);
+    const browser = fakeRegistration((key) => service.subscribe(key));
+    await resumePush(phone.client, browser.registration);
+    assert.deepEqual([errors, laptop.errors, phone.errors], [[], [], []]);
+    tablet.disconnect();
+    await laptop.client.close();
+    await phone.client.close();
+
+    // The phone has kept its id, so its new subscription has replaced the earlier one.
+    const guest = await newClient(relay, { identity: await parseRecoveryKey(written.recoveryKeys.guest) });
+    const friend = await newClient(relay, { token });
+    const push = await pushOf(service, async () => {
+      await guest.send(identity.key, 'muted', { until: 'stored' });
+      await friend.send(identity.key, 'not muted', { until: 'stored' });
+    });
+    assert.equal((await fakeWorker(phone.storage).push(push)).body, 'not muted');
+    assert.deepEqual(service.pushes.map(({ endpoint }) => endpoint), [browser.endpoint()]);
+
+    // A device that has not made the link admits the holder of its pass.
+    const newcomer = new Links(await newClient(relay, { token: written.pass }));
+    const request = await newcomer.join(written.link);
+    await tablet.connect();
+    assert.equal((await request.wait(AbortSignal.timeout(60_000))).name, written.group);
   });
 }
