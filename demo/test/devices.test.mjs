@@ -14,6 +14,9 @@ import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushk
 const phoneSize = { viewport: { width: 390, height: 760 } };
 const frameTypes = { append: 0x30 };
 
+const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203'];
+const releasesFrom = (first) => releases.slice(releases.indexOf(first));
+
 const row = (p, text) => p.page.locator('.contacts li').filter({ hasText: text });
 const message = (p, text) => p.page.locator('.messages li').filter({ hasText: text });
 const photo = (p, name) => p.page.getByRole('img', { name });
@@ -43,7 +46,7 @@ async function recoveryKeyOf(p) {
 }
 
 /** Opens the page as a release has built it. It returns undefined in a checkout without that commit. */
-async function releasedPage(chromium, relay, release = 'b8e068f6') {
+async function releasedPage(chromium, relay, release) {
   const dir = scratch();
   try {
     const cwd = fileURLToPath(new URL('../..', import.meta.url));
@@ -62,7 +65,7 @@ async function releasedPage(chromium, relay, release = 'b8e068f6') {
   });
   await p.open();
   p.key = await p.keyOf();
-  p.ready = async () => {}; // it does not insist on a name
+  if (!releasesFrom('d6342203').includes(release)) p.ready = async () => {}; // it does not insist on a name
   return p;
 }
 
@@ -97,7 +100,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
 
   test('a phone and a laptop chat with a friend and a released page, and a recovery key brings it all back', async (t) => {
     const [phone, laptop, bob, gran] = await Promise.all([
-      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay),
+      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay, 'b8e068f6'),
     ]);
     if (gran === undefined) return t.skip('this checkout lacks the release');
     t.after(() => gran.context.close());
@@ -289,7 +292,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     return p;
   }
 
-  for (const release of ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6']) {
+  for (const release of releases) {
     test(`a chat that the page of ${release} has stored opens whole`, async (t) => {
       const [ann, bot] = await Promise.all([releasedPage(chromium, relay, release), programAt(t, sdk, relay)]);
       if (ann === undefined) return t.skip('this checkout lacks the release');
@@ -301,12 +304,78 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       await bot.send(ann.key, 'and more', { until: 'read' });
 
       await upgrade(ann);
-      const devices = release === 'b8e068f6' ? [ann, await recover(t, await recoveryKeyOf(ann))] : [ann];
+      const devices = releasesFrom('b8e068f6').includes(release) ? [ann, await recover(t, await recoveryKeyOf(ann))] : [ann];
       for (const p of devices) {
         await p.go(`chats/${bot.key}`);
         await p.sees('and more');
         assert.deepEqual(await textsOf(p), ['an old question', 'an old answer', 'and more']);
       }
+    });
+  }
+
+  for (const release of releasesFrom('d6342203')) {
+    test(`the copies and choices of the page of ${release} reach a new device, and outlast an upgrade`, async (t) => {
+      const ann = await releasedPage(chromium, relay, release);
+      if (ann === undefined) return t.skip('this checkout lacks the release');
+      t.after(() => ann.context.close());
+      ann.name = 'Ann';
+      const [bob, eve, stranger] = await Promise.all(Array.from({ length: 3 }, () => programAt(t, sdk, relay)));
+      const toBob = `chats/${bob.key}`;
+      bob.on('message', () => undefined); // so that it sends receipts
+      const key = await recoveryKeyOf(ann);
+      await ann.add(eve, 'Eve');
+      await eve.send(ann.key, 'spam', { until: 'read' });
+      await ann.click('Details');
+      await ann.click('Block');
+      await ann.page.waitForURL(/#\/chats$/);
+      await ann.go(await ann.createGroup('Family'));
+      await ann.say('in the group');
+      await ann.add(bob, 'Bobby');
+      await ann.say('a question');
+      await ann.sees('a question', '✓✓');
+      for (const text of ['deleted later', 'deleted offline', 'an answer']) await bob.send(ann.key, text, { until: 'read' });
+      await bob.sendFile(ann.key, new Blob([png()]), { name: 'old.png' });
+      await photo(ann, 'old.png').waitFor();
+      await ann.click('Details');
+      await ann.click('Mute');
+      await ann.go('chats');
+      await stranger.send(ann.key, 'from a stranger', { until: 'read' });
+
+      async function hasEverything(p, preview, texts) {
+        await p.go('chats');
+        await row(p, 'Family').getByText('in the group').waitFor();
+        await row(p, 'from a stranger').locator('.unread').waitFor();
+        for (const text of ['muted', preview]) await row(p, 'Bobby').getByText(text).waitFor();
+        await row(p, 'Bobby').locator('.unread').waitFor({ state: 'detached' });
+        await p.page.locator(`.contacts [data-key="${eve.key}"]`).waitFor({ state: 'detached' });
+        await p.go('more');
+        await p.page.getByRole('button', { name: /^Unblock/ }).waitFor();
+        await p.go('me');
+        assert.equal(await p.page.getByLabel('Your name').first().inputValue(), 'Ann');
+        await p.go(toBob);
+        await photo(p, 'old.png').waitFor();
+        await p.sees('a question', '✓✓');
+        assert.deepEqual(await textsOf(p), texts);
+      }
+
+      // This comes before the upgrade, after which the current page could write everything anew.
+      const fresh = await recover(t, key);
+      await hasEverything(fresh, 'old.png', ['a question', 'deleted later', 'deleted offline', 'an answer']);
+      await fresh.say('from the new device');
+      await ann.go(toBob);
+      await ann.sees('from the new device');
+      await ann.choose(/^Delete/, 'deleted later');
+      await message(fresh, 'deleted later').waitFor({ state: 'detached' });
+
+      await ann.disconnect(toBob);
+      await ann.choose(/^Delete/, 'deleted offline');
+      await message(ann, 'deleted offline').waitFor({ state: 'detached' });
+      await ann.page.locator('#say').fill('a draft');
+      await upgrade(ann);
+      await message(fresh, 'deleted offline').waitFor({ state: 'detached' });
+      await hasEverything(ann, 'a draft', ['a question', 'an answer', 'from the new device']);
+      assert.equal(await ann.page.locator('#say').inputValue(), 'a draft');
+      assert.deepEqual(fresh.faults, []);
     });
   }
 
