@@ -64,6 +64,7 @@ func TestDelete(t *testing.T) {
 				live, id := w.follow(anns), w.post(bobs, secret)
 				w.write(bobs, "kept")
 				had := w.expect(anns, Cursor{}, secret+" kept").Cursor()
+				w.followed(live, secret+" kept") // a reader that is still behind would never get the entry
 
 				deleter := map[string]*Log{"author": bobs, "owner": anns, "admin": cats}[by]
 				require.NoError(w, deleter.Delete(ctx, id, id))
