@@ -2,10 +2,7 @@ module github.com/sotto-relay/sotto/tools
 
 go 1.26.0
 
-tool (
-	golang.org/x/exp/cmd/apidiff
-	honnef.co/go/tools/cmd/staticcheck
-)
+tool honnef.co/go/tools/cmd/staticcheck
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f

@@ -2,30 +2,29 @@
 //
 // It is apidiff with one addition: a type may move to another package if it leaves an alias.
 //
-// Usage: apicompat RELEASE.zip DIRECTORY, where apidiff -m -w has written the archive.
+// Usage: apicompat RELEASED CURRENT, where both are directories with the source of the module.
 package main
 
 import (
-	"archive/zip"
-	"errors"
 	"fmt"
-	"go/token"
 	"go/types"
 	"log"
+	"maps"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
-	"golang.org/x/tools/go/gcexportdata"
 	"golang.org/x/tools/go/packages"
 )
 
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) != 3 {
-		log.Fatal("usage: apicompat RELEASE.zip DIRECTORY")
+		log.Fatal("usage: apicompat RELEASED CURRENT")
 	}
-	released, err := readRelease(os.Args[1])
+	released, err := load(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -34,69 +33,47 @@ func main() {
 		log.Fatal(err)
 	}
 	if changes := incompatibleChanges(released, current); len(changes) > 0 {
-		log.Fatalf("incompatible with the API in %s:\n%s", os.Args[1], strings.Join(changes, "\n"))
+		log.Fatalf("incompatible with the API of %s:\n%s", filepath.Base(os.Args[1]), strings.Join(changes, "\n"))
 	}
 }
 
-// readRelease returns the public packages in an archive.
-func readRelease(name string) (pkgs []*types.Package, err error) {
-	archive, err := zip.OpenReader(name)
-	if err != nil {
-		return nil, err
-	}
-	defer archive.Close()
-	for _, file := range archive.File {
-		path, ok := strings.CutSuffix(file.Name, ".x")
-		if !ok || strings.Contains(path+"/", "/internal/") {
-			continue
-		}
-		r, err := file.Open()
-		if err != nil {
-			return nil, err
-		}
-		pkg, err := gcexportdata.Read(r, token.NewFileSet(), make(map[string]*types.Package), path)
-		if err = errors.Join(err, r.Close()); err != nil {
-			return nil, fmt.Errorf("reading %s: %w", path, err)
-		}
-		pkgs = append(pkgs, pkg)
-	}
-	if len(pkgs) == 0 {
-		return nil, fmt.Errorf("%s contains no packages", name)
-	}
-	return pkgs, nil
-}
-
-// load returns the packages in a directory by their paths.
+// load returns the public packages in a directory by their paths.
 func load(dir string) (map[string]*types.Package, error) {
 	loaded, err := packages.Load(&packages.Config{Dir: dir, Mode: packages.NeedName | packages.NeedTypes}, "./...")
 	if err != nil {
 		return nil, err
 	}
 	if packages.PrintErrors(loaded) > 0 {
-		return nil, errors.New("the module does not compile")
+		return nil, fmt.Errorf("the module in %s does not compile", dir)
 	}
 	pkgs := make(map[string]*types.Package)
 	for _, p := range loaded {
-		pkgs[p.PkgPath] = p.Types
+		if !strings.Contains(p.PkgPath+"/", "/internal/") {
+			pkgs[p.PkgPath] = p.Types
+		}
+	}
+	if len(pkgs) == 0 {
+		return nil, fmt.Errorf("%s contains no public packages", dir)
 	}
 	return pkgs, nil
 }
 
-func incompatibleChanges(released []*types.Package, current map[string]*types.Package) (changes []string) {
-	for _, old := range released {
-		if pkg := current[old.Path()]; pkg != nil {
-			undoMoves(old, pkg)
+func incompatibleChanges(released, current map[string]*types.Package) (changes []string) {
+	paths := slices.Sorted(maps.Keys(released))
+	for _, path := range paths {
+		if pkg := current[path]; pkg != nil {
+			undoMoves(released[path], pkg)
 		}
 	}
-	for _, old := range released {
-		pkg := current[old.Path()]
+	for _, path := range paths {
+		pkg := current[path]
 		if pkg == nil {
-			changes = append(changes, old.Path()+": removed")
+			changes = append(changes, path+": removed")
 			continue
 		}
-		for _, c := range apidiff.Changes(old, pkg).Changes {
+		for _, c := range apidiff.Changes(released[path], pkg).Changes {
 			if !c.Compatible {
-				changes = append(changes, old.Path()+": "+c.Message)
+				changes = append(changes, path+": "+c.Message)
 			}
 		}
 	}
