@@ -53,8 +53,9 @@ func reaches(t *testing.T, from, to *client.Client, text string) {
 	require.NoError(t, <-sent)
 }
 
+// b8e068f6 is the last release whose relay knows no standby sessions.
 func TestReleasedRelayWithStandby(t *testing.T) {
-	compat.Each(t, compat.Commits[len(compat.Commits)-1:], func(t *testing.T, released string) {
+	compat.Each(t, []string{"b8e068f6"}, func(t *testing.T, released string) {
 		relay, alice := servetest.ServeWith(t, released), testenv.Identity(t)
 		bob := device(t, testenv.Identity(t), relay, false)
 		phone, laptop := device(t, alice, relay, true), device(t, alice, relay, true)

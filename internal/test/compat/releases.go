@@ -15,7 +15,7 @@ import (
 const First = "6ba59dc"
 
 // Commits lists the releases, oldest first.
-var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6"}
+var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203"}
 
 // WithLogs lists the releases that have hosted groups and their logs.
 var WithLogs = Commits[2:]
@@ -23,6 +23,10 @@ var WithLogs = Commits[2:]
 // WithFiles lists the releases that have stored files, invitation links, pushes and resumed transfers, and
 // WithoutFiles the earlier ones.
 var WithFiles, WithoutFiles = Commits[3:], Commits[:3]
+
+// WithDevices lists the releases that have the shared client store, standby sessions, lasting cards, records, guests
+// and pushes for several devices.
+var WithDevices = Commits[4:]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
 func Unpack(t *testing.T, commit string) string {

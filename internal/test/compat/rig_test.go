@@ -120,14 +120,18 @@ func registerAlias(keyDigit string) string {
 
 func (r *rig) mailbox(id *crypto.Identity) *mailbox.Client {
 	key := relayID.Public()
-	return must(mailbox.NewClient(&mailbox.ClientOptions{URL: "http://127.0.0.1", Identity: id, Relay: &key, HTTP: &http.Client{Transport: r}}))
+	web := &http.Client{Transport: handlerTransport{r.web}}
+	return must(mailbox.NewClient(&mailbox.ClientOptions{URL: "http://127.0.0.1", Identity: id, Relay: &key, HTTP: web}))
 }
 
-func (r *rig) RoundTrip(req *http.Request) (*http.Response, error) {
+// A handlerTransport answers HTTP requests without a network.
+type handlerTransport struct{ http.Handler }
+
+func (h handlerTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	req = req.Clone(req.Context())
 	req.RequestURI = req.URL.RequestURI()
-	r.web.ServeHTTP(w, req)
+	h.ServeHTTP(w, req)
 	return w.Result(), nil
 }
 

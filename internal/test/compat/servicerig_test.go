@@ -32,6 +32,8 @@ var attachment = strings.Repeat("attached ", 8000)
 // pushAddress is fixed, because the stored subscription names it. It is below the ports that other tests choose.
 const pushAddress = "127.0.0.1:11873"
 
+var pushOptions = webpush.Options{Contact: "mailto:ops@example.org", Allow: []string{pushAddress}}
+
 // servePushes returns the bodies that are sent to pushAddress. Call it outside of a synctest bubble.
 func servePushes(t *testing.T) <-chan []byte {
 	var l net.Listener
@@ -58,7 +60,7 @@ func newServiceRig(t *testing.T, dir string) *rig {
 	db := openStore(t, dir)
 	r := newRigOn(t, db, mesh.Config{Identity: relayID}, func(s *relay.Server) {
 		s.Files = db.Files()
-		s.Push = must(webpush.New(relayID, webpush.Options{Contact: "mailto:ops@example.org", Allow: []string{pushAddress}}))
+		s.Push = must(webpush.New(relayID, pushOptions))
 	})
 	r.brep.Logs = true
 	return r

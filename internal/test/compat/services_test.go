@@ -28,29 +28,50 @@ type services struct {
 	link   *client.Link // has one use left
 }
 
-// withServices runs a test for the store and for the backup of each release.
-func withServices(t *testing.T, test func(*testing.T, *services)) {
-	for _, commit := range WithFiles {
+// A storeTest gets the directory of a relay's store, and the pushes that the relay sends.
+type storeTest func(ctx context.Context, t *testing.T, dir string, pushes <-chan []byte)
+
+// eachStore runs a test in a folder of each release's data, once for the relay's store and once for its backup.
+func eachStore(t *testing.T, commits []string, folder string, test storeTest) {
+	for _, commit := range commits {
 		for _, dir := range []string{"relay", "backup/store"} {
 			t.Run(commit+"/"+dir, func(t *testing.T) {
 				unpack(t, commit)
-				t.Chdir("services")
+				t.Chdir(folder)
 				pushes := servePushes(t) // any message to the subscriber causes one
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(written) + time.Hour)
 					ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 					defer cancel()
-					test(t, &services{
-						rig:    newServiceRig(t, dir),
-						ctx:    ctx,
-						pushes: pushes,
-						state:  openStore(t, "clients").State(),
-						link:   must(client.ParseLink(string(must(os.ReadFile("link"))))),
-					})
+					test(ctx, t, dir, pushes)
 				})
 			})
 		}
 	}
+}
+
+// expectPushes checks how many pushes arrive in five minutes, and returns the last.
+func expectPushes(t *testing.T, pushes <-chan []byte, want int) (body []byte) {
+	t.Helper()
+	time.Sleep(5 * time.Minute)
+	require.Len(t, pushes, want)
+	for range want {
+		body = <-pushes
+	}
+	return body
+}
+
+// withServices runs a test for the store and for the backup of each release.
+func withServices(t *testing.T, test func(*testing.T, *services)) {
+	eachStore(t, WithFiles, "services", func(ctx context.Context, t *testing.T, dir string, pushes <-chan []byte) {
+		test(t, &services{
+			rig:    newServiceRig(t, dir),
+			ctx:    ctx,
+			pushes: pushes,
+			state:  openStore(t, "clients").State(),
+			link:   must(client.ParseLink(string(must(os.ReadFile("link"))))),
+		})
+	})
 }
 
 // login returns a client with its released records, and its handle for the group.
@@ -136,21 +157,13 @@ func TestReleasedRequestsToJoin(t *testing.T) {
 
 func TestReleasedPushSubscription(t *testing.T) {
 	withServices(t, func(t *testing.T, s *services) {
-		pushed := func(want int) (body []byte) {
-			time.Sleep(5 * time.Minute)
-			require.Len(t, s.pushes, want)
-			for range want {
-				body = <-s.pushes
-			}
-			return body
-		}
 		must(s.client(client.Config{Identity: muted}).Send(s.ctx, joined.Public(), client.Text("muted")))
-		pushed(0)
+		expectPushes(t, s.pushes, 0)
 		sender, group := s.login(maker)
 		must(sender.Send(s.ctx, joined.Public(), client.Text("letter")))
-		letter := pushed(1)
+		letter := expectPushes(t, s.pushes, 1)
 		require.NoError(t, must(history.Open(s.ctx, group, "chat", nil)).Append(s.ctx, []byte("entry")))
-		entry := pushed(1)
+		entry := expectPushes(t, s.pushes, 1)
 
 		c, group := s.login(joined)
 		chat := must(history.Open(s.ctx, group, "chat", nil))

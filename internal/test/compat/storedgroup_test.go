@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // TestReleasedHostedGroup opens what testdata/hosted_test.go wrote.
@@ -85,12 +86,16 @@ func readChat(ctx context.Context, t *testing.T, g *client.Group, from history.C
 	return items
 }
 
-// listGroups returns the first page of a key's groups.
 func (r *rig) listGroups(id *crypto.Identity) []logs.GroupRow {
-	c := must(brepconn.Connect(r.t.Context(), r.server.Dial(r.brep), &brepconn.ClientOptions{Identity: id}))
+	return listGroups(r.t, r.server.Dial(r.brep), id)
+}
+
+// listGroups logs in on conn, and returns the first page of the key's groups.
+func listGroups(t *testing.T, conn transport.Conn, id *crypto.Identity) []logs.GroupRow {
+	c := must(brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: id}))
 	defer c.Close()
 	request := frame.Brep{Type: frame.TypeRequest, Sender: id.Public(), Payload: frame.AppendRequest(nil, 1, logs.GroupsRequest(""))}
-	require.NoError(r.t, c.Send(r.t.Context(), &request))
+	require.NoError(t, c.Send(t.Context(), &request))
 	for {
 		if f := must(c.Receive()); f.Type == frame.TypeResponse {
 			rows, _, err := logs.DecodeGroups(f.Payload)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -207,6 +208,10 @@ func TestReleasedPrograms(t *testing.T) {
 		out := send()
 		s := open(t, file+".state")
 		assert.Len(t, items(t, s, "client/cards/"+id.Public().String()), 1, out)
-		assert.Contains(t, send(), "use a newer program")
+		if slices.Contains(compat.WithDevices, filepath.Base(t.Name())) {
+			assert.Equal(t, out, send(), "this release still opens the directory")
+		} else {
+			assert.Contains(t, send(), "use a newer program")
+		}
 	})
 }

@@ -25,6 +25,7 @@ import (
 // These are replaced by the other files of this directory, in the releases that can compile them.
 var (
 	writeServices  = func(*testing.T) {}
+	writeDevices   = func(*testing.T) {}
 	writeTransfers = func(*testing.T, string) {}
 	writeHosted    = func(*testing.T, *rig) {}
 	writeLater     = func(*testing.T, *rig) {}
@@ -59,6 +60,7 @@ func TestWrite(t *testing.T) {
 		writeLater(t, r)
 	})
 	writeServices(t)
+	writeDevices(t)
 	w := zip.NewWriter(out)
 	require.NoError(t, w.AddFS(os.DirFS(".")))
 	require.NoError(t, w.Close())
