@@ -15,7 +15,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 )
 
-// After an upgrade, a user still has the saved token, the groups with their reading positions, and the list of links.
+// After an upgrade, a user still has the saved token, the keys of the card, the groups with their reading positions,
+// and the list of links.
 func TestReleasedHomeDirectory(t *testing.T) {
 	compat.Each(t, compat.WithDevices, func(t *testing.T, released string) {
 		const token = "Wd4nXr8kTq2mVz6cHs9bLf3pYj7gNa5e"
@@ -25,6 +26,8 @@ func TestReleasedHomeDirectory(t *testing.T) {
 
 		ann := newPerson(t, released)
 		ann.run("use", relay.URL(), "--token", token, "--save-token")
+		ann.run("recv", "--idle", "200ms") // publishes a card with random keys
+		newPerson(t, released).run("send", "--relay", relay.URL(), "--token", token, "-m", "a letter", ann.address)
 		ann.run("device", "shared", "on")
 		shared := string(ann.run("device", "shared", "--json"))
 		ann.run("group", "create", "team", "--as", "Ann")
@@ -42,5 +45,7 @@ func TestReleasedHomeDirectory(t *testing.T) {
 		assert.Contains(t, string(ann.run("share", "--list")), "notes")
 		ann.run("share", "--revoke", link)
 		assert.Empty(t, ann.run("share", "--list"))
+		nextLine := ann.follow(relay)
+		assert.Contains(t, nextLine(), "a letter")
 	})
 }

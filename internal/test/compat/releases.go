@@ -25,8 +25,8 @@ var WithLogs = Commits[2:]
 var WithFiles, WithoutFiles = Commits[3:], Commits[:3]
 
 // WithDevices lists the releases that have the shared client store, standby sessions, lasting cards, records, guests
-// and pushes for several devices.
-var WithDevices = Commits[4:]
+// and pushes for several devices, and WithoutDevices the earlier ones.
+var WithDevices, WithoutDevices = Commits[4:], Commits[:4]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
 func Unpack(t *testing.T, commit string) string {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 
@@ -187,8 +186,9 @@ func TestNewDirectoryGetsNoSecondStore(t *testing.T) {
 	assert.ErrorContains(t, err, "use a newer program")
 }
 
+// Later releases need no conversion; TestReleasedHomeDirectory in internal/test/cluster opens their directories.
 func TestReleasedPrograms(t *testing.T) {
-	compat.Each(t, compat.Commits, func(t *testing.T, program string) {
+	compat.Each(t, compat.WithoutDevices, func(t *testing.T, program string) {
 		t.Parallel()
 		home := t.TempDir()
 		file := filepath.Join(home, "identity")
@@ -208,10 +208,6 @@ func TestReleasedPrograms(t *testing.T) {
 		out := send()
 		s := open(t, file+".state")
 		assert.Len(t, items(t, s, "client/cards/"+id.Public().String()), 1, out)
-		if slices.Contains(compat.WithDevices, filepath.Base(t.Name())) {
-			assert.Equal(t, out, send(), "this release still opens the directory")
-		} else {
-			assert.Contains(t, send(), "use a newer program")
-		}
+		assert.Contains(t, send(), "use a newer program")
 	})
 }
