@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -20,6 +21,11 @@ import (
 func TestMain(m *testing.M) {
 	if os.Getenv(beProgram) != "" {
 		main()
+	}
+	// A script starts its background jobs with SIGINT ignored. Unless this process catches the signal, its children
+	// inherit that, and tests cannot interrupt them.
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
 	testenv.Main(pgtest.Main(m))
 }
