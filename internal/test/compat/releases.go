@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,15 +30,22 @@ var WithFiles, WithoutFiles = Commits[3:], Commits[:3]
 var WithDevices, WithoutDevices = Commits[4:], Commits[:4]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
-func Unpack(t *testing.T, commit string) string {
+func Unpack(t *testing.T, commit string) string { return unpackFolder(t, commit, ".") }
+
+// unpackFolder is like Unpack, but copies only the contents of one folder.
+func unpackFolder(t *testing.T, commit, folder string) string {
 	// Tests run in the directory of their package, which is this one or a sibling.
 	archive, err := zip.OpenReader(filepath.Join("..", "compat", "testdata", commit+".zip"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer archive.Close()
+	contents, err := fs.Sub(archive, folder)
+	if err != nil {
+		t.Fatal(err)
+	}
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, archive); err != nil {
+	if err := os.CopyFS(dir, contents); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -36,8 +36,7 @@ func eachStore(t *testing.T, commits []string, folder string, test storeTest) {
 	for _, commit := range commits {
 		for _, dir := range []string{"relay", "backup/store"} {
 			t.Run(commit+"/"+dir, func(t *testing.T) {
-				unpack(t, commit)
-				t.Chdir(folder)
+				t.Chdir(unpackFolder(t, commit, folder))
 				pushes := servePushes(t) // any message to the subscriber causes one
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(written) + time.Hour)
