@@ -20,10 +20,11 @@ for (const commit of releases) {
       { owner: newSDK, admin: oldGo, relay: oldRelay },
       { owner: oldSDK, admin: newGo, relay: newRelay },
     ];
-    // At full size, all pairs of kinds take turns at the two relays.
+    // At full size, all pairs of kinds take turns at the two relays. That takes minutes, so only the latest release does it.
     const relays = [newRelay, oldRelay];
     const all = kinds.flatMap((owner, i) => kinds.map((admin, j) => ({ owner, admin, relay: relays[(i + j) % 2]! })));
-    for (const { owner, admin, relay } of process.env.TEST_FULL_SIZE ? all : some) {
+    const isFullSize = process.env.TEST_FULL_SIZE && commit === releases.at(-1);
+    for (const { owner, admin, relay } of isFullSize ? all : some) {
       const title = `owner: ${owner.name}, admin: ${admin.name}, at ${relay.name}`;
       await t.test(title, (st) => new Team(st, kinds, relay.program).run(owner, admin));
     }
