@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 // Serve accepts the connections of a transport of your own, and speaks a dialect on them with the Node's
@@ -29,6 +30,9 @@ func (n *Node) Serve(l transport.Listener, dialect string) error {
 
 // Dialer returns a function that connects to the Node in memory, for client.Config.Dial. The connections are
 // served with the Node's settings. dialect is as for [Node.Serve].
+//
+// The Policy and the Access see the values of the context that is passed to the function, as they see those of an HTTP
+// request. A test can therefore wrap it to add what the service's middleware would.
 func (n *Node) Dialer(dialect string) transport.Dialer {
 	d, err := n.dialect(dialect)
 	return func(ctx context.Context) (transport.Conn, error) {
@@ -38,7 +42,9 @@ func (n *Node) Dialer(dialect string) transport.Dialer {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		return n.srv.Dial(d), nil
+		client, server := pipe.Options{}.NewContext(ctx)
+		n.srv.Speak(d).HandleConn(server)
+		return client, nil
 	}
 }
 

@@ -106,3 +106,24 @@ func TestOwnConnectionsNeedADialect(t *testing.T) {
 	_, err = client.New(testContext(t), &client.Config{Identity: testenv.Identity(t), Dial: n.Dialer("Brep"), Logger: quiet})
 	require.ErrorContains(t, err, "brep, json or blind")
 }
+
+func TestOwnConnectionsKeepTheValuesOfTheirContext(t *testing.T) {
+	type userKey struct{}
+	ownConnections(t, func(t *testing.T, dialer func(*Node, string) transport.Dialer) {
+		seen := make(chan any, 1)
+		claim := func(ctx context.Context, _ relay.ClaimInfo) (relay.Grant, error) {
+			seen <- ctx.Value(userKey{})
+			return relay.Grant{}, ctx.Err()
+		}
+		dial := dialer(start(t, Config{Policy: relay.Policy{Claim: claim}}), "brep")
+		dialAsAlice := func(ctx context.Context) (transport.Conn, error) {
+			ctx, cancel := context.WithCancel(context.WithValue(ctx, userKey{}, "alice"))
+			defer cancel()
+			return dial(ctx)
+		}
+		c, err := client.New(testContext(t), &client.Config{Identity: testenv.Identity(t), Dial: dialAsAlice, Logger: quiet})
+		require.NoError(t, err)
+		defer c.Close()
+		require.Equal(t, "alice", <-seen)
+	})
+}

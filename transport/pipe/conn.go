@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"context"
 	"io"
 	"net"
 	"sync"
@@ -13,6 +14,7 @@ import (
 type conn struct {
 	in, out *queue
 	close   sync.Once
+	values  context.Context // may be nil
 
 	// Of the goroutine that reads.
 	limit int
@@ -87,8 +89,11 @@ func (c *conn) Close(code uint16, reason string) error {
 func (c *conn) RemoteAddr() net.Addr { return Addr{} }
 
 func (c *conn) Value(key any) any {
-	if key == transport.KindsKey {
+	switch key {
+	case transport.KindsKey:
 		return true
+	case transport.ContextKey:
+		return c.values
 	}
 	return nil
 }

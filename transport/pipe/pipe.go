@@ -57,6 +57,14 @@ func (o Options) New() (a, b transport.Conn) {
 	return &conn{in: ba, out: ab, limit: o.Limit}, &conn{in: ab, out: ba, limit: o.Limit}
 }
 
+// NewContext is like New, but the server's end returns the values of ctx for
+// [transport.ContextKey]. The connection does not end with ctx.
+func (o Options) NewContext(ctx context.Context) (client, server transport.Conn) {
+	client, server = o.New()
+	server.(*conn).values = context.WithoutCancel(ctx)
+	return client, server
+}
+
 // Addr is the address of everything here. A pipe has no place, so all are equal.
 type Addr struct{}
 
@@ -87,9 +95,10 @@ func (o Options) Listen() *Network {
 
 // Dial opens a connection and waits until it is accepted. It fails with the
 // context's error, or with net.ErrClosed once the Network is closed. The method
-// value is a [transport.Dialer].
+// value is a [transport.Dialer]. The accepted end has the values of ctx; see
+// [Options.NewContext].
 func (n *Network) Dial(ctx context.Context) (transport.Conn, error) {
-	client, server := n.options.New()
+	client, server := n.options.NewContext(ctx)
 	select {
 	case n.conns <- server:
 		return client, nil

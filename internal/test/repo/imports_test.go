@@ -123,7 +123,7 @@ var allowed = []struct {
 	{[]string{"relay/client/dial"}, []string{"relay/client", "relay/client/brepconn", "crypto", "handshake", "transport", "transport/ws", "transport/tcp"}},
 	{[]string{"relay/metrics"}, []string{"relay", "mesh", "transport/udp"}},
 	{[]string{"relay/node"}, []string{"relay", "relay/dialect/", "mesh", "crypto", "frame", "inbox",
-		"transport", "transport/ws", "transport/tcp", "transport/udp", "transport/proxyproto"}},
+		"transport", "transport/ws", "transport/tcp", "transport/udp", "transport/pipe", "transport/proxyproto"}},
 	{[]string{"relay/relaytest"}, []string{"relay", "transport", "transport/pipe", "inbox", "blob", "crypto", "relay/dialect/brep", "relay/client"}},
 	{[]string{"cluster/postgres", "cluster/clustertest", "cluster/nats"}, []string{"cluster", "inbox"}},
 	{[]string{"cluster/nats"}, []string{"crypto"}},
