@@ -208,7 +208,7 @@ type authentication struct {
 func (a *authentication) ask(c Credentials) (*Permit, *Refusal) {
 	c.Conn = a.port.Info()
 	return a.port.server.authenticate(a.hook, c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
-		return consultFor(a.port, hook, c)
+		return consultFor(a.port, hookAuthenticate, hook, c)
 	})
 }
 

@@ -48,12 +48,35 @@ func hostContext(c transport.Conn) context.Context {
 	return context.Background()
 }
 
-// consult calls a function of the Policy, which may be nil, and returns its refusal or nil. It
-// recovers panics, and stops waiting after Limits.HookTimeout or when ctx is done.
-func consult[Info any](ctx context.Context, s *Server, dialect string, hook func(context.Context, Info) error, info Info) *Refusal {
+// consult calls a function of the Policy, which may be nil, and returns its refusal or nil. It logs failures. If the
+// call is about a message, it repeats a failed one once, since the sender's next message would otherwise overtake it.
+func consult[Info any](
+	ctx context.Context, s *Server, dialect string, id hookID, hook func(context.Context, Info) error, info Info,
+) *Refusal {
 	if hook == nil {
 		return nil
 	}
+	mayRepeat := id == hookSend || id == hookPublish
+	for {
+		r := callHook(ctx, s, dialect, hook, info)
+		if !isHookFailure(r) {
+			if ctx.Err() == nil {
+				s.hookLogs[id].decided(s.log, id)
+			}
+			return r
+		}
+		s.hookLogs[id].failed(s.log, id, r, tokenIn(info))
+		if !mayRepeat || r.Code != CodeInternal || r.Close != 0 {
+			return r
+		}
+		mayRepeat = false
+	}
+}
+
+// callHook calls hook once. It recovers panics, and stops waiting after Limits.HookTimeout or when ctx is done.
+func callHook[Info any](
+	ctx context.Context, s *Server, dialect string, hook func(context.Context, Info) error, info Info,
+) *Refusal {
 	deadline := time.Now().Add(s.limits.HookTimeout)
 	hookCtx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -86,8 +109,8 @@ func consult[Info any](ctx context.Context, s *Server, dialect string, hook func
 }
 
 // ask is consult on behalf of a session, which ends if the refusal says so.
-func ask[Info any](p *Port, hook func(context.Context, Info) error, info Info) *Refusal {
-	r := consultFor(p, hook, info)
+func ask[Info any](p *Port, id hookID, hook func(context.Context, Info) error, info Info) *Refusal {
+	r := consultFor(p, id, hook, info)
 	if r != nil && r.Close != 0 {
 		p.End(r)
 	}
@@ -96,8 +119,8 @@ func ask[Info any](p *Port, hook func(context.Context, Info) error, info Info) *
 
 // consultFor is consult on behalf of a connection. If that ends meanwhile, the policy has not decided,
 // so the peer must not be told of a refusal: it would give up what it should send again.
-func consultFor[Info any](p *Port, hook func(context.Context, Info) error, info Info) *Refusal {
-	r := consult(p.ctx, p.server, p.identity.dialect, hook, info)
+func consultFor[Info any](p *Port, id hookID, hook func(context.Context, Info) error, info Info) *Refusal {
+	r := consult(p.ctx, p.server, p.identity.dialect, id, hook, info)
 	if r != nil && p.ctx.Err() != nil {
 		p.muted.Store(true)
 		return &Refusal{Code: CodeGoingAway, Err: errPeerGone}
@@ -105,16 +128,16 @@ func consultFor[Info any](p *Port, hook func(context.Context, Info) error, info 
 	return r
 }
 
-func (p *Port) askToJoin(hook func(context.Context, JoinInfo) error, name Address) *Refusal {
+func (p *Port) askToJoin(id hookID, hook func(context.Context, JoinInfo) error, name Address) *Refusal {
 	if hook == nil {
 		return nil
 	}
-	return ask(p, hook, JoinInfo{Conn: p.Info(), From: p.Address(), Group: owned(name)})
+	return ask(p, id, hook, JoinInfo{Conn: p.Info(), From: p.Address(), Group: owned(name)})
 }
 
 func (p *Port) askToPublish(m *Message) *Refusal {
 	if hook := p.server.Policy.Publish; hook != nil {
-		return ask(p, hook, p.identity.sendInfo(m))
+		return ask(p, hookPublish, hook, p.identity.sendInfo(m))
 	}
 	return nil
 }

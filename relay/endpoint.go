@@ -55,7 +55,7 @@ func (p *Port) SendToEndpoint(e Endpoint, m *Message) Outcome {
 		return s.ledger.Refuse(CodeNotAuthenticated)
 	}
 	if hook := s.Policy.Send; hook != nil {
-		if r := ask(p, hook, p.identity.sendInfo(m)); r != nil {
+		if r := ask(p, hookSend, hook, p.identity.sendInfo(m)); r != nil {
 			return s.refuse(r)
 		}
 	}

@@ -63,13 +63,13 @@ func (s *Server) checkOutsider(source netip.Prefix) error {
 func (s *Server) askAboutOutsider(ctx context.Context, o host.Outsider) error {
 	conn := ConnInfo{ID: s.conns.sequence.Add(1), Dialect: outsiderDialect, Remote: o.Remote, Opened: time.Now(), Value: o.Value}
 	file := Address{Realm: RealmFile, Name: string(o.File[:])}
-	refusal := consult(ctx, s, outsiderDialect, s.Policy.Connect, conn)
+	refusal := consult(ctx, s, outsiderDialect, hookConnect, s.Policy.Connect, conn)
 	switch {
 	case refusal != nil:
 	case o.Erases:
-		refusal = consult(ctx, s, outsiderDialect, s.Policy.Publish, SendInfo{Conn: conn, To: file})
+		refusal = consult(ctx, s, outsiderDialect, hookPublish, s.Policy.Publish, SendInfo{Conn: conn, To: file})
 	default:
-		refusal = consult(ctx, s, outsiderDialect, s.Policy.Join, JoinInfo{Conn: conn, Group: file})
+		refusal = consult(ctx, s, outsiderDialect, hookJoin, s.Policy.Join, JoinInfo{Conn: conn, Group: file})
 	}
 	if refusal != nil {
 		return refusal

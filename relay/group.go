@@ -38,7 +38,7 @@ func (p *Port) askForGroup(a Address) *Refusal {
 	if r := p.auth.current().Groups.checkGroup(a); r != nil {
 		return r
 	}
-	return p.askToJoin(p.server.Policy.Join, a)
+	return p.askToJoin(hookJoin, p.server.Policy.Join, a)
 }
 
 // Member reports whether the session is in the group a.
@@ -139,7 +139,7 @@ func (p *Port) Match(game Address) error {
 	if g := p.auth.current().Groups; g != nil && !allows(g.Games, game.Name) {
 		return errGameDenied
 	}
-	if r := p.askToJoin(p.server.Policy.Match, game); r != nil {
+	if r := p.askToJoin(hookMatch, p.server.Policy.Match, game); r != nil {
 		return r
 	}
 	return p.server.backend.games.match(p, game)

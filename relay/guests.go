@@ -234,7 +234,7 @@ func (d *guestDoor) sponsorOf(ctx context.Context, key guests.Key, token string)
 	conn := ConnInfo{Dialect: "brep", Remote: &net.UnixAddr{Net: "unix"}, Opened: time.Now(), Value: func(any) any { return nil }}
 	c := Credentials{Conn: conn, Address: KeyAddress(key), Token: token}
 	call := func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
-		return consult(ctx, s, conn.Dialect, hook, c)
+		return consult(ctx, s, conn.Dialect, hookAuthenticate, hook, c)
 	}
 	permit, r := s.authenticate(d.hook(host.Pass{}), c, call)
 	if r != nil {

@@ -52,7 +52,7 @@ func (c hostConn) FilePermissions() (read, write bool) {
 }
 
 func (c hostConn) AskToRead(log Address) error {
-	if r := c.port().askToJoin(c.server.Policy.Join, log); r != nil {
+	if r := c.port().askToJoin(hookJoin, c.server.Policy.Join, log); r != nil {
 		return r
 	}
 	return nil
@@ -60,7 +60,7 @@ func (c hostConn) AskToRead(log Address) error {
 
 func (c hostConn) CheckRead(log Address) error {
 	info := JoinInfo{Conn: c.port().Info(), From: c.Address(), Group: log}
-	r := consultFor(c.port(), c.server.Policy.Join, info)
+	r := consultFor(c.port(), hookJoin, c.server.Policy.Join, info)
 	if r != nil {
 		return r
 	}
@@ -69,7 +69,7 @@ func (c hostConn) CheckRead(log Address) error {
 
 func (c hostConn) AskToWrite(log Address, size int) error {
 	if hook := c.server.Policy.Publish; hook != nil {
-		if r := ask(c.port(), hook, SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}); r != nil {
+		if r := ask(c.port(), hookPublish, hook, SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}); r != nil {
 			return r
 		}
 	}

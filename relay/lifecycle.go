@@ -10,7 +10,7 @@ import (
 
 // startSession consults the policy and creates the dialect's session.
 func (p *Port) startSession() error {
-	if r := ask(p, p.server.Policy.Connect, p.Info()); r != nil {
+	if r := ask(p, hookConnect, p.server.Policy.Connect, p.Info()); r != nil {
 		return r
 	}
 	if !p.calls.enter() {

@@ -202,7 +202,7 @@ func (p *Port) askToClaim(a Address, weak bool, token string) (Grant, error) {
 		return Grant{}, nil
 	}
 	var grant Grant // not read after a timeout, when the hook may still write it
-	r := ask(p, func(ctx context.Context, info ClaimInfo) (err error) {
+	r := ask(p, hookClaim, func(ctx context.Context, info ClaimInfo) (err error) {
 		grant, err = hook(ctx, info)
 		return err
 	}, ClaimInfo{Conn: p.Info(), Address: owned(a), Weak: weak, Token: strings.Clone(token)})

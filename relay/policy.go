@@ -10,6 +10,9 @@ import (
 // error refuses it. Errors should be of type [*Refusal]; the peer sees any other as
 // CodeInternal. A Refusal with Close set also ends the session.
 //
+// CodeInternal means that the function could not decide, so clients try again for a while. Send and Publish are then
+// called a second time at once. The server logs the error, at most once a minute, and logs when the function works again.
+//
 // Each call runs on its own goroutine, possibly concurrently with others, and blocks only
 // the session concerned. So a function that ignores its context cannot delay the end of its
 // connection, and Send and Publish cost a goroutine for each message. A call that exceeds Limits.HookTimeout counts as a refusal with

@@ -31,7 +31,7 @@ func (p *Port) JoinWatching(a Address, confirm func(members int)) error {
 // The error is a [*Refusal], with CodeQuota or from Policy.Send.
 func (p *Port) Watch(a Address, confirm func(online bool)) error {
 	if hook := p.server.Policy.Send; hook != nil {
-		if r := ask(p, hook, p.identity.sendInfo(&Message{From: p.Address(), To: a})); r != nil {
+		if r := ask(p, hookSend, hook, p.identity.sendInfo(&Message{From: p.Address(), To: a})); r != nil {
 			return r
 		}
 	}

@@ -64,10 +64,10 @@ func (s *Server) allowsPush(ctx context.Context, to push.Key, a *push.Admission,
 	}
 	var r *Refusal
 	if a != nil && a.Basis == guestBasis && s.Authenticate != nil {
-		r = consult(ctx, s, "brep", s.guests.checkPush, info)
+		r = consult(ctx, s, "brep", hookSponsor, s.guests.checkPush, info)
 	}
 	if r == nil {
-		r = consult(ctx, s, "brep", s.Policy.Push, info)
+		r = consult(ctx, s, "brep", hookPush, s.Policy.Push, info)
 	}
 	switch {
 	case r == nil:

@@ -24,7 +24,7 @@ func (s *Server) BeginRequest(ctx context.Context, d Dialect, remote net.Addr, v
 	r := &Request{server: s, dialect: d, identity: identity{
 		id: s.conns.sequence.Add(1), dialect: d.Name(), opened: time.Now(), conn: requestPeer{remote, value},
 	}}
-	if refusal := consult(ctx, s, d.Name(), s.Policy.Connect, r.identity.info()); refusal != nil {
+	if refusal := consult(ctx, s, d.Name(), hookConnect, s.Policy.Connect, r.identity.info()); refusal != nil {
 		return nil, refusal
 	}
 	return r, nil
@@ -41,7 +41,7 @@ func (r *Request) Authenticate(ctx context.Context, a Address) error {
 	if s.Authenticate != nil {
 		c.Token, _ = r.identity.conn.Value(transport.TokenKey).(string)
 		_, refusal := s.authenticate(s.Authenticate, c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
-			return consult(ctx, s, r.identity.dialect, hook, c)
+			return consult(ctx, s, r.identity.dialect, hookAuthenticate, hook, c)
 		})
 		if refusal != nil {
 			return refusal
@@ -62,7 +62,7 @@ func (r *Request) Send(ctx context.Context, m *Message) (Outcome, error) {
 		return s.refuse(errCleartext), nil
 	}
 	if hook := s.Policy.Send; hook != nil {
-		refusal := consult(ctx, s, r.identity.dialect, hook, r.identity.sendInfo(m))
+		refusal := consult(ctx, s, r.identity.dialect, hookSend, hook, r.identity.sendInfo(m))
 		if err := ctx.Err(); err != nil {
 			return Outcome{Status: Pending}, err
 		}

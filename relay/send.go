@@ -20,7 +20,7 @@ func (p *Port) Send(m *Message) Outcome {
 		return p.server.refuse(errCleartext)
 	}
 	if hook := p.server.Policy.Send; hook != nil {
-		if r := ask(p, hook, p.identity.sendInfo(m)); r != nil {
+		if r := ask(p, hookSend, hook, p.identity.sendInfo(m)); r != nil {
 			return p.server.refuse(r)
 		}
 	}
@@ -73,7 +73,7 @@ func (p *Port) askAboutArrival(m *Message) *Refusal {
 		return errCleartext
 	}
 	if hook := p.server.Policy.Send; hook != nil {
-		return consultFor(p, hook, p.identity.sendInfo(m))
+		return consultFor(p, hookSend, hook, p.identity.sendInfo(m))
 	}
 	return nil
 }

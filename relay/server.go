@@ -138,6 +138,7 @@ type Server struct {
 	watches   fanout.Watches
 	ledger    ledger.Ledger
 	counters  counters
+	hookLogs  [len(hookNames)]hookLog
 	quotas    realmQuotas
 	shared    sync.Map        // see Port.Shared
 	node      *clustered.Node // nil without a Cluster

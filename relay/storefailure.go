@@ -1,15 +1,12 @@
 package relay
 
 import (
-	"context"
-	"errors"
 	"log/slog"
 	"time"
 
 	"golang.org/x/time/rate"
 
-	"github.com/sotto-relay/sotto/cluster"
-	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 )
 
 // A storeLog tells the operator of failures of the Inbox and the State, of which peers learn only the code.
@@ -24,17 +21,8 @@ func newStoreLog(log *slog.Logger) *storeLog {
 
 // failed may be called under any lock, and with any result of a store.
 func (l *storeLog) failed(err error) {
-	if err == nil {
+	if !putretry.IsFailure(err) {
 		return
-	}
-	for _, expected := range []error{
-		inbox.ErrInboxFull, inbox.ErrSenderQuota, inbox.ErrExpired, context.Canceled,
-		inbox.ErrStorageFull,   // see Server.OnLimit
-		cluster.ErrUnavailable, // the node reports that itself
-	} {
-		if errors.Is(err, expected) {
-			return
-		}
 	}
 	l.log.Debug("a call of the store has failed", "err", err)
 	l.warnings.Do(func() {

@@ -33,7 +33,7 @@ func (p *Port) Subscribe(filter Address, confirm func()) error {
 	if !p.auth.current().Topics.maySubscribe(filter.Name) {
 		return errTopicDenied
 	}
-	if r := p.askToJoin(p.server.Policy.Subscribe, filter); r != nil {
+	if r := p.askToJoin(hookSubscribe, p.server.Policy.Subscribe, filter); r != nil {
 		return r
 	}
 	return p.server.topics.Subscribe(p.member(), filter, confirm)

@@ -47,6 +47,8 @@ var allowed = []struct {
 	{[]string{"relay/internal/host"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
 	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
 	{[]string{"relay/internal/logsource"}, []string{"crypto", "relay/internal/logspace"}},
+	{[]string{"relay/internal/delivery", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/putretry"}},
+	{[]string{"relay/internal/putretry"}, []string{"cluster"}},
 	{[]string{"relay/admin", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/logsource"}},
 	{[]string{"relay/admin", "relay/metrics", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/host", "relay/internal/logspace"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/host", "relay/dialect/brep/internal/logstore"}},

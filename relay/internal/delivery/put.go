@@ -41,11 +41,8 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 	quota := r.QuotaFor(e.Message, e.origin.Quota.Quota)
 	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL)
 	done := r.reporting(entry, e.origin.Sender, p.done)
-	if e.StoreFirst {
-		done = replaceDuplicate(rc, entry, quota, done)
-	}
 	rc.order.RLock()
-	r.config.Inbox.Put(r.config.Context, entry, quota, done)
+	r.puts.Put(r.config.Context, rc.storeFor(e.Message, r.config.Inbox), entry, quota, done)
 	rc.order.RUnlock()
 	if p.oneFinished.Swap(true) {
 		return p.receipt.Outcome

@@ -66,7 +66,7 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 		}
 		rc.retain()
 		entry := rc.newEntry(&l.Message, l.Received, s.Quota.TTL)
-		config.Inbox.Put(config.Context, entry, quota, rc.router.reporting(entry, nil, func(result inbox.Result) {
+		rc.router.puts.Put(config.Context, config.Inbox, entry, quota, rc.router.reporting(entry, nil, func(result inbox.Result) {
 			defer rc.release()
 			rc.putBackDone(s, &l, result)
 		}))

@@ -8,7 +8,9 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
+	"github.com/sotto-relay/sotto/relay/msg"
 )
 
 // replacer is relay.Replacer.
@@ -22,6 +24,23 @@ const (
 	maxDuplicateBytes = 64 << 20
 	duplicateOverhead = 16 << 10
 )
+
+// storeFor returns the store into which m is put: s, which for a message with StoreFirst also replaces duplicates.
+func (rc *recipient) storeFor(m *msg.Message, s putretry.Store) putretry.Store {
+	if m.StoreFirst {
+		return replacingStore{rc, s}
+	}
+	return s
+}
+
+type replacingStore struct {
+	recipient *recipient
+	inner     putretry.Store
+}
+
+func (s replacingStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	s.inner.Put(ctx, e, q, replaceDuplicate(s.recipient, e, q, done))
+}
 
 // replaceDuplicate wraps done, the callback of a put of e, so that a duplicate is offered to the
 // realm's replacer.

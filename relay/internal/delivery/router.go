@@ -41,6 +41,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -90,12 +91,13 @@ type Router struct {
 	config     Config
 	start      time.Time // message times are relative to this, so that they are monotonic
 	recipients table
+	puts       *putretry.Repeater
 	storeShare fairshare.Guard
 }
 
 // New returns a router without sessions.
 func New(config Config) *Router {
-	r := &Router{config: config, start: time.Now()}
+	r := &Router{config: config, start: time.Now(), puts: putretry.New(config.StoreFailed)}
 	r.recipients.init(r)
 	return r
 }

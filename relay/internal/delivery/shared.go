@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -19,6 +20,11 @@ func (r *Router) isShared() bool { return r.config.Broadcast != nil }
 // A PutFunc is like inbox.Store.Put, but may retain e.
 type PutFunc func(e *inbox.Entry, done func(inbox.Result))
 
+// Put calls f, which chooses the quota itself.
+func (f PutFunc) Put(_ context.Context, e *inbox.Entry, _ inbox.Quota, done func(inbox.Result)) {
+	f(e, done)
+}
+
 // Post stores m with put, and calls done with the outcome. m must not change until then. Post does
 // not wake the recipient.
 func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put PutFunc, done func(msg.Outcome)) {
@@ -32,10 +38,7 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 		rc.release()
 		done(r.countPut(result, origin.Sender))
 	})
-	if m.StoreFirst {
-		finish = replaceDuplicate(rc, entry, r.QuotaFor(m, origin.Quota.Quota), finish)
-	}
-	put(entry, finish)
+	r.puts.Put(r.config.Context, rc.storeFor(m, put), entry, r.QuotaFor(m, origin.Quota.Quota), finish)
 }
 
 // Wake tells the consumer and the watchers of a that a message has been stored.

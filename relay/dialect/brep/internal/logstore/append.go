@@ -73,7 +73,7 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	priority := exemptIf(k.isAnchor(&h, len(encoded)))
 	if k.space.Take(h.Log, len(encoded)) {
 		if err = p.begin(); err == nil {
-			k.store.Put(k.Context, e, quota, func(r inbox.Result) { k.appends.finish(p, r) })
+			k.puts.Put(k.Context, k.Inbox, e, quota, func(r inbox.Result) { k.appends.finish(p, r) })
 		}
 		return g, err
 	}
@@ -84,7 +84,7 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	w := logspace.Write{Log: h.Log, Entries: 1, Bytes: int64(len(encoded)), Priority: priority}
 	put := func(q inbox.Quota) inbox.Result {
 		done := make(chan inbox.Result, 1)
-		k.store.Put(k.Context, e, q, func(r inbox.Result) { done <- r })
+		k.puts.Put(k.Context, k.Inbox, e, q, func(r inbox.Result) { done <- r })
 		return <-done
 	}
 	return g, s.admit(w, func(v logspace.Verdict) error { return p.storeWithin(v, quota, put) })
@@ -190,6 +190,8 @@ func confirmAndDeliver(batch []*pendingAppend) {
 			} else {
 				changed[p.log] = s
 			}
+		} else if p.result.Repeat { // the put that stored it may have reported a failure
+			changed[p.log] = s
 		}
 		s.answer(p.id, s.lastReply(p.group, p.result.Err), &f)
 		if f.Urgent() {

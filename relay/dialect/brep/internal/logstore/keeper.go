@@ -46,6 +46,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 )
 
 // A keeper is what the sessions of a server share. It is safe for concurrent use.
@@ -54,6 +55,7 @@ type keeper struct {
 	store     store
 	space     *space
 	appends   appender
+	puts      *putretry.Repeater // for appends
 	refresher refresher
 	cached    cacheBudget
 	readPool  *budget.Pool // see readCharge
@@ -89,6 +91,7 @@ func newKeeper(server *host.Server) *keeper {
 		splits: newSplitCache(), index: newIndex(memlimit.Share(32, 1<<30)), loads: make(lock, maxLoads),
 	}
 	k.cramped = ttlcache.New[logs.ID, struct{}](1 << 14)
+	k.puts = putretry.New(server.StoreFailed)
 	k.readPool = newReadPool(server.LimitSources)
 	k.cached.limit, k.unused.limit = int(memlimit.Share(32, 32<<20)), int(memlimit.Share(64, 256<<20))
 	k.notifier = newNotifier(k)
