@@ -62,7 +62,8 @@ type (
 // temporary, so it is retried, but logged as a warning at once (see also Trace.Disconnected).
 //
 // After the login, New waits up to 5 s for the relay to accept or refuse the Client's card, so
-// that messages sent to it from then on are post-quantum.
+// that messages sent to it from then on are post-quantum. Without a Store, a Client that is not secondary
+// also waits within that time for the hosted groups of its identity.
 //
 // ctx has no effect after New has returned. Call Close to end the Client.
 func New(ctx context.Context, config *Config) (*Client, error) {
@@ -82,7 +83,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	select {
 	case <-c.link.online:
 		warning.Stop()
-		c.cards.awaitFirst(ctx, c.life)
+		c.awaitReady(ctx)
 		return c, nil
 	case <-c.life.Done():
 		<-c.done
@@ -90,6 +91,16 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	case <-ctx.Done():
 		_ = c.Close()
 		return nil, c.link.loginError(ctx.Err())
+	}
+}
+
+// awaitReady waits briefly for what follows the first login.
+func (c *Client) awaitReady(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, cardPatience)
+	defer cancel()
+	c.cards.awaitFirst(ctx, c.life)
+	if c.cfg.Store == nil && !c.cfg.Secondary {
+		c.groups.driver.CatchUp(ctx)
 	}
 }
 

@@ -41,7 +41,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	cfg := &groupdriver.Config{
 		Life: life, Client: groupSender{c.sender, c.cards, c.link.role},
 		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
-		Logger: app.Logger, Now: app.Now,
+		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop,

@@ -9,6 +9,9 @@ import (
 // for the group and drop what is not sealed for it, so no forgotten option can publish in the clear. They
 // ignore the options [Group.Reading] and [Group.Writing].
 //
+// If the Client does not know the group, as after a start without a Store, they first ask the relay for it. Like opening
+// a log, that joins a hosted group which lists the Client, without Config.AcceptGroup.
+//
 // It needs no closing, and its methods are safe for concurrent use.
 type GroupTopics struct {
 	group *Group

@@ -34,7 +34,8 @@ type PendingJoin struct {
 // name tells the maker who asks, in at most 255 bytes. It waits for the relay, but not for the maker.
 //
 // The request is kept in Config.Store and repeated, in place of any earlier one for the group. A Client that is
-// a member already sends nothing. The error is ErrLinkRelay, ErrLinkExpired, or one of the Store or of sending.
+// a member already sends nothing, and succeeds even if the link has ended; in a hosted group, that needs no Store.
+// The error is ErrLinkRelay, ErrLinkExpired, or one of the Store or of sending.
 func (c *Client) JoinGroup(ctx context.Context, link *Link, name string) (*PendingJoin, error) {
 	l, err := invite.ParseLink(link.URL())
 	if err != nil {

@@ -30,6 +30,7 @@ type Publication struct {
 // A sealer hides the content of publications from relays, and possibly their names. See grouptopics.Sealer.
 type sealer interface {
 	subscription.Opener
+	FindGroup(context.Context) error
 	AwaitKey(ctx context.Context, mayBeOffline bool) error
 	Seal(to subscription.Key, data []byte) (subscription.Key, []byte, error)
 	LockNames(context.Context) (unlock func(), err error)
@@ -52,6 +53,11 @@ type stream struct {
 
 func (c *Client) subscribe(ctx context.Context, key subscription.Key, options []SubscribeOption) (stream, error) {
 	o := subscribeOptionsOf(options)
+	if o.sealer != nil {
+		if err := o.sealer.FindGroup(ctx); err != nil {
+			return stream{}, err
+		}
+	}
 	feed, err := c.subs.Subscribe(ctx, key, o.buffer, o.sealer)
 	return stream{c.subs, feed, c.count}, err
 }

@@ -145,6 +145,7 @@ func (c cipher) Seal(to subscription.Key, data []byte) (subscription.Key, []byte
 	return k, append([]byte("!"), backwards(data)...), err
 }
 
+func (cipher) FindGroup(context.Context) error                      { return nil }
 func (cipher) AwaitKey(context.Context, bool) error                 { return nil }
 func (cipher) LockNames(context.Context) (func(), error)            { return func() {}, nil }
 func (cipher) RecordRetained(context.Context, string, []byte) error { return nil }

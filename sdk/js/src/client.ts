@@ -200,6 +200,8 @@ export class Client extends Emitter<ClientEvents> {
       expireCard: (key) => this.contacts.expire(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
       isSecondary: () => this.role.secondary,
+      online: () => this.connection.online(),
+      retry: (f, signal) => this.links.retry(f, signal),
       login: () => this.login,
       clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onEpoch: (group) => this.publications.followEpoch(group),
@@ -413,7 +415,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Returns the group with a name, as in `group.name`, or with an owner and an id. The group need not have arrived: its `epoch`
-   * is then 0, and the same object is used when it does. Opening a log on it joins a hosted group that lists this client.
+   * is then 0, and the same object is used when it does. Using its logs, topics or rooms joins a hosted group that lists this
+   * client.
    */
   group(name: string | GroupName): Group {
     return this.groupKeys.table.handle(parseGroupName(typeof name === 'object' && name !== null ? formatGroupName(name) : name));
@@ -522,6 +525,7 @@ export class Client extends Emitter<ClientEvents> {
     check('the filter', filter, aString);
     check('the listener', f, aFunction);
     checkGroupOption(options);
+    if (options.group && !options.group.state) await this.groupKeys.find(options.group, options.signal);
     return this.publications.subscribe(filter, f, options, options.signal);
   }
 
@@ -544,6 +548,7 @@ export class Client extends Emitter<ClientEvents> {
     check('the room', room, aString);
     check('the listener', f, optional(aFunction));
     checkGroupOption(options);
+    if (options.group && !options.group.state) await this.groupKeys.find(options.group, options.signal);
     return this.publications.join(room, f, options, options.signal);
   }
 

@@ -67,6 +67,7 @@ export async function settled(holds: () => boolean): Promise<void> {
 export function offlineGroups(identity: Identity, storage: Storage, options: Partial<GroupsOptions> = {}): Groups {
   const records = new RecordTable({ identity, storage, links: new LogLinks(new Pacer()), requests: new Requests(() => {}), onError: assert.fail });
   return new Groups({
+    online: async () => AbortSignal.abort(), retry: () => Promise.reject(new Error('there is no relay')),
     records, isShared: false, cardPrefix: 'lasting/',
     identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
     send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, login: () => undefined, onEpoch: async () => {}, emit() {},

@@ -68,8 +68,11 @@ func (a *Accepted) isIgnored(n Name) bool {
 	if n.Owner != a.driver.Table.Self || a.driver.Table.Get(n).State != nil {
 		return false
 	}
-	return roster.IsDeviceGroup(n.ID) || a.current()[n].wasJoined() && !a.includes(n)
+	return roster.IsDeviceGroup(n.ID) || a.hasEnded(n)
 }
+
+// hasEnded reports whether the record shows that the identity's membership of a group has ended.
+func (a *Accepted) hasEnded(n Name) bool { return a.current()[n].wasJoined() && !a.includes(n) }
 
 // isRequested reports whether one of the identity's devices has asked to join a group, and still waits.
 func (a *Accepted) isRequested(n Name) bool { return a.current()[n].isRequested() }

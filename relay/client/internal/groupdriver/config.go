@@ -32,6 +32,7 @@ type Config struct {
 	Shared    bool // other devices of the identity are likely to be online
 	Logger    *slog.Logger
 	Now       func() time.Time
+	Attempted <-chan struct{} // closed when the first login has succeeded or failed
 
 	Stored        *store.Groups
 	LastingCards  *store.LastingCards

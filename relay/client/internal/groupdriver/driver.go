@@ -42,6 +42,7 @@ type Driver struct {
 	link     *exchange.Link // while env.Status is Online
 	token    int            // the last one used
 	after    []func()       // to call once the lock is released
+	caughtUp chan struct{}  // see CatchUp; may be nil
 }
 
 // New returns a Driver without groups. Load must be called next.
@@ -140,6 +141,7 @@ func (d *Driver) locked(ctx context.Context, f func()) error {
 	}
 	if err = d.life.Reason(); err == nil {
 		f()
+		d.checkCaughtUp()
 	}
 	after := d.after
 	d.after = nil
@@ -339,8 +341,14 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if call.Op != groups.Create && d.Table.Get(n).State == nil {
+		d.awaitFirstAttempt(ctx) // the machine looks for an unknown group only if there is a connection
+	}
 	if call.Op == groups.Leave {
 		if n.Owner == d.Table.Self {
+			if err := d.Find(ctx, n, true); err != nil {
+				return err
+			}
 			d.Accepted.Settle(ctx) // the end of a group can be recorded only if its beginning has been
 		}
 		defer d.Accepted.Settle(ctx) // the program may exit next

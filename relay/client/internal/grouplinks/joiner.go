@@ -81,6 +81,11 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 		err = fmt.Errorf("%w, whose key is %v", ErrRelay, l.RelayKey)
 	} else if j.cfg.Driver.Table.Get(n).IsJoined() && !j.isApplicant() { // unless it was removed while it was away
 		_, err = j.cfg.compare(ctx, n)
+	} else if !j.isApplicant() {
+		failure := j.cfg.Driver.Find(ctx, n, false)
+		if r.Made.After(l.Expiry()) { // otherwise the maker can still answer
+			err = failure
+		}
 	}
 	s := j.cfg.Driver.Table.Get(n).State
 	switch {

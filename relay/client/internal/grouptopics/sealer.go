@@ -99,9 +99,17 @@ func (s *Sealer) promptedView() *groupdriver.View {
 	return v
 }
 
+// FindGroup fetches the group from the relay if the client does not know it.
+func (s *Sealer) FindGroup(ctx context.Context) error {
+	return s.topics.driver.Find(ctx, s.group, false)
+}
+
 // AwaitKey waits while the client is finding out whether it has missed a removal, so that the next publication is
 // not sealed under a key that a removed member has. With mayBeOffline, it does not wait for a connection.
 func (s *Sealer) AwaitKey(ctx context.Context, mayBeOffline bool) error {
+	if err := s.topics.driver.Find(ctx, s.group, mayBeOffline); err != nil {
+		return err
+	}
 	for {
 		link := s.topics.connections.Current()
 		v := s.promptedView()

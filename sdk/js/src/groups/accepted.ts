@@ -54,8 +54,13 @@ export class Accepted {
    */
   hasEnded(group: GroupName): boolean {
     const { self, table } = this.options;
+    return group.owner === self && table.get(group) === undefined && this.hasLeft(group);
+  }
+
+  /** Reports whether the record shows that the identity's membership of a group has ended. */
+  hasLeft(group: GroupName): boolean {
     const entry = this.current().get(formatGroupName(group)) ?? emptyEntry;
-    return group.owner === self && table.get(group) === undefined && wasJoined(entry) && !this.includes(group);
+    return wasJoined(entry) && !this.includes(group);
   }
 
   /** Reports whether one of the identity's devices still waits to join a group, or any. */

@@ -8,7 +8,8 @@ import { checkEpoch, groupAddress, type SignedRoster } from '../crypto/roster.js
 import { asError, SottoError } from '../errors.js';
 import type { RecordTable } from '../identityrecords/table.js';
 import type { Delivery } from '../inbox.js';
-import type { LogLink, RosterView } from '../logport.js';
+import type { LogLink, LogPort, RosterView } from '../logport.js';
+import { untilAborted } from '../outbox.js';
 import { sleep } from '../pacer.js';
 import type { Answer } from '../requests.js';
 import { tabChannel } from '../tabs.js';
@@ -26,6 +27,7 @@ import { decodeLetter, departureKind, encodeLetter, linkContent } from './letter
 import { byRank, decodeGroupList, type Row } from './list.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
+import { reasonOf } from './machine/errors.js';
 import type { Call, Departed, Done, Event, Failure, Letter, Op } from './machine/events.js';
 import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
@@ -56,6 +58,9 @@ export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
   isSecondary(): boolean;
+  /** See Connection.online. */
+  online(): Promise<AbortSignal>;
+  retry: LogPort['retry'];
   /** Is pending while the session publishes its card. */
   login(): Promise<void> | undefined;
   onError(err: SottoError): void;
@@ -273,6 +278,10 @@ export class Groups {
   async change(group: Group, op: Op, keys: Key[] = [], acceptsLoss = false): Promise<void> {
     if (!this.table.isCurrent(group)) throw new SottoError('denied', "the group is not among this client's groups");
     if (op === 'add') for (const key of keys) checkedKeyBytes(key);
+    if (this.table.get(group) === undefined) {
+      const session = await this.options.online(); // the machine looks for an unknown group only if there is one
+      if (op === 'leave' && group.owner === this.self && !session.aborted) await this.find(group);
+    }
     if (op === 'remove') await this.clearRetained(group, keys[0]!);
     return this.call(group, op, [...new Set(keys)], acceptsLoss);
   }
@@ -306,11 +315,31 @@ export class Groups {
    * Waits while the client is finding out whether it has missed a removal, so that the next publication is not sealed under a
    * key that a removed member has. For a hosted group, that takes a connection.
    */
-  awaitKey(group: Group): Promise<void> {
+  async awaitKey(group: Group): Promise<void> {
+    if (group.state === undefined) await this.find(group);
     return this.table.until(() => {
       if (this.login.env().status === 'online') return !this.isHolding(group);
       return !isHosted(group.state) || errorOf(group.state) !== undefined;
     }, this.life.signal);
+  }
+
+  /**
+   * Fetches a group that the application uses and this device does not know, as after a start without storage. It is no error if
+   * the identity has no such group at the relay.
+   */
+  async find(group: GroupName, signal?: AbortSignal): Promise<void> {
+    const isKnown = () => this.table.get(group) !== undefined;
+    const fetch = async (link: LogLink) => {
+      await this.accepted.refresh(link.signal);
+      // The relay's roster may still list an identity that has left.
+      if (!isKnown() && !this.accepted.hasLeft(group)) await this.call(group, 'compare');
+    };
+    try {
+      if (!isKnown()) await untilAborted(this.options.retry(fetch, signal), signal);
+    } catch (err) {
+      const reason = reasonOf(asError(err));
+      if (!isKnown() && reason !== 'notHosted' && reason !== 'unsupported') throw err;
+    }
   }
 
   /** Tries to get the key of a later epoch, under which somebody has published. */

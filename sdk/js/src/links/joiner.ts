@@ -53,10 +53,16 @@ export class Joiner {
     const relay = await client.logPort.retry(async (link) => link.relay, signal);
     if (relay !== terms.relayKey) throw new SottoError('not-here', `the invitation link is for another relay, whose key is ${terms.relayKey}; connect to the one that it names`);
     const join: Join = { version: 1, terms: { ...terms, expires: terms.expires.getTime() }, name, nonce: random(8), made: client.groupKeys.login.now() };
+    const hasExpired = join.made > join.terms.expires;
+    try {
+      if (!this.isApplicant()) await client.groupKeys.find(parseGroupName(terms.group), signal);
+    } catch (err) {
+      if (hasExpired || signal?.aborted) throw err; // otherwise the maker can still answer
+    }
     // It may have been removed while it was away.
     const isListed = isJoined(this.stateOf(terms.group)) && !this.isApplicant();
     if (isListed && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
-    if (join.made > join.terms.expires) throw new JoinError('expired');
+    if (hasExpired) throw new JoinError('expired');
     await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
     await this.share(terms.group, true, signal);
     await this.send(join, false);
