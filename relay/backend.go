@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 )
@@ -28,7 +27,7 @@ type backend struct {
 
 // A nodeBackend starts and stops the server, and applies an operator's decisions.
 type nodeBackend interface {
-	// start is called once all parts of the server have been built. It loads the bans.
+	// start is called once all parts of the server have been built. It loads the tables.
 	start()
 
 	// Shutdown calls drain first, and stop when all tasks have ended.
@@ -40,9 +39,6 @@ type nodeBackend interface {
 
 	// syncBans waits until the server's copy of the bans has all changes that were made before the call.
 	syncBans() error
-
-	// banWritten is called after this server has changed a ban in the State. A nil value is a deletion.
-	banWritten(inbox.Item)
 }
 
 // A claimBackend decides which session has an address, and records what others must know about it.

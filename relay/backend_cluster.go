@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/internal/clustered"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
@@ -24,7 +23,7 @@ func clusterBackend(s *Server) backend {
 
 type clusterNode struct{ server *Server }
 
-// start joins the cluster. Each membership loads the bans in WatchBans.
+// start joins the cluster. Each membership calls LoadTables.
 func (n clusterNode) start() {
 	s := n.server
 	s.node.Start(clustered.Config{
@@ -73,9 +72,6 @@ func (n clusterNode) syncBans() error {
 	}
 	return parts.Membership.Bus.Sync()
 }
-
-// banWritten does nothing, since WatchBans applies the changes of all nodes in the same order.
-func (clusterNode) banWritten(inbox.Item) {}
 
 type clusterClaims struct{}
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
@@ -28,23 +27,13 @@ func (n localNode) start() {
 			s.ledger.Move(ledger.Found, ledger.Stored, found-inLogs)
 		}
 	}
-	s.bans.loadOrRetry()
-	s.loadPush()
-	s.loadRecords()
-	s.guests.loadOrRetry()
+	s.loadTables()
 }
 
 func (n localNode) drain(ctx context.Context) error { return n.server.Drain(ctx) }
 func (localNode) stop()                             {}
 func (localNode) kickElsewhere(Match, *Refusal)     {}
 func (localNode) syncBans() error                   { return nil }
-
-func (n localNode) banWritten(item inbox.Item) {
-	s := n.server
-	s.applyBan(s.admission.Bans(), item, item.Value == nil)
-	s.router.SignalWatchers()
-	s.guests.recheckAll()
-}
 
 type localClaims struct{}
 

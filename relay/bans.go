@@ -7,21 +7,18 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
-	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 const (
 	maxBans     = 10_000
 	maxBanName  = 4096 // bytes
 	bansToSweep = 16   // expired bans that each new one deletes
-
-	banRetryInterval = time.Second // while the State cannot be read
 )
 
 // A Ban keeps somebody out of a relay. It has one of Address, Source, Subject and TokenID.
@@ -111,13 +108,13 @@ func (s *Server) Unban(ctx context.Context, b Ban) (lifted bool, err error) {
 	return lifted && err == nil, err
 }
 
-// CheckBans returns an error while the server cannot read all of its bans. It then refuses every new
-// connection, login and mailbox request with CodeOverloaded. It keeps trying a State that has failed; for
-// damaged records, see [Server.DiscardUnreadableBans].
+// CheckBans returns an error while the server cannot read all of its bans, or the other parts of the State that it
+// keeps in memory, such as push subscriptions and retained values. It then refuses every new connection, login and mailbox
+// request with CodeOverloaded. It keeps trying a State that has failed; for damaged bans, see [Server.DiscardUnreadableBans].
 func (s *Server) CheckBans() error {
 	s.init()
 	if err := s.admission.Bans().Err(); err != nil {
-		return fmt.Errorf("relay: nobody is admitted, because the bans cannot be read: %w", err)
+		return fmt.Errorf("relay: nobody is admitted: %w", err)
 	}
 	return nil
 }
@@ -173,16 +170,11 @@ func (s *Server) changeBans(ctx context.Context, change func(context.Context, *a
 }
 
 // writeBan changes the State and the server's copy of it. A nil record deletes the ban.
-func (s *Server) writeBan(ctx context.Context, key string, record []byte) (err error) {
-	if record == nil {
-		err = s.State.Delete(ctx, admit.BanBucket, key)
-	} else {
-		err = s.State.Put(ctx, admit.BanBucket, key, record)
-	}
-	if err != nil {
+func (s *Server) writeBan(ctx context.Context, key string, record []byte) error {
+	apply := s.bans.applyTo(s.admission.Bans())
+	if err := mirror.Write(ctx, s.State, admit.BanBucket, inbox.Item{Key: key, Value: record}, apply); err != nil {
 		return fmt.Errorf("relay: cannot save the bans: %w", err)
 	}
-	s.backend.node.banWritten(inbox.Item{Key: key, Value: record})
 	return nil
 }
 
@@ -192,53 +184,27 @@ type bans struct {
 	changing statelock.Locks
 }
 
-// loadOrRetry loads the bans of a single server, and keeps trying in the background if that fails.
-func (b *bans) loadOrRetry() {
-	s := b.server
-	if err := b.load(); err != nil {
-		s.log.Error("cannot read the bans from the state store; nobody is admitted until that succeeds", "err", err)
-		s.tasks.Repeat(banRetryInterval, func(time.Duration) {
-			if s.admission.Bans().LoadErr != nil && b.load() == nil {
-				s.log.Info("the bans have been read")
-			}
-		})
+// load replaces the copy with the bans in the State.
+func (b *bans) load(ctx context.Context, read mirror.Reader) error {
+	table := new(admit.Bans)
+	if err := read(ctx, admit.BanBucket, b.applyTo(table)); err != nil {
+		return err
 	}
-}
-
-// load replaces the copy with the bans in the State, or with one that admits nobody.
-func (b *bans) load() error {
-	s, table := b.server, new(admit.Bans)
-	for item, err := range s.State.Range(s.ctx, admit.BanBucket, "") {
-		if err != nil {
-			s.admission.SetBans(&admit.Bans{LoadErr: err})
-			return err
-		}
-		s.applyBan(table, item, false)
-	}
-	s.admission.SetBans(table)
+	b.server.admission.SetBans(table)
 	return nil
 }
 
-// WatchBans loads the bans for a new membership, and follows their changes.
-func (e *clusterEvents) WatchBans(ctx context.Context, m *membership.Membership) error {
-	s, table := (*Server)(e), new(admit.Bans)
-	var loaded atomic.Bool
-	err := m.Watches.Watch(ctx, admit.BanBucket, func(item inbox.Item, deleted bool) {
-		if s.applyBan(table, item, deleted); loaded.Load() && !deleted {
-			m.Go(s.router.SignalWatchers) // so that the mailbox's streams check again
+// applyTo returns the function that changes a copy. Once that is in use, those whom a new ban may affect are checked again.
+func (b *bans) applyTo(table *admit.Bans) mirror.Apply {
+	s := b.server
+	return func(item inbox.Item, deleted bool) {
+		if err := table.Apply(item, deleted); err != nil {
+			s.log.Error("cannot read a stored ban, so nobody is admitted; "+admit.DamageRemedy, "key", item.Key, "err", err)
+		}
+		if !deleted && table == s.admission.Bans() {
+			s.tasks.Start(s.router.SignalWatchers) // for the mailbox's streams
 			s.guests.recheckAll()
 		}
-	})
-	if err == nil {
-		loaded.Store(true)
-		s.admission.SetBans(table)
-	}
-	return err
-}
-
-func (s *Server) applyBan(table *admit.Bans, item inbox.Item, deleted bool) {
-	if err := table.Apply(item, deleted); err != nil {
-		s.log.Error("cannot read a stored ban, so nobody is admitted; "+admit.DamageRemedy, "key", item.Key, "err", err)
 	}
 }
 

@@ -16,7 +16,8 @@ import (
 // Deliver waits until the message is delivered, stored or refused; a refusal is an Outcome,
 // not an error. If ctx is done first, it returns ctx.Err(), and the message may still be
 // delivered or stored. On a closed server it returns [ErrServerClosed]. A server that is out of its
-// cluster refuses with CodeGoingAway, and may have stored the message nevertheless.
+// cluster refuses with CodeGoingAway, and may have stored the message nevertheless. One with Push refuses with
+// CodeOverloaded until it has read its State.
 func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, error) {
 	return s.deliver(ctx, d, m, netip.Prefix{})
 }
@@ -27,6 +28,9 @@ func (s *Server) deliver(ctx context.Context, d Dialect, m *Message, source neti
 		return Outcome{Code: CodeGoingAway}, err
 	}
 	defer s.tasks.End()
+	if s.host.Push != nil && s.admission.Bans().LoadErr != nil { // the recipient might get no push
+		return s.ledger.Refuse(CodeOverloaded), nil
+	}
 	m.To, m.From = canonical(m.To), canonical(m.From)
 	limits := s.limits.ForDialect(d)
 	sender := &waitingSender{server: s, dialect: d.Name(), source: source, quota: quotaOf(&limits), settled: make(chan Receipt, 1)}

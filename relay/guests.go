@@ -13,7 +13,6 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/host"
-	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -22,7 +21,6 @@ import (
 
 const (
 	guestSweepInterval = time.Hour
-	guestRetryInterval = time.Second // while the State cannot be read
 
 	// applicantGrace is how long an applicant may stay connected after its pass has ended. The maker's answer may be under way.
 	applicantGrace = 5 * time.Second
@@ -56,32 +54,6 @@ func (s *Server) buildGuests() {
 	})
 	s.guests = d
 	s.host.Guests = &host.Guests{Table: d.table, Sponsor: d.describeSponsor, SponsorOf: d.sponsorOf}
-}
-
-// loadOrRetry reads the guests of a single server, and keeps trying in the background if that fails. d may be nil.
-func (d *guestDoor) loadOrRetry() {
-	if d == nil {
-		return
-	}
-	s := d.server
-	err := d.table.Load(s.ctx, nil)
-	if err == nil {
-		return
-	}
-	s.log.Error("cannot read the guests from the state store; none is admitted until that succeeds", "err", err)
-	s.tasks.Repeat(guestRetryInterval, func(time.Duration) {
-		if err != nil {
-			err = d.table.Load(s.ctx, nil)
-		}
-	})
-}
-
-// WatchGuests loads the guests for a new membership, and follows their changes.
-func (e *clusterEvents) WatchGuests(ctx context.Context, m *membership.Membership) error {
-	if e.guests == nil {
-		return nil
-	}
-	return e.guests.table.Load(ctx, m.Watches.Watch)
 }
 
 func (d *guestDoor) sweep(time.Duration) {
@@ -261,7 +233,7 @@ func (d *guestDoor) keyChanged(key guests.Key, was guests.Stage) {
 		d.recheckAll() // its guests end with it
 		return
 	}
-	d.start(func() { d.recheck(func(_ guests.Stage, a Address) bool { return a == KeyAddress(key) }) })
+	d.server.tasks.Start(func() { d.recheck(func(_ guests.Stage, a Address) bool { return a == KeyAddress(key) }) })
 	d.recheckApplicants() // the sponsor may have no room for them now
 }
 
@@ -270,7 +242,7 @@ func (d *guestDoor) recheckApplicants() {
 	if d.applicantsDue.Swap(true) {
 		return
 	}
-	d.start(func() {
+	d.server.tasks.Start(func() {
 		select {
 		case <-time.After(applicantGrace):
 			d.applicantsDue.Store(false)
@@ -283,17 +255,7 @@ func (d *guestDoor) recheckApplicants() {
 // recheckAll is also called after each new ban, which may be that of a sponsor. d may be nil.
 func (d *guestDoor) recheckAll() {
 	if d != nil {
-		d.start(func() { d.recheck(func(guests.Stage, Address) bool { return true }) })
-	}
-}
-
-// start runs f as a task of the server, unless that is shutting down.
-func (d *guestDoor) start(f func()) {
-	if tasks := d.server.tasks; tasks.Begin() {
-		go func() {
-			defer tasks.End()
-			f()
-		}()
+		d.server.tasks.Start(func() { d.recheck(func(guests.Stage, Address) bool { return true }) })
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay/internal/host"
-	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 )
 
@@ -109,24 +108,6 @@ func (c hostConn) Admission() push.Admission {
 // AnnounceDevice implements host.Conn.
 func (c hostConn) AnnounceDevice(device push.Device) error {
 	return c.server.backend.claims.setDevice(c.port(), device)
-}
-
-// loadPush reads the subscriptions of a single server.
-func (s *Server) loadPush() {
-	if s.host.Push == nil {
-		return
-	}
-	if err := s.host.Push.Table.Load(s.ctx, nil); err != nil {
-		s.log.Error("cannot read the push subscriptions from the state store; some keys get no pushes until they log in", "err", err)
-	}
-}
-
-// WatchPush loads the subscriptions for a new membership, and follows their changes.
-func (e *clusterEvents) WatchPush(ctx context.Context, m *membership.Membership) error {
-	if e.host.Push == nil {
-		return nil
-	}
-	return e.host.Push.Table.Load(ctx, m.Watches.Watch)
 }
 
 func (e *clusterEvents) NotifyPush(to push.Key, device push.Device, m *push.Message, count int) {

@@ -1,12 +1,10 @@
 package relay
 
 import (
-	"context"
 	"fmt"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 )
 
@@ -24,19 +22,6 @@ func (s *Server) buildRecords() {
 		}
 	}
 	s.host.Records = recordstore.NewTable(s.State, limit, s.log)
-}
-
-// loadRecords reads the indexes of a single server.
-func (s *Server) loadRecords() {
-	err := s.host.Records.Load(s.ctx, nil)
-	if err != nil {
-		s.log.Error("cannot read all records from the state store; some do not count against their limit", "err", err)
-	}
-}
-
-// WatchRecords loads the indexes for a new membership, and follows their changes.
-func (e *clusterEvents) WatchRecords(ctx context.Context, m *membership.Membership) error {
-	return e.host.Records.Load(ctx, m.Watches.Watch)
 }
 
 func (s *Server) sweepRecords(time.Duration) {

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/inbox"
 )
 
 // The bucket of retained values, and the pause after a failed write.
@@ -314,19 +314,13 @@ func TestRetainedStateDamaged(t *testing.T) {
 	})
 }
 
-func TestRetainedStateClosed(t *testing.T) {
+func TestClosedStateAdmitsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := inbox.NewMemoryState(nil)
 		require.NoError(t, state.Close())
 		b, log := loud(t, &Server{State: state})
 		require.Error(t, b.CheckBans())
-		b.admission.SetBans(new(admit.Bans)) // or nobody would be admitted
-		alice := b.as("alice")
-		alice.say("keep a x")
-		synctest.Wait()
-		alice.subscribe("a")
-		alice.expect("a alice x (kept)")
 		require.NoError(t, b.Close())
-		assert.Contains(t, log.String(), "cannot read retained values")
+		assert.Equal(t, 1, strings.Count(log.String(), "clients are refused until"))
 	})
 }

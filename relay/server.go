@@ -194,6 +194,7 @@ func (s *Server) build() {
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
 	s.bans.server = s
+	s.host.Log = s.log
 	s.serverHandle = host.NewServerHandle(&s.host)
 	s.buildLogs()
 	s.buildFiles()

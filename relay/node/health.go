@@ -13,7 +13,7 @@ import (
 type health struct {
 	load   func() relay.Tier
 	joined func() error // fails while the node is out of its cluster
-	bans   func() error // fails while the bans cannot be read
+	bans   func() error // see relay.Server.CheckBans
 	store  Store
 
 	draining atomic.Bool
@@ -41,7 +41,7 @@ func (h *health) readiness() (status int, text string) {
 	case h.joined() != nil:
 		return http.StatusServiceUnavailable, "not connected to the cluster"
 	case h.bans != nil && h.bans() != nil:
-		return http.StatusServiceUnavailable, "the bans cannot be read"
+		return http.StatusServiceUnavailable, "the bans or other stored state cannot be read"
 	case h.load() == relay.Overloaded:
 		return http.StatusServiceUnavailable, "overloaded"
 	}

@@ -140,3 +140,32 @@ func TestNewRefusesAStoreWithoutItsWrapper(t *testing.T) {
 	require.Empty(t, logs.Logs)
 	require.Zero(t, n.Server().Stats().Held)
 }
+
+// An unlistableState cannot list one bucket before a time.
+type unlistableState struct {
+	inbox.State
+	bucket string
+	until  time.Time
+}
+
+func (s unlistableState) Range(ctx context.Context, bucket, from string) iter.Seq2[inbox.Item, error] {
+	if strings.Contains(bucket, s.bucket) && time.Now().Before(s.until) {
+		return func(yield func(inbox.Item, error) bool) { yield(inbox.Item{}, errDevice) }
+	}
+	return s.State.Range(ctx, bucket, from)
+}
+
+func TestLoginWaitsUntilEveryTableHasBeenRead(t *testing.T) {
+	for _, bucket := range []string{"bans", "retained", "record", "block", "contact"} {
+		synctest.Test(t, func(t *testing.T) {
+			var log logBuffer
+			state := unlistableState{inbox.NewMemoryState(nil), bucket, time.Now().Add(5 * time.Second)}
+			n := start(t, Config{Store: testStore{inbox.NewMemory(nil), state}, Logger: log.logger()})
+			c, err := client.New(t.Context(), &client.Config{Identity: testenv.Identity(t), Dial: n.Dialer("brep"), Logger: quiet})
+			require.NoError(t, err, bucket)
+			defer c.Close()
+			require.False(t, time.Now().Before(state.until), bucket)
+			require.Equal(t, 1, strings.Count(log.String(), errDevice.Error()), log.String())
+		})
+	}
+}

@@ -2,6 +2,7 @@ package webpush
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -136,5 +137,28 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 			ann.send(w.person(0).subscribe().logOut(), "other")
 		}
 		require.Equal(w, []shown{{"connects", 1}, {"repeated", 1}}, bob.pushes(0))
+	})
+}
+
+// An unreadableState cannot list the subscriptions before a time.
+type unreadableState struct {
+	inbox.State
+	until time.Time
+}
+
+func (s unreadableState) Range(ctx context.Context, bucket, from string) iter.Seq2[inbox.Item, error] {
+	if bucket == push.Bucket && time.Now().Before(s.until) {
+		return func(yield func(inbox.Item, error) bool) { yield(inbox.Item{}, errors.New("input/output error")) }
+	}
+	return s.State.Range(ctx, bucket, from)
+}
+
+func TestSubscriptionsOutlastAFailedReadAtTheStart(t *testing.T) {
+	inWorld(t, false, nil, func(w *world) {
+		bob := w.person(0).subscribe().logOut()
+		w.state = unreadableState{w.state, time.Now().Add(5 * time.Second)}
+		w.restart()
+		w.person(0).send(bob, "hello")
+		require.Equal(w, []shown{{"hello", 1}}, bob.pushes(time.Minute))
 	})
 }

@@ -44,6 +44,7 @@ var allowed = []struct {
 	{[]string{"relay/internal/"}, []string{"transport", "inbox", "pubsub", "relay/msg", "relay/internal/ledger", "relay/internal/tasks"}},
 	{[]string{"relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership"}, []string{"relay/internal/sendq"}},
 	{[]string{"relay/internal/clustered"}, []string{"relay/internal/sendq", "relay/internal/delivery", "relay/internal/fanout", "relay/internal/membership", "relay/internal/wake"}},
+	{[]string{"relay/internal/", "relay/dialect/brep", "relay/dialect/mailbox"}, []string{"relay/internal/mirror"}},
 	{[]string{"relay/internal/host"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
 	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
 	{[]string{"relay/internal/logsource"}, []string{"crypto", "relay/internal/logspace"}},

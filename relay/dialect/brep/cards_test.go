@@ -160,7 +160,7 @@ func TestStateFails(t *testing.T) {
 	} {
 		bubble(t, func(r *rig) { r.server.State = c.state }, func(t *testing.T, r *rig) {
 			if name == "closed" {
-				require.NoError(t, r.server.Ready()) // which reads the bans
+				r.login(testenv.NumberedIdentity(9), formExtended) // which reads the tables
 				require.NoError(t, c.state.Close())
 			}
 			p := r.extended(2)

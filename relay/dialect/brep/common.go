@@ -10,6 +10,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/brepletter"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 // A common is what the sessions of a server have in common. It is shared under
@@ -22,6 +24,7 @@ type common struct {
 
 	// What the state store keeps.
 	blocks, contacts                       *keyLists
+	lists                                  *mirror.Loader // of blocks and contacts
 	cards, storedFiles, v2Keys, legacyKeys table
 	lastingCards                           table
 	stateShare                             fairshare.Guard
@@ -34,8 +37,11 @@ var (
 
 // newCommon is the argument of Port.Shared.
 func (s *session) newCommon() any {
+	server, _ := host.Of(s.port)
+	blocks, contacts := newBlocks(), newContacts()
 	return &common{
-		memory: newMemory(), blocks: newBlocks(), contacts: newContacts(),
+		memory: newMemory(), blocks: blocks, contacts: contacts,
+		lists:        newListLoader(server, blocks, contacts),
 		cards:        table{bucket: cardsBucket, kept: keptCards, expires: true},
 		lastingCards: table{bucket: lastingBucket, kept: keptCards},
 		storedFiles:  table{bucket: storedFilesBucket, kept: keptCards, expires: true},

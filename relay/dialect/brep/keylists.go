@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 // A keyLists holds a list of senders for each recipient. The lists are kept in the state store, and
@@ -31,9 +33,6 @@ type keyLists struct {
 	mu  sync.RWMutex
 	all map[listing]struct{}
 	per map[crypto.PublicKey]int // the length of each list
-
-	loading sync.Mutex
-	loaded  bool
 }
 
 // A listing is one entry of a list.
@@ -84,19 +83,11 @@ func (l *keyLists) add(ctx context.Context, c *peerConn, x listing) error {
 
 // write stores an entry without looking at the limits.
 func (l *keyLists) write(ctx context.Context, state relay.State, x listing) error {
-	err := state.Put(ctx, l.bucket, x.stateKey(), encodeTime(time.Now()))
-	if err == nil && !isShared(state) { // otherwise the watch has done it, in the order of all nodes
-		l.insert(x)
-	}
-	return err
+	return mirror.Write(ctx, state, l.bucket, inbox.Item{Key: x.stateKey(), Value: encodeTime(time.Now())}, l.apply)
 }
 
 func (l *keyLists) remove(ctx context.Context, state relay.State, x listing) error {
-	err := state.Delete(ctx, l.bucket, x.stateKey())
-	if err == nil {
-		l.forget(x)
-	}
-	return err
+	return mirror.Write(ctx, state, l.bucket, inbox.Item{Key: x.stateKey()}, l.apply)
 }
 
 // clear removes the list of an owner.

@@ -5,50 +5,33 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
-func isShared(state relay.State) bool {
-	_, ok := state.(inbox.SharedState)
-	return ok
-}
-
-// loadLists is called at each login. An error refuses the login.
+// loadLists is called at each login. An error refuses the login, since the key may be one that others have blocked.
 func (s *session) loadLists(ctx context.Context) error {
-	state := s.port.State()
-	err := s.common.blocks.load(ctx, state)
-	if err == nil {
-		err = s.common.contacts.load(ctx, state)
-	}
-	if err == nil {
-		return nil
-	}
-	s.stateFailed(err)
-	if isShared(state) { // another node can serve the client
+	if err := s.common.lists.Load(ctx); err != nil {
+		s.port.Ignored("state store failed")
 		return &relay.Refusal{Code: relay.CodeOverloaded, Err: err}
 	}
-	return nil // a broken disk must not lock everyone out; the next login tries again
+	return nil
 }
 
-// load reads the lists, unless an earlier call has succeeded. Concurrent callers wait. In a cluster,
-// the lists then follow the changes of all nodes.
-func (l *keyLists) load(ctx context.Context, state relay.State) (err error) {
-	l.loading.Lock()
-	defer l.loading.Unlock()
-	if l.loaded {
-		return nil
-	}
-	defer func() { l.loaded = err == nil }()
-	if shared, ok := state.(inbox.SharedState); ok {
-		l.reset() // a failed attempt may have left entries that were deleted since
-		return shared.Watch(ctx, l.bucket, l.apply)
-	}
-	for item, err := range state.Range(ctx, l.bucket, "") {
-		if err != nil {
-			return err
+// newListLoader returns the loader of some lists. In a cluster, they then follow the changes of all nodes.
+func newListLoader(server *host.Server, lists ...*keyLists) *mirror.Loader {
+	read := mirror.ReaderOf(server.State)
+	return mirror.NewLoader("the blocked keys and contacts", server.Log, func(ctx context.Context) error {
+		for len(lists) > 0 {
+			l := lists[0]
+			l.reset() // a failed attempt may have left entries that were deleted since
+			if err := read(ctx, l.bucket, l.apply); err != nil {
+				return err
+			}
+			lists = lists[1:]
 		}
-		l.apply(item, false)
-	}
-	return nil
+		return nil
+	})
 }
 
 // apply ignores the limits, because every stored entry must take effect.

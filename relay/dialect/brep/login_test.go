@@ -195,12 +195,12 @@ func TestNoWayBackToV1(t *testing.T) {
 func TestV1NeedsTheState(t *testing.T) {
 	state := inbox.NewMemoryState(nil)
 	bubble(t, func(r *rig) { r.server.State = state }, func(t *testing.T, r *rig) {
-		require.NoError(t, r.server.Ready()) // which reads the bans
+		r.login(testenv.NumberedIdentity(9), formExtended) // which reads the tables
 		require.NoError(t, state.Close())
 		_, err := r.tryLogin(testenv.NumberedIdentity(1), formLegacy)
 		requireRelayError(t, err, frame.CodeDenied)
 		r.login(testenv.NumberedIdentity(1), formExtended)
-		require.EqualValues(t, 3, r.server.Stats().Ignored["brep: state store failed"], "keys twice, blocks once")
+		require.EqualValues(t, 2, r.server.Stats().Ignored["brep: state store failed"], "once for each login")
 	})
 }
 

@@ -57,7 +57,7 @@ type checkingMesh interface {
 // authenticateRelay goes on with the handshake of a relay that dialled (spec brep.md,
 // "Relay to relay"): it has made itself known, or proved its key, or both of us are
 // done.
-func (s *session) authenticateRelay(answer *frame.Brep, peer handshake.Peer) error {
+func (s *session) authenticateRelay(ctx context.Context, answer *frame.Brep, peer handshake.Peer) error {
 	if answer != nil {
 		s.port.Reply(transport.Binary, answer.Append(nil))
 	}
@@ -65,6 +65,9 @@ func (s *session) authenticateRelay(answer *frame.Brep, peer handshake.Peer) err
 		return nil
 	}
 	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common) // asked about what comes from there
+	if err := s.loadLists(ctx); err != nil {
+		return err
+	}
 	return s.dialect.Mesh.Accept(s.port, peer)
 }
 

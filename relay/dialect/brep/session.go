@@ -209,7 +209,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	}
 	peer, known := s.acceptor.Peer()
 	if !known || peer.Role == handshake.RoleDialler {
-		return s.authenticateRelay(answer, peer)
+		return s.authenticateRelay(ctx, answer, peer)
 	}
 	token := s.acceptor.Token()
 	s.acceptor = nil

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 // A ledger remembers ids, each until a time: in memory, and in a bucket of the
@@ -29,8 +30,7 @@ type ledger struct {
 	most   int // ids
 	each   int // those of one owner
 
-	reading sync.Mutex // held while the bucket is read, before anything else
-	ready   bool       // it has been
+	loader *mirror.Loader // of read
 
 	mu      sync.Mutex
 	failing bool // the last item could not be stored
@@ -81,16 +81,18 @@ const (
 var errLedgerFull = errors.New("mailbox: too many recent requests to remember; lower the request rate or admit fewer contacts")
 
 func newLedger(state relay.State, bucket string, log *slog.Logger) *ledger {
-	return &ledger{
+	l := &ledger{
 		state: state, bucket: bucket, log: log, most: ledgerMost, each: ledgerEach,
 		until: make(map[ledgerKey]int64), owners: make(map[crypto.PublicKey]*account),
 	}
+	l.loader = mirror.NewLoader("the mailbox's recent requests", log, l.read)
+	return l
 }
 
 // has says whether an id of an owner is remembered, and how many of his are. The error
 // is that of a state store that cannot be read.
 func (l *ledger) has(ctx context.Context, owner crypto.PublicKey, id relay.ID) (has bool, count int, err error) {
-	if err := l.read(ctx); err != nil {
+	if err := l.loader.Load(ctx); err != nil {
 		return false, 0, err
 	}
 	l.sweep(ctx)
@@ -104,7 +106,7 @@ func (l *ledger) has(ctx context.Context, owner crypto.PublicKey, id relay.ID) (
 // state store cannot be read. One that cannot be written is logged; what it
 // did not take is remembered until a restart.
 func (l *ledger) add(ctx context.Context, owner crypto.PublicKey, until time.Time, ids ...relay.ID) error {
-	if err := l.read(ctx); err != nil {
+	if err := l.loader.Load(ctx); err != nil {
 		return err
 	}
 	r := newRecord(until.UnixMilli(), owner, ids)
@@ -222,13 +224,8 @@ func (l *ledger) sweep(ctx context.Context) {
 	}
 }
 
-// read reads the bucket, once.
+// read reads the bucket. It changes nothing if it fails.
 func (l *ledger) read(ctx context.Context) error {
-	l.reading.Lock()
-	defer l.reading.Unlock()
-	if l.ready {
-		return nil
-	}
 	var all []record
 	for item, err := range l.state.Range(ctx, l.bucket, "") {
 		if err != nil {
@@ -243,7 +240,6 @@ func (l *ledger) read(ctx context.Context) error {
 	for _, r := range all {
 		l.insert(r)
 	}
-	l.ready = true
 	return nil
 }
 

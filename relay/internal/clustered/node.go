@@ -32,6 +32,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -85,18 +86,11 @@ type Server interface {
 	WakeLog(msg.Address)
 	WakeLogs()
 
-	// WatchBans loads the bans, and follows their changes until the membership ends.
-	WatchBans(context.Context, *membership.Membership) error
+	// LoadTables reads the parts of the State that the server keeps in memory. They follow its changes until the membership ends.
+	LoadTables(context.Context, mirror.Reader) error
 
-	// WatchPush does the same for push subscriptions. NotifyPush takes what Pushes.Forward has sent, and must not block.
-	WatchPush(context.Context, *membership.Membership) error
+	// NotifyPush takes what Pushes.Forward has sent, and must not block.
 	NotifyPush(to push.Key, device push.Device, m *push.Message, count int)
-
-	// WatchRecords is like WatchBans, for the records of identities.
-	WatchRecords(context.Context, *membership.Membership) error
-
-	// WatchGuests is like WatchBans, for passes and guests.
-	WatchGuests(context.Context, *membership.Membership) error
 
 	// Observer returns nil, or the function that must be told which local members of a group in the
 	// realm a publication from another node has reached. It must not block.
@@ -194,6 +188,9 @@ func (n *Node) join() *Parts {
 		n.joinFailed(err)
 		return nil
 	}
+	if n.failures > 0 || n.Losses.Load() > 0 {
+		n.config.Log.Info("joined the cluster", "node", p.Membership.ID())
+	}
 	n.failures = 0
 	n.parts.Store(p)
 	return p
@@ -210,18 +207,7 @@ func (n *Node) load(p *Parts) error {
 	if err := p.Membership.Surveys.Enroll(); err != nil {
 		return err
 	}
-	if err := n.config.Server.WatchPush(n.ctx, p.Membership); err != nil {
-		return err
-	}
-	err := n.config.Server.WatchRecords(n.ctx, p.Membership)
-	if err != nil {
-		return err
-	}
-	err = n.config.Server.WatchGuests(n.ctx, p.Membership)
-	if err != nil {
-		return err
-	}
-	return n.config.Server.WatchBans(n.ctx, p.Membership)
+	return n.config.Server.LoadTables(n.ctx, p.Membership.Watches.Watch)
 }
 
 func (n *Node) answer(question []byte) []byte {

@@ -50,19 +50,27 @@ type Topics struct {
 	hits     sync.Pool // of *[]pubsub.Hit[*Member]
 }
 
-// NewTopics returns topics with the retained values that config.State holds.
+// NewTopics returns topics without retained values; see Load.
 func NewTopics(config TopicsConfig) *Topics {
 	t := &Topics{config: config}
 	t.hits.New = func() any { return new([]pubsub.Hit[*Member]) }
 	t.retained.config = &t.config
 	if config.State != nil {
 		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces}
-		if err := t.load(config.State); err != nil {
-			config.Log.Error("cannot read retained values from the state store", "err", err)
-			config.Failed("state: retained values not read")
-		}
 	}
 	return t
+}
+
+// Load reads the retained values from config.State, if there is one. There must be no subscribers or publishers.
+func (t *Topics) Load() error {
+	if t.config.State == nil {
+		return nil
+	}
+	err := t.Reload(t.config.State)
+	if err != nil {
+		t.config.Failed("state: retained values not read")
+	}
+	return err
 }
 
 // Subscribe adds a subscription with a valid filter, and starts replaying the retained values that

@@ -27,13 +27,16 @@ func TestRetainedValueWithoutSession(t *testing.T) {
 		synctest.Wait()
 
 		topics, alice := NewTopics(config), newPeer(t, "alice")
+		require.NoError(t, topics.Load())
 		require.NoError(t, topics.Subscribe(&alice.member, name("a/+"), nil))
 		assert.Equal(t, "x", alice.read())
 		assert.Equal(t, 1, topics.Erase(name("host")))
 		assert.Zero(t, topics.retained.total)
 		assert.Empty(t, topics.retained.byPublisher)
 		synctest.Wait()
-		retained, _ := NewTopics(config).Lookup(name("a/b"))
+		topics = NewTopics(config)
+		require.NoError(t, topics.Load())
+		retained, _ := topics.Lookup(name("a/b"))
 		assert.False(t, retained)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 var ann, bob = keyOf(1 << 20), keyOf(1 << 21)
@@ -28,7 +29,7 @@ func load(t *testing.T, state inbox.State, limit int) *Table {
 		State: state, Limit: limit, Log: slog.New(slog.DiscardHandler),
 		Sync: func() error { return nil }, KeyChanged: func(Key, Stage) {}, PassChanged: func() {},
 	})
-	require.NoError(t, table.Load(t.Context(), nil))
+	require.NoError(t, table.Load(t.Context(), mirror.ReaderOf(table.cfg.State)))
 	return table
 }
 
@@ -179,7 +180,7 @@ func (unreadableState) Range(context.Context, string, string) iter.Seq2[inbox.It
 
 func TestAnUnreadableStateMakesNobodyAStranger(t *testing.T) {
 	table := NewTable(Config{State: unreadableState{}})
-	require.Error(t, table.Load(t.Context(), nil))
+	require.Error(t, table.Load(t.Context(), mirror.ReaderOf(table.cfg.State)))
 	_, err := table.Standing(ann)
 	assert.Equal(t, ErrNotLoaded, err)
 }

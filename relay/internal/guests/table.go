@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/statelock"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 // A Config has what a Table needs of its server.
@@ -29,33 +30,27 @@ type Config struct {
 	PassChanged func()
 }
 
-// A Watch is inbox.SharedState.Watch.
-type Watch = func(ctx context.Context, bucket string, apply func(inbox.Item, bool)) error
-
 // A Table is safe for concurrent use.
 type Table struct {
 	cfg      Config
 	changing statelock.Locks
 
-	mu        sync.Mutex
-	list      *list
-	isLoaded  bool
-	isWatched bool // the State reports all changes, including this node's
+	mu       sync.Mutex
+	list     *list
+	isLoaded bool
 }
 
 // NewTable returns a table that admits nobody until Load has succeeded.
 func NewTable(cfg Config) *Table { return &Table{cfg: cfg, list: newList(cfg.Limit)} }
 
-// Load reads the State. A shared State needs watch, so that the table follows the changes of all nodes.
-func (t *Table) Load(ctx context.Context, watch Watch) error {
+// Load reads the State.
+func (t *Table) Load(ctx context.Context, read mirror.Reader) error {
 	t.mu.Lock()
-	t.list, t.isLoaded, t.isWatched = newList(t.cfg.Limit), false, watch != nil
+	t.list = newList(t.cfg.Limit)
+	t.isLoaded = false
 	t.mu.Unlock()
-	if watch == nil {
-		watch = t.read
-	}
 	for _, bucket := range []string{PassBucket, KeyBucket, DeviceBucket} {
-		err := watch(ctx, bucket, func(item inbox.Item, deleted bool) { t.apply(bucket, item, deleted) })
+		err := read(ctx, bucket, t.applyTo(bucket))
 		if err != nil {
 			return err
 		}
@@ -66,14 +61,8 @@ func (t *Table) Load(ctx context.Context, watch Watch) error {
 	return nil
 }
 
-func (t *Table) read(ctx context.Context, bucket string, apply func(inbox.Item, bool)) error {
-	for item, err := range t.cfg.State.Range(ctx, bucket, "") {
-		if err != nil {
-			return err
-		}
-		apply(item, false)
-	}
-	return nil
+func (t *Table) applyTo(bucket string) mirror.Apply {
+	return func(item inbox.Item, deleted bool) { t.apply(bucket, item, deleted) }
 }
 
 // apply changes the copy in memory. A record that cannot be read admits nobody.
@@ -143,21 +132,12 @@ func (t *Table) change(ctx context.Context, f func(context.Context) error) error
 }
 
 // write changes the State and its copy. A nil record deletes the item.
-func (t *Table) write(ctx context.Context, bucket, key string, record any) (err error) {
+func (t *Table) write(ctx context.Context, bucket, key string, record any) error {
 	item := inbox.Item{Key: key}
-	if record == nil {
-		err = t.cfg.State.Delete(ctx, bucket, key)
-	} else {
+	if record != nil {
 		item.Value, _ = json.Marshal(record) // all its fields can be encoded
-		err = t.cfg.State.Put(ctx, bucket, key, item.Value)
 	}
-	t.mu.Lock()
-	isWatched := t.isWatched
-	t.mu.Unlock()
-	if err == nil && !isWatched {
-		t.apply(bucket, item, record == nil)
-	}
-	return err
+	return mirror.Write(ctx, t.cfg.State, bucket, item, t.applyTo(bucket))
 }
 
 // Standing returns what a key's entry allows. The error is a Refusal, ErrStranger or ErrNotLoaded.

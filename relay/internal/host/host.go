@@ -6,6 +6,7 @@ package host
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -29,6 +30,7 @@ type Server struct {
 	Inbox   inbox.Store     // nil if the server stores nothing
 	State   inbox.State
 	Tasks   *tasks.Group
+	Log     *slog.Logger
 
 	// StoreFailed logs an error of the Inbox or the State, unless it is an ordinary refusal.
 	StoreFailed func(error)

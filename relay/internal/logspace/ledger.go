@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
-	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 const bucket = "brep-log-room-v1"
@@ -16,11 +16,9 @@ const bucket = "brep-log-room-v1"
 // A ledger has the records of all logs in memory, with their sums, and keeps them in a State. It is safe for
 // concurrent use, but the record of a log may be written only under that log's lock.
 type ledger struct {
-	state inbox.State // nil if nothing is to be kept
-	log   *slog.Logger
-
-	loading locks
-	loaded  atomic.Bool
+	state  inbox.State // nil if nothing is to be kept
+	log    *slog.Logger
+	loader *mirror.Loader // of read
 
 	mu      sync.Mutex
 	records map[logs.ID]Record
@@ -34,33 +32,15 @@ type holding struct {
 	parts int
 }
 
-// load reads the records, unless it has. In a cluster, the changes of other nodes are applied from then on.
-func (l *ledger) load(ctx context.Context) error {
-	if l.state == nil || l.loaded.Load() {
+// read replaces the records with those of the State. In a cluster, the changes of other nodes are applied from then on.
+func (l *ledger) read(ctx context.Context) error {
+	if l.state == nil {
 		return nil
 	}
-	unlock, err := l.loading.lock(ctx, logs.ID{})
-	if err != nil {
-		return err
+	for id := range l.snapshot() {
+		l.set(id, nil)
 	}
-	defer unlock()
-	if l.loaded.Load() {
-		return nil
-	}
-	if shared, ok := l.state.(inbox.SharedState); ok {
-		if err := shared.Watch(ctx, bucket, l.apply); err != nil {
-			return err
-		}
-	} else {
-		for item, err := range l.state.Range(ctx, bucket, "") {
-			if err != nil {
-				return err
-			}
-			l.apply(item, false)
-		}
-	}
-	l.loaded.Store(true)
-	return nil
+	return mirror.ReaderOf(l.state)(ctx, bucket, l.apply)
 }
 
 func (l *ledger) apply(item inbox.Item, deleted bool) {

@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 const (
@@ -58,10 +59,12 @@ func New(c Config) *Space {
 	meter, _ := inbox.As[inbox.Meter](c.Inbox)
 	logMeter, _ := inbox.As[logMeter](c.Inbox)
 	maxCredits := int(memlimit.Share(128*creditCost, 1<<20)) // the appends to further logs need Admit
-	return &Space{
+	s := &Space{
 		config: c, gauge: gauge{meter: meter, logs: logMeter, realm: c.Realm}, credits: ttlcache.New[logs.ID, *credit](maxCredits),
 		ledger: ledger{state: c.State, log: c.Log, records: make(map[logs.ID]Record), sources: make(map[Source]holding)},
 	}
+	s.ledger.loader = mirror.NewLoader("the sizes of the logs", c.Log, s.ledger.read)
+	return s
 }
 
 // Take reports whether an entry of a size may be appended to a log at once. If not, the caller must use Admit.
@@ -212,7 +215,7 @@ func (s *Space) measure(ctx context.Context, id logs.ID, f func(r reading, entri
 }
 
 func (s *Space) read(ctx context.Context) (reading, error) {
-	if err := s.ledger.load(ctx); err != nil {
+	if err := s.ledger.loader.Load(ctx); err != nil {
 		return reading{}, err
 	}
 	return s.gauge.read(ctx)
@@ -229,7 +232,7 @@ func (s *Space) Release(ctx context.Context, id logs.ID) error {
 		return nil
 	}
 	s.gauge.freed()
-	if err := s.ledger.load(ctx); err != nil || len(s.ledger.get(id)) == 0 {
+	if err := s.ledger.loader.Load(ctx); err != nil || len(s.ledger.get(id)) == 0 {
 		return err
 	}
 	return s.shrink(ctx, id, false)
@@ -258,7 +261,7 @@ func (s *Space) Sweep(ctx context.Context) error {
 	if s.gauge.meter == nil {
 		return nil
 	}
-	if err := s.ledger.load(ctx); err != nil {
+	if err := s.ledger.loader.Load(ctx); err != nil {
 		return err
 	}
 	for _, id := range s.ledger.sample(sweepSize) {
@@ -280,7 +283,7 @@ func (s *Space) Sweep(ctx context.Context) error {
 
 // Records returns the records of all logs that have one.
 func (s *Space) Records(ctx context.Context) (map[logs.ID]Record, error) {
-	if err := s.ledger.load(ctx); err != nil {
+	if err := s.ledger.loader.Load(ctx); err != nil {
 		return nil, err
 	}
 	return s.ledger.snapshot(), nil

@@ -113,7 +113,7 @@ func TestRandomWriters(t *testing.T) {
 // checkAppend appends an entry, checks the promises, and reports whether room was short.
 func (w *world) checkAppend(r rules, id logs.ID, source Source, size int) bool {
 	t := w.t
-	require.NoError(t, w.ledger.load(t.Context()))
+	require.NoError(t, w.ledger.loader.Load(t.Context()))
 	before, _ := w.costs(id)
 	oldRoom := w.ledger.get(id).Room()
 	v, dropped := w.append(id, source, size)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/statelock"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 // Bucket has up to two items in JSON for each subscriber's key; see place.
@@ -51,24 +52,14 @@ func NewTable(state inbox.State, limit int64, log *slog.Logger) *Table {
 
 // Load replaces the entries with those of the State. If that is shared, they then follow the changes of all nodes.
 // The old entries stay until it has succeeded, since a waiting push is dropped if its key has none.
-func (t *Table) Load(ctx context.Context, watch func(context.Context, string, func(inbox.Item, bool)) error) (err error) {
+func (t *Table) Load(ctx context.Context, read mirror.Reader) error {
 	t.mu.RLock()
 	old := maps.Clone(t.entries)
 	t.mu.RUnlock()
-	defer func() {
-		if err == nil {
-			t.removeUnchanged(old)
-		}
-	}()
-	if watch != nil {
-		return watch(ctx, Bucket, t.apply)
+	if err := read(ctx, Bucket, t.apply); err != nil {
+		return err
 	}
-	for item, err := range t.state.Range(ctx, Bucket, "") {
-		if err != nil {
-			return err
-		}
-		t.apply(item, false)
-	}
+	t.removeUnchanged(old)
 	return nil
 }
 
@@ -408,7 +399,7 @@ func (t *Table) change(ctx context.Context, key Key, f func(*stored) error) erro
 		// The named entry comes first, so that a failure leaves a device that is being upgraded with a subscription.
 		for _, p := range []place{{key, true}, {key, false}} {
 			after := (*s.at(p)).encode(p)
-			if bytes.Equal(before[p], after) && (after == nil || t.get(p) != nil) {
+			if bytes.Equal(before[p], after) && bytes.Equal(t.get(p).encode(p), after) { // they can differ after a failed write
 				continue
 			}
 			if err := t.write(ctx, p, after); err != nil {
@@ -419,15 +410,6 @@ func (t *Table) change(ctx context.Context, key Key, f func(*stored) error) erro
 	})
 }
 
-func (t *Table) write(ctx context.Context, p place, value []byte) (err error) {
-	item := inbox.Item{Key: p.stateKey(), Value: value}
-	if value == nil {
-		err = t.state.Delete(ctx, Bucket, item.Key)
-	} else {
-		err = t.state.Put(ctx, Bucket, item.Key, value)
-	}
-	if _, watched := t.state.(inbox.SharedState); err == nil && !watched {
-		t.apply(item, value == nil)
-	}
-	return err
+func (t *Table) write(ctx context.Context, p place, value []byte) error {
+	return mirror.Write(ctx, t.state, Bucket, inbox.Item{Key: p.stateKey(), Value: value}, t.apply)
 }

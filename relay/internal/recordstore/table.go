@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
+	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
 const (
@@ -48,19 +49,10 @@ func NewTable(state inbox.State, limit int64, log *slog.Logger) *Table {
 	return &Table{state: state, log: log, ledger: ledger{limit: limit, listeners: make(map[Key][]*Listener)}}
 }
 
-// Load reads the indexes. A shared State needs watch, so that the table follows the changes of all nodes.
-func (t *Table) Load(ctx context.Context, watch func(context.Context, string, func(inbox.Item, bool)) error) error {
+// Load reads the indexes.
+func (t *Table) Load(ctx context.Context, read mirror.Reader) error {
 	t.ledger.reset()
-	if watch != nil {
-		return watch(ctx, IndexBucket, t.apply)
-	}
-	for item, err := range t.state.Range(ctx, IndexBucket, "") {
-		if err != nil {
-			return err
-		}
-		t.apply(item, false)
-	}
-	return nil
+	return read(ctx, IndexBucket, t.apply)
 }
 
 func (t *Table) apply(item inbox.Item, deleted bool) {
@@ -139,6 +131,9 @@ func (t *Table) Put(ctx context.Context, w Writer, put *recordwire.Message) erro
 	return t.withIndex(ctx, w.Key, func(ctx context.Context, x *index) error {
 		switch x.Records[put.ID].Version {
 		case put.Version: // the request is repeated
+			if announced, _ := t.ledger.get(w.Key); announced.serial != x.Serial { // the write may have reported an error
+				return t.writeIndex(ctx, w.Key, x)
+			}
 			return nil
 		case put.Replaces:
 		default:
@@ -280,17 +275,10 @@ func (t *Table) readIndex(ctx context.Context, key Key) (*index, error) {
 }
 
 // writeIndex deletes an index that has no records.
-func (t *Table) writeIndex(ctx context.Context, key Key, x *index) (err error) {
+func (t *Table) writeIndex(ctx context.Context, key Key, x *index) error {
 	item := inbox.Item{Key: string(key[:])}
-	if len(x.Records) == 0 {
-		err = t.state.Delete(ctx, IndexBucket, item.Key)
-	} else {
+	if len(x.Records) > 0 {
 		item.Value, _ = json.Marshal(x) // all its fields can be encoded
-		err = t.state.Put(ctx, IndexBucket, item.Key, item.Value)
 	}
-	_, isWatched := t.state.(inbox.SharedState)
-	if err == nil && !isWatched {
-		t.apply(item, item.Value == nil)
-	}
-	return err
+	return mirror.Write(ctx, t.state, IndexBucket, item, t.apply)
 }

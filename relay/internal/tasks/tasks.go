@@ -32,6 +32,16 @@ func (g *Group) Begin() bool {
 // End ends a task that Begin has registered.
 func (g *Group) End() { g.tasks.Done() }
 
+// Start runs f as a task on a new goroutine, unless the group is closed.
+func (g *Group) Start(f func()) {
+	if g.Begin() {
+		go func() {
+			defer g.End()
+			f()
+		}()
+	}
+}
+
 // Go runs follow-up work of a task on a new goroutine, even if the group is closed.
 func (g *Group) Go(f func()) { g.followUps.Go(f) }
 
