@@ -27,6 +27,7 @@ func filterBits(id uint64) uint16 { return 1<<(id>>60) | 1<<(id>>56&15) }
 type entry struct {
 	id      uint64 // a keyed hash
 	content uint32 // a keyed hash that tells apart messages with the same id
+	to      uint32 // see sent.hashDestination
 	earlier uint16 // the number of the next message in the chain
 	tick    uint8  // when it arrived; see memory.tick
 	status  frame.ReceiptStatus

@@ -1,6 +1,7 @@
 package brep
 
 import (
+	"encoding/binary"
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
@@ -14,7 +15,8 @@ import (
 // with the original outcome and is not delivered again (spec native.md, "Delivery"). A message
 // that was refused on arrival may be retried, but only in a session that was told of the
 // refusal. A sender that was disconnected before learning of it has sent later messages, so
-// accepting its resend would break the order.
+// accepting its resend would break the order. After a temporary failure, any session may retry a
+// message that has not been overtaken.
 type sent struct {
 	memory *memory
 	sender crypto.PublicKey
@@ -70,6 +72,12 @@ const forgotten frame.ReceiptStatus = 0xff
 func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bool) {
 	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
 	if n, ok := x.findHash(id); ok && h.entry(n).content == content {
+		if x.mayRetry(n) { // it keeps its place, so that it does not seem to overtake those that failed with it
+			h.entry(n).status = 0
+			h.entry(n).tick = uint8(x.memory.tick.Load())
+			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole()})
+			return outcome{}, false
+		}
 		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
 			if d.told != 0 {
@@ -85,11 +93,29 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 	if h.len() == h.capacity() {
 		x.grow()
 	}
-	n := h.add(entry{id: id, content: content, tick: uint8(x.memory.tick.Load())})
+	n := h.add(entry{id: id, content: content, to: x.hashDestination(m), tick: uint8(x.memory.tick.Load())})
 	if owner := s.owner(); owner != 0 {
 		h.setDetail(n, detail{owner: owner, hadRole: s.hasRole()})
 	}
 	return outcome{}, false
+}
+
+// mayRetry reports whether a message has failed temporarily, and no later one to the same destination has been
+// accepted or may still be.
+func (x *sent) mayRetry(n uint16) bool {
+	h := &x.history
+	code := h.detail(n).code
+	if code != relay.CodeInternal && code != relay.CodeOverloaded {
+		return false
+	}
+	to := h.entry(n).to
+	for later := n + 1; later != h.next; later++ {
+		e := h.entry(later)
+		if e.to == to && e.status <= frame.ReceiptAcknowledged {
+			return false
+		}
+	}
+	return true
 }
 
 // learn records the outcome of a message. news is false if a higher status is already known.
@@ -140,6 +166,18 @@ func (x *sent) findHash(id uint64) (n uint16, ok bool) {
 }
 
 func (x *sent) hashID(id relay.ID) uint64 { return maphash.Bytes(x.memory.seed, id[:]) }
+
+// hashDestination tells apart the recipients, topics and rooms of messages. A collision only delays a retry.
+func (x *sent) hashDestination(m *frame.Brep) uint32 {
+	if m.Type == frame.TypePublish || m.Type == frame.TypeRoomSend {
+		p, _ := frame.DecodePublication(m.Payload) // a malformed one is refused
+		return uint32(maphash.Bytes(x.memory.seed, p.Name))
+	}
+	if len(m.Payload) < 4 {
+		return 0
+	}
+	return binary.LittleEndian.Uint32(m.Payload) // the start of the recipient's key
+}
 
 func (x *sent) hashContent(m *frame.Brep) uint32 {
 	if m.Signature == [64]byte{} {
