@@ -113,6 +113,8 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.links = exchange.NewTable()
 	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
 	parts.Standby = cfg.Standby
+	parts.Retry = cfg.retryPolicy()
+	c.requests.Retry = cfg.retryPolicy()
 	life, requests := c.life, c.requests
 	parts.IsOffline = func() bool { return life.Err() == nil && !requests.Online() }
 	c.sharedParts = extension.Hold(parts)
@@ -206,7 +208,7 @@ func (c *Client) run() {
 	c.end(c.link.run(c.life, session{
 		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
 		device:  extension.PartsOf(c).Device,
-		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out},
+		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs},
 	}))
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/retry"
@@ -166,6 +167,13 @@ type Config struct {
 	// that lasts for a second resets n. The defaults are 500 ms and 30 s. A relay that shuts down with
 	// many clients spreads their first attempts over up to 10 s.
 	BackoffMin, BackoffMax time.Duration
+
+	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with frame.CodeInternal
+	// or frame.CodeOverloaded, as it does when its database is down. It applies to letters, publications and log
+	// entries for which no call is waiting, and to subscriptions, rooms, watches and the readers of logs. After that,
+	// a reader ends, and each queued message gets one more attempt. Time without a connection does not count.
+	// The default is 2 minutes. If it is negative, the first such refusal is final.
+	RetryTimeout time.Duration
 
 	// Store persists the Identity's pending messages, the IDs of consumed letters and
 	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
@@ -353,6 +361,7 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.Default()
 	}
 	c.Standby = c.Standby || c.SharedIdentity && !c.Secondary
+	c.RetryTimeout = cmp.Or(c.RetryTimeout, 2*time.Minute)
 	orDefault(&c.BackoffMin, 500*time.Millisecond)
 	orDefault(&c.BackoffMax, 30*time.Second)
 	orDefault(&c.PendingMessages, 256)
@@ -368,6 +377,13 @@ func (c Config) withDefaults() Config {
 func (c *Config) readsLetters() bool { return !c.Secondary && !c.GroupsOnly }
 
 func (c *Config) backoff() retry.Backoff { return retry.Backoff{Min: c.BackoffMin, Max: c.BackoffMax} }
+
+func (c *Config) retryPolicy() retry.Policy {
+	isTemporary := func(err error) bool {
+		return isRefused(err, frame.CodeInternal) || isRefused(err, frame.CodeOverloaded)
+	}
+	return retry.Policy{Timeout: c.RetryTimeout, IsTemporary: isTemporary}
+}
 
 func orDefault[T int | int64 | float64 | time.Duration](v *T, d T) {
 	if *v <= 0 {

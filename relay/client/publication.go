@@ -145,6 +145,6 @@ func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byt
 	content := frame.Publication{Name: []byte(to.Name), Content: data}
 	f.Payload = content.Append(nil)
 	f.Signature = crypto.SignFrame(p.identity, uint8(f.Type), f.ID, f.Payload)
-	m := &outbox.Message{Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: !o.noWait}
+	m := &outbox.Message{Topic: to.Name, Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: !o.noWait}
 	return m, p.out.Enqueue(ctx, m)
 }

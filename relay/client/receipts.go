@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // newOutbox returns an outbox with the limits and hooks of cfg.
@@ -21,6 +22,7 @@ func newOutbox(cfg *Config, shared, online func() bool) *outbox.Outbox {
 		Shared:     shared,
 		InHandler:  inHandler,
 		Online:     online,
+		Retry:      cfg.retryPolicy(),
 		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
 		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
 		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
@@ -56,6 +58,7 @@ func awaitReceipt(ctx context.Context, out *outbox.Outbox, m *outbox.Message) (R
 type receiptHandler struct {
 	cfg    *Config
 	out    *outbox.Outbox
+	subs   *subscription.Set
 	warned bool // about a forged receipt; only once, or a relay could fill the log
 }
 
@@ -73,11 +76,18 @@ func (h *receiptHandler) handle(r *frame.Receipt, flags uint8) {
 	case frame.ReceiptExpired:
 		h.out.Fail(r.ID, ErrUnread)
 	default:
-		if err := (&RefusedError{r.Code, r.Reason}); r.Code == frame.CodeQuota || r.Code == frame.CodeInboxFull {
-			h.out.Refuse(r.ID, err)
-		} else {
-			h.out.Fail(r.ID, err)
-		}
+		h.handleRefusal(r.ID, &RefusedError{r.Code, r.Reason})
+	}
+}
+
+func (h *receiptHandler) handleRefusal(id [16]byte, err *RefusedError) {
+	switch {
+	case err.Code == frame.CodeQuota, err.Code == frame.CodeInboxFull:
+		h.out.Refuse(id, err)
+	case err.Code == frame.CodeNotInRoom && h.subs.IsRejoining():
+		h.out.Reject(id, &RefusedError{frame.CodeInternal, "the relay has not let the client rejoin the room yet; try again later"})
+	default:
+		h.out.Reject(id, err)
 	}
 }
 

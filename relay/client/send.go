@@ -5,6 +5,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -87,7 +88,8 @@ func Quiet() SendOption { return func(o *sendOptions) { o.quiet = true } }
 // NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
 // Store if there is one. Send still blocks while the outbox is full or the recipient is
 // behind. Afterwards the context has no effect, and the result goes to Trace.Settled. Messages
-// that one goroutine sends to one recipient arrive in order. One that fails is dropped while
+// that one goroutine sends to one recipient arrive in order. After a temporary failure of the
+// relay they are sent again (see Config.RetryTimeout). One that fails for good is dropped while
 // later ones go on, so leave NoWait out if a gap would matter.
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
@@ -126,5 +128,15 @@ const maxPayload = store.MaxPayload
 // goroutines that send with its context. To wait without a limit, send from another goroutine with another context.
 // The wait for Until(Read) is limited only by ctx.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
-	return c.sender.send(ctx, to, content, sendOptionsOf(options))
+	o := sendOptionsOf(options)
+	if !o.noWait {
+		return c.sender.send(ctx, to, content, o)
+	}
+	// Before the letter is queued, the relay may fail to look up the recipient's card.
+	var receipt Receipt
+	err := c.cfg.retryPolicy().Do(ctx, new(retry.Outage), c.Done(), func() (err error) {
+		receipt, err = c.sender.send(ctx, to, content, o)
+		return err
+	})
+	return receipt, err
 }

@@ -308,7 +308,7 @@ func (s *session) read(ctx context.Context) error {
 		case f.Type == frame.TypeError:
 			if e, err := frame.DecodeError(f.Flags, f.Payload); err == nil {
 				refused := &RefusedError{e.Code, e.Sentence}
-				s.out.Fail(e.ID, refused)
+				s.out.Reject(e.ID, refused)
 				s.requests.Fail(e.ID, refused)
 			}
 		}

@@ -109,7 +109,8 @@ func (l *Log) announce(ctx context.Context, all []*deletion) (first error) {
 		for first == nil && (len(d.copies) > 0 || !d.announced) {
 			var p *pending
 			n := min(len(d.copies), logs.MaxReplacements)
-			if p, first = l.writer.post(ctx, nil, slices.Concat(d.id[:], slices.Concat(d.copies[:n]...)), flagNotice); first == nil {
+			p, first = l.writer.post(ctx, nil, slices.Concat(d.id[:], slices.Concat(d.copies[:n]...)), flagNotice, true)
+			if first == nil {
 				notices = append(notices, p)
 			}
 			d.copies, d.announced = d.copies[n:], true

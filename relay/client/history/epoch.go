@@ -22,6 +22,7 @@ func currentFlag(link *exchange.Link) uint8 {
 }
 
 // outdated is the refusal of a frame because of its epoch, or because the relay's roster no longer lists the client.
+// A writer also keeps a temporary failure in one, since it holds back the later entries in the same way.
 type outdated struct {
 	epoch uint32
 	reply *logs.Reply

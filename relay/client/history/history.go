@@ -126,7 +126,7 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 // program ends first, the entry waits in the client's Store, and the next Open of this log sends it. Either
 // way, readers get it at most once.
 func (l *Log) Append(ctx context.Context, items ...[]byte) error {
-	p, err := l.writer.post(ctx, items, nil, 0)
+	p, err := l.writer.post(ctx, items, nil, 0, true)
 	if err != nil {
 		return err
 	}
@@ -135,6 +135,7 @@ func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 
 // Post is like Append, but returns as soon as the entry is queued, also while the client is offline. It waits
 // only while 256 entries or 8 MiB are unconfirmed. Afterwards ctx has no effect; Delete withdraws the entry.
+// After a temporary failure of the relay it is sent again (see client.Config.RetryTimeout).
 // A reader on another goroutine may get the entry before Post has returned.
 func (l *Log) Post(ctx context.Context, items ...[]byte) (*Pending, error) {
 	return l.post(ctx, items, 0)
@@ -146,7 +147,7 @@ func (l *Log) PostQuiet(ctx context.Context, items ...[]byte) (*Pending, error) 
 }
 
 func (l *Log) post(ctx context.Context, items [][]byte, flags byte) (*Pending, error) {
-	p, err := l.writer.post(ctx, items, nil, flags)
+	p, err := l.writer.post(ctx, items, nil, flags, false)
 	if err != nil {
 		return nil, err
 	}

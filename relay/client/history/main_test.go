@@ -41,6 +41,7 @@ type world struct {
 	plain    bool // the relay does not use the store's optional methods
 	state    inbox.State
 	limits   relay.Limits
+	policy   relay.Policy
 	dialect  brep.Dialect
 	line     atomic.Pointer[pipe.Network]
 	stop     func()
@@ -74,7 +75,7 @@ func (w *world) start() {
 }
 
 func (w *world) serve() {
-	server, line := &relay.Server{Inbox: w.store, State: w.state, Limits: w.limits, Logger: quiet}, pipe.Listen()
+	server, line := &relay.Server{Inbox: w.store, State: w.state, Limits: w.limits, Policy: w.policy, Logger: quiet}, pipe.Listen()
 	if w.plain {
 		server.Inbox = plainStore{w.store}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -28,7 +29,8 @@ var (
 // entries that Open found unsent in the Store.
 //
 // The sequence ends with an error: that of ctx or the client, a refusal, client.ErrRemoved,
-// client.ErrNoGroupKey, or one that says that the relay goes on without sending anything new.
+// client.ErrNoGroupKey, or one that says that the relay goes on without sending anything new. A temporary
+// failure of the relay ends it only after client.Config.RetryTimeout.
 func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
@@ -149,6 +151,7 @@ type reader struct {
 	yield func(*Entry, error) bool
 
 	skipped walk // since the last entry that was certainly new
+	outage  retry.Outage
 
 	caughtUp bool // that has been reported on this connection
 	wanted   bool // a snapshot is due when the reader has next caught up
@@ -156,12 +159,15 @@ type reader struct {
 }
 
 func (r *reader) readOn(ctx context.Context, link *exchange.Link) error {
-	r.caughtUp, r.anyStart = false, false
-	return r.log.feed(ctx, link, r)
+	return r.log.parts.Retry.Do(ctx, &r.outage, link.Context.Done(), func() error {
+		r.caughtUp, r.anyStart = false, false
+		return r.log.feed(ctx, link, r)
+	})
 }
 
 // readPage yields the entries of a reply, and its flags with the last of them.
 func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.Reply) error {
+	r.outage = retry.Outage{}
 	var last *Entry
 	if len(page.Entries) > 0 {
 		r.log.foundEmpty.Store(false)

@@ -1,11 +1,14 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -49,10 +52,39 @@ func (w *writer) sendOn(link *exchange.Link) error {
 			return err
 		case errors.Is(err, client.ErrTooLarge), errors.Is(err, errCannotDelete):
 			w.reject(t.entry, err)
+		case w.log.parts.Retry.Covers(err):
+			retry.Sleep(link.Context, w.postpone(t, err))
 		case err != nil:
 			w.failAll(err)
 		}
 	}
+}
+
+// postpone handles a temporary failure of the relay, and returns the pause before the next attempt.
+func (w *writer) postpone(t *transmission, err error) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.mayRetry(t.entry) {
+		w.settle(t.entry, nil, err)
+		return 0
+	}
+	t.entry.link = nil
+	w.seen = cmp.Or(w.seen, t.seen)
+	pause, ok := w.log.parts.Retry.Next(&w.outage, err)
+	if !ok {
+		w.outage = retry.Outage{}
+		for _, p := range w.queue {
+			p.lastAttempt = true
+		}
+	}
+	return pause
+}
+
+// mayRetry reports whether an entry is sent again after a temporary failure. A caller that is waiting gets the
+// failure instead, unless that would leave a gap before later entries. The caller holds mu.
+func (w *writer) mayRetry(p *pending) bool {
+	isLast := slices.Index(w.queue, p) == len(w.queue)-1
+	return !p.lastAttempt && !(p.awaited && isLast)
 }
 
 // A transmission is an entry on its way to the relay.
@@ -77,7 +109,7 @@ func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
 		refusal = w.release()
 	}
 	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
-	if i < 0 || !w.queue[i].recorded {
+	if i < 0 || !w.queue[i].recorded || i > 0 && w.outage.Ongoing() {
 		w.running = len(w.queue) > 0
 		return nil, !w.running
 	}
@@ -118,6 +150,9 @@ func (w *writer) previous(i int) []byte {
 // transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
 func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	l, p := w.log, t.entry
+	if t.outdated != nil && l.parts.Retry.Covers(refusal(t.outdated.reply)) {
+		return refusal(t.outdated.reply) // the entry has to be postponed first
+	}
 	body, head := slices.Clone(p.Body), decodeLink(p.Body)
 	if head.number == 1 && l.foundEmpty.Load() {
 		l.checked.Store(false) // others may have written since
@@ -175,6 +210,9 @@ func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
 			return
 		}
 		refused := outdatedBy(link, r, w.epoch)
+		if r.Code != 0 && w.log.parts.Retry.Covers(refusal(r)) && w.mayRetry(p) {
+			refused = &outdated{epoch: w.epoch, reply: r}
+		}
 		if refused != nil {
 			if link.Context.Err() == nil { // otherwise the next link sends it anyway
 				p.outdated = refused
@@ -182,9 +220,10 @@ func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
 			}
 			return
 		}
-		if r.Code == 0 && w.held == link {
-			// No honest relay stores an entry after an outdated one. Readers would now drop that as a repeat.
+		if r.Code == 0 {
+			// Readers would now drop an earlier entry as a repeat, so none is sent again.
 			for _, earlier := range slices.Clone(w.queue[:i]) {
+				earlier.lastAttempt = true
 				if earlier.outdated != nil {
 					w.settle(earlier, &r.Roster, refusal(earlier.outdated.reply))
 				}

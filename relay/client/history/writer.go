@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -49,6 +50,8 @@ type writer struct {
 	// All entries that are on their way have the same epoch, so the relay stores none after one that it finds outdated.
 	epoch uint32
 	held  *exchange.Link // on which nothing is sent until all of those have been answered
+
+	outage retry.Outage // while it lasts, only the first entry is sent
 }
 
 // A pending entry is guarded by writer.mu.
@@ -60,6 +63,9 @@ type pending struct {
 	sent      bool           // a relay may have it
 	link      *exchange.Link // on which it is being sent, or was last
 	outdated  *outdated      // the refusal on that link, if it is to be sealed again
+
+	awaited     bool // its caller waits for the result
+	lastAttempt bool // it has waited through a whole outage, or a later entry has been stored
 
 	done chan struct{}
 	err  error // set before done is closed
@@ -124,14 +130,14 @@ func newWriter(l *Log) *writer {
 }
 
 // post queues an entry, or the notice of a deletion.
-func (w *writer) post(ctx context.Context, items [][]byte, target []byte, flags byte) (*pending, error) {
+func (w *writer) post(ctx context.Context, items [][]byte, target []byte, flags byte, awaited bool) (*pending, error) {
 	size := entryHeadSize
 	for _, item := range items {
 		if size += 4 + len(item); size > maxBody {
 			return nil, fmt.Errorf("%w: the items of an entry must have less than 4 MiB together", client.ErrTooLarge)
 		}
 	}
-	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, done: make(chan struct{})}
+	p := &pending{Append: store.Append{Body: make([]byte, entryHeadSize, size)}, awaited: awaited, done: make(chan struct{})}
 	for _, item := range items {
 		p.Body = appendField(p.Body, item)
 	}
@@ -302,6 +308,9 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	w.queue = slices.Delete(w.queue, i, i+1)
 	w.bytes -= len(p.Body)
 	w.seen = roster
+	if err == nil || len(w.queue) == 0 {
+		w.outage = retry.Outage{}
+	}
 	if err != nil {
 		w.number = 0
 	} else {

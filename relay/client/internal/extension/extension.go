@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -28,6 +29,7 @@ type Parts struct {
 	Appends   *store.Appends // nil without a Store
 	Device    *store.Device  // nil with neither a Store nor Standby
 	Logger    *slog.Logger
+	Retry     retry.Policy // for temporary failures of the relay
 
 	// Standby is Config.Standby, which suggests that the identity has other devices.
 	Standby bool

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 const (
@@ -31,12 +32,20 @@ var (
 	backlogWindow = Load{Messages: 16, Bytes: 256 << 10}
 )
 
+// A laneKey names the messages that must stay in order when one of them is sent again.
+type laneKey struct {
+	to      crypto.PublicKey
+	topic   string
+	unpaced bool // they are not flow controlled, so the lane matters only in an outage
+}
+
 // A lane tracks the letters that one recipient has not read, so that their senders wait before the
 // relay would refuse them (spec native.md, "Flow control"). It is guarded by Outbox.mu.
 type lane struct {
 	unread []unreadLetter // oldest first
 	load   Load           // of unread
 	count  uint64         // of all letters so far
+	users  int            // messages in the Outbox that refer to the lane
 
 	present  bool      // the recipient has been connected since the lane was last idle
 	reading  bool      // and acknowledges messages
@@ -51,6 +60,12 @@ type lane struct {
 	inFlight int
 	held     []*Message // oldest first
 	retryAt  time.Time
+
+	// See outage.go.
+	outage retry.Outage
+	streak int // messages accepted since the last failure
+
+	lastSent, lastAccepted, lastStored uint64 // places of messages, on this connection
 }
 
 type unreadLetter struct {
@@ -78,8 +93,12 @@ func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) tim
 		}
 	}
 	switch {
+	case l.outage.Ongoing() && l.load.fits(m, quota): // senders go on, as if the client were offline
+		return 0
 	case len(l.held) > 0:
 		return patience
+	case !m.isFlowControlled():
+		return 0
 	case l.load.fits(m, limit), !l.isWorthWaiting(now):
 		return 0
 	}
@@ -100,6 +119,11 @@ func (l *lane) accepted(m *Message, s Status, now time.Time) {
 	l.present = l.present || s == Handed && m.Frame.Type == frame.TypeSealed
 	l.backlog = s == Stored && !m.StoreFirst
 	l.reading = l.reading && now.Sub(l.readAt) < probeInterval
+	l.lastAccepted = max(l.lastAccepted, m.place)
+	l.streak++
+	l.endOutage()
+	m.refusal = nil
+	m.lastAttempt = false
 }
 
 // drop forgets the unread letters from index i up to j.
@@ -121,20 +145,21 @@ func (l *lane) index(id [16]byte) int {
 // lanes holds a lane for each recipient with unread letters. It is guarded by Outbox.mu.
 type lanes struct {
 	quota   Load
-	to      map[crypto.PublicKey]*lane
+	to      map[laneKey]*lane
 	sweepAt int // the number of lanes at which idle ones are forgotten
 }
 
 // add counts m as unread.
 func (ls *lanes) add(m *Message, now time.Time) {
-	if !m.isFlowControlled() {
+	key, ok := m.laneKey()
+	if !ok {
 		return
 	}
-	l := ls.to[m.To]
+	l := ls.to[key]
 	if l == nil {
 		ls.sweep(now)
 		l = new(lane)
-		ls.to[m.To] = l
+		ls.to[key] = l
 	}
 	if l.isIdle(now) {
 		l.present, l.reading, l.crowded, l.progress = false, false, false, now
@@ -145,6 +170,7 @@ func (ls *lanes) add(m *Message, now time.Time) {
 	l.unread = append(l.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
 	l.load.add(m)
 	l.count++
+	l.users++
 	l.admitted, l.probeAt = now, now.Add(probeInterval)
 	m.lane, m.place = l, l.count
 }
@@ -158,7 +184,7 @@ func (ls *lanes) sweep(now time.Time) {
 		return
 	}
 	for to, l := range ls.to {
-		if l.isIdle(now) {
+		if l.users == 0 && l.isIdle(now) {
 			delete(ls.to, to)
 		}
 	}
@@ -168,16 +194,34 @@ func (ls *lanes) sweep(now time.Time) {
 // read records that a recipient has consumed a letter. It has then passed the earlier ones too,
 // whose receipts may have been lost. It returns the letters that are no longer unread.
 func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
-	l := ls.to[to]
+	key := laneKey{to: to}
+	l := ls.to[key]
 	if l == nil {
 		return Load{}
 	}
 	before := l.load
 	l.heard(true, now)
-	l.retryAt = now
+	if !l.outage.Ongoing() {
+		l.retryAt = now
+	}
 	l.drop(0, l.index(id)+1)
-	ls.removeIfEmpty(to, l)
+	ls.removeIfEmpty(key, l)
 	return Load{before.Messages - l.load.Messages, before.Bytes - l.load.Bytes}
+}
+
+// leave records that m has left the Outbox. A flow-controlled letter still counts until it is read or withdrawn.
+func (ls *lanes) leave(m *Message) {
+	l := m.lane
+	if l == nil {
+		return
+	}
+	l.users--
+	if l.users == 0 {
+		l.endOutage()
+	}
+	if !m.isFlowControlled() {
+		ls.withdraw(m)
+	}
 }
 
 // withdraw forgets a letter that has failed.
@@ -186,11 +230,12 @@ func (ls *lanes) withdraw(m *Message) {
 		if i := l.index(m.Frame.ID); i >= 0 {
 			l.drop(i, i+1)
 		}
-		ls.removeIfEmpty(m.To, l)
+		key, _ := m.laneKey()
+		ls.removeIfEmpty(key, l)
 	}
 }
 
-func (ls *lanes) removeIfEmpty(to crypto.PublicKey, l *lane) {
+func (ls *lanes) removeIfEmpty(to laneKey, l *lane) {
 	if len(l.unread) == 0 && ls.to[to] == l {
 		delete(ls.to, to)
 	}

@@ -29,6 +29,7 @@ type Receipt struct {
 // Enqueue, and must not change them afterwards.
 type Message struct {
 	To      crypto.PublicKey
+	Topic   string // or room, of a publication
 	Frame   frame.Brep
 	Made    time.Time
 	Until   Status // the receipt to wait for
@@ -54,9 +55,11 @@ type Message struct {
 	stage    stage
 	sentAt   time.Time // when it was last passed to a connection
 	quietAt  time.Time // when to stop expecting more than Handed; zero means never
-	lane     *lane     // nil unless it is flow controlled
+	lane     *lane     // nil if it is never held
 	place    uint64    // in the order of its lane
 	refusal  error     // why it is held, unless that is only for the order
+
+	lastAttempt bool // it has been held through a whole outage; see lane.backOff
 }
 
 // A stage is the progress of a message on the current connection.
@@ -84,6 +87,15 @@ func (m *Message) isResealed() bool { return m.Frame.Flags&frame.FlagStore != 0 
 // isFlowControlled reports whether m waits for a slow recipient. File parts have their own flow
 // control, and controls and replacements must not wait for what they unblock.
 func (m *Message) isFlowControlled() bool { return !m.IsEphemeral() && !m.Transient && !m.isResealed() }
+
+// laneKey returns the key of the lane for m, and false if m is never held. A late ephemeral letter is of no use.
+func (m *Message) laneKey() (key laneKey, ok bool) {
+	key = laneKey{to: m.To, topic: m.Topic, unpaced: !m.isFlowControlled()}
+	return key, m.Frame.Flags&frame.FlagEphemeral == 0 && !m.isTransfer()
+}
+
+// isTransfer reports whether m is a control or part of a file, which its sender repeats if necessary.
+func (m *Message) isTransfer() bool { return m.Transient && m.Awaited }
 
 // isFinal reports whether there is no better receipt to wait for.
 func (m *Message) isFinal() bool {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -40,6 +41,9 @@ type Config struct {
 	// context. Online reports whether the client is connected. They may be called with the lock.
 	InHandler func(context.Context) bool
 	Online    func() bool
+
+	// Retry says after which refusals a message is sent again, and for how long.
+	Retry retry.Policy
 
 	// ErrQuota stands for the relay's refusal when a handler's letter would exceed the sender's quota.
 	ErrQuota error
@@ -88,7 +92,7 @@ type result struct {
 // New returns an empty Outbox without a journal.
 func New(cfg Config) *Outbox {
 	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element), budget: newWaitBudget()}
-	o.lanes = lanes{quota: defaultQuota, to: make(map[crypto.PublicKey]*lane)}
+	o.lanes = lanes{quota: defaultQuota, to: make(map[laneKey]*lane)}
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o
 }
@@ -245,7 +249,7 @@ func (o *Outbox) pop() *Message {
 	m.stage, m.sentAt = inFlight, now
 	o.inFlight.add(m)
 	if m.lane != nil {
-		m.lane.inFlight++
+		m.lane.sent(m)
 	}
 	return m
 }
@@ -266,6 +270,8 @@ func (o *Outbox) Rewind(durable bool) {
 		}
 		if m.lane != nil {
 			m.lane.inFlight = 0
+			m.lane.lastAccepted = 0
+			m.lane.lastStored = 0
 		}
 		m.stage, m.quietAt = queued, time.Time{}
 	}
@@ -307,6 +313,10 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 				m.lane.accepted(m, s, time.Now())
 				o.failOvertaken(m)
 			}
+		}
+		if m.stage == kept && m.lane != nil && s >= Stored {
+			m.lane.lastStored = max(m.lane.lastStored, m.place)
+			o.failOvertaken(m)
 		}
 		switch {
 		case m.isFinal():
@@ -437,6 +447,7 @@ func (o *Outbox) remove(e *list.Element) {
 	case kept:
 		o.kept.remove(m)
 	}
+	o.lanes.leave(m)
 	switch {
 	case m.number == 0:
 	case m.mayRepeat():

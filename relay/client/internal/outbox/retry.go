@@ -53,11 +53,12 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 		}
 		m := e.Value.(*Message)
 		switch l := m.lane; {
-		case l == nil, m.stage != inFlight, m.StoreFirst: // the last may still be delivered live
+		case !m.isFlowControlled(), m.stage != inFlight, m.StoreFirst: // the last may still be delivered live
 			o.fail(e, err)
 		case l.isWorthWaiting(now):
 			o.endFlight(m)
 			o.pending.add(m)
+			l.endOutage()
 			o.hold(m)
 			m.refusal, l.crowded, l.retryAt = err, true, now.Add(retryInterval)
 			o.expireAt(l.retryAt)
@@ -73,7 +74,13 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 // mustHold reports whether a queued message has to wait for the receipts of earlier ones.
 func (m *Message) mustHold(now time.Time) bool {
 	l := m.lane
-	return l != nil && m.best == Queued && (len(l.held) > 0 || l.crowded && l.inFlight > 0 && l.isWorthWaiting(now))
+	switch {
+	case l == nil:
+		return false
+	case l.crowded: // a message that the relay has had before needs no more room
+		return m.best == Queued && (len(l.held) > 0 || l.inFlight > 0 && l.isWorthWaiting(now))
+	}
+	return len(l.held) > 0 || l.outage.Ongoing()
 }
 
 // hold moves a pending message into its lane, where it counts as kept and so delays no other recipient.
@@ -88,15 +95,19 @@ func (o *Outbox) hold(m *Message) {
 	if len(l.held) == 1 {
 		o.retrying = append(o.retrying, l)
 	}
+	if l.outage.Ongoing() {
+		o.expireAt(l.retryAt)
+	}
 	select {
 	case m.wasHeld <- struct{}{}:
 	default:
 	}
 }
 
-// refusal returns why the lane's oldest held letter was refused. It is nil if none is held, or only for the order.
+// refusal returns why the relay had no room for the lane's oldest held letter. It is nil if none is held, or only
+// for the order or because of an outage, for which the recipient is not to blame.
 func (l *lane) refusal() error {
-	if len(l.held) == 0 {
+	if len(l.held) == 0 || !l.crowded {
 		return nil
 	}
 	return l.held[0].refusal
@@ -117,7 +128,7 @@ func (o *Outbox) unhold(m *Message) {
 // nextRetry returns a held message that is due, or nil.
 func (o *Outbox) nextRetry(now time.Time) *Message {
 	for _, l := range o.retrying {
-		if l.inFlight == 0 && !l.retryAt.After(now) {
+		if l.mayResend() && !l.retryAt.After(now) {
 			return l.held[0]
 		}
 	}

@@ -86,11 +86,12 @@ func TestHeldLettersFailWhenReadingStops(t *testing.T) {
 }
 
 func TestIdleLanesAreForgotten(t *testing.T) {
-	ls, now := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now()
+	ls, now := lanes{quota: defaultQuota, to: map[laneKey]*lane{}}, time.Now()
 	for i := range 10 * minSweep {
 		m := message(1, 0)
 		m.To, now = crypto.PublicKey{byte(i), byte(i >> 8)}, now.Add(time.Second)
 		ls.add(m, now)
+		ls.leave(m)
 	}
 	require.LessOrEqual(t, len(ls.to), minSweep)
 }
@@ -101,7 +102,7 @@ func TestWindows(t *testing.T) {
 		reading bool
 		want    int
 	}{{Handed, false, 984}, {Handed, true, 256}, {Stored, true, 16}, {Stored, false, 2000}} {
-		ls, now, n := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now(), 0
+		ls, now, n := lanes{quota: defaultQuota, to: map[laneKey]*lane{}}, time.Now(), 0
 		for m := message(1, 0); n < 2000 && (n == 0 || m.lane.wait(m, ls.quota, false, now) == 0); n++ {
 			ls.add(m, now)
 			if c.reading {
@@ -115,7 +116,7 @@ func TestWindows(t *testing.T) {
 
 // Read receipts are lost with a connection, so the unread letters may all have been read.
 func TestReconnectsDoNotPostponeTheProbe(t *testing.T) {
-	ls, now, m := lanes{quota: defaultQuota, to: map[crypto.PublicKey]*lane{}}, time.Now(), message(1, 0)
+	ls, now, m := lanes{quota: defaultQuota, to: map[laneKey]*lane{}}, time.Now(), message(1, 0)
 	for m.lane == nil || m.lane.wait(m, ls.quota, false, now) == 0 {
 		ls.add(m, now)
 		m.lane.heard(true, now)

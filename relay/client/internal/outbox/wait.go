@@ -82,8 +82,9 @@ func (o *Outbox) waitToAdd(ctx context.Context, m *Message) (wait, error) {
 // When a handler has no time left, m fails. The relay might hand it over, but could not store it if the
 // recipient left.
 func (o *Outbox) waitForRecipient(ctx context.Context, m *Message) (wait, error) {
-	l, now := o.lanes.to[m.To], time.Now()
-	if l == nil || !m.isFlowControlled() {
+	key, hasLane := m.laneKey()
+	l, now := o.lanes.to[key], time.Now()
+	if l == nil || !hasLane {
 		return wait{}, nil
 	}
 	d := l.wait(m, o.lanes.quota, false, now)

@@ -9,8 +9,10 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // MaxOpen is how many callers may wait for an answer at a time.
@@ -43,6 +45,8 @@ type Call struct {
 // A Table holds the requests that have no answer, and the order in which to send them. It is safe
 // for concurrent use.
 type Table struct {
+	Retry retry.Policy // see RetryLater; set it before the Table is used
+
 	slots chan struct{} // see Reserve
 	work  chan struct{} // with a capacity of one; signaled when Next may have something
 	done  chan struct{} // closed by Close
@@ -52,6 +56,7 @@ type Table struct {
 	open   map[int64]*Call
 	queue  []*Call // not sent on this connection yet; some may have ended
 	online bool
+	ended  int // the number of connections that have ended
 	closed error
 }
 
@@ -119,6 +124,28 @@ func (t *Table) Post(body []byte, done Callback) (*Call, error) {
 	return t.add(body, false, done)
 }
 
+// RetryLater reports whether a request of Post that has failed with err should be made again. If so, it calls
+// again after a pause, unless the connection has ended by then.
+func (t *Table) RetryLater(outage *retry.Outage, err error, again func()) bool {
+	pause, ok := t.Retry.Next(outage, err)
+	if !ok {
+		return false
+	}
+	ended := t.endedConnections()
+	time.AfterFunc(pause, func() {
+		if t.endedConnections() == ended {
+			again()
+		}
+	})
+	return true
+}
+
+func (t *Table) endedConnections() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.ended
+}
+
 func (t *Table) add(body []byte, resend bool, done Callback) (*Call, error) {
 	c := &Call{Body: body, resend: resend, done: done}
 	_, _ = rand.Read(c.ID[:]) // never fails
@@ -166,6 +193,7 @@ func (t *Table) Disconnect() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.online, t.queue = false, nil
+	t.ended++
 	for n, c := range t.open {
 		if !c.resend {
 			delete(t.open, n)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
@@ -69,6 +70,7 @@ type Feed struct {
 	former []Key         // see Set.former
 	call   *request.Call // the first request, which Unsubscribe can withdraw; may be nil
 	alone  bool          // no other feed had the same key when that request was made
+	outage retry.Outage  // of the attempts to restore it
 
 	more    chan struct{} // with a capacity of one; signaled when take may have something
 	settled chan struct{} // closed at the relay's first answer, or at the end

@@ -251,16 +251,19 @@ func (s *Set) makeRoom(refused []*Feed, refusal error) bool {
 // onSubscribed is startOrEnd for a first attempt, which may be repeated.
 func (s *Set) onSubscribed(feeds ...*Feed) request.Callback {
 	return func(r *frame.Response, err error) {
-		if err == nil || !s.makeRoom(feeds, err) {
+		if err == nil || s.requests.Retry.Covers(err) || !s.makeRoom(feeds, err) {
 			s.startOrEnd(feeds)(r, err)
 		}
 	}
 }
 
-// startOrEnd returns the callback that starts feeds with one key, or ends them if the relay refuses.
+// startOrEnd returns the callback that starts feeds with one key, or ends them if the relay refuses for good.
 func (s *Set) startOrEnd(feeds []*Feed) request.Callback {
 	return func(r *frame.Response, err error) {
 		for _, f := range feeds {
+			if s.restoreLater(f, err) {
+				continue
+			}
 			if err != nil {
 				s.mu.Lock()
 				s.setFormer(f, nil)

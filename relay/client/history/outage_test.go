@@ -1,0 +1,69 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// failingPolicy makes all reads and writes fail while down is set.
+func failingPolicy(down *atomic.Bool) func(*world) {
+	query := func() error {
+		if down.Load() {
+			return errors.New("the database is down")
+		}
+		return nil
+	}
+	return func(w *world) {
+		w.policy.Join = func(context.Context, relay.JoinInfo) error { return query() }
+		w.policy.Publish = func(context.Context, relay.SendInfo) error { return query() }
+	}
+}
+
+func (w *world) requireInternal(err error) {
+	w.Helper()
+	var refused *client.RefusedError
+	require.ErrorAs(w, err, &refused)
+	require.Equal(w, frame.CodeInternal, refused.Code)
+}
+
+func TestOutage(t *testing.T) {
+	var down atomic.Bool
+	inWorld(t, failingPolicy(&down), func(w *world) {
+		log := w.ann.open(nil)
+		live := w.follow(w.bob.open(nil))
+		w.write(log, "1")
+		w.followed(live, "1")
+
+		down.Store(true)
+		w.requireInternal(log.Append(w.Context(), []byte("its caller is waiting")))
+		for _, item := range []string{"2", "3", "4"} {
+			_, err := log.Post(w.Context(), []byte(item))
+			require.NoError(w, err)
+		}
+		time.Sleep(5 * time.Second)
+		w.restart(w.store)
+		down.Store(false)
+		time.Sleep(time.Minute)
+		w.followed(live, "1 2 3 4")
+
+		down.Store(true)
+		last, err := log.Post(w.Context(), []byte("5"))
+		require.NoError(w, err)
+		start := time.Now()
+		w.restart(w.store)
+		w.requireInternal(last.Wait(w.Context()))
+		require.WithinDuration(w, start.Add(2*time.Minute), time.Now(), 5*time.Second)
+		time.Sleep(10 * time.Second)
+		_, err = live.result()
+		w.requireInternal(err)
+	})
+}

@@ -1,0 +1,104 @@
+package outbox
+
+import (
+	"container/list"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/retry"
+)
+
+// While the relay's store or policy is failing, a lane holds its messages and sends only the first again, after
+// growing pauses (spec native.md, "Temporary failures").
+
+// Reject handles a refusal other than for lack of room. The message is sent again if Config.Retry covers err.
+// It fails if a caller is still waiting for it, who can decide, or if it could no longer arrive in order.
+func (o *Outbox) Reject(id [16]byte, err error) {
+	o.update(func() {
+		e := o.byID[id]
+		if e == nil {
+			return
+		}
+		if !o.cfg.Retry.Covers(err) {
+			o.fail(e, err)
+			return
+		}
+		o.retryOrFail(e, err)
+	})
+}
+
+func (o *Outbox) retryOrFail(e *list.Element, err error) {
+	m := e.Value.(*Message)
+	if m.stage == queued || m.stage == held { // the refusal is about an earlier attempt
+		return
+	}
+	hasCaller := m.Awaited && !m.reported
+	if m.lane == nil || hasCaller || m.lastAttempt || m.isOvertaken() || !m.lane.backOff(o.cfg.Retry, err) {
+		o.fail(e, err)
+		return
+	}
+	if m.stage == kept { // it was handed to a session that has ended, and could not be stored
+		o.kept.remove(m)
+		m.quietAt = time.Time{}
+		m.lane.lastAccepted = m.lane.lastStored
+	} else {
+		o.endFlight(m)
+	}
+	o.pending.add(m)
+	m.refusal = err
+	o.hold(m)
+}
+
+// isOvertaken reports whether the relay has accepted a later message of the lane. If m had been handed over,
+// later ones that have got no further than that are about to be refused too.
+func (m *Message) isOvertaken() bool {
+	if m.stage == kept {
+		return m.place < m.lane.lastStored
+	}
+	return m.place < m.lane.lastAccepted
+}
+
+// backOff sets the time of the next attempt. It returns false if the outage has lasted too long. Each held
+// message then gets one attempt of its own, since a policy may be refusing only the first.
+func (l *lane) backOff(policy retry.Policy, err error) bool {
+	now := time.Now()
+	l.streak = 0
+	l.crowded = false
+	if l.outage.Ongoing() && now.Before(l.retryAt) { // several messages were on their way together
+		return true
+	}
+	pause, ok := policy.Next(&l.outage, err)
+	l.retryAt = now.Add(pause)
+	if !ok {
+		l.endOutage()
+		for _, m := range l.held {
+			m.lastAttempt = true
+		}
+	}
+	return ok
+}
+
+func (l *lane) endOutage() {
+	if l.outage.Ongoing() {
+		l.outage = retry.Outage{}
+		l.retryAt = time.Time{}
+	}
+}
+
+// sent records that m is on its way. If it was refused before, nothing follows until it is answered: an earlier
+// relay repeats a refusal from memory after a reconnect, and would accept the next message meanwhile.
+func (l *lane) sent(m *Message) {
+	l.inFlight++
+	l.lastSent = m.place
+	if m.refusal != nil {
+		l.streak = 0
+	}
+}
+
+// mayResend reports whether the first held message may be sent, given those that are on their way. After an
+// outage their number doubles with each round trip, so that a relay that has just recovered is not flooded.
+func (l *lane) mayResend() bool {
+	if l.inFlight == 0 {
+		return true
+	}
+	return !l.crowded && l.inFlight <= l.streak && l.lastSent < l.held[0].place
+}
