@@ -13,6 +13,10 @@ type Dialed struct {
 	Proxied bool   // it was dialed through a proxy, or with the application's function, which may use one
 }
 
+// BareStream is the key for which the Value method of a connection returns true if its transport counts the bytes that
+// it moves, but has no pings of its own.
+type BareStream struct{}
+
 // AddrOf returns the IP address in a, without a zone and IPv4 as such; the zero Addr
 // if there is none, as in the address of a Unix socket.
 func AddrOf(a net.Addr) netip.Addr {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
+	"github.com/sotto-relay/sotto/transport"
 )
 
 // A Client keeps one identity logged in at a relay, reconnecting as needed. Its methods are
@@ -28,6 +29,9 @@ type Client struct {
 	life  *lifetime
 	done  chan struct{} // closed when all goroutines have ended
 	count *counters
+
+	work            drain.Work
+	flushedFailures atomic.Uint64 // how many failures of work.Queue have been reported by Flush
 
 	out      *outbox.Outbox
 	requests *request.Table
@@ -65,7 +69,8 @@ type (
 // that messages sent to it from then on are post-quantum. Without a Store, a Client that is not secondary
 // also waits within that time for the hosted groups of its identity.
 //
-// ctx has no effect after New has returned. Call Close to end the Client.
+// The end of ctx has no effect after New has returned, but Config.Dial and Config.Credential get its values.
+// Call Shutdown or Close to end the Client.
 func New(ctx context.Context, config *Config) (*Client, error) {
 	if err := config.check(); err != nil {
 		return nil, err
@@ -78,11 +83,8 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	if config.StartOffline {
 		return c, nil
 	}
-	warning := time.AfterFunc(slowLogin, c.link.warnOfSlowLogin)
-	defer warning.Stop()
 	select {
 	case <-c.link.online:
-		warning.Stop()
 		c.awaitReady(ctx)
 		return c, nil
 	case <-c.life.Done():
@@ -106,19 +108,20 @@ func (c *Client) awaitReady(ctx context.Context) {
 
 // newClient builds a Client from its parts and restores its state. It does not connect.
 func newClient(ctx context.Context, config Config) (_ *Client, err error) {
-	c := &Client{cfg: config, life: newLifetime(), done: make(chan struct{}), requests: request.NewTable()}
+	c := &Client{cfg: config, life: newLifetime(ctx), done: make(chan struct{}), requests: request.NewTable()}
 	cfg := &c.cfg
 	c.count = &counters{trace: cfg.Trace}
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
 	c.links = exchange.NewTable()
 	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
 	parts.Standby = cfg.Standby
+	parts.Work = &c.work
 	parts.Retry = cfg.retryPolicy()
 	c.requests.Retry = cfg.retryPolicy()
 	life, requests := c.life, c.requests
 	parts.IsOffline = func() bool { return life.Err() == nil && !requests.Online() }
 	c.sharedParts = extension.Hold(parts)
-	c.out = newOutbox(cfg, c.channels.InUse, c.requests.Online)
+	c.out = newOutbox(cfg, &c.work.Queue, c.channels.InUse, c.requests.Online)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
 	c.link = newReconnector(cfg, c.out)
 	defer func() {
@@ -127,7 +130,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		}
 	}()
 
-	in := newInbound(cfg.Remembered, c.count)
+	in := newInbound(cfg.Remembered, c.count, &c.work.Handlers)
 	s := newStore(cfg)
 	if cfg.Store != nil {
 		if err := c.out.Restore(ctx, s); err != nil {
@@ -158,7 +161,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		requests: c.requests, attempted: c.link.attempted,
 	}
 	c.link.promotion.sender = c.sender
-	c.publisher = &publisher{identity: cfg.Identity, out: c.out}
+	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
 	c.records, err = openRecords(ctx, c, s)
 	if err != nil {
 		return nil, err
@@ -214,7 +217,9 @@ func (c *Client) run() {
 
 // Close ends the Client and unblocks all calls that wait for a receipt or a letter. Messages
 // without a receipt fail with ErrClosed; if there is a Store, they remain in it (see
-// [Client.Send]). Close waits up to a second to flush frames and acknowledgements that were
+// [Client.Send]). It logs how many queued messages it drops; [Client.Shutdown] delivers them first.
+//
+// Close waits up to a second to flush frames and acknowledgements that were
 // already passed to the connection. Before that it closes each channel.Mux, which may take
 // up to six seconds. If the Client is connected and has just joined a group, Close also waits
 // up to a second to record that for the identity's other devices.
@@ -251,6 +256,7 @@ func (c *Client) Done() <-chan struct{} { return c.life.Done() }
 // end ends the Client. Only the first call counts.
 func (c *Client) end(err error) {
 	if c.life.setReason(err) {
+		c.logDropped()
 		c.out.Close(err)
 		c.subs.Close(err)
 		c.channels.Close(err)
@@ -268,8 +274,11 @@ type lifetime struct {
 	ended  atomic.Pointer[error]
 }
 
-func newLifetime() *lifetime {
-	ctx, cancel := context.WithCancel(context.Background())
+// newLifetime returns a lifetime with the values of parent, except for those that belong to another Client.
+func newLifetime(parent context.Context) *lifetime {
+	values := transport.WithToken(context.WithoutCancel(parent), "")
+	values = withHandlers(values, new(atomic.Int32))
+	ctx, cancel := context.WithCancel(values)
 	return &lifetime{Context: ctx, cancel: cancel}
 }
 

@@ -157,8 +157,9 @@ type Config struct {
 	StartOffline bool
 
 	// PingInterval is the time between PINGs, for transports that do not detect a dead peer
-	// themselves. Use 30 s for TCP. The connection is considered lost after 2.5 intervals
-	// without a frame. Zero disables PINGs.
+	// themselves. The connection is considered lost after 2.5 intervals without a frame. If zero, only
+	// connections of package tcp are checked, every 30 s, and a slow transfer is allowed the time that it
+	// needs. If negative, an idle connection gets no PINGs.
 	PingInterval time.Duration
 
 	// BackoffMin and BackoffMax control exponential backoff with full jitter. Before reconnect

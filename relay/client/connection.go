@@ -36,6 +36,8 @@ type reconnector struct {
 	markAttempted, markOnline func()    // close the channels once
 	askLimit                  bool      // a relay has closed a connection with CodeTooLarge
 	heldRole                  time.Time // when the latest session ended, if it had the primary role as a standby one
+	offlineSince              time.Time
+	warned                    bool // about the present time without a relay
 }
 
 func newReconnector(cfg *Config, out *outbox.Outbox) *reconnector {
@@ -54,6 +56,7 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 	relays := r.connector.relays
 	loop := retry.Loop{Backoff: r.cfg.backoff(), OnRetry: r.reportFailure}
 	var redirect *destination
+	r.offlineSince = time.Now()
 	return loop.Run(ctx, func() (result retry.Result) {
 		r.out.Expire()
 		r.connector.promote = false
@@ -61,10 +64,12 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 		permanent := relays.hopeless()
 		if err == nil {
 			result.Connected = time.Now()
+			r.reportLogin()
 			err = r.serve(ctx, conn, template)
 			if until := r.promotion.take(); until != nil && ctx.Err() == nil {
 				err = r.servePromoted(ctx, until, redirect, template)
 			}
+			r.offlineSince = time.Now()
 			// The token has expired, or its permissions have changed. The next login decides.
 			hasToken := r.cfg.Credential != nil || r.cfg.Token != ""
 			permanent = isPermanent(err) && !(hasToken && closedWith(err, frame.CodeNotAuthenticated))
@@ -158,24 +163,32 @@ func (r *reconnector) reportFailure(err error, delay time.Duration) {
 	before := r.last.Swap(&err)
 	r.markAttempted()
 	isNew := func(kind error) bool { return errors.Is(err, kind) && (before == nil || !errors.Is(*before, kind)) }
+	var warning string
 	switch {
 	case isNew(errCredential):
-		r.cfg.Logger.Warn("client: Config.Credential has failed; trying again", "err", err)
+		warning = "client: Config.Credential has failed; trying again"
 	case isNew(transport.ErrRejected):
-		r.cfg.Logger.Warn("client: the server rejected the connection; check the URL and the credentials", "err", err)
+		warning = "client: the server rejected the connection; check the URL and the credentials"
+	case !r.warned && time.Since(r.offlineSince)+delay > slowLogin:
+		warning = "client: cannot reach the relay, and keeps trying"
+	}
+	if warning != "" {
+		r.warned = true
+		r.cfg.Logger.Warn(warning, "err", err)
 	}
 	r.cfg.Logger.Debug("client: not connected", "err", err, "retry_in", delay)
 	r.cfg.Trace.Disconnected(err, delay)
 }
 
-// slowLogin is how long New waits before it says so.
+// slowLogin is how long the Client may be without a relay before it logs that.
 const slowLogin = 10 * time.Second
 
-// warnOfSlowLogin logs why the first login has not succeeded, unless reportFailure has done so.
-func (r *reconnector) warnOfSlowLogin() {
-	if last := r.last.Load(); last != nil && !errors.Is(*last, transport.ErrRejected) {
-		r.cfg.Logger.Warn("client: cannot reach the relay, and keeps trying", "err", *last)
+// reportLogin ends the time without a relay.
+func (r *reconnector) reportLogin() {
+	if r.warned {
+		r.cfg.Logger.Info("client: connected to the relay", "offline_for", time.Since(r.offlineSince).Round(time.Second))
 	}
+	r.warned = false
 }
 
 // loginError returns the error of New when its context has ended with err.

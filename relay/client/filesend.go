@@ -160,6 +160,10 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 // sendFile checks the arguments and sends a file. If mayStore is set, it may leave the file at
 // the relay, and then returns stored.
 func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource, mayStore bool) (stored bool, err error) {
+	if !c.work.Sends.Enter() {
+		return false, ErrClosed
+	}
+	defer c.work.Sends.Leave()
 	if _, manual := c.cfg.Contacts(to); manual {
 		return false, ErrFileContact
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -51,9 +52,10 @@ func (a *arrival) skip() { a.session.Skip(&a.frame) }
 // while a window's worth is queued. A legacy session has no window, so there the client stops
 // reading; it has no receipts to delay.
 type inbound struct {
-	taken chan struct{} // with a capacity of one; signaled when isFull may have changed
-	seen  *store.Seen   // the consumed letters
-	count *counters
+	taken    chan struct{} // with a capacity of one; signaled when isFull may have changed
+	seen     *store.Seen   // the consumed letters
+	count    *counters
+	handlers *drain.Gate
 
 	mu     sync.Mutex
 	queue  []*arrival
@@ -69,9 +71,9 @@ type workerPool struct {
 	busy map[crypto.PublicKey]bool // senders whose letter is being handled; guarded by inbound.mu
 }
 
-func newInbound(remembered int, count *counters) *inbound {
+func newInbound(remembered int, count *counters, handlers *drain.Gate) *inbound {
 	return &inbound{
-		taken: make(chan struct{}, 1), count: count,
+		taken: make(chan struct{}, 1), count: count, handlers: handlers,
 		unread: make(map[store.LetterKey]*arrival), seen: store.NewSeen(remembered),
 	}
 }
@@ -170,7 +172,7 @@ func (q *inbound) awaitRoom(ctx context.Context) error {
 
 // take waits for the oldest letter whose sender is not busy in pool, which may be nil. The caller
 // passes it to settle, putBack or forget, and then to release. After close, take fails once the
-// queue is empty.
+// queue is empty. During a shutdown it returns no letter, and waits for close.
 func (q *inbound) take(ctx context.Context, pool *workerPool) (*arrival, error) {
 	for {
 		a, more, err := q.pop(ctx, pool)
@@ -195,7 +197,7 @@ func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <
 	for pool != nil && i < len(q.queue) && pool.busy[q.queue[i].letter.From] {
 		i++
 	}
-	if i == len(q.queue) {
+	if i == len(q.queue) || !q.handlers.Enter() {
 		if i == 0 && q.closed != nil {
 			return nil, nil, q.closed
 		}
@@ -219,8 +221,9 @@ func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <
 	return a, nil, nil
 }
 
-// release lets the pool take the next letter from the same sender.
+// release ends the handling of a letter, and lets the pool take the next one from the same sender.
 func (q *inbound) release(pool *workerPool, a *arrival) {
+	q.handlers.Leave()
 	if pool == nil {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
@@ -90,10 +91,15 @@ func (s *stream) close() { s.subs.Unsubscribe(s.feed, ErrClosed) }
 type publisher struct {
 	identity *crypto.Identity
 	out      *outbox.Outbox
+	sends    *drain.Gate
 }
 
 // publish publishes to a topic or a room.
 func (p *publisher) publish(ctx context.Context, to subscription.Key, data []byte, o sendOptions) (Receipt, error) {
+	if !p.sends.Enter() {
+		return Receipt{}, ErrClosed
+	}
+	defer p.sends.Leave()
 	m, err := p.enqueue(ctx, to, data, o)
 	if err != nil {
 		return Receipt{}, err

@@ -15,13 +15,14 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 // TestInboundBounds: letters and their bytes count, and what is taken does not.
 func TestInboundBounds(t *testing.T) {
 	for _, size := range []int{1, 1 << 20, 4 << 20} {
-		q := newInbound(10, nil)
+		q := newInbound(10, nil, new(drain.Gate))
 		data := make([]byte, size)
 		fill := func(mayDrop bool, until func() bool) (n int) {
 			for ; !until(); n++ {
@@ -47,7 +48,7 @@ func TestInboundBounds(t *testing.T) {
 func TestLookaheadWarnsOnceAtItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		q := newInbound(10, nil)
+		q := newInbound(10, nil, new(drain.Gate))
 		q.ahead.logger = slog.New(slog.NewTextHandler(&log, nil))
 		defer q.beginUpload()()
 		data := make([]byte, windowBytes/2)
@@ -70,7 +71,7 @@ func TestLookaheadWarnsOnceAtItsLimit(t *testing.T) {
 // and none after the end of the context.
 func TestTake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newInbound(10, nil)
+		q := newInbound(10, nil, new(drain.Gate))
 		for range 1000 {
 			var taking sync.WaitGroup
 			for range 3 {

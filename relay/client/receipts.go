@@ -10,15 +10,17 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
 
 // newOutbox returns an outbox with the limits and hooks of cfg.
-func newOutbox(cfg *Config, shared, online func() bool) *outbox.Outbox {
+func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *outbox.Outbox {
 	return outbox.New(outbox.Config{
 		MaxPending: outbox.Load{Messages: cfg.PendingMessages, Bytes: cfg.PendingBytes},
 		MaxKept:    outbox.Load{Messages: cfg.KeptMessages, Bytes: cfg.KeptBytes},
+		Queue:      queue,
 		Shared:     shared,
 		InHandler:  inHandler,
 		Online:     online,

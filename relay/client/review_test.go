@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -161,7 +162,7 @@ func TestSendWithHungStore(t *testing.T) {
 // even for one that was about to take.
 func TestCrewAfterError(t *testing.T) {
 	for range 1000 {
-		c := &Client{consumer: &consumer{in: newInbound(1, nil)}}
+		c := &Client{consumer: &consumer{in: newInbound(1, nil, new(drain.Gate))}}
 		c.consumer.in.queue = []*arrival{{letter: new(Letter)}}
 		var calls atomic.Int64
 		err := c.Handle(t.Context(), func(context.Context, *Letter) error {

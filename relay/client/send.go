@@ -128,6 +128,10 @@ const maxPayload = store.MaxPayload
 // goroutines that send with its context. To wait without a limit, send from another goroutine with another context.
 // The wait for Until(Read) is limited only by ctx.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
+	if !c.work.Sends.Enter() {
+		return Receipt{}, ErrClosed
+	}
+	defer c.work.Sends.Leave()
 	o := sendOptionsOf(options)
 	if !o.noWait {
 		return c.sender.send(ctx, to, content, o)

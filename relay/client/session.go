@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
@@ -86,6 +87,9 @@ func (s *session) run(ctx context.Context, started func()) error {
 	if s.cfg.Credential != nil && !s.isLegacy() {
 		wg.Go(func() { s.renewToken(ctx) })
 	}
+	if s.cfg.PingInterval == 0 && s.transport.Value(netconn.BareStream{}) == true {
+		wg.Go(func() { s.probe(ctx) })
+	}
 	s.relays.askForRelays(ctx, s.conn)
 	wg.Go(func() { s.writeRequests(ctx) })
 	wg.Go(func() {
@@ -106,6 +110,16 @@ func (s *session) run(ctx context.Context, started func()) error {
 	wg.Wait()
 	s.subs.Disconnect()
 	return err
+}
+
+// defaultPingInterval is the time between PINGs on a stream.
+const defaultPingInterval = 30 * time.Second
+
+// probe lets a Client that only listens notice a dead link. The wait for each answer allows for the data ahead of it.
+func (s *session) probe(ctx context.Context) {
+	for retry.Sleep(ctx, defaultPingInterval) {
+		s.conn.Probe()
+	}
 }
 
 func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }

@@ -32,3 +32,19 @@ func TestNewWarnsOnceWhileItWaits(t *testing.T) {
 		})
 	}
 }
+
+func TestLongTimeWithoutRelayIsLogged(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		var log strings.Builder
+		c := r.client(testenv.Identity(t), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		for _, outage := range []time.Duration{time.Hour, time.Second, time.Minute} {
+			r.stop()
+			time.Sleep(outage)
+			r.start()
+			time.Sleep(time.Minute)
+		}
+		assert.NoError(t, c.Close())
+		assert.Equal(t, 2, strings.Count(log.String(), errDown.Error()), log.String())
+		assert.Equal(t, 2, strings.Count(log.String(), "offline_for"), log.String())
+	})
+}

@@ -93,6 +93,9 @@ func (c *conn) Value(key any) any {
 	if state := c.TLS(); key == TLSKey && state != nil {
 		return state
 	}
+	if key == (netconn.BareStream{}) {
+		return true
+	}
 	if key == (netconn.Dialed{}) && c.dialed != nil {
 		return c.dialed
 	}

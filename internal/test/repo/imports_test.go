@@ -108,6 +108,10 @@ var allowed = []struct {
 	{[]string{"relay/client/state"}, []string{"inbox", "relay/client/internal/store"}},
 	{[]string{"relay/client/internal/invite"}, []string{"crypto", "relay/client/internal/groups"}},
 	{[]string{"relay/client/internal/e2ee", "relay/client/internal/transfer", "relay/client/internal/outbox"}, []string{"frame", "crypto", "relay/client/internal/store"}},
+	{
+		[]string{"relay/client/internal/outbox", "relay/client/internal/extension", "relay/client/channel", "relay/client/history"},
+		[]string{"relay/client/internal/drain"},
+	},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
 	{[]string{"relay/client/internal/endpoint"}, []string{"frame", "crypto", "relay/client/internal/request"}},

@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
 // A handshake has been answered with ACCEPT, and awaits the dialer's confirmation.
@@ -18,20 +19,23 @@ type handshake struct {
 	stream       *protocol.Stream
 	answered     time.Time
 	expiry       *time.Timer // drops the keys even if nothing else happens
+	arrived      func()      // see expectCaller
 }
 
 // An acceptor keeps the unfinished handshakes of all listeners, and turns confirmed ones into
 // channels. When it is full it drops the oldest, so replayed OPENs cannot lock out new dialers.
 type acceptor struct {
 	table *table
+	work  *drain.Work
 
 	mu         sync.Mutex
 	handshakes *ttlcache.Cache[channelID, *handshake]
 	perPeer    peerCounts
 }
 
-func newAcceptor(t *table) *acceptor {
-	a := &acceptor{table: t, handshakes: ttlcache.New[channelID, *handshake](t.options.MaxChannels), perPeer: make(peerCounts)}
+func newAcceptor(t *table, work *drain.Work) *acceptor {
+	a := &acceptor{table: t, work: work, perPeer: make(peerCounts)}
+	a.handshakes = ttlcache.New[channelID, *handshake](t.options.MaxChannels)
 	a.handshakes.OnRemove = func(id channelID, h *handshake) {
 		a.perPeer.add(id.peer, -1)
 		h.expiry.Stop()
@@ -71,6 +75,7 @@ func (a *acceptor) accept(l *Listener, w waitingOpen, open *protocol.Open) {
 		return // the peer has used the id for another service in the meantime
 	}
 	h := &handshake{listener: l, open: w.payload, accept: accept, stream: stream, answered: now, expiry: time.AfterFunc(timeout, a.sweep)}
+	h.arrived = expectCaller(a.work)
 	a.handshakes.Put(w.id, h, now.Add(timeout))
 	a.perPeer.add(w.id.peer, 1)
 	a.table.writer.post(accept)
@@ -104,6 +109,7 @@ func (a *acceptor) confirm(sender crypto.PublicKey, f frame.Channel, payload []b
 		if link == nil && c.route != nil {
 			c.route.confirmedThroughRelay(h.answered)
 		}
+		c.arrived = h.arrived
 		h.listener.enqueue(c)
 	}
 	return true

@@ -2,11 +2,13 @@ package channel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 )
 
@@ -25,12 +27,20 @@ const callerIdle = time.Minute
 //
 // A peer that has vanished looks like one that is reconnecting, so a call on the existing channel
 // waits until it runs again ([ErrRestarted]), ctx is done or Options.Timeout has passed. Later calls dial
-// again.
+// again. If the peer refuses the call because it is shutting down, Call dials once more, to reach another replica.
 func (m *Mux) Call(ctx context.Context, key crypto.PublicKey, service string, request []byte) ([]byte, error) {
 	if len(request) > MaxCallBody {
 		return nil, fmt.Errorf("%w: %w: %d bytes, but the limit is %d", ErrNotDelivered, ErrTooLarge, len(request), MaxCallBody)
 	}
-	return m.caller.call(ctx, Addr{key, service}, request)
+	if !m.work.Sends.Enter() {
+		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, client.ErrClosed)
+	}
+	defer m.work.Sends.Leave()
+	response, err := m.caller.call(ctx, Addr{key, service}, request)
+	if errors.Is(err, errGoingAway) {
+		return m.caller.call(ctx, Addr{key, service}, request)
+	}
+	return response, err
 }
 
 // A caller keeps one channel for the calls to each service.
@@ -129,11 +139,12 @@ func (c *caller) retire(s *sharedChannel) {
 
 // run dials the channel of s, and keeps it until it fails or ctx is done.
 func (c *caller) run(ctx context.Context, s *sharedChannel) {
-	defer func() {
+	retire := func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.retire(s)
-	}()
+	}
+	defer retire()
 	channel, err := c.dial(ctx, s.addr.Key, s.addr.Service)
 	if err != nil {
 		s.err = err
@@ -145,7 +156,7 @@ func (c *caller) run(ctx context.Context, s *sharedChannel) {
 
 	// All calls have been answered or given up, so there is nothing left to deliver.
 	defer context.AfterFunc(ctx, channel.Abort)()
-	go s.calls.readAnswers()
+	go s.calls.readAnswers(retire)
 	for delay := callerIdle; ; {
 		select {
 		case <-time.After(delay):

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
@@ -21,6 +22,8 @@ type callChannel struct {
 	sending chan struct{} // a lock that keeps requests in the order of their ids
 	failed  chan struct{} // closed when err is set
 	err     error
+
+	goingAway atomic.Bool // the listener is shutting down
 
 	mu     sync.Mutex
 	lastID uint64
@@ -52,11 +55,11 @@ func (c *callChannel) call(ctx context.Context, request []byte) ([]byte, error) 
 	select {
 	case answer := <-answers:
 		c.finish(id)
-		return result(answer)
+		return c.result(answer)
 	case <-c.failed:
 		c.finish(id)
 		if len(answers) > 0 {
-			return result(<-answers)
+			return c.result(<-answers)
 		}
 		return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, c.err)
 	case <-ctx.Done():
@@ -105,18 +108,21 @@ func (c *callChannel) finish(id uint64) {
 	<-c.slots
 }
 
-func result(answer protocol.Call) ([]byte, error) {
+func (c *callChannel) result(answer protocol.Call) ([]byte, error) {
 	switch answer.Kind {
 	case protocol.CallResponse:
 		return answer.Body, nil
 	case protocol.CallRefusal:
+		if c.goingAway.Load() {
+			return nil, fmt.Errorf("%w: %w", ErrNotDelivered, errGoingAway)
+		}
 		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, errHandlerBusy)
 	}
 	return nil, &RemoteError{strings.ToValidUTF8(string(answer.Body), "?")}
 }
 
-// readAnswers passes answers to their calls until the channel ends.
-func (c *callChannel) readAnswers() {
+// readAnswers passes answers to their calls until the channel ends. It calls retire when new calls should use another.
+func (c *callChannel) readAnswers(retire func()) {
 	defer close(c.failed)
 	for {
 		message, err := c.channel.Receive(context.Background())
@@ -133,6 +139,10 @@ func (c *callChannel) readAnswers() {
 			c.err = fmt.Errorf("%w: the service does not handle calls", errViolation)
 			c.channel.abort(protocol.Violation, c.err)
 			return
+		}
+		if answer.Kind == protocol.CallRefusal && answer.ID == protocol.AllCalls {
+			c.goingAway.Store(true)
+			retire()
 		}
 		c.mu.Lock()
 		if answers := c.open[answer.ID]; answers != nil {

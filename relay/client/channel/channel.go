@@ -34,6 +34,7 @@ type Channel struct {
 	remote  *remote
 	route   *route        // nil without Options.Direct
 	done    chan struct{} // closed when err is set
+	arrived func()        // see expectCaller; nil if we have dialed
 
 	mu       sync.Mutex
 	readable sync.Cond
@@ -117,6 +118,22 @@ func (c *Channel) reachable() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.bounced && c.err == nil && !c.stream.EOF()
+}
+
+// isDelivered reports whether the peer has acknowledged all messages.
+func (c *Channel) isDelivered() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stream.Delivered()
+}
+
+// awaitDelivery waits for that, unless the channel ends or the peer is reported to be gone.
+func (c *Channel) awaitDelivery(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.stream.Delivered() && !c.bounced && c.err == nil && ctx.Err() == nil {
+		wait(ctx, &c.writable)
+	}
 }
 
 // Send queues a copy of a message of up to MaxMessage bytes. It waits while 2 MiB are unacknowledged,

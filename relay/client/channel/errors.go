@@ -60,6 +60,7 @@ func (e *RemoteError) Error() string { return fmt.Sprintf("channel: remote error
 
 var (
 	errViolation    = fmt.Errorf("%w: protocol violation", ErrAborted)
+	errGoingAway    = fmt.Errorf("%w: it is shutting down", ErrNotHere)
 	errListenerBusy = fmt.Errorf("%w: the listener has reached its Options.MaxChannels or MaxChannelsPerPeer; close some channels, or try again later", ErrBusy)
 	errHandlerBusy  = fmt.Errorf("%w: the listener has reached its limit of running calls (%d with %d MiB of requests per peer, %d with %d MiB in all); try again when some have ended",
 		ErrBusy, maxRunningCallsPerPeer, maxRunningBytesPerPeer>>20, maxRunningCalls, maxRunningBytes>>20)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
@@ -71,6 +72,11 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	}
 	if allow == nil {
 		return nil, errors.New("channel: Listen requires an allow function, such as channel.Allow(key) or channel.AllowAll")
+	}
+	select {
+	case <-m.work.Handlers.Closed():
+		return nil, client.ErrClosed
+	default:
 	}
 	l := &Listener{
 		acceptor: m.acceptor, addr: Addr{m.endpoints.Identity.Public(), service}, allow: allow,
@@ -139,6 +145,9 @@ func (l *Listener) answerOpens() {
 		case <-probes.C:
 			t.endpoints.Probe()
 			continue
+		case <-l.acceptor.work.Handlers.Closed(): // the client is shutting down, so dialers should find another replica
+			t.endpoints.Unbind(protocol.ServiceEndpoint(l.addr.Key, l.addr.Service))
+			return
 		case <-l.life.Done():
 			return
 		}
@@ -199,6 +208,14 @@ func (l *Listener) abortBacklog() {
 
 // Accept waits for the next channel. Its dialer has proved that it holds the key [Channel.Peer].
 func (l *Listener) Accept(ctx context.Context) (*Channel, error) {
+	c, err := l.next(ctx)
+	if err == nil {
+		c.arrived()
+	}
+	return c, err
+}
+
+func (l *Listener) next(ctx context.Context) (*Channel, error) {
 	select {
 	case c := <-l.backlog:
 		return c, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
@@ -64,6 +65,7 @@ func (o *Options) withDefaults() Options {
 type Mux struct {
 	options   Options
 	endpoints *endpoint.Table
+	work      *drain.Work
 	life      context.Context // its cause says why the Mux has ended
 	end       context.CancelCauseFunc
 	done      chan struct{} // closed when run has returned
@@ -80,11 +82,12 @@ type Mux struct {
 // and services.
 func New(c *client.Client, o *Options) *Mux {
 	m := &Mux{options: o.withDefaults(), endpoints: extension.PartsOf(c).Endpoints, writer: newWriter(), done: make(chan struct{})}
+	m.work = extension.PartsOf(c).Work
 	parent, release := m.endpoints.Hold()
 	m.life, m.end = context.WithCancelCause(parent)
 	m.dialed = newTable(m.endpoints, m.writer, m.options, true)
 	m.accepted = newTable(m.endpoints, m.writer, m.options, false)
-	m.acceptor = newAcceptor(m.accepted)
+	m.acceptor = newAcceptor(m.accepted, m.work)
 	m.caller = newCaller(m.Dial)
 	m.router = newRouter(m.life, c, m.acceptor, m.options.Direct)
 	m.dialed.router, m.accepted.router = m.router, m.router

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
 // The limits on the calls that one Serve runs at a time. Further calls are refused.
@@ -23,7 +24,8 @@ const (
 type Handler func(ctx context.Context, from crypto.PublicKey, request []byte) (response []byte, err error)
 
 // Serve accepts channels and answers the calls on them (see [Mux.Call]) until the Listener ends. It
-// then waits for the running handlers and returns the reason, which is net.ErrClosed after Close.
+// then waits for the running handlers and returns the reason, which is net.ErrClosed after Close. To let
+// the running calls finish, use [client.Client.Shutdown] instead.
 //
 // It runs up to 256 calls with 32 MiB of requests for each peer, and 4,096 with 128 MiB in total.
 // Others fail with [ErrBusy].
@@ -32,15 +34,21 @@ func (l *Listener) Serve(h Handler) error {
 		return errors.New("channel: Serve requires a handler")
 	}
 	quota := &callQuota{peerCalls: make(peerCounts), peerBytes: make(peerCounts)}
+	work := l.acceptor.work
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
-		c, err := l.Accept(context.Background())
+		c, err := l.next(context.Background())
 		if err != nil {
 			return err
 		}
-		s := &callServer{channel: c, handler: h, quota: quota, running: make(map[uint64]context.CancelFunc)}
-		wg.Go(func() { s.serve(l.life) })
+		s := &callServer{channel: c, handler: h, quota: quota, work: work, running: make(map[uint64]context.CancelFunc)}
+		work.Callers.Enter()
+		c.arrived()
+		wg.Go(func() {
+			defer work.Callers.Leave()
+			s.serve(l.life)
+		})
 	}
 }
 
@@ -77,10 +85,12 @@ func (q *callQuota) add(peer crypto.PublicKey, calls, bytes int) {
 
 // A callServer is the handler's end of a channel for calls.
 type callServer struct {
-	channel  *Channel
-	handler  Handler
-	quota    *callQuota
-	handlers sync.WaitGroup
+	channel   *Channel
+	handler   Handler
+	quota     *callQuota
+	work      *drain.Work
+	handlers  sync.WaitGroup
+	announced sync.Once // see announceShutdown
 
 	mu      sync.Mutex
 	running map[uint64]context.CancelFunc
@@ -94,6 +104,7 @@ func (s *callServer) serve(ctx context.Context) {
 		s.handlers.Wait()
 		_ = s.channel.Close()
 	}()
+	s.handlers.Go(func() { s.endAtShutdown(ctx) })
 	var lastID uint64
 	for {
 		message, err := s.channel.Receive(ctx)
@@ -124,7 +135,15 @@ func (s *callServer) start(ctx context.Context, call protocol.Call) {
 	s.mu.Lock()
 	s.running[call.ID] = cancel
 	s.mu.Unlock()
+	if !s.work.Handlers.Enter() {
+		s.announceShutdown(ctx) // first, so that the caller knows the reason
+		_ = sendCall(ctx, s.channel, &protocol.Call{Kind: protocol.CallRefusal, ID: call.ID})
+		s.cancel(call.ID)
+		s.quota.release(peer, len(call.Body))
+		return
+	}
 	s.handlers.Go(func() {
+		defer s.work.Handlers.Leave()
 		defer s.quota.release(peer, len(call.Body))
 		defer s.cancel(call.ID)
 		if answer, ok := s.run(wanted, call); ok {

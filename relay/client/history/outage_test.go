@@ -67,3 +67,18 @@ func TestOutage(t *testing.T) {
 		w.requireInternal(err)
 	})
 }
+
+func TestShutdownDeliversPostedEntries(t *testing.T) {
+	var down atomic.Bool
+	inWorld(t, failingPolicy(&down), func(w *world) {
+		log := w.ann.open(nil)
+		live := w.follow(w.bob.open(nil))
+		down.Store(true)
+		time.AfterFunc(20*time.Second, func() { down.Store(false) })
+		_, err := log.Post(w.Context(), []byte("1"))
+		require.NoError(w, err)
+		require.NoError(w, w.ann.Shutdown(w.Context()))
+		time.Sleep(time.Minute)
+		w.followed(live, "1")
+	})
+}

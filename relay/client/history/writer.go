@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
@@ -67,6 +68,7 @@ type pending struct {
 	awaited     bool // its caller waits for the result
 	lastAttempt bool // it has waited through a whole outage, or a later entry has been stored
 
+	item drain.Item
 	done chan struct{}
 	err  error // set before done is closed
 }
@@ -131,6 +133,11 @@ func newWriter(l *Log) *writer {
 
 // post queues an entry, or the notice of a deletion.
 func (w *writer) post(ctx context.Context, items [][]byte, target []byte, flags byte, awaited bool) (*pending, error) {
+	sends := &w.log.parts.Work.Sends
+	if !sends.Enter() {
+		return nil, client.ErrClosed
+	}
+	defer sends.Leave()
 	size := entryHeadSize
 	for _, item := range items {
 		if size += 4 + len(item); size > maxBody {
@@ -199,6 +206,7 @@ func (w *writer) add(p *pending) (bool, error) {
 
 // push adds an entry to the queue. The caller holds mu.
 func (w *writer) push(p *pending) {
+	w.log.parts.Work.Queue.Add(&p.item, drain.Kind{Stored: p.Number != 0, Awaited: p.awaited})
 	h := decodeLink(p.Body)
 	p.id = newEntryID(w.log.id, h.run, h.position(w.log.parts.Identity.Public()).counter)
 	if w.queue, w.bytes = append(w.queue, p), w.bytes+len(p.Body); !w.running {
@@ -324,6 +332,11 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	}
 	signal(w.room)
 	p.end(err)
+	failure := p.err
+	if failure == errWithdrawn {
+		failure = nil
+	}
+	w.log.parts.Work.Queue.Done(&p.item, failure)
 }
 
 // signal wakes the reader of a channel with a capacity of one, without blocking.

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -28,6 +29,7 @@ type Parts struct {
 	Rosters   Rosters
 	Appends   *store.Appends // nil without a Store
 	Device    *store.Device  // nil with neither a Store nor Standby
+	Work      *drain.Work
 	Logger    *slog.Logger
 	Retry     retry.Policy // for temporary failures of the relay
 

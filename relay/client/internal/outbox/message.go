@@ -5,6 +5,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
 // A Status is a stage of delivery.
@@ -43,6 +44,7 @@ type Message struct {
 	first   *Message      // if it was sealed again: the message that gets the result
 	settled chan struct{} // closed once receipt and err are set
 	wasHeld chan struct{} // with a capacity of one, or nil; signaled by hold
+	item    drain.Item    // in Config.Queue until the relay has accepted it
 	receipt Receipt
 	err     error
 

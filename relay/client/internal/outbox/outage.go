@@ -44,6 +44,7 @@ func (o *Outbox) retryOrFail(e *list.Element, err error) {
 		o.endFlight(m)
 	}
 	o.pending.add(m)
+	o.track(m)
 	m.refusal = err
 	o.hold(m)
 }

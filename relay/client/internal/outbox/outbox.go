@@ -17,6 +17,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -41,6 +42,9 @@ type Config struct {
 	// context. Online reports whether the client is connected. They may be called with the lock.
 	InHandler func(context.Context) bool
 	Online    func() bool
+
+	// Queue, if not nil, is kept up to date with the messages that the relay has not accepted.
+	Queue *drain.Queue
 
 	// Retry says after which refusals a message is sent again, and for how long.
 	Retry retry.Policy
@@ -91,6 +95,7 @@ type result struct {
 
 // New returns an empty Outbox without a journal.
 func New(cfg Config) *Outbox {
+	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
 	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element), budget: newWaitBudget()}
 	o.lanes = lanes{quota: defaultQuota, to: make(map[laneKey]*lane)}
 	o.life, o.end = context.WithCancelCause(context.Background())
@@ -172,12 +177,18 @@ func (o *Outbox) append(m *Message) {
 	e := o.all.PushBack(m)
 	o.byID[m.Frame.ID] = e
 	o.pending.add(m)
+	o.track(m)
 	o.lanes.add(m, time.Now())
 	if o.unsent == nil {
 		o.unsent = e
 	}
 	o.expireAt(m.Made.Add(RetryTime))
 	o.signal()
+}
+
+// track adds a message to Config.Queue.
+func (o *Outbox) track(m *Message) {
+	o.cfg.Queue.Add(&m.item, drain.Kind{Stored: m.number != 0, Awaited: m.Awaited && !m.reported})
 }
 
 // Await waits for the result of an enqueued message. If ctx is done first, it withdraws the message.
@@ -294,79 +305,6 @@ func (o *Outbox) Recipient(id [16]byte) (to crypto.PublicKey, ok bool) {
 	return e.Value.(*Message).To, true
 }
 
-// Confirm records a receipt.
-func (o *Outbox) Confirm(id [16]byte, s Status) {
-	o.update(func() {
-		e := o.byID[id]
-		if e == nil {
-			return
-		}
-		m := e.Value.(*Message)
-		m.best = max(m.best, s)
-		m.safe = m.safe || s == Read || s == Stored && o.durable
-		if m.stage == inFlight {
-			o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))
-			o.endFlight(m)
-			m.stage = kept
-			o.kept.add(m)
-			if m.lane != nil {
-				m.lane.accepted(m, s, time.Now())
-				o.failOvertaken(m)
-			}
-		}
-		if m.stage == kept && m.lane != nil && s >= Stored {
-			m.lane.lastStored = max(m.lane.lastStored, m.place)
-			o.failOvertaken(m)
-		}
-		switch {
-		case m.isFinal():
-			o.release(e)
-			return
-		case m.best >= m.Until:
-			o.report(m, nil)
-		}
-		m.quietAt = time.Time{}
-		if m.stage == kept && s == Handed {
-			m.quietAt = time.Now().Add(QuietTime)
-			o.expireAt(m.quietAt)
-		}
-	})
-}
-
-// Fail ends a message with err, if it is in the Outbox.
-func (o *Outbox) Fail(id [16]byte, err error) {
-	o.failIf(id, func(*Message) bool { return true }, err)
-}
-
-// FailTo is like Fail for a message to the given recipient, and reports whether there was one.
-func (o *Outbox) FailTo(to crypto.PublicKey, id [16]byte, err error) bool {
-	return o.failIf(id, func(m *Message) bool { return m.To == to }, err)
-}
-
-// Cancel ends a message with ErrCancelled, and reports whether there was one.
-func (o *Outbox) Cancel(id [16]byte) bool {
-	return o.failIf(id, func(m *Message) bool { return m.ready }, ErrCancelled)
-}
-
-func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (failed bool) {
-	o.update(func() {
-		e := o.byID[id]
-		if e == nil || !match(e.Value.(*Message)) {
-			return
-		}
-		o.fail(e, err)
-		failed = true
-	})
-	return failed
-}
-
-func (o *Outbox) fail(e *list.Element, err error) {
-	m := e.Value.(*Message)
-	o.report(m, err)
-	o.remove(e)
-	o.lanes.withdraw(m)
-}
-
 // Close fails all current and later messages with err. Those in the journal stay there, and get a
 // result only if they are Awaited.
 func (o *Outbox) Close(err error) {
@@ -448,6 +386,7 @@ func (o *Outbox) remove(e *list.Element) {
 		o.kept.remove(m)
 	}
 	o.lanes.leave(m)
+	o.cfg.Queue.Done(&m.item, nil)
 	switch {
 	case m.number == 0:
 	case m.mayRepeat():

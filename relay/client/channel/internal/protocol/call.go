@@ -29,6 +29,9 @@ const (
 	MaxCallError = 1024
 )
 
+// AllCalls is the ID of a refusal that stands for all later requests, because the listener is shutting down.
+const AllCalls = 0
+
 // A Call is one message of a call:
 //
 //	kind u8 ‖ call id u64 ‖ [time left in ms u32] ‖ body

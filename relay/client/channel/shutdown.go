@@ -1,0 +1,60 @@
+package channel
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+)
+
+// This file has the listener's part in client.Client.Shutdown (spec channel.md, "Shutting down").
+
+// callerGrace is how long a client that shuts down waits for requests that may be on their way, so that it can refuse them.
+const callerGrace = 2 * time.Second
+
+// expectCaller delays a shutdown until arrived is called, or for callerGrace. A dialer that has been sent ACCEPT
+// sends its first request without waiting for anything else.
+func expectCaller(work *drain.Work) (arrived func()) {
+	work.Callers.Enter()
+	leave := sync.OnceFunc(work.Callers.Leave)
+	timer := time.AfterFunc(callerGrace, leave)
+	return func() {
+		timer.Stop()
+		leave()
+	}
+}
+
+// endAtShutdown waits until the client shuts down, and then ends the channel when its caller has all answers.
+// ctx is done when the channel has ended, which a current caller does by itself once it has been told.
+func (s *callServer) endAtShutdown(ctx context.Context) {
+	select {
+	case <-s.work.Handlers.Closed():
+	case <-ctx.Done():
+		return
+	}
+	owesAnswers := s.isBusy() || !s.channel.isDelivered()
+	s.announceShutdown(ctx)
+	if owesAnswers {
+		_ = s.work.Handlers.Wait(ctx)
+		s.channel.awaitDelivery(ctx)
+	}
+	select {
+	case <-time.After(callerGrace):
+		s.channel.Abort()
+	case <-ctx.Done():
+	}
+}
+
+func (s *callServer) announceShutdown(ctx context.Context) {
+	s.announced.Do(func() {
+		_ = sendCall(ctx, s.channel, &protocol.Call{Kind: protocol.CallRefusal, ID: protocol.AllCalls})
+	})
+}
+
+func (s *callServer) isBusy() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.running) > 0
+}
