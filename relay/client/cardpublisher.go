@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
@@ -95,7 +96,7 @@ const checkInterval = 24 * time.Hour
 // keepValid is keepPublished for a session that does not read letters. It publishes only derived cards, which the
 // primary session can open wherever it runs, and leaves a valid card with random keys alone.
 func (p *cardPublisher) keepValid(ctx context.Context) {
-	for {
+	for failures := 0; ; {
 		wait, err := p.renewDerived(ctx)
 		p.markTried()
 		if ctx.Err() != nil {
@@ -103,7 +104,8 @@ func (p *cardPublisher) keepValid(ctx context.Context) {
 		}
 		if err != nil { // without a card, contacts use suite 2
 			p.cfg.Logger.Debug("client: cannot check or renew the card at the relay", "err", err)
-			wait = republishDelay
+			wait = republishPause(err, failures)
+			failures++
 		}
 		if isRefused(err, frame.CodeUnknownVerb) || !retry.Sleep(ctx, wait) {
 			return
@@ -152,20 +154,29 @@ func (p *cardPublisher) makeReadable(ctx context.Context) error {
 // republishDelay is the time between attempts to publish a card that the relay has refused.
 const republishDelay = 10 * time.Minute
 
+// republishPause returns the time until the next attempt, after a number of earlier failures on this connection.
+func republishPause(err error, failures int) time.Duration {
+	if mayPass(err) {
+		return groupdriver.Backoff.Delay(failures)
+	}
+	return republishDelay
+}
+
 // keepPublished publishes our card, and each renewal of it, until the connection ends.
 func (p *cardPublisher) keepPublished(ctx context.Context) {
-	for {
+	for failures := 0; ; {
 		_, renewed := p.keys.Current()
 		err := p.publish(ctx)
 		p.markTried()
 		if ctx.Err() != nil {
 			return
 		}
-		again := time.NewTimer(republishDelay)
+		again := time.NewTimer(republishPause(err, failures))
 		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
 			again.Stop()
 		} else {
 			p.cfg.Logger.Warn("client: the relay did not accept our card; contacts may use an older one or none", "err", err)
+			failures++
 		}
 		select {
 		case <-again.C:

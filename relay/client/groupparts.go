@@ -21,6 +21,9 @@ type groupParts struct {
 	table  *groupdriver.Table // of the driver
 	topics *grouptopics.Topics
 	links  grouplinks.Links
+
+	cfg        *groupdriver.Config
+	retryBytes atomic.Int64 // of the letters that wait in retry
 }
 
 // openGroups loads the stored groups. It needs the Client's sender, publisher and cards.
@@ -44,7 +47,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
-		AcceptsAtOnce: app.Groups, Drop: c.count.drop,
+		AcceptsAtOnce: app.Groups, Drop: c.count.drop, MayPass: mayPass,
 	}
 	if app.AcceptGroup != nil {
 		cfg.Accepts = func(n groupdriver.Name, inviter crypto.PublicKey) bool {
@@ -64,7 +67,8 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		return nil, err
 	}
 	topics := grouptopics.New(driver, cfg, groupPublisher{c.publisher})
-	return &groupParts{driver: driver, table: driver.Table, topics: topics, links: links}, driver.Load(ctx, links)
+	parts := &groupParts{driver: driver, table: driver.Table, topics: topics, links: links, cfg: cfg}
+	return parts, driver.Load(ctx, links)
 }
 
 // run resumes what an earlier Client has left undone, and returns when all work has stopped after the end of
@@ -81,12 +85,16 @@ func isAboutGroups(l *Letter) bool {
 	return l.Type == invite.ContentType || groupdriver.IsAboutGroups(l.ID, crypto.Content{Type: l.Type, Data: l.Data})
 }
 
-func (p *groupParts) receive(a *arrival) {
+func (p *groupParts) receive(a *arrival) { p.handle(a, 0) }
+
+// handle passes on a letter whose handling has failed so many times.
+func (p *groupParts) handle(a *arrival, failures int) {
 	l := a.letter
 	in := &groupdriver.Incoming{
 		Content: crypto.Content{Type: l.Type, Data: l.Data},
 		From:    l.From, ID: l.ID, Time: l.Time, Sealed: l.Protection == ProtectionSealed, Kept: a.kept,
 		Acknowledge: a.acknowledge, Skip: a.skip, Discard: func() { ackUnread(a.session, &a.frame) },
+		Retry: func() { p.retry(a, failures) },
 	}
 	if l.Type == invite.ContentType {
 		p.links.Receive(in)

@@ -76,7 +76,7 @@ func (s *session) run(ctx context.Context, started func()) error {
 	defer s.receiver.groups.driver.Login().Disconnected()
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
 	s.askCapabilities(ctx)
-	s.receiver.groups.driver.Login().PublishCard(relay.Key)
+	s.receiver.groups.driver.Login().PublishCard(ctx, relay.Key)
 	started()
 
 	var wg sync.WaitGroup

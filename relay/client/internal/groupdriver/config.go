@@ -49,6 +49,9 @@ type Config struct {
 
 	// Drop counts and reports a message that is discarded.
 	Drop func(from crypto.PublicKey, why error)
+
+	// MayPass reports whether an error, which may be nil, is a failure of the relay or the Store that is worth another attempt.
+	MayPass func(error) bool
 }
 
 // A Lifetime is a context that lasts as long as the client.
@@ -120,4 +123,6 @@ type Incoming struct {
 	Acknowledge func()
 	Discard     func() // acknowledges it without signing that it was read
 	Skip        func() // leaves it at the relay until the next login
+
+	Retry func() // may follow Skip, to have the letter received again after a pause
 }

@@ -34,6 +34,7 @@ type Driver struct {
 	consent     *consent
 	invitations *invitationQueue
 	resealer    *resealer
+	listAgain   chan struct{} // with a capacity of one; see listAgainAfter
 
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping Lock
@@ -59,6 +60,7 @@ func New(cfg *Config) (*Driver, error) {
 		Mail:        &Mailer{cfg},
 		consent:     &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
 		invitations: newInvitationQueue(tasks),
+		listAgain:   make(chan struct{}, 1),
 		stepping:    NewLock(),
 		running:     make(map[logs.Group]*runningGroup),
 	}
@@ -185,7 +187,11 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 			out = combine(out, g.Step(d.env, groups.Recorded{Membership: recorded.Membership}))
 		}
 	}
-	if fetched, _ := e.(groups.Fetched); out.Store && fetched.Recorded && d.Table.Get(g.name()).State == nil {
+	fetched, _ := e.(groups.Fetched)
+	if !g.State.IsJoined() {
+		d.listAgainAfter(fetched.Err)
+	}
+	if out.Store && fetched.Recorded && d.Table.Get(g.name()).State == nil {
 		d.storeSoon(g)
 	} else if out.Store {
 		if err := d.store(d.life, g, g.State); err != nil {
@@ -263,6 +269,7 @@ func (d *Driver) restart(g *runningGroup, err error) {
 	if len(g.pending) == 0 {
 		d.Report(err)
 	}
+	d.listAgainAfter(err)
 	delete(d.running, g.address)
 	if v := d.Table.Get(g.name()); v.State != nil {
 		d.Table.show(g.name(), v.State, status{err: v.Err, holding: v.Holding})

@@ -2,13 +2,16 @@ package groupdriver
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -36,11 +39,23 @@ func (l Login) Connecting() {
 
 // PublishCard queues the request that stores the client's lasting card. It is called before the session's other card
 // is published, whose confirmation thus covers both.
-func (l Login) PublishCard(relay crypto.PublicKey) {
+// After a failure that may pass, it is repeated until session ends.
+func (l Login) PublishCard(session context.Context, relay crypto.PublicKey) {
+	l.publishCard(session, relay, 0)
+}
+
+func (l Login) publishCard(session context.Context, relay crypto.PublicKey, failures int) {
 	d := l.driver
 	_, _ = d.cfg.Requests.Post(logs.PutLastingRequest(d.Rosters.cards.own.Bytes()), func(r *frame.Response, err error) {
-		if err == nil && logs.IsLastingNew(r.Payload) {
+		switch {
+		case err == nil && (logs.IsLastingNew(r.Payload) || failures > 0): // a failed attempt may have stored it
 			d.resealer.askAll(relay)
+		case d.cfg.MayPass(err):
+			d.Tasks.Start(func() {
+				if retry.Sleep(session, Backoff.Delay(failures)) {
+					l.publishCard(session, relay, failures+1)
+				}
+			})
 		}
 	})
 }
@@ -64,15 +79,35 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 	})
 	if lists {
 		d.Tasks.Start(func() {
-			if err := l.list(link); link.Context.Err() == nil {
+			err := l.list(link)
+			if link.Context.Err() == nil {
 				d.Report(err)
 			}
+			d.listAgainAfter(err)
 			d.resealer.start(link)
 			d.update(func() bool {
 				d.env.Listing = d.env.Listing && d.link != link
 				return d.link == link
 			})
+			l.repeatList(link)
 		})
+	}
+}
+
+// repeatList serves Driver.listAgainAfter until the connection ends.
+func (l Login) repeatList(link *exchange.Link) {
+	backoff := Backoff
+	for {
+		listed := time.Now()
+		select {
+		case <-l.driver.listAgain:
+		case <-link.Context.Done():
+			return
+		}
+		backoff.ResetIfStable(listed)
+		if retry.Sleep(link.Context, backoff.Next()) {
+			l.driver.listAgainAfter(l.list(link))
+		}
 	}
 }
 

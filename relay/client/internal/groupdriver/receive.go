@@ -117,8 +117,8 @@ func (r Receiver) deliver(l *Incoming, address logs.Group, n Name, e groups.Rece
 	})
 }
 
-// settle acknowledges a letter, unless it has failed for a reason that may pass. The relay then delivers
-// it again after the next login.
+// settle acknowledges a letter, unless it has failed for a reason that may pass. It is then received again,
+// at the latest after the next login.
 func (r Receiver) settle(l *Incoming, err error) {
 	if err == nil {
 		l.Acknowledge()
@@ -133,7 +133,10 @@ func (r Receiver) settle(l *Incoming, err error) {
 	}
 	if err != groups.ErrKeyLost && slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) }) {
 		l.Discard()
-	} else {
-		l.Skip()
+		return
+	}
+	l.Skip()
+	if r.driver.cfg.MayPass(err) {
+		l.Retry()
 	}
 }

@@ -94,16 +94,13 @@ func (d *Desk) keepRelayCurrent() {
 		if err != nil {
 			return
 		}
-		err = d.book.share(link.Context)
-		if link.Context.Err() == nil {
-			d.driver.Report(err)
-		}
+		d.driver.Persist(link.Context, d.book.share)
 		d.passes.follow(link)
 		<-link.Context.Done()
 	}
 }
 
-// run handles letters in order until the client ends. One that fails stays at the relay for the next login.
+// run handles letters in order until the client ends. One that fails stays at the relay, and is received again.
 func (d *Desk) run() {
 	for {
 		select {
@@ -123,6 +120,9 @@ func (d *Desk) run() {
 			default:
 				d.cfg.Drop(l.in.From, err)
 				l.in.Skip()
+				if d.cfg.MayPass(err) {
+					l.in.Retry()
+				}
 			}
 			d.open.Add(-1)
 		case <-d.cfg.Life.Done():
@@ -276,10 +276,16 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 		o.Put(key, a)
 		return nil
 	})
-	if err == nil {
-		d.driver.Report(d.passes.sync(ctx))
+	if err != nil {
+		return err
 	}
-	return err
+	err = d.passes.sync(ctx)
+	if d.cfg.MayPass(err) { // the pass of a link that is used up must not stay open
+		d.driver.Tasks.Start(func() { d.driver.Persist(d.cfg.Life, d.passes.sync) })
+	} else {
+		d.driver.Report(err)
+	}
+	return nil
 }
 
 // refuse tells a key why it is not added.

@@ -86,10 +86,7 @@ func (k *passKeeper) addGuest(ctx context.Context, o *invite.Offer, key crypto.P
 func (k *passKeeper) follow(link *exchange.Link) {
 	for admitsGuests(link) {
 		_, groupChanged := k.cfg.Driver.Table.Names()
-		err := k.sync(link.Context)
-		if link.Context.Err() == nil {
-			k.cfg.Driver.Report(err)
-		}
+		k.cfg.Driver.Persist(link.Context, k.sync)
 		select {
 		case <-groupChanged:
 		case <-link.Context.Done():

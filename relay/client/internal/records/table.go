@@ -162,6 +162,9 @@ func (t *Table) update(ctx context.Context, link *exchange.Link, name string, ch
 		return err
 	}
 	err = t.put(ctx, next)
+	if t.cfg.RefusalCode(err) == frame.CodeInternal {
+		t.Notice() // the relay's store may have kept it all the same
+	}
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (j *Journal) Next() uint64 { return j.last.Add(1) }
 
 // Put writes an entry.
 func (j *Journal) Put(ctx context.Context, e *Entry) error {
-	return j.bucket.state.Put(ctx, j.bucket.name, numberKey(e.Number), e.encode())
+	return wrap(j.bucket.state.Put(ctx, j.bucket.name, numberKey(e.Number), e.encode()))
 }
 
 // Erase deletes an entry in the background. It does not block.

@@ -49,6 +49,9 @@ const batchSize = 64
 // ErrRecord is reported for a record that cannot be decoded.
 var ErrRecord = errors.New("client: a stored record is damaged or was written by a newer version; it is kept but not used")
 
+// ErrFailed is wrapped together with the errors of the inbox.State.
+var ErrFailed = errors.New("client: store")
+
 // A Store is one identity's part of an inbox.State.
 type Store struct {
 	State    inbox.State
@@ -133,7 +136,7 @@ func notFuture(t, now time.Time) time.Time {
 
 func wrap(err error) error {
 	if err != nil {
-		err = fmt.Errorf("client: store: %w", err)
+		err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 )
 
 const (
@@ -90,7 +91,16 @@ func (s *Session) Receive(f *frame.Brep, encoded []byte) {
 	}()
 	switch f.Type {
 	case frame.TypeAppend:
-		if g, err = s.append(f, encoded); err == nil {
+		g, err = s.append(f, encoded)
+		if putretry.IsFailure(err) && !errors.As(err, new(*relay.Refusal)) && s.conn.Context().Err() == nil {
+			// A read of the store has failed. Try once more, or the writer's next entry would overtake this one.
+			s.conn.StoreFailed(err)
+			if g != nil {
+				s.keeper.release(g)
+			}
+			g, err = s.append(f, encoded)
+		}
+		if err == nil {
 			return
 		}
 	case frame.TypeDelete:
