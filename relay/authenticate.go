@@ -149,14 +149,29 @@ func (s *Server) authenticate(
 // Reauthenticate passes the credentials of every session to Authenticate again, for example after a
 // token has been revoked. It ends the sessions that are refused with CodeNotAuthenticated or CodeDenied,
 // waits for them as [Server.Kick] does, and returns their number. The mailbox's streams and long polls
-// check their credentials too. In a cluster, it affects only this node.
+// check their credentials too. A session for which Authenticate fails stays connected, and is checked
+// again every 5 s until there is a decision. In a cluster, it affects only this node; node.Node.Reload reaches all.
 func (s *Server) Reauthenticate() (ended int) {
 	s.init()
+	ended, _ = s.reauthenticateAll()
+	return ended
+}
+
+func (s *Server) reauthenticateAll() (ended, undecided int) {
 	s.router.SignalWatchers()
 	return s.reauthenticate(func(*Port) bool { return true })
 }
 
-func (s *Server) reauthenticate(selected func(*Port) bool) (ended int) {
+const recheckInterval = 5 * time.Second
+
+// recheckUndecided starts the repeated check of the sessions for which Authenticate has failed.
+func (s *Server) recheckUndecided() {
+	s.tasks.Repeat(recheckInterval, func(time.Duration) {
+		s.reauthenticate(func(p *Port) bool { return p.auth.isUndecided() })
+	})
+}
+
+func (s *Server) reauthenticate(selected func(*Port) bool) (ended, undecided int) {
 	var closing sync.WaitGroup
 	for _, p := range s.conns.list() {
 		if !selected(p) {
@@ -170,10 +185,13 @@ func (s *Server) reauthenticate(selected func(*Port) bool) (ended int) {
 				p.closeWithin(ctx, r)
 				<-p.ended.Done()
 			})
+		} else if p.auth.isUndecided() {
+			undecided++
+			s.recheckOnce.Do(s.recheckUndecided)
 		}
 	}
 	closing.Wait()
-	return ended
+	return ended, undecided
 }
 
 // CheckCredentials returns the refusal that [Server.Authenticate] would give c, and changes nothing.
@@ -198,6 +216,8 @@ type authentication struct {
 	port   *Port
 	hook   authenticator          // changed only before the first claim
 	permit atomic.Pointer[Permit] // nil until the session has been admitted
+
+	undecided atomic.Bool // the hook has failed in the last recheck
 
 	// mu is held during calls of the hook, so that a revocation cannot miss a login that is under way.
 	mu          sync.Mutex
@@ -281,6 +301,7 @@ func (a *authentication) recheck() *Refusal {
 		return nil
 	}
 	permit, r := a.ask(a.credentials)
+	a.undecided.Store(r != nil && !isRejection(r))
 	switch {
 	case r == nil:
 		return a.apply(permit)
@@ -288,6 +309,10 @@ func (a *authentication) recheck() *Refusal {
 		return r
 	}
 	return nil // the hook could not decide
+}
+
+func (a *authentication) isUndecided() bool {
+	return a != nil && a.undecided.Load() && !a.port.ending.Load()
 }
 
 // apply replaces the permit. If the session may have subscriptions or groups that are no longer allowed,

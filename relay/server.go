@@ -113,7 +113,7 @@ type Server struct {
 	// [slog.Default] is used.
 	Logger *slog.Logger
 
-	initOnce, startOnce, warnNotDurable sync.Once
+	initOnce, startOnce, recheckOnce, warnNotDurable sync.Once
 
 	// Set by init and constant afterwards.
 	log     *slog.Logger
@@ -144,6 +144,7 @@ type Server struct {
 	node      *clustered.Node // nil without a Cluster
 	waker     *wake.Waker     // nil without Wake
 	bans      bans
+	reloader  *reloader
 	guests    *guestDoor  // nil without AuthenticateSponsor
 	host      host.Server // what other packages of the relay may use
 
@@ -194,6 +195,8 @@ func (s *Server) build() {
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
 	s.bans.server = s
+	s.reloader = newReloader(s)
+	s.host.Reload = s.reloader.everywhere
 	s.host.Log = s.log
 	s.serverHandle = host.NewServerHandle(&s.host)
 	s.buildLogs()

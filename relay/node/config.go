@@ -154,8 +154,8 @@ type Config struct {
 	// the relay can open it. See docs/access.md.
 	AdminSocket string
 
-	// Reloaders are called by [Node.Reload]. Each reads something again, such as a certificate,
-	// and keeps the previous version if it fails.
+	// Reloaders are called by [Node.Reload] on any node of the Cluster. Each reads something again, such as a
+	// certificate, and keeps the previous version if it fails.
 	Reloaders []func() error
 
 	// DrainTimeout limits the shutdown that [Node.Run] performs. The default is 30 seconds.

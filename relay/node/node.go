@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -13,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport/udp"
 )
 
@@ -31,14 +31,12 @@ type Node struct {
 	listeners    []*listener
 	admin        *admin.Admin
 	adminSocket  *admin.Socket // nil if there is none
-	reloaders    []func() error
 	drainTimeout time.Duration
 	log          *slog.Logger
 
-	tasks    sync.WaitGroup          // the listeners and the mesh
-	alive    context.Context         // ends when a task fails, or after a shutdown
-	end      context.CancelCauseFunc // with the failure, or nil
-	reloadMu sync.Mutex
+	tasks sync.WaitGroup          // the listeners and the mesh
+	alive context.Context         // ends when a task fails, or after a shutdown
+	end   context.CancelCauseFunc // with the failure, or nil
 }
 
 // New checks c and starts a relay: when it returns, the listeners accept connections and the mesh
@@ -70,13 +68,13 @@ func New(c Config) (*Node, error) {
 	limitHits := countLimitHits(&c)
 	n.srv, n.mesh = newServer(&c)
 	n.dialects = c.dialects()
-	n.reloaders = reloaders(&c, n.srv)
 	if err := prepareState(&c, n.srv); err != nil {
 		closeListeners(listeners)
 		adminSocket.Close()
 		return nil, err
 	}
 	enforceSealedOnly(&c, n.srv)
+	host.OfServer(n.srv).Reloaders.Store(new(reloaders(&c)))
 	n.alive, n.end = context.WithCancelCause(context.Background())
 	n.health = &health{load: n.srv.Load, joined: n.srv.Ready, bans: n.srv.CheckBans, store: c.Store}
 	e := newEntrances(&c, n.srv, n.health)
@@ -149,16 +147,11 @@ func (n *Node) UDPListeners() (all []*udp.Listener) {
 
 // Reload calls Config.Reloaders, reads the files of Config.Contacts and Config.Access again, and ends the
 // sessions that are no longer admitted. It continues after a failure, and returns the errors joined by
-// [errors.Join].
-func (n *Node) Reload() error {
-	n.reloadMu.Lock()
-	defer n.reloadMu.Unlock()
-	var errs []error
-	for _, reload := range n.reloaders {
-		errs = append(errs, reload())
-	}
-	return errors.Join(errs...)
-}
+// [errors.Join]. It is also an error if the Access fails to decide on a session; see [relay.Server.Reauthenticate].
+//
+// In a cluster, every node does all this, and Reload returns nil only if each has confirmed it within 30 s. A node that is
+// out of the cluster has no sessions, and reloads when it has joined again.
+func (n *Node) Reload() error { return host.OfServer(n.srv).Reload() }
 
 // Run waits until ctx is done, a listener or the mesh fails, or the Node has been shut down. It
 // then shuts the Node down within Config.DrainTimeout, and returns the failure or nil. The relay

@@ -28,7 +28,9 @@ func inEachRole(t *testing.T, test func(*testing.T, *home, func(*client.Config))
 func TestReplicaUsesItsGroupAtOnce(t *testing.T) {
 	inEachRole(t, func(t *testing.T, h *home, role func(*client.Config)) {
 		ctx := testContext(t)
-		replica := func() *client.Group { return h.mustConnect(h.annID, annsToken, role).Group(h.group.Owner(), h.group.ID()) }
+		replica := func() *client.Group {
+			return h.mustConnect(h.annID, annsToken, role).Group(h.group.Owner(), h.group.ID())
+		}
 		subscription, err := replica().Topics(client.NamesBlinded).Subscribe(ctx, "news")
 		require.NoError(t, err)
 		_, err = replica().Topics(client.NamesBlinded).Publish(ctx, "news", []byte("first"), client.NoWait())

@@ -89,6 +89,12 @@ type Server interface {
 	// LoadTables reads the parts of the State that the server keeps in memory. They follow its changes until the membership ends.
 	LoadTables(context.Context, mirror.Reader) error
 
+	// Reload reads the server's settings again and checks its sessions. It logs its error.
+	Reload() error
+
+	// AnswerReload answers a survey that asks for a reload. It returns nil for other questions.
+	AnswerReload(question []byte) []byte
+
 	// NotifyPush takes what Pushes.Forward has sent, and must not block.
 	NotifyPush(to push.Key, device push.Device, m *push.Message, count int)
 
@@ -157,6 +163,9 @@ func (n *Node) run(p *Parts) {
 		}
 		if p = n.join(); p != nil {
 			n.config.Router.WakeAll() // the callers of Watch have missed their events
+
+			// The others may have reloaded while this node was away.
+			p.Membership.Go(func() { _ = n.config.Server.Reload() })
 		}
 	}
 }
@@ -211,6 +220,9 @@ func (n *Node) load(p *Parts) error {
 }
 
 func (n *Node) answer(question []byte) []byte {
+	if answer := n.config.Server.AnswerReload(question); answer != nil {
+		return answer
+	}
 	if answer := n.Answer.Load(); answer != nil {
 		return (*answer)(question)
 	}

@@ -35,6 +35,10 @@ type Server struct {
 	// StoreFailed logs an error of the Inbox or the State, unless it is an ordinary refusal.
 	StoreFailed func(error)
 
+	// Reload has each node of the cluster call its Reloaders and check its sessions; see node.Node.Reload.
+	Reload    func() error
+	Reloaders atomic.Pointer[[]func() error]
+
 	// Space returns what shares out the Inbox. A node that loses its cluster gets a new one, and a new Keeper.
 	Space func() *logspace.Space
 
