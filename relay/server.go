@@ -109,6 +109,10 @@ type Server struct {
 	// the Server.
 	OnLimit func(dialect, limit string)
 
+	// DescribeLimit, if not nil, words the log's entries about a limit, for a program that has its own names for the
+	// settings. It is called like OnLimit. A limit is logged when it is first hit, and again after a minute or two without hits.
+	DescribeLimit func(dialect, limit string) (name, remedy string)
+
 	// Logger receives events of interest to operators, never application data. If nil,
 	// [slog.Default] is used.
 	Logger *slog.Logger
@@ -158,6 +162,7 @@ func (s *Server) build() {
 	if s.log = s.Logger; s.log == nil {
 		s.log = slog.Default()
 	}
+	s.host.LogLimit = newLimitLog(s).add
 	limited := func(limit string) { s.limited("", limit) }
 	s.limits = s.Limits.fitMemory().WithDefaults()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -295,9 +300,13 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// limited reports to OnLimit, unless limit is empty.
+// limited reports to the log and to OnLimit, unless limit is empty.
 func (s *Server) limited(dialect, limit string) {
-	if s.OnLimit != nil && limit != "" {
+	if limit == "" {
+		return
+	}
+	s.host.LogLimit(dialect, limit, 1)
+	if s.OnLimit != nil {
 		s.OnLimit(dialect, limit)
 	}
 }

@@ -1,12 +1,14 @@
 package relay
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/stretchr/testify/assert"
+
+	"github.com/sotto-relay/sotto/relay/internal/admit"
 )
 
 type costlySession struct{ Session }
@@ -15,7 +17,10 @@ func (costlySession) Costly([]byte) bool { return true }
 
 func TestPauseDoesNotAllocate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &Port{server: new(Server), ctx: t.Context(), identity: new(identity), session: costlySession{}}
+		server := &Server{Logger: slog.New(slog.DiscardHandler)}
+		server.init()
+		defer server.Close()
+		p := &Port{server: server, ctx: t.Context(), identity: new(identity), session: costlySession{}}
 		r := &reader{port: p, rates: admit.Rates{Publications: admit.NewBucket(1, 1)}}
 		r.beginBatch()
 		start := time.Now()

@@ -148,6 +148,7 @@ type Config struct {
 	Push           relay.Pusher
 	Trace          *relay.Trace
 	OnLimit        func(dialect, limit string)
+	DescribeLimit  func(dialect, limit string) (name, remedy string)
 	Logger         *slog.Logger
 
 	// AdminSocket, if not empty, is the path of a Unix socket for sotto admin. Only the user that runs

@@ -86,6 +86,7 @@ func New(c Config) (*Node, error) {
 	for _, l := range listeners {
 		n.start("the listener "+l.String(), e.prepare(l))
 	}
+	n.logDroppedDatagrams()
 	n.startAdmin(&c, limitHits)
 	c.logSummary(&given)
 	return n, nil

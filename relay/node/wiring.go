@@ -88,7 +88,8 @@ func withLinkLimits(l relay.Limits, defaultMessageBytes int) relay.Limits {
 func newServer(c *Config) (*relay.Server, *mesh.Mesh) {
 	srv := &relay.Server{
 		Cluster: c.Cluster, Files: c.Files, Push: c.Push, WakeForEntries: c.WakeForEntries,
-		Limits: c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, OnLimit: c.OnLimit, Logger: c.Logger,
+		Limits: c.Limits, Policy: c.Policy, Wake: c.Wake, Trace: c.Trace, Logger: c.Logger,
+		OnLimit: c.OnLimit, DescribeLimit: c.DescribeLimit,
 	}
 	if c.Access != nil {
 		srv.Authenticate = c.Access.Authenticate

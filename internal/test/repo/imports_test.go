@@ -31,7 +31,7 @@ var allowed = []struct {
 	{[]string{"internal/test/scenario"}, []string{"crypto", "inbox", "transport", "relay", "relay/"}},
 	{[]string{"internal/testenv/servetest"}, []string{"crypto", "relay/client", "transport"}},
 	{[]string{"relay/dialect/mailbox/internal/ecma"}, nil},
-	{[]string{"relay/dialect/mailbox"}, []string{"relay/dialect/mailbox/internal/ecma"}},
+	{[]string{"relay/dialect/mailbox"}, []string{"relay/dialect/mailbox/internal/ecma", "relay/internal/host"}},
 	{[]string{"handshake"}, []string{"crypto", "frame"}},
 	{[]string{"transport/ws", "transport/tcp", "transport/udp", "transport/pipe", "transport/transporttest",
 		"transport/proxyproto", "transport/certs"}, []string{"transport"}},

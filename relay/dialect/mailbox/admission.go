@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // remote returns the address of the client, or nil.
@@ -45,6 +46,7 @@ func (h *handler) admit(remote net.Addr) error {
 
 // limited reports that a limit has refused a request.
 func (h *handler) limited(limit string) {
+	host.OfServer(h.srv).LogLimit(Dialect{}.Name(), limit, 1)
 	if h.srv.OnLimit != nil {
 		h.srv.OnLimit(Dialect{}.Name(), limit)
 	}

@@ -35,6 +35,9 @@ type Server struct {
 	// StoreFailed logs an error of the Inbox or the State, unless it is an ordinary refusal.
 	StoreFailed func(error)
 
+	// LogLimit reports hits of a limit to the log, but not to relay.Server.OnLimit. It may be called under locks.
+	LogLimit func(dialect, limit string, times int64)
+
 	// Reload has each node of the cluster call its Reloaders and check its sessions; see node.Node.Reload.
 	Reload    func() error
 	Reloaders atomic.Pointer[[]func() error]

@@ -1,66 +1,12 @@
 package serve
 
 import (
-	"log/slog"
 	"reflect"
 	"strings"
-	"sync"
-	"time"
-
-	"github.com/sotto-relay/sotto/transport/udp"
 )
-
-// limitLogInterval is the minimum time between two log lines about the same limit.
-const limitLogInterval = time.Minute
-
-// A limitLog tells the operator which limits affect users, and how to change them.
-type limitLog struct {
-	log *slog.Logger
-
-	mu   sync.Mutex
-	hits map[limitKey]limitHits // keys are constants in the code, so there are few
-}
 
 // A limitKey holds the arguments of relay.Server.OnLimit.
 type limitKey struct{ dialect, limit string }
-
-type limitHits struct {
-	count  int64 // since the last line
-	logged time.Time
-}
-
-func newLimitLog(log *slog.Logger) *limitLog {
-	return &limitLog{log: log, hits: make(map[limitKey]limitHits)}
-}
-
-// hit implements relay.Server.OnLimit.
-func (l *limitLog) hit(dialect, limit string) { l.add(limitKey{dialect, limit}, 1) }
-
-func (l *limitLog) add(k limitKey, n int64) {
-	if n == 0 {
-		return
-	}
-	l.mu.Lock()
-	h := l.hits[k]
-	h.count += n
-	due := time.Since(h.logged) >= limitLogInterval
-	if due {
-		l.hits[k] = limitHits{logged: time.Now()}
-	} else {
-		l.hits[k] = h
-	}
-	l.mu.Unlock()
-	if due {
-		name, remedy := k.describe()
-		l.log.Warn("a limit is refusing or slowing clients", "limit", name, "times", h.count, "remedy", remedy)
-	}
-}
-
-// datagrams logs the datagrams that a listener has dropped between two readings of its counters.
-func (l *limitLog) datagrams(before, now udp.Stats) {
-	l.add(limitKey{"json", "SourceRate"}, now.Limited-before.Limited)
-	l.add(limitKey{"json", "DatagramBytes"}, now.TooLarge-before.TooLarge)
-}
 
 // keepRecipients is added to advice that would otherwise make every publication count in full.
 const keepRecipients = "; for publishers, also set --limit brep-publication-recipients=1000"

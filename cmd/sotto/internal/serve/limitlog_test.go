@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -14,21 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
-	"github.com/sotto-relay/sotto/transport/udp"
 )
-
-func TestLimitLogIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var out strings.Builder
-		l := newLimitLog(slog.New(slog.NewTextHandler(&out, nil)))
-		for range 100 {
-			l.datagrams(udp.Stats{Limited: 1}, udp.Stats{Limited: 3})
-			time.Sleep(time.Second)
-		}
-		assert.Equal(t, 2, strings.Count(out.String(), "\n"))
-		assert.Contains(t, out.String(), `times=120 remedy="raise --limit json-datagram-rate"`)
-	})
-}
 
 // TestLimitsAreLogged has three json clients each register and send a request twice, with
 // "%" replaced by a number.
@@ -55,8 +40,11 @@ func TestLimitsAreLogged(t *testing.T) {
 			l, err := ParseLimits("on", []string{setting})
 			assert.NoError(t, err)
 			var out strings.Builder
-			log := newLimitLog(slog.New(slog.NewTextHandler(&out, nil)))
-			srv := &relay.Server{Inbox: inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: l.storeBytes}), Limits: l.Relay, OnLimit: log.hit}
+			log := slog.New(slog.NewTextHandler(&out, nil))
+			srv := &relay.Server{
+				Inbox: inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: l.storeBytes}), Limits: l.Relay,
+				Logger: log, DescribeLimit: DescribeLimit,
+			}
 			for _, name := range []string{"aa", "bb", "cc"} {
 				_, _ = srv.Dial(l.json).Write(transport.Text, [][]byte{
 					[]byte(`{"t":"register","addr":"` + name + `"}`),

@@ -39,12 +39,11 @@ func (s *Service) openMetrics() (net.Listener, error) {
 	return l, nil
 }
 
-// countLimits adds a metric to c.OnLimit. It names the limits as --limit and the log do.
+// countLimits sets c.OnLimit to a metric. It names the limits as --limit and the log do.
 func (res *resources) countLimits(c *node.Config) {
 	collector, hit := metrics.NewLimits()
 	res.collectors = append(res.collectors, collector)
 	var names sync.Map // from limitKey to string; finding a name is too slow for every hit
-	next := c.OnLimit
 	c.OnLimit = func(dialect, limit string) {
 		key := limitKey{dialect, limit}
 		name, ok := names.Load(key)
@@ -53,7 +52,6 @@ func (res *resources) countLimits(c *node.Config) {
 			names.Store(key, name)
 		}
 		hit(dialect, name.(string))
-		next(dialect, limit)
 	}
 }
 

@@ -23,7 +23,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay/node"
-	"github.com/sotto-relay/sotto/transport/udp"
 )
 
 // Run relays until ctx ends and then drains, or until something fails.
@@ -57,8 +56,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	limitLog := newLimitLog(s.Log)
-	config.OnLimit = limitLog.hit
+	config.DescribeLimit = DescribeLimit
 	res.countLimits(&config)
 	metricsListener, err := s.openMetrics()
 	if err != nil {
@@ -81,7 +79,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	stopPlainSites := s.servePlainSites(res.plainSites) // after the node has bound its ports, of which 80 may be one
 	defer stopPlainSites()
 
-	r := &runningNode{Service: s, node: n, limitLog: limitLog, stopped: make(chan error, 2)}
+	r := &runningNode{Service: s, node: n, stopped: make(chan error, 2)}
 	r.tasks.Go(func() { r.stopped <- n.Run(context.Background()) })
 	if metricsListener != nil {
 		r.metricsServer = s.newMetricsServer(n, res)
@@ -98,7 +96,6 @@ func (s *Service) Run(ctx context.Context) (err error) {
 type runningNode struct {
 	*Service
 	node          *node.Node
-	limitLog      *limitLog
 	metricsServer *http.Server // nil without --metrics
 	tasks         sync.WaitGroup
 	stopped       chan error // the result of each task
@@ -130,18 +127,10 @@ func (r *runningNode) announce(id *crypto.Identity, metricsListener net.Listener
 }
 
 // wait returns when ctx ends, or with the error of a task that has stopped. Meanwhile it reloads
-// files on request, and logs dropped datagrams.
+// files on request.
 func (r *runningNode) wait(ctx context.Context, reload <-chan os.Signal) error {
-	udps := r.node.UDPListeners()
-	poll, counted := time.Tick(time.Second), make([]udp.Stats, len(udps))
 	for {
 		select {
-		case <-poll:
-			for i, l := range udps {
-				now := l.Stats()
-				r.limitLog.datagrams(counted[i], now)
-				counted[i] = now
-			}
 		case err := <-r.stopped:
 			return err
 		case <-ctx.Done():
