@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/pubsub"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/transport"
@@ -117,7 +118,7 @@ var (
 	errRoomDenied  = &Refusal{Code: CodeDenied, Reason: "the token does not allow this room"}
 	errGameDenied  = &Refusal{Code: CodeDenied, Reason: "the token does not allow this game"}
 	errBlindDenied = &Refusal{Code: CodeDenied, Reason: "the token does not allow this key"}
-	errExpired     = &Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the authorization has expired"}
+	errExpired     = &Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: reason.AuthorizationExpired}
 	errNarrowed    = &Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "the permissions have changed"}
 )
 

@@ -6,11 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/transport"
-	"golang.org/x/time/rate"
 )
 
 // A batch of incoming messages ends at these sizes, so that a peer that never pauses cannot delay its own
@@ -60,7 +62,7 @@ func (r *reader) init(p *Port) {
 	r.readyTimer = time.AfterFunc(p.binding.limits.ReadyTimeout, func() {
 		p.Limited("ReadyTimeout")
 		// The network may have been slow, so the client should try again.
-		p.close(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: "not ready in time"})
+		p.close(&Refusal{Code: CodeNotAuthenticated, Close: transport.CloseTryLater, Reason: reason.LoginTimeout})
 	})
 }
 

@@ -15,7 +15,7 @@ import { Invites } from './invites.js';
 import { Log } from './log.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { GroupRequests } from './requests.js';
-import { messageOf, sentenceOf, shortKey } from './text.js';
+import { messageOf, shortKey } from './text.js';
 import { Tokens } from './tokens.js';
 
 export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'ended';
@@ -129,7 +129,7 @@ export class App {
 
   /** Whether the relay has refused the client with a reason about its invitation (spec guests.md). */
   get refusesInvitation(): boolean {
-    return this.link === 'ended' && sentenceOf(this.why).startsWith('The invitation ');
+    return this.link === 'ended' && (this.why as { detail?: string } | undefined)?.detail === 'invitation';
   }
 
   /** The URL of the selected relay. */

@@ -2,7 +2,7 @@
 
 import { chatLog, encodeMessage, findToken, hideToken, messagesOf } from '../../sdk/js/src/chat/index.js';
 import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
-import type { Client, Group, Identity, Key, Storage } from '../../sdk/js/src/index.js';
+import type { Client, Group, Identity, Key, SottoError, Storage } from '../../sdk/js/src/index.js';
 import { attachmentOf, GroupFiles } from './groupfiles.js';
 import { type GroupRecord, type Line, textOfFile } from './grouprecord.js';
 import type { Note } from './note.js';
@@ -43,16 +43,16 @@ export interface GroupHost {
 
 /** Says why a group's log cannot be used, or its members cannot be changed. */
 export function explain(err: unknown): string {
-  const { code } = err as { code?: string };
+  const { code, detail } = err as Partial<SottoError>;
   if (code === 'not-here') return 'This group is at another relay. Select that one under “Relay”. If it is gone, the group’s owner can move the group here.';
-  if (code === 'unknown-key' && /acceptLoss/.test(messageOf(err))) {
+  if (detail === 'loses-history') {
     return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
   }
   if (code === 'not-authenticated') return 'The relay does not let you in at present.';
-  if (/you can only ask to join/.test(messageOf(err))) {
+  if (detail === 'applicant') {
     return 'Groups work once the maker of your invitation link has let you in.';
   }
-  if (code === 'unsupported-version' && /keeps no rosters/.test(messageOf(err))) {
+  if (detail === 'no-logs') {
     return `This relay keeps no group history, so groups do not work here. Tell its operator: ${messageOf(err)}.`;
   }
   return messageOf(err);

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -155,7 +156,7 @@ func (a *Authenticator) decide(ctx context.Context, c *relay.Credentials) (relay
 	case c.Token == "" && a.keys != nil:
 		return relay.Permit{}, unauthenticated("this relay is private; a token or a listed key is required")
 	case c.Token == "":
-		return relay.Permit{}, unauthenticated("this relay is private; a token is required")
+		return relay.Permit{}, unauthenticated(reason.TokenRequired)
 	}
 	for _, list := range a.tokens {
 		if permit, ok := list.lookup(c.Token); ok {

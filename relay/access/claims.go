@@ -12,6 +12,8 @@ import (
 	"time"
 
 	strictjson "github.com/go-jose/go-jose/v4/json"
+
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 )
 
 // Claims maps the names of required claims to their allowed values. A token needs every one of the
@@ -138,7 +140,7 @@ func checkTimes(claims object, now time.Time) (time.Time, error) {
 	case expiry.IsZero():
 		return expiry, unauthenticated(`the token has no expiry time ("exp")`)
 	case !now.Before(expiry):
-		return expiry, unauthenticated("the token has expired")
+		return expiry, unauthenticated(reason.TokenExpired)
 	case now.Add(clockSkew).Before(start):
 		return expiry, unauthenticated(`the token is not valid yet ("nbf")`)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -37,7 +38,7 @@ func (a *Admin) Ban(ctx context.Context, t Target, d time.Duration) (result Bann
 	}
 	a.log.Info("admin: added a ban", "target", t, "duration", duration)
 	// The sessions must go even if the caller has stopped waiting.
-	if result.Kicked, err = a.kick(context.WithoutCancel(ctx), kickOrder{t, "banned by the operator"}); err != nil {
+	if result.Kicked, err = a.kick(context.WithoutCancel(ctx), kickOrder{t, reason.Banned}); err != nil {
 		return result, fmt.Errorf("the ban is in force, but its sessions may still be open; repeat it: %w", err)
 	}
 	return result, nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -122,7 +123,7 @@ func (a *Admin) Kick(ctx context.Context, t Target) (Kicked, error) {
 	if err := a.checkTarget(t); err != nil {
 		return Kicked{}, err
 	}
-	kicked, err := a.kick(ctx, kickOrder{t, "disconnected by the operator"})
+	kicked, err := a.kick(ctx, kickOrder{t, reason.Kicked})
 	if kicked.Sessions > 0 { // a name that matches nobody may be a token that was given in its place
 		a.log.Info("admin: ended sessions", "target", t, "sessions", kicked.Sessions)
 	}

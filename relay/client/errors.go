@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -94,6 +95,36 @@ func (e *RefusedError) Error() string {
 	}
 	return text
 }
+
+// Is lets [errors.Is] match the causes of a refusal, such as [ErrDenied].
+func (e *RefusedError) Is(target error) bool { return cause.Is(e.Code, e.Reason, target) }
+
+// The causes of a relay's refusals. [errors.Is] matches them in a [*RefusedError], and in the *brepconn.RelayError
+// that ends a Client or its login.
+var (
+	// ErrTemporary means that the same call may succeed later: the relay, its store or its policy has failed, or the relay is
+	// overloaded, shutting down or limiting the rate.
+	ErrTemporary = cause.ErrTemporary
+
+	// ErrQuota means that a quota is used up, or that an inbox or the relay's storage is full. Somebody must make room.
+	ErrQuota = cause.ErrQuota
+
+	// ErrDenied means that the relay does not allow this. Trying again does not help.
+	ErrDenied = cause.ErrDenied
+
+	// ErrBanned is the case of ErrDenied in which the relay's operator has banned the client.
+	ErrBanned = cause.ErrBanned
+
+	// ErrNotAuthenticated means that the relay needs other credentials. If an HTTP server in front of the relay refuses
+	// them, the error matches transport.ErrUnauthorized instead.
+	ErrNotAuthenticated = cause.ErrNotAuthenticated
+
+	// ErrTokenExpired is the case of ErrNotAuthenticated in which the token or the permit has expired.
+	ErrTokenExpired = cause.ErrTokenExpired
+
+	// ErrReplaced means that a newer login with the same key has taken over.
+	ErrReplaced = cause.ErrReplaced
+)
 
 // limitAdvice names the limit behind a relay's reason, and the remedy. Relays keep their reasons
 // short because they may send thousands at a time. The SDK's refusal.ts has the same table.

@@ -111,7 +111,7 @@ func openListeners(c *Config) ([]*listener, error) {
 	for i, l := range listeners {
 		if err := l.open(c, listeners[:i]); err != nil {
 			closeListeners(listeners[:i])
-			return nil, fmt.Errorf("cannot listen on %s: %w", l, err)
+			return nil, &netconn.ListenError{URL: l.String(), IsSTUN: l.isSTUN(), Err: err}
 		}
 	}
 	return listeners, nil

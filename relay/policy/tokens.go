@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -59,7 +60,7 @@ func Tokens(verify Verifier) relay.Policy {
 			case auth.Address != relay.Address{} && auth.Address != c.Address:
 				return relay.Grant{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "the token is for another address"}
 			case !auth.Expires.IsZero() && !time.Now().Before(auth.Expires):
-				return relay.Grant{}, notAuthenticated("the token has expired", nil)
+				return relay.Grant{}, notAuthenticated(reason.TokenExpired, nil)
 			}
 			return relay.Grant{Expires: auth.Expires, Principal: auth.Principal}, nil
 		},

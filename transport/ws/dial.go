@@ -91,7 +91,7 @@ func rejected(err error) error { return fmt.Errorf("%w: %w", transport.ErrReject
 // statusError adds an unexpected HTTP status to err, and marks it as a rejection unless the
 // status is temporary.
 func statusError(err error, status int) error {
-	err = fmt.Errorf("%w: status %d", err, status)
+	err = fmt.Errorf("%w: %w", err, netconn.StatusError(status))
 	switch {
 	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusTooEarly, status == http.StatusTooManyRequests:
 		return err

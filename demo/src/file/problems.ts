@@ -29,7 +29,7 @@ export function explainLink(err: unknown): string {
   if (location.hash.startsWith('#join=')) {
     return 'This is an invitation to a group, not a link to a file. Open it as it was sent, or give it to “sotto group join LINK”.';
   }
-  if (messageOf(err).includes('several')) return 'The address contains several links. Open only one of them.';
+  if ((err as SottoError).detail === 'several-links') return 'The address contains several links. Open only one of them.';
   return 'This link is incomplete or damaged. Copy all of it again, including the long part after the # sign.';
 }
 

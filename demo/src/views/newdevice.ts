@@ -1,12 +1,12 @@
 // The form with which this browser takes over the identity of another device, by its code or by the recovery key.
 
-import { Client, Identity, MemoryStorage, parseRecoveryKey } from '../../../sdk/js/src/index.js';
+import { Client, Identity, MemoryStorage, parseRecoveryKey, type SottoError } from '../../../sdk/js/src/index.js';
 import { type Code, parseCode, PurposeError, receiveIdentity } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { probablySameRelay } from '../relays.js';
-import { messageOf, sentenceOf } from '../text.js';
+import { sentenceOf } from '../text.js';
 import { isInSafari, isOnHomeScreen } from './homescreen.js';
 import { codeIn, purpose as contactPurpose } from './pairing.js';
 import { ask, compareWords, showProgress } from './question.js';
@@ -142,8 +142,8 @@ function readCode(text: string): Code {
 
 /** Reports whether the relay has refused the login for another reason than the code's pass. */
 function needsToken(err: unknown): boolean {
-  const { code } = err as { code?: string };
-  return (code === 'not-authenticated' || code === 'denied') && !messageOf(err).includes('device code');
+  const { code, detail } = err as Partial<SottoError>;
+  return (code === 'not-authenticated' || code === 'denied') && detail !== 'device-code';
 }
 
 function explain(err: unknown): string {

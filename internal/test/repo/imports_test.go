@@ -62,7 +62,7 @@ var allowed = []struct {
 	{[]string{"relay/dialect/brep"}, []string{"relay/dialect/brep/internal/filesession"}},
 	{[]string{"relay/dialect/brep/internal/filesession"},
 		[]string{"relay", "frame", "inbox", "crypto", "relay/internal/host", "relay/internal/logsource"}},
-	{[]string{"internal/wire/fileframe"}, []string{"frame"}},
+	{[]string{"internal/wire/fileframe", "internal/wire/cause"}, []string{"frame"}},
 	{[]string{"relay/client/files"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension"}},
 	{[]string{"relay/access"}, []string{"relay", "relay/policy", "crypto", "pubsub"}},
 	{[]string{"relay/admin"}, []string{"relay", "inbox", "cluster", "crypto", "frame"}},

@@ -27,9 +27,6 @@ const (
 	AddGuestVerb = "add_guest"
 )
 
-// RefusalPrefix begins each reason for which a relay refuses a pass or a guest. Those reasons name their remedy.
-const RefusalPrefix = "the invitation "
-
 // MaxPasses is the most passes in one request.
 const MaxPasses = 256
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -35,6 +36,9 @@ func (e *RelayError) Error() string {
 	}
 	return fmt.Sprintf("brep: the relay refuses: %v: %q", e.Code, e.Reason)
 }
+
+// Is lets [errors.Is] match the causes that package client declares, such as ErrBanned and ErrTokenExpired.
+func (e *RelayError) Is(target error) bool { return cause.Is(e.Code, e.Reason, target) }
 
 // Final reports whether the client should not reconnect automatically, because it was rejected
 // or a newer login with the same key has replaced it (spec native.md, "Codes").
@@ -66,7 +70,7 @@ func sessionError(f *frame.Brep) *RelayError {
 	if err != nil || e.ID != [16]byte{} {
 		return nil
 	}
-	if e.Code == frame.CodeNotAuthenticated && e.Sentence == "not ready in time" {
+	if cause.Is(e.Code, e.Sentence, cause.ErrLoginTimeout) {
 		e.Code = frame.CodeOverloaded // a timeout, which is not final
 	}
 	reason := e.Sentence[:min(len(e.Sentence), maxReason)]
@@ -91,9 +95,8 @@ func lastWords(last *RelayError, err error) error {
 // codeOfClose returns the code that the reason of a close names, else one that
 // fits its close code.
 func codeOfClose(ce *transport.CloseError) (frame.Code, bool) {
-	switch ce.Reason {
-	case "idle timeout", "message takes too long", "too many control frames":
-		return 0, false // not a refusal, although older relays send these with 1008
+	if cause.IsLostConnection(ce.Reason) {
+		return 0, false
 	}
 	if c := frame.CodeOf(ce.Reason); c != 0 {
 		return c, true

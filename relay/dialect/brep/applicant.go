@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
@@ -22,17 +23,16 @@ import (
 // maxRequestLetter is more than the payload of any request to join.
 const maxRequestLetter = 1024
 
-const reasonApplicant = "you can only ask to join until the maker of your invitation link has let you in"
-
 var (
-	errApplicant = &relay.Refusal{Code: relay.CodeDenied, Reason: reasonApplicant}
+	errApplicant = &relay.Refusal{Code: relay.CodeDenied, Reason: reason.Applicant}
 	errPassV1    = &relay.Refusal{
 		Code:   relay.CodeNotAuthenticated,
-		Reason: passwire.RefusalPrefix + "link works only with handshake v2",
+		Reason: reason.InvitationPrefix + "link works only with handshake v2",
 	}
 	errNoGuests = &relay.Refusal{
-		Code:   relay.CodeNotAuthenticated,
-		Reason: passwire.RefusalPrefix + "link is not enough for this relay, which admits no guests; ask its operator for a token",
+		Code: relay.CodeNotAuthenticated,
+		Reason: reason.InvitationPrefix + "link is not enough for this relay, which admits no guests; " +
+			"ask its operator " + reason.TokenSuffix,
 	}
 	errStandingChanged = &relay.Refusal{Code: relay.CodeGoingAway, RetryAfter: time.Millisecond}
 )
@@ -175,7 +175,7 @@ func (h requestHandler) checkApplicantRequest(q *request) error {
 			return nil
 		}
 	case "attach": // clients send it by themselves, and take this answer silently
-		return unavailable(reasonApplicant)
+		return unavailable(reason.Applicant)
 	}
 	return errApplicant
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
@@ -262,10 +263,10 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	h.listLifetimes(&c.Limits)
 	switch p := h.pushes(); {
 	case h.restriction == asApplicant:
-		restrictFeatures(&c, reasonApplicant, "receipts", "cards", "durable")
+		restrictFeatures(&c, reason.Applicant, "receipts", "cards", "durable")
 		c.Features = append(c.Features, passwire.ApplicantFeature)
 	case h.restriction == asNewDevice:
-		restrictFeatures(&c, reasonNewDevice, "matchmaking", "channels")
+		restrictFeatures(&c, reason.NewDevice, "matchmaking", "channels")
 	case p != nil:
 		c.PushKey = p.Sender.PublicKey()
 	}

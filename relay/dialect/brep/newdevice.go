@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -11,9 +12,7 @@ import (
 // A new device is a session that a device pass has admitted, and that may only meet the pass's maker (spec guests.md).
 // This file lists what it may do, so that whatever is added to the dialect later is closed to it.
 
-const reasonNewDevice = "a device code admits you only to link this device"
-
-var errNewDevice = &relay.Refusal{Code: relay.CodeDenied, Reason: reasonNewDevice}
+var errNewDevice = &relay.Refusal{Code: relay.CodeDenied, Reason: reason.NewDevice}
 
 // receiveFromNewDevice takes a frame after the handshake.
 func (s *session) receiveFromNewDevice(ctx context.Context, f *frame.Brep, msg []byte) error {
@@ -35,7 +34,7 @@ func checkNewDeviceRequest(q *request) error {
 	case "capabilities", "find_match", "cancel_match", "bind", "unbind", role.ClaimVerb:
 		return nil
 	case "attach", "put_card", "get_card": // clients send these by themselves, and take this answer silently
-		return unavailable(reasonNewDevice)
+		return unavailable(reason.NewDevice)
 	}
 	return errNewDevice
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -120,7 +121,7 @@ func (b *Ban) targets() []target {
 
 // Banned returns the refusal for a peer that is banned.
 func Banned() *msg.Refusal {
-	return &msg.Refusal{Code: msg.CodeDenied, Reason: "banned by the operator"}
+	return &msg.Refusal{Code: msg.CodeDenied, Reason: reason.Banned}
 }
 
 // Unreadable returns the refusal for every peer while some bans are unknown.

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -18,7 +19,7 @@ const MaxSecondaries = 64
 
 // Errors that are wrapped in the refusal of a claim.
 var (
-	ErrInUse     = errors.New("address in use")
+	ErrInUse     = errors.New(reason.InUse)
 	ErrOutranked = errors.New("relay: the address is held with stronger credentials")
 )
 

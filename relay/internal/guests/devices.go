@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 )
 
 // This file keeps the passes with which a new device meets an old one (spec guests.md, "Linking a device").
@@ -25,7 +27,7 @@ const (
 
 const (
 	// ErrNoDevicePass is why a new device is not admitted.
-	ErrNoDevicePass Refusal = "the invitation in this device code is unknown or has ended; check its number, or make a new code"
+	ErrNoDevicePass Refusal = reason.DeviceCodePrefix + "is unknown or has ended; check its number, or make a new code"
 
 	// ErrDevicePassLimit is why a device pass is not registered.
 	ErrDevicePassLimit Refusal = "too many devices are being linked at once; try again with a new code in ten minutes"

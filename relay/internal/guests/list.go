@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/ratelimit"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 )
 
 // Limits that the operator cannot change.
@@ -26,18 +27,18 @@ type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// Why a key is not admitted. Each begins with passwire.RefusalPrefix, and fits into a close frame.
+// Why a key is not admitted. Each fits into a close frame.
 const (
-	ErrUnknown Refusal = "the invitation link is not enough for this relay, which has no pass for it; " +
-		"ask for a new link, or for a token"
-	ErrExpired Refusal = "the invitation link has expired; ask for a new one"
-	ErrUsedUp  Refusal = "the invitation link has been used up; ask for a new one"
-	ErrRevoked Refusal = "the invitation link was revoked, or has ended; ask for a new one"
-	ErrCrowded Refusal = "the invitation link has been presented by too many keys; ask for a new one"
-	ErrNoRoom  Refusal = "the invitation is from a user who has too many guests; " +
+	ErrUnknown Refusal = reason.InvitationPrefix + "link is not enough for this relay, which has no pass for it; " +
+		"ask for a new link, or " + reason.TokenSuffix
+	ErrExpired Refusal = reason.InvitationPrefix + "link has expired; ask for a new one"
+	ErrUsedUp  Refusal = reason.InvitationPrefix + "link has been used up; ask for a new one"
+	ErrRevoked Refusal = reason.InvitationPrefix + "link was revoked, or has ended; ask for a new one"
+	ErrCrowded Refusal = reason.InvitationPrefix + "link has been presented by too many keys; ask for a new one"
+	ErrNoRoom  Refusal = reason.InvitationPrefix + "is from a user who has too many guests; " +
 		"the relay's operator can remove some, or raise the limit"
-	ErrEnded Refusal = "the invitation has ended, because the user who made it is no longer admitted; " +
-		"ask for a new link, or for a token"
+	ErrEnded Refusal = reason.InvitationPrefix + "has ended, because the user who made it is no longer admitted; " +
+		"ask for a new link, or " + reason.TokenSuffix
 )
 
 // Why a maker's request is refused.

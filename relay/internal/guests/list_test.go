@@ -16,7 +16,6 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
@@ -187,7 +186,7 @@ func TestAnUnreadableStateMakesNobodyAStranger(t *testing.T) {
 
 func TestReasonsFitIntoACloseFrame(t *testing.T) {
 	for _, r := range []Refusal{ErrUnknown, ErrExpired, ErrUsedUp, ErrRevoked, ErrCrowded, ErrNoRoom, ErrEnded} {
-		assert.True(t, strings.HasPrefix(string(r), passwire.RefusalPrefix), r)
+		assert.True(t, strings.HasPrefix(string(r), "the invitation "), r)
 		assert.LessOrEqual(t, len(r), 123, r)
 	}
 }

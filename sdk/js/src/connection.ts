@@ -107,7 +107,7 @@ export class Connection {
     if (wasUp && reason.code === 'not-authenticated' && this.options.credentials.hasToken) return false;
     if (reason.code === 'replaced') return !(await this.options.role.hasNewTab());
     // A relay that rejects second logins may not have noticed yet that our last session is dead.
-    if (this.loggedIn !== undefined && reason.message.endsWith('address in use')) return false;
+    if (this.loggedIn !== undefined && reason.detail === 'in-use') return false;
     return isFinal(reason);
   }
 
@@ -199,7 +199,7 @@ export class Connection {
 }
 
 function withRemedy(err: SottoError): SottoError {
-  const hasRemedy = err.message.startsWith('not-authenticated: the invitation '); // spec guests.md
+  const hasRemedy = err.detail === 'invitation' || err.detail === 'device-code';
   if (err.code === 'not-authenticated' && err.byRelay && !hasRemedy) {
     err.message += '; set the option token to a valid token from the relay\'s operator';
   }

@@ -1,3 +1,5 @@
+import { detailOf, type ErrorDetail } from './reasons.js';
+
 /** The codes that relays have, by number (spec native.md, "Codes"). Index 0 is none. */
 const relayCodes = [
   '', 'malformed', 'unsupported-version', 'not-authenticated', 'bad-signature', 'spoofed-sender',
@@ -37,9 +39,14 @@ export type OwnCode =
 export class SottoError extends Error {
   override readonly name = 'SottoError';
 
+  /** Tells apart some causes that share a code. Use it instead of the message, which may change. */
+  declare readonly detail?: ErrorDetail;
+
   /** `byRelay` is true if the error came from the relay. */
-  constructor(readonly code: RelayCode | OwnCode, message: string, readonly byRelay = false) {
+  constructor(readonly code: RelayCode | OwnCode, message: string, readonly byRelay = false, detail?: ErrorDetail) {
     super(message === code ? code : `${code}: ${message}`);
+    if (byRelay) detail ??= detailOf(code, message);
+    if (detail !== undefined) this.detail = detail;
   }
 }
 
@@ -65,6 +72,12 @@ export function relayCodeNamed(name: string): RelayCode | undefined {
 /** Returns the error for bytes that are not what they should be. */
 export function malformed(what: string): SottoError {
   return new SottoError('malformed', what);
+}
+
+/** Returns the error for a text in which one link was expected. */
+export function severalLinks(): SottoError {
+  const message = 'the text contains several different links; give only the one that you mean';
+  return new SottoError('malformed', message, false, 'several-links');
 }
 
 /** Returns err, or what was thrown in its place, as a SottoError. */

@@ -7,6 +7,7 @@ export { parseKey, readURL as parseRelayURL } from './input.js';
 export { addressOf as normalizeRelayURL } from './trust.js';
 export { formatPairing, type Pairing, parsePairing } from './pairing.js';
 export { type OwnCode, type RelayCode, SottoError } from './errors.js';
+export type { ErrorDetail } from './reasons.js';
 export type { Off } from './events.js';
 export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
 export type { SendFileOptions } from './sending.js';

@@ -63,7 +63,7 @@ class Link implements LogLink {
   }
 
   async send(f: Frame, onReply?: (reply: LogReply) => void): Promise<void> {
-    if (!this.offers('logs')) throw unsupported('the relay keeps no rosters or logs', this.whyNot('logs'));
+    if (!this.offers('logs')) throw unsupported('the relay keeps no rosters or logs', this.whyNot('logs'), 'no-logs');
     const limit = this.maxPayload;
     if (f.payload.length > limit) throw new SottoError('too-large', `the frame has ${f.payload.length} bytes, and the relay accepts ${limit}`);
     if (onReply !== undefined) this.handlers.set(hex(f.id), onReply);

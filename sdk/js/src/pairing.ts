@@ -8,7 +8,7 @@
 import { base64url, fromBase64url, hex } from './bytes.js';
 import { anObject, check } from './check.js';
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
-import { malformed } from './errors.js';
+import { malformed, severalLinks } from './errors.js';
 import { readKey, readURL, unwrap } from './input.js';
 import { refuseLinks } from './pasted.js';
 import { unwrapURLs } from './unwrap.js';
@@ -55,7 +55,7 @@ export function parsePairing(text: string): Pairing {
     return parseAlone(text);
   } catch (err) {
     const [found, ...others] = pairingsIn(String(text));
-    if (others.length > 0) throw malformed('the text contains several different links; give only the one that you mean');
+    if (others.length > 0) throw severalLinks();
     if (found !== undefined) return parseAlone(found);
     refuseLinks(String(text));
     throw err;

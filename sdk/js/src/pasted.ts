@@ -3,7 +3,7 @@
 
 import { sha256 } from '@noble/hashes/sha2.js';
 import { base64url, type Bytes, concat, equal, fromBase64url, u32 } from './bytes.js';
-import { malformed } from './errors.js';
+import { malformed, severalLinks } from './errors.js';
 import { unwrapURLs } from './unwrap.js';
 
 export type LinkKind = 'file' | 'invitation';
@@ -99,8 +99,6 @@ export function refuseLinks(text: string): void {
   }
 }
 
-const severalLinks = 'the text contains several different links; give only the one that you mean';
-
 /**
  * Returns the bytes of the one link of a kind in a text, with their valid checksum, or else whether the text has a damaged
  * one. It throws `malformed` if there are several, or only links of the other kind. Its errors do not quote the text.
@@ -121,7 +119,7 @@ export function findLink(text: string, want: LinkKind): Bytes | 'damaged' | 'non
   const [value] = values;
   if (value !== undefined) {
     // A program may show the beginning of a link beside the whole of it.
-    if (values.size > 1 || damaged.some((run) => run.startsWith('A') && !value.startsWith(run))) throw malformed(severalLinks);
+    if (values.size > 1 || damaged.some((run) => run.startsWith('A') && !value.startsWith(run))) throw severalLinks();
     return fromBase64url(value)!;
   }
   if (damaged.length > 0) return 'damaged';

@@ -1,19 +1,9 @@
 // Why a connection ended, and whether to try again.
 
 import { HeadersUnsupported, relayCodeNamed, type RelayCode, SottoError } from './errors.js';
+import { temporaryReasons } from './reasons.js';
 import { type Frame, Type } from './wire/frame.js';
 import { decodeError, decodeGoAway } from './wire/payload.js';
-
-/** The reasons for timeouts and rate limits. Older relays give them with the codes of a refusal. */
-export const temporaryReasons = new Map<string, SottoError['code']>([
-  ['idle timeout', 'timeout'],
-  ['message takes too long', 'timeout'],
-  ['not ready in time', 'timeout'],
-  ['rate limit exceeded', 'rate-limited'],
-  ['over the rate for too long', 'rate-limited'],
-  ['too many control frames', 'rate-limited'],
-  ['too many fragments', 'rate-limited'],
-]);
 
 /** Why a session ended: an error, and when the relay asks its clients to come back. */
 export class SessionEnd extends Error {

@@ -1,6 +1,7 @@
 // The errors for features that a relay does not offer (spec native.md, "Unavailable features"). The Go client has the same texts.
 
 import { SottoError } from './errors.js';
+import { detailOf, type ErrorDetail } from './reasons.js';
 import type { Answer } from './requests.js';
 
 const maxReason = 300;
@@ -12,9 +13,9 @@ export function whyUnavailable({ unavailable }: Answer, feature: string): string
 }
 
 /** problem says what the relay does not do. reason is the relay's, and may be any text. */
-export function unsupported(problem: string, reason = ''): SottoError {
+export function unsupported(problem: string, reason = '', detail?: ErrorDetail): SottoError {
   const cause = reason === '' ? 'that may be turned off, or the relay may need a newer version of sotto' : `it says ${quote(reason)}`;
-  return new SottoError('unsupported-version', `${problem}; ${cause}`);
+  return new SottoError('unsupported-version', `${problem}; ${cause}`, false, detailOf('denied', reason) ?? detail);
 }
 
 /** Shortens a text, and escapes what could command a terminal or change the text around it. */

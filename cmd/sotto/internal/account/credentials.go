@@ -13,7 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/internal/wire/passwire"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -128,15 +128,15 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		remedy = "check --token, any --header that the proxy requires, and the URL in " + r.Source
 	case closed == nil:
 		return "", ""
-	case closed.Code == frame.CodeNotAuthenticated && strings.HasPrefix(closed.Reason, passwire.RefusalPrefix):
-		cause, remedy, _ := strings.Cut(closed.Reason, "; ")
-		if strings.HasSuffix(remedy, "a token") {
+	case errors.Is(closed, cause.ErrInvitation):
+		why, remedy, _ := strings.Cut(closed.Reason, "; ")
+		if errors.Is(closed, cause.ErrTokenRequired) {
 			remedy += "; " + r.tokenRemedy()
 		}
-		return "does not let you in: " + cause, cmp.Or(remedy, "ask for a new link")
-	case closed.Code == frame.CodeNotAuthenticated && strings.HasSuffix(closed.Reason, "has expired"):
+		return "does not let you in: " + why, cmp.Or(remedy, "ask for a new link")
+	case errors.Is(closed, cause.ErrTokenExpired):
 		return fmt.Sprintf("does not accept the token any longer (%q)", closed.Reason), "get a new one"
-	case closed.Code == frame.CodeDenied && strings.HasSuffix(closed.Reason, "by the operator"): // sotto admin
+	case errors.Is(closed, cause.ErrBanned), errors.Is(closed, cause.ErrKicked):
 		return fmt.Sprintf("has ended the connection (%q)", closed.Reason), "ask its operator why"
 	case closed.Code == frame.CodeNotAuthenticated && r.tokenFile != "":
 		problem = fmt.Sprintf("does not accept the token that is saved in %s (%q)", r.tokenFile, closed.Reason)
@@ -147,7 +147,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 	case closed.Code == frame.CodeNotAuthenticated:
 		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
 		remedy = r.tokenRemedy()
-		if !strings.HasSuffix(closed.Reason, "; a token is required") { // which says that the relay lists no keys
+		if !errors.Is(closed, cause.ErrTokenRequired) { // which says that the relay lists no keys
 			remedy += ", or " + keyRemedy
 		}
 	case closed.Code == frame.CodeDenied:

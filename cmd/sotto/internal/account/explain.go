@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
@@ -34,12 +35,21 @@ func (r *Remote) rejectedRemedy(err error) string {
 }
 
 // A refusedLogin explains why a private relay has not let the account in.
-type refusedLogin struct{ error }
+type refusedLogin struct {
+	error
+	original error // not wrapped, so that it is not explained again
+}
 
 func (e refusedLogin) Unwrap() error { return e.error }
 
 // IsRefusedLogin reports whether an error from Explain means that a private relay has not let the account in.
 func IsRefusedLogin(err error) bool { return errors.As(err, new(refusedLogin)) }
+
+// IsRefusedInvitation reports whether an error from Explain means that a relay that knows of passes has refused one.
+func IsRefusedInvitation(err error) bool {
+	refused, ok := errors.AsType[refusedLogin](err)
+	return ok && errors.Is(refused.original, cause.ErrInvitation)
+}
 
 // Explain says what err means for the user, and what to do.
 func (a *Account) Explain(ctx context.Context, err error) error {
@@ -61,7 +71,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		err = cause
 	}
 	if refusal := a.ExplainRefusal(err, a.keyRemedy()); refusal != nil {
-		return refusedLogin{a.withIdentityRemedy(refusal)}
+		return refusedLogin{a.withIdentityRemedy(refusal), err}
 	}
 	status := a.Status()
 	switch lost := status.Lost; {

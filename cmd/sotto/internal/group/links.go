@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -150,14 +149,11 @@ func Join(ctx context.Context, o *Options, link *client.Link, wait bool) error {
 	hadToken := s.account.HasToken()
 	s.account, s.prepare = nil, func(a *account.Account) { a.Token = link.Pass() }
 	passErr := s.run(ctx, join)
-	if s.client == nil && account.IsRefusedLogin(passErr) && (hadToken || !isAboutInvitation(passErr)) {
+	if s.client == nil && account.IsRefusedLogin(passErr) && (hadToken || !account.IsRefusedInvitation(passErr)) {
 		return err
 	}
 	return passErr
 }
-
-// isAboutInvitation reports whether a relay that knows of passes has given its reason for refusing one.
-func isAboutInvitation(err error) bool { return strings.Contains(err.Error(), passwire.RefusalPrefix) }
 
 func (s *session) join(ctx context.Context, link *client.Link, wait bool) error {
 	join, err := s.client.JoinGroup(ctx, link, s.As)

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
+	"net/http"
 	"slices"
 	"time"
 
@@ -53,7 +53,7 @@ func (d *doctor) checkLogin(ctx context.Context) (status, text, advice string) {
 		return statusFail, "the relay speaks the old handshake only", "update it: with that one it proves nothing to its clients"
 	case errors.Is(err, netconn.ErrNoChallenge):
 		return statusFail, err.Error(), netconn.NoChallengeRemedy(d.URL.Scheme)
-	case serverError.MatchString(err.Error()):
+	case isUnavailable(err):
 		return statusFail, err.Error(), "with 502 or 504, a proxy cannot reach the relay; with 503, the relay is overloaded or shutting down, or has banned or limited this address"
 	case d.IsWeb() && d.dropsUpgrade(ctx):
 		return statusFail, "the WebSocket request reached the relay as plain HTTP", upgradeAdvice
@@ -154,5 +154,8 @@ func (d *doctor) checkClose(ctx context.Context) (status, text, advice string) {
 	return statusOK, "malformed data ends the connection", ""
 }
 
-// serverError matches the error of a WebSocket request that got one of these statuses.
-var serverError = regexp.MustCompile(`: status 50[234]\b`)
+// isUnavailable reports whether a WebSocket request has got status 502, 503 or 504.
+func isUnavailable(err error) bool {
+	status, _ := errors.AsType[netconn.StatusError](err)
+	return http.StatusBadGateway <= status && status <= http.StatusGatewayTimeout
+}

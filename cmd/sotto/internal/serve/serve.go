@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/memlimit"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -68,7 +68,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	n, err := node.New(config)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "listen" {
 		flags := "--listen or --port"
-		if strings.HasPrefix(err.Error(), "cannot listen on stun:") {
+		if failed, ok := errors.AsType[*netconn.ListenError](err); ok && failed.IsSTUN {
 			flags = "--stun"
 		}
 		return fmt.Errorf("%w; choose another %s, or stop the program that uses the port", err, flags)

@@ -6,8 +6,9 @@ import { openBox } from '../crypto/naclbox.js';
 import type { X25519Pair } from '../crypto/x25519.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Heartbeat } from '../heartbeat.js';
+import { temporaryReasons } from '../reasons.js';
 import type { WebSocketClass, WebSocketLike } from '../session.js';
-import { dialError, temporaryReasons } from '../sessionend.js';
+import { dialError } from '../sessionend.js';
 import type { Storage } from '../storage.js';
 import { expectedKey, rememberKey } from '../trust.js';
 

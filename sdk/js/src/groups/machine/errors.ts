@@ -43,12 +43,13 @@ export function reasonOf(error: Error | undefined): Reason | undefined {
 
 export function groupError(reason: keyof typeof errors): SottoError {
   const [code, message] = errors[reason];
-  return withReason(reason, new SottoError(code, message));
+  const detail = reason === 'losesLogs' ? 'loses-history' : undefined;
+  return withReason(reason, new SottoError(code, message, false, detail));
 }
 
 /** The relay keeps no rosters. */
 export function noLogsError(whyNot: string | undefined): SottoError {
-  return withReason('unsupported', unsupported('the relay keeps no rosters or logs', whyNot));
+  return withReason('unsupported', unsupported('the relay keeps no rosters or logs', whyNot, 'no-logs'));
 }
 
 /** The roster lists a key that the client knows to have been removed. */

@@ -1,0 +1,29 @@
+// Package reason has the texts of a relay's refusals that tell apart several causes with one code (spec native.md, "Reasons").
+// Released clients match them, so they must never change. Relays send these constants, and only package cause reads them.
+// The SDK has the same texts in reasons.ts.
+package reason
+
+// With the code not-authenticated.
+const (
+	ExpiredSuffix        = "has expired"
+	TokenExpired         = "the token " + ExpiredSuffix
+	AuthorizationExpired = "the authorization " + ExpiredSuffix
+
+	TokenRequired = "this relay is private; a token is required" // it lists no keys
+	LoginTimeout  = "not ready in time"
+
+	// InvitationPrefix begins each reason for refusing a pass or a guest. A remedy may follow after "; ", and ends
+	// with TokenSuffix if a token would help.
+	InvitationPrefix = "the invitation "
+	TokenSuffix      = "for a token"
+	DeviceCodePrefix = InvitationPrefix + "in this device code "
+)
+
+// With the code denied.
+const (
+	Banned    = "banned by the operator"
+	Kicked    = "disconnected by the operator"
+	InUse     = "address in use"
+	Applicant = "you can only ask to join until the maker of your invitation link has let you in"
+	NewDevice = "a device code admits you only to link this device"
+)
