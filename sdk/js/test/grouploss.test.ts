@@ -17,7 +17,7 @@ const relay = await startRelay();
 afterEach(closeClients);
 after(() => relay.stop());
 
-const losesHistory = { code: 'unknown-key', message: /acceptLoss: true/ };
+const losesHistory = { code: 'unknown-key', detail: 'loses-history', message: /acceptLoss: true/ };
 
 /**
  * Returns a team whose owner has only its identity, and whose members are offline. Its log has an entry of an earlier epoch.

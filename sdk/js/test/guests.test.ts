@@ -44,7 +44,8 @@ async function newcomer(link: Link) {
   return { ...bob, group: await (await bob.links.join(link, { name: 'Bob' })).wait() };
 }
 
-const isRefused = (link: Link, message: RegExp) => assert.rejects(person({ token: passOf(link) }), { code: 'not-authenticated', message });
+const isRefused = (link: Link, message: RegExp) =>
+  assert.rejects(person({ token: passOf(link) }), { code: 'not-authenticated', detail: 'invitation', message });
 
 test('a pass is that of the shared vector', () => {
   const vector = JSON.parse(readFileSync(new URL('relay/client/internal/invite/testdata/vector.json', root), 'utf8'));
@@ -73,7 +74,7 @@ test('an applicant waits for an absent maker, also after a restart without its p
   await ann.client.close();
   const first = await person({ token: passOf(link) });
   await first.links.join(link);
-  await assert.rejects(first.client.send((await Identity.generate()).key, 'hello'), /only ask to join/);
+  await assert.rejects(first.client.send((await Identity.generate()).key, 'hello'), { detail: 'applicant' });
   await first.client.close();
 
   const bob = await person({ identity: first.identity, storage: first.storage });
@@ -126,5 +127,5 @@ test('a guest links a device, which needs nothing but the code', async () => {
   assert.equal(identity.key, bob.client.key);
   assert.deepEqual(fresh.errors, []);
   await bob.client.requests.ask('capabilities'); // which the relay takes after the end of the pass
-  await assert.rejects(person({ token: pass }), { code: 'not-authenticated', message: /device code is unknown or has ended/ });
+  await assert.rejects(person({ token: pass }), { code: 'not-authenticated', detail: 'device-code' });
 });
