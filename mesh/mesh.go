@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
 	"github.com/sotto-relay/sotto/relay"
@@ -19,6 +20,8 @@ type Mesh struct {
 	cfg      Config
 	self     crypto.PublicKey
 	reminder runReminder
+	stopped  context.Context // done after Stop, even if Run has not started
+	stop     context.CancelFunc
 
 	exec     *serial.Executor // its lock guards the fields below, and all parts
 	parts    *parts           // nil until Run has started
@@ -37,6 +40,7 @@ func New(c *Config) *Mesh {
 	if m.cfg.Admission == nil {
 		m.cfg.Admission = Closed{}
 	}
+	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.reminder.log = m.cfg.Logger
 	return m
 }
@@ -51,14 +55,14 @@ var (
 // messages are stored as they would be without a mesh.
 //
 // Run returns an error if srv.Mesh is not m, if Run or Stop was called before, or if
-// Config.State cannot be read. Otherwise it returns nil; write errors are logged.
+// Config.State cannot be read for two minutes. Otherwise it returns nil; write errors are logged.
 func (m *Mesh) Run(ctx context.Context, srv *relay.Server) error {
 	if srv.Mesh != m {
 		return errOther
 	}
 	m.reminder.dismiss()
-	saved := newSavedState(m.self, m.cfg.State, m.exec)
-	if err := saved.load(ctx); err != nil {
+	saved, err := m.loadState(ctx)
+	if err != nil {
 		if ctx.Err() == nil { // "go m.Run(ctx, srv)" discards the error
 			m.cfg.Logger.Error("mesh: not started, because the state store cannot be read", "err", err)
 		}
@@ -68,13 +72,19 @@ func (m *Mesh) Run(ctx context.Context, srv *relay.Server) error {
 		return errRan
 	}
 	running := m.exec.Context()
-	m.restoreMail(running, srv.Inbox)
+	mailErr := m.restoreMail(running, srv.Inbox)
+	if mailErr != nil {
+		m.cfg.Logger.Error("mesh: cannot access the inbox, and keeps trying", "err", mailErr)
+	}
 	clock := time.NewTicker(peering.Tick)
 	defer clock.Stop()
 	for tick := uint64(1); running.Err() == nil; tick++ {
 		select {
 		case <-clock.C:
 			m.ifRunning(func(p *parts, now time.Time) { p.tick(tick, now) })
+			if mailErr != nil {
+				mailErr = m.restoreMail(running, srv.Inbox)
+			}
 		case <-running.Done():
 		}
 	}
@@ -84,6 +94,24 @@ func (m *Mesh) Run(ctx context.Context, srv *relay.Server) error {
 		m.cfg.Logger.Warn("mesh: cannot write to the state store", "err", err)
 	}
 	return nil
+}
+
+// loadState reads the State, and waits for one that is failing unless the mesh is stopped.
+func (m *Mesh) loadState(ctx context.Context) (saved *savedState, err error) {
+	policy := retry.Policy{Timeout: 2 * time.Minute, IsTemporary: func(error) bool { return m.stopped.Err() == nil }}
+	var outage retry.Outage
+	err = policy.Do(ctx, &outage, m.stopped.Done(), func() error {
+		saved = newSavedState(m.self, m.cfg.State, m.exec)
+		err := saved.load(ctx)
+		switch {
+		case err != nil && !outage.Ongoing() && ctx.Err() == nil:
+			m.cfg.Logger.Warn("mesh: waiting for the state store", "err", err)
+		case err == nil && outage.Ongoing():
+			m.cfg.Logger.Info("mesh: the state store works again")
+		}
+		return err
+	})
+	return saved, err
 }
 
 // start creates the parts and their goroutines. It returns false if Run or Stop was called before.
@@ -100,21 +128,23 @@ func (m *Mesh) start(ctx context.Context, srv *relay.Server, saved *savedState) 
 }
 
 // restoreMail announces the mail that was stored before Run. Kept reports later mail.
-func (m *Mesh) restoreMail(ctx context.Context, store inbox.Store) {
+func (m *Mesh) restoreMail(ctx context.Context, store inbox.Store) error {
 	lister, ok := inbox.As[inbox.Lister](store)
 	if !ok {
-		return
+		return nil
 	}
 	recipients, err := lister.Addressees(ctx)
-	if err != nil {
-		m.cfg.Logger.Error("mesh: cannot access the inbox", "err", err)
+	if err != nil && len(recipients) == 0 {
+		return err
 	}
 	m.ifRunning(func(p *parts, _ time.Time) { p.locate.Holdings.Restore(recipients) })
+	return err
 }
 
 // Stop returns all pending messages to the server, closes the links and makes Run return. It
 // implements [relay.Forwarder].
 func (m *Mesh) Stop() {
+	m.stop()
 	m.reminder.dismiss()
 	m.exec.Lock()
 	running := m.exec.Running()

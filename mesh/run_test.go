@@ -121,6 +121,28 @@ func TestFailedRunIsLogged(t *testing.T) {
 	})
 }
 
+// A lateState cannot be read before a time.
+type lateState struct {
+	inbox.State
+	ready time.Time
+}
+
+func (s lateState) Range(ctx context.Context, bucket, from string) iter.Seq2[inbox.Item, error] {
+	if time.Now().Before(s.ready) {
+		return unreadableState{}.Range(ctx, bucket, from)
+	}
+	return s.State.Range(ctx, bucket, from)
+}
+
+func TestRunWaitsForTheState(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.unstarted(newErrorLog(), lateState{inbox.NewMemoryState(nil), time.Now().Add(5 * time.Second)})
+		a.wg.Go(func() { assert.NoError(t, a.mesh.Run(context.Background(), a.srv)) })
+		time.Sleep(time.Minute)
+		require.True(t, a.mesh.ifRunning(func(*parts, time.Time) {}))
+	})
+}
+
 // A Mesh that is not running answers lookups at once, so it leaves no goroutine behind.
 func TestLookupsWithoutRun(t *testing.T) {
 	m := New(&Config{Identity: testenv.NumberedIdentity(1)})
