@@ -291,6 +291,7 @@ export class App {
     client.on('file', (p) => this.chat.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));
     client.on('insecure', () => log.add('the connection to the relay is not encrypted; direct messages are still end-to-end encrypted', true));
+    client.on('warning', ({ kind, message }) => log.add(message, kind !== 'online'));
     client.on('error', (err) => {
       log.add(messageOf(err), true);
       if ((err as { code?: string }).code === 'unsupported-version') this.tell('alert', 'storage', err.message);

@@ -39,7 +39,7 @@ export function checkConfiguration(options: ClientOptions): void {
   check('the option url', options.url, aServerList);
   checkOptions(options, {
     secondary: aFlag, standby: aFlag, sharedIdentity: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
-    x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction),
+    x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction), retryTimeout: anAmount,
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');
   if (options.secondary && options.standby) throw malformed('set either the option secondary or standby, not both');

@@ -7,6 +7,7 @@ import type { Pacer } from './pacer.js';
 import type { Answer, Requests } from './requests.js';
 import type { Session } from './session.js';
 import { type Frame, Type } from './wire/frame.js';
+import type { Work } from './work.js';
 
 /** The suite byte of a SEALED frame that belongs to a channel. */
 export const channelSuite = 0x10;
@@ -44,6 +45,7 @@ export class ChannelPort {
 
   constructor(
     readonly identity: Identity, readonly requests: Requests, readonly pacer: Pacer, readonly onError: (err: Error) => void,
+    readonly work: Work,
   ) {}
 
   loggedIn(login: Login): void {

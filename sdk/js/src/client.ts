@@ -34,6 +34,7 @@ import { Notices } from './notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
 import { Outbox, untilAborted } from './outbox.js';
 import { Pacer } from './pacer.js';
+import { Patience } from './patience.js';
 import { Visibility, type Watch, Watches } from './presence.js';
 import { type GroupOption, type JoinedRoom, type Publication, Publications } from './publications.js';
 import { Receiver } from './receiver.js';
@@ -45,12 +46,15 @@ import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
 import type { SendFileOptions, SendPart } from './sending.js';
 import { isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
+import { Finisher } from './shutdown.js';
 import { removeAbandonedCopies } from './spool/spool.js';
 import { reclaimTime, standBy } from './standby.js';
 import { MemoryStorage, type Storage } from './storage.js';
 import { addressOf, forgetKey } from './trust.js';
+import { OfflineWarning, type Warning } from './warnings.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
 import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.js';
+import { Work } from './work.js';
 
 /**
  * A client of a sotto relay. It keeps one identity logged in, reconnecting as needed. It seals
@@ -86,6 +90,13 @@ export class Client extends Emitter<ClientEvents> {
   private readonly receiver: Receiver;
   private readonly role: Role;
   private readonly pacer = new Pacer();
+  private readonly work = new Work();
+  private readonly finisher = new Finisher(this.work, {
+    load: () => this.outbox.load(),
+    close: () => this.close(),
+    warn: (warning) => this.log(warning),
+  });
+  private readonly offline = new OfflineWarning((warning) => this.log(warning));
   /** @internal */
   readonly links = new LogLinks(this.pacer);
   /** @internal */
@@ -128,10 +139,11 @@ export class Client extends Emitter<ClientEvents> {
     this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary, storage.persistent);
     this.standby = Boolean(options.standby || options.sharedIdentity);
     this.role.onClaim = () => this.claimPrimary();
-    this.requests = new Requests((notice) => this.notice(notice));
+    const patience = new Patience(options.retryTimeout ?? undefined);
+    this.requests = new Requests((notice) => this.notice(notice), patience);
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
-    this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError);
+    this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
     const former = options.sharedIdentity ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former);
     this.contacts = new Contacts({
@@ -148,6 +160,8 @@ export class Client extends Emitter<ClientEvents> {
     );
     this.sender = new Sender({
       identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer, channels: this.channelPort,
+      patience, work: this.work,
+      isRestoring: (room) => this.publications.isRestoring(room),
       x25519: (contact) => options.x25519?.(contact),
     });
     this.acks = new Acks(identity);
@@ -159,7 +173,7 @@ export class Client extends Emitter<ClientEvents> {
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
     this.publications = new Publications({
-      self: identity.key, requests: this.requests, onError,
+      self: identity.key, requests: this.requests, handlers: this.work.handlers, onError,
       publish: (type, flags, prepare) => this.sender.publish(type, flags, prepare),
       retains: (group, name) => this.groupKeys.retains(group, name),
       isHolding: (group) => this.groupKeys.isHolding(group),
@@ -193,6 +207,7 @@ export class Client extends Emitter<ClientEvents> {
     });
     this.groupKeys = new Groups({
       identity, storage, prefix: of('group'), cardPrefix: of('lasting'), records: this.recordTable, isShared: this.standby,
+      patience,
       accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
       send: (to, content, { id, toIdentity, quiet }) => this.sender.send(to, content, { until: 'queued', quiet }, { id: id && Promise.resolve(id), toIdentity }),
       seal: (to, content, id) => this.sender.sealed(to, content, id),
@@ -212,7 +227,7 @@ export class Client extends Emitter<ClientEvents> {
       onError,
     });
     this.logPort = {
-      identity, storage, onError,
+      identity, storage, patience, work: this.work, onError,
       beforeClose: new Set(),
       stopped: () => this.links.error,
       isOffline: () => !this.connected && this.links.error === undefined,
@@ -223,7 +238,7 @@ export class Client extends Emitter<ClientEvents> {
     };
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
-      lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
+      patience, lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
       hasSent: (id) => this.outbox.find(id) !== undefined,
       onLetter: (letter) => this.deliver(letter),
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
@@ -236,7 +251,10 @@ export class Client extends Emitter<ClientEvents> {
       onPace: (fast) => this.requests.tell('set_pace', { fast }), // an older relay refuses it
       onRole: (session) => this.changeRole(session),
       onUp: (session, signal) => this.up(session, signal),
-      onDown: (error, retryIn) => this.emit('disconnected', { error, retryIn }),
+      onDown: (error, retryIn) => {
+        this.offline.down(error, retryIn);
+        this.emit('disconnected', { error, retryIn });
+      },
     });
   }
 
@@ -306,8 +324,10 @@ export class Client extends Emitter<ClientEvents> {
     } catch (err) {
       why = asError(err); // of the storage
     }
+    this.finisher.stopped(why);
     void this.channelPort.shutDown(why);
     this.requests.close(why);
+    this.requests.patience.close(why);
     this.links.close(why);
     this.publications.close();
     this.matches.close(why);
@@ -333,11 +353,34 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
+   * Waits until the relay has answered all messages, publications, log entries and edits of documents that were queued before.
+   * While offline, it waits for a connection. It rejects if one fails meanwhile, or if one for which no call was waiting has
+   * failed since the previous flush. After an abort, they stay queued.
+   */
+  async flush(signal?: AbortSignal): Promise<void> {
+    checkSignal(signal);
+    return this.finisher.flush(signal);
+  }
+
+  /**
+   * Stops the client without losing the work that it has accepted. Further messages stay at the relay, and new calls are refused
+   * as not delivered. Running listeners and handlers finish, and can still send. Then new sends reject with `closed`, and the
+   * client flushes and closes. A listener or handler must not await it.
+   *
+   * Give it a signal with a timeout, since it waits for a connection if anything is queued. After an abort it closes at once.
+   * It rejects with a ShutdownError if work is left, or a queued message has failed meanwhile.
+   */
+  async shutdown(signal?: AbortSignal): Promise<void> {
+    checkSignal(signal);
+    return this.finisher.shutdown(signal);
+  }
+
+  /**
    * Stops the client permanently. Pending calls reject with `closed`. Pending messages stay in
    * the storage for the next client. Open channels are aborted. A letter whose listener has returned
    * is acknowledged first, so a listener should not await this. If there is a connection, unsaved edits of
    * shared documents get 5 s to reach the relay, and a group that was just joined gets 1 s to be recorded
-   * for the other devices.
+   * for the other devices. Queued messages that no storage keeps are dropped with a `warning`; see `shutdown`.
    */
   async close(): Promise<void> {
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
@@ -370,7 +413,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
     checkSend(options);
-    return this.sender.send(readKey(to), contentOf(body), options);
+    return this.work.sends.enter(() => this.sender.send(readKey(to), contentOf(body), options));
   }
 
   /**
@@ -387,6 +430,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {
     this.receiver.acknowledgeAfter(letter, work);
+    this.work.handlers.run(() => work).catch(() => undefined);
   }
 
   /**
@@ -405,7 +449,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async sendFile(to: Key, file: Blob, options: SendFileOptions = {}): Promise<void> {
     checkSendFile(file, options);
-    return this.inbox.ahead.during(this.filesOut.sendFile(readKey(to), file, options));
+    return this.work.sends.enter(() => this.inbox.ahead.during(this.filesOut.sendFile(readKey(to), file, options)));
   }
 
   /** The groups that this client owns or has joined, once it has a key of theirs. Stored groups are loaded by `connect`. */
@@ -721,6 +765,7 @@ export class Client extends Emitter<ClientEvents> {
   private up(session: Session, signal: AbortSignal): void {
     this.session = session;
     this.sessionSignal = signal;
+    this.offline.up();
     this.groupKeys.connecting(signal);
     signal.addEventListener('abort', () => {
       this.session = undefined;
@@ -856,10 +901,19 @@ export class Client extends Emitter<ClientEvents> {
     else this.emit('error', error);
   }
 
+  private log(warning: Warning): void {
+    if (this.listenersOf('warning').length > 0) this.emit('warning', warning);
+    else console.warn(`sotto: ${warning.message}`);
+  }
+
   private async deliver(letter: Letter): Promise<void> {
     await this.login; // no message precedes the event `connected`
-    while (this.listenersOf('message').length === 0) await new Promise<void>((resolve) => this.listening.push(resolve));
-    await this.sender.queues.listen(letter.from, () => Promise.all(this.listenersOf('message').map(async (f) => f(letter))));
+    const { handlers } = this.work;
+    while (this.listenersOf('message').length === 0 || handlers.closed.aborted) {
+      await new Promise<void>((resolve) => this.listening.push(resolve));
+    }
+    const callListeners = () => Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
+    await handlers.run(() => this.sender.queues.listen(letter.from, callListeners));
   }
 }
 

@@ -95,7 +95,9 @@ export class Connection {
         continue;
       }
       if (up && end.retryAfter > 0) retry.reset(); // the relay is shutting down, and has chosen the time
-      const wait = Math.max(retry.next(up ? Date.now() - start : 0), Math.min(end.retryAfter, retry.max));
+      const lasted = up ? Date.now() - start : 0;
+      const pause = up && end.reason.code === 'internal' ? retry.nextAfterFailure(lasted) : retry.next(lasted);
+      const wait = Math.max(pause, Math.min(end.retryAfter, retry.max));
       onDown(end.reason, wait);
       if (this.paused === undefined) await retry.pause(wait, this.life.signal);
     }

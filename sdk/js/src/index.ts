@@ -34,3 +34,5 @@ export { formatRecoveryKey, parseRecoveryKey } from './recovery.js';
 export type { ClockSkew } from './capabilities.js';
 export type { Unreadable } from './receiver.js';
 export type { ExtraHeaders, Token } from './credentials.js';
+export { ShutdownError } from './shutdown.js';
+export type { Warning } from './warnings.js';

@@ -17,6 +17,7 @@ import { asError, type SottoError } from './errors.js';
 import type { FormerCards } from './formercards.js';
 import { sleep } from './pacer.js';
 import { pauseIfBusy } from './pause.js';
+import { type Backoff, mayPass } from './patience.js';
 import { type Requests, textField } from './requests.js';
 import type { Storage } from './storage.js';
 
@@ -38,6 +39,9 @@ const tendTime = 3600 * 1000;
 /** How long a login waits for the relay's answer about the card. */
 const answerTime = 5000;
 
+/** How long a letter waits for a storage that fails. No other frame is read meanwhile. */
+const storagePatience = 8000;
+
 interface OwnCard {
   card: Card;
   keys: OpenKey[];
@@ -54,6 +58,7 @@ export class Keyring {
   private setAnswered!: () => void;
   private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
   private working: Promise<void> | undefined; // in turn
+  private outage: Backoff | undefined; // of the storage; letters share it, so that their waits do not add up
   private timer: ReturnType<typeof setInterval> | undefined;
 
   /** Cards are kept under names that begin with prefix. */
@@ -75,11 +80,26 @@ export class Keyring {
     if (id.every((x) => x === 0)) return [this.derivedKey];
     const all = () => [...this.stored, ...this.derived];
     const isKnown = () => all().some(({ card }) => equal(card.id, id));
-    if (!isKnown()) await this.tend();
+    if (!isKnown()) await this.tendPatiently();
     const secret = isKnown() ? undefined : this.former?.secretOf(id);
     if (secret !== undefined) return openKeysOf({ id }, secret);
     const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
     return [...all(), ...earlier].flatMap((own) => own.keys);
+  }
+
+  /** Waits for a failing storage, since a letter that cannot be opened stays at the relay until the next login. */
+  private async tendPatiently(): Promise<void> {
+    for (;;) {
+      try {
+        await this.tend();
+        this.outage = undefined;
+        return;
+      } catch (err) {
+        this.outage ??= this.requests.patience.backoff(storagePatience);
+        if (!mayPass(asError(err)) || this.outage.isOver) throw err;
+        await this.outage.pause();
+      }
+    }
   }
 
   /** Returns the derived cards for the letters of a period that has passed. Letters come in order, so one result is kept. */
@@ -131,13 +151,15 @@ export class Keyring {
     clearInterval(this.timer);
   }
 
-  private async tendAndPut(): Promise<void> {
+  private async tendAndPut(backoff?: Backoff): Promise<void> {
     try {
       await this.tend();
       this.shareFormer().catch((err: unknown) => this.report(err));
       await this.publish();
     } catch (err) {
-      this.report(err);
+      if (backoff === undefined || !mayPass(asError(err))) this.report(err);
+      backoff ??= this.requests.patience.backoff();
+      if (mayPass(asError(err))) void backoff.pause().then(() => (backoff!.isOver ? undefined : this.tendAndPut(backoff)));
     }
   }
 

@@ -6,7 +6,7 @@ import { limitOf } from './capabilities.js';
 import { SottoError } from './errors.js';
 import { type Outbox, type Pending, untilAborted } from './outbox.js';
 import type { Answer } from './requests.js';
-import { isRunning, type ListenerCall, tooSlow, type Turn, WaitBudget, within } from './waitbudget.js';
+import { isRunning, tooSlow, type Turn, WaitBudget, within } from './waitbudget.js';
 import { Flag, isStoredFirst, Type } from './wire/frame.js';
 import { ReceiptStatus } from './wire/payload.js';
 
@@ -31,7 +31,6 @@ interface Unread {
   size: number;
   place: number;
   refusal?: SottoError;
-  awaitedBy?: ListenerCall;
 }
 
 /** The letters to one recipient. */
@@ -158,9 +157,9 @@ export class Lanes {
   private async limitHeld(lane: Lane): Promise<void> {
     lane.limiting = true;
     for (let refusal; this.online && (refusal = this.refusalIn(lane)) !== undefined; ) {
-      const p = lane.held.find((other) => isRunning(this.letters.get(other)!.awaitedBy));
+      const p = lane.held.find((other) => isRunning(other.awaitedBy));
       if (p === undefined) break;
-      const inTime = await this.budget.wait(lane.to, this.letters.get(p)!.awaitedBy!, () => this.nextChange(lane));
+      const inTime = await this.budget.wait(lane.to, p.awaitedBy!, () => this.nextChange(lane));
       if (!inTime) this.outbox.fail(p, tooSlow(refusal));
     }
     lane.limiting = false;
@@ -234,12 +233,12 @@ export class Lanes {
   /** Reports whether a message may be written now. If not, it returns to the outbox when its turn has come. */
   maySend(p: Pending): boolean {
     const lane = this.track(p)?.lane;
-    if (lane === undefined) return true;
+    if (lane === undefined || lane.inFlight.has(p)) return true; // a letter stays in flight while the Resender has it
     if (lane.released === p) {
       lane.released = undefined;
     } else if (p.status === 'queued' &&
       (lane.held.length > 0 || lane.released !== undefined || (lane.crowded && lane.inFlight.size > 0 && lane.isWorthWaiting))) {
-      lane.held.push(p);
+      if (!lane.held.includes(p)) lane.held.push(p); // the Resender may have returned it too
       if (!lane.limiting) void this.limitHeld(lane);
       return false;
     }

@@ -4,8 +4,10 @@
 import type { Bytes } from './bytes.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
+import type { Patience } from './patience.js';
 import type { Storage } from './storage.js';
 import type { Frame } from './wire/frame.js';
+import type { Work } from './work.js';
 
 /** The payload of a LOG_REPLY frame. */
 export interface LogReply {
@@ -71,6 +73,8 @@ export interface RosterView {
 export interface LogPort {
   readonly identity: Identity;
   readonly storage: Storage;
+  readonly patience: Patience;
+  readonly work: Work;
   /** The client waits for these before it closes. They must not reject. */
   readonly beforeClose: Set<() => Promise<void>>;
   /** Returns why the client has stopped, if it has. */

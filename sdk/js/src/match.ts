@@ -49,6 +49,7 @@ export class Matches {
   again(): Ask[] {
     return [...this.searches].filter(([, search]) => search.waits).map(([game, search]) => ({
       verb: 'find_match', fields: { game },
+      isWanted: () => this.searches.get(game) === search,
       settle: (answer, err) => (answer ? this.take(answer) : search.reject(err)),
     }));
   }

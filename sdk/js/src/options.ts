@@ -15,6 +15,7 @@ import type { Receipt } from './sender.js';
 import type { Server } from './servers.js';
 import type { WebSocketClass } from './session.js';
 import type { Storage } from './storage.js';
+import type { Warning } from './warnings.js';
 
 /** The configuration of a Client. */
 export interface ClientOptions {
@@ -90,8 +91,15 @@ export interface ClientOptions {
   /**
    * The delay before reconnect attempt n (from 0) is random, up to min·2ⁿ ms and at most max ms.
    * Above min, it is also at most half as long as the client has been trying. Defaults: 500 and 30,000.
+   * After a session that has ended with `internal`, it is at least 4·min ms, within max.
    */
   backoff?: { min?: number; max?: number };
+  /**
+   * For how many ms the client repeats what the relay refuses with `internal` or `overloaded`: messages for which no `send`
+   * is waiting, publications, log entries, reading a log, and restoring subscriptions, rooms and watches. Time without a
+   * connection does not count. With 0 it repeats nothing. Default: 2 minutes.
+   */
+  retryTimeout?: number;
   /** Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. */
   pending?: { messages?: number; bytes?: number };
 }
@@ -144,6 +152,8 @@ export interface ClientEvents {
   groupRemoved: Group;
   /** Publications may have been missed, because of a reconnect, a group's new epoch, or because the relay dropped them. */
   gap: Gap;
+  /** The relay is away for long or is back, or queued messages were dropped. Without a listener it goes to `console.warn`. */
+  warning: Warning;
   /** An error that no method call reports. It is ignored if there is no listener. */
   error: Error;
   /** The list of servers or the selected server changed. */

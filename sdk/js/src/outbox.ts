@@ -7,6 +7,7 @@ import type { Content } from './crypto/content.js';
 import { asError, SottoError } from './errors.js';
 import type { Storage } from './storage.js';
 import { decodeFrame, encodeFrame, type Frame } from './wire/frame.js';
+import type { Queued } from './work.js';
 
 /** For how long a message is tried. */
 const retryTime = 7 * 24 * 3600 * 1000;
@@ -32,10 +33,21 @@ export function reaches(status: Status, wanted: Status): boolean {
   return status === 'written' || statuses.indexOf(status) >= statuses.indexOf(wanted);
 }
 
+/** One call of the message listeners. */
+export interface ListenerCall {
+  from: string; // the sender of its letter
+  endedAt?: number;
+}
+
 /** A message on its way. */
 export interface Pending {
   frame: Frame; // without a sender
   made: number; // ms since 1970
+  place: number; // in the order of sending
+  stream?: string; // see Resender
+  isAwaited?: boolean; // the application's call of `send` waits for its receipt
+  awaitedBy?: ListenerCall; // the listener that has made that call
+  requeued?: Queued; // see Sender.requeue
   status: Status;
   error?: SottoError; // why it ended
   name?: string; // in the storage
@@ -56,12 +68,15 @@ export interface Sealing {
 }
 
 export class Outbox {
+  /** Gets the messages that are taken over from the storage. */
+  onRestored: ((p: Pending) => void) | undefined;
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
   private unsent: Pending[] = []; // what was not given to this connection yet
   private readonly resealable = new Set<Sealing>(); // of messages in done, oldest first
   private resealableBytes = 0;
   private bytes = 0;
+  private places = 0;
   private next = 0; // number of the next one in the storage
   private room: (() => void)[] = []; // called when there is more of it
   private wake: (() => void) | undefined; // called when there is something unsent
@@ -93,12 +108,14 @@ export class Outbox {
       this.next = Math.max(this.next, parseInt(name.slice(this.prefix.length), 10) + 1 || 0);
       try {
         const { frame, made, reported, resealedTo } = value as { frame: Bytes; made: number; reported: boolean; resealedTo?: string };
-        const p: Pending = { frame: decodeFrame(frame), made, status: 'queued', name, reported, watchers: new Set() };
+        const p: Pending = { frame: decodeFrame(frame), made, place: 0, status: 'queued', name, reported, watchers: new Set() };
         if (resealedTo !== undefined) {
           p.sealing = { serial: BigInt(resealedTo), resealed: true };
           p.awaitingReceipt = [];
         }
-        if (this.find(p.frame.id) === undefined) this.put(p);
+        if (this.find(p.frame.id) !== undefined) continue;
+        this.put(p);
+        this.onRestored?.(p);
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others go out
       }
@@ -118,7 +135,8 @@ export class Outbox {
 
   /** Takes a message, and waits for room if there is none. One of any size passes when it is alone. */
   async add(
-    frame: Frame, keep: boolean, signal?: AbortSignal, traits: Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable'>> = {},
+    frame: Frame, keep: boolean, signal?: AbortSignal,
+    traits: Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy'>> = {},
     waitForRoom = () => untilAborted(this.nextRoom(), signal),
   ): Promise<Pending> {
     await this.load();
@@ -131,9 +149,14 @@ export class Outbox {
     signal?.throwIfAborted();
     const same = this.all.get(hex(frame.id)); // a repeated notice
     if (same !== undefined) return same;
-    const p: Pending = { frame, made: Date.now(), status: 'queued', reported: false, watchers: new Set(), ...traits };
+    const p: Pending = { frame, made: Date.now(), place: 0, status: 'queued', reported: false, watchers: new Set(), ...traits };
     this.put(p);
-    if (keep) await this.save(p);
+    try {
+      if (keep) await this.save(p);
+    } catch (err) {
+      this.fail(p, asError(err)); // a storage that is full, say
+      throw err;
+    }
     return p;
   }
 
@@ -150,22 +173,18 @@ export class Outbox {
     p.sealing = sealing;
     p.awaitingReceipt ??= [];
     this.enqueue(p);
-    if (p.name !== undefined) await this.save(p);
+    // The message has been accepted, so it goes out even if the storage fails.
+    if (p.name !== undefined) await this.save(p).catch((err: unknown) => this.onError(asError(err)));
   }
 
   private async save(p: Pending): Promise<void> {
     // Another page may be taking over, and count as we do.
     const name = (p.name = `${this.prefix}${String(this.next++).padStart(12, '0')}-${hex(p.frame.id.subarray(0, 4))}`);
-    try {
-      await this.storage.set(name, {
-        frame: encodeFrame(p.frame), made: p.made, reported: p.reported,
-        ...(p.sealing?.resealed && { resealedTo: String(p.sealing.serial) }),
-      });
-    } catch (err) {
-      this.fail(p, asError(err)); // a storage that is full, say
-      throw err;
-    }
-    if (!this.has(p)) await this.storage.delete(name); // it has ended meanwhile
+    await this.storage.set(name, {
+      frame: encodeFrame(p.frame), made: p.made, reported: p.reported,
+      ...(p.sealing?.resealed && { resealedTo: String(p.sealing.serial) }),
+    });
+    if (!this.has(p)) await this.storage.delete(name).catch(() => undefined); // it has ended meanwhile
   }
 
   private put(p: Pending): void {
@@ -174,6 +193,7 @@ export class Outbox {
   }
 
   private enqueue(p: Pending): void {
+    p.place = ++this.places;
     this.all.set(hex(p.frame.id), p);
     this.bytes += p.frame.payload.length;
     this.unsent.push(p);
@@ -186,10 +206,17 @@ export class Outbox {
     this.wake?.();
   }
 
-  /** Makes a message that was taken before the next one for this connection. */
+  /** Returns a message that was taken to its place among those for this connection. */
   resend(p: Pending): void {
-    this.unsent.unshift(p);
+    const later = this.unsent.findIndex((other) => other.place >= p.place);
+    if (this.unsent[later] === p) return;
+    this.unsent.splice(later < 0 ? this.unsent.length : later, 0, p);
     this.wake?.();
+  }
+
+  /** Reports whether an earlier message has returned since this one was taken. */
+  isPreceded(p: Pending): boolean {
+    return this.unsent.length > 0 && this.unsent[0]!.place < p.place;
   }
 
   get closed(): boolean {
@@ -209,6 +236,11 @@ export class Outbox {
   /** Returns the message with this id, if it is on its way, or may come further. */
   find(id: Bytes): Pending | undefined {
     return this.all.get(hex(id)) ?? this.done.get(hex(id));
+  }
+
+  /** Says whether the next client with this storage would find a message. */
+  outlasts(p: Pending): boolean {
+    return p.name !== undefined && this.storage.persistent;
   }
 
   /** Says whether a message is still to be sent. */

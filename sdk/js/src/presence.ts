@@ -46,7 +46,11 @@ export class Visibility {
   /** Returns the requests to send first after a login. */
   restore(): Ask[] {
     if (!this.visible) return [];
-    return [{ verb: 'set_visible', fields: { visible: true }, settle: (_, err) => err && this.onError(explain(err)) }];
+    return [{
+      verb: 'set_visible', fields: { visible: true },
+      isWanted: () => this.visible,
+      settle: (_, err) => err && this.onError(explain(err)),
+    }];
   }
 }
 
@@ -108,6 +112,7 @@ export class Watches {
   restore(): Ask[] {
     return [...this.watched].filter(([, state]) => state.confirmed).map(([key, state]) => ({
       verb: 'watch', fields: { key },
+      isWanted: () => this.watched.get(key) === state,
       settle: (answer, err) => {
         update(state, answer?.online === true);
         if (err !== undefined) this.onError(explain(err));

@@ -19,6 +19,7 @@ import type { Sender } from './sender.js';
 import { Turns } from './turns.js';
 import { Flag, type Frame, Type } from './wire/frame.js';
 import { decodePublication, frameToSign } from './wire/payload.js';
+import type { Gate } from './work.js';
 
 /**
  * How publications are protected. They are always signed. With `clear`, relays can read them.
@@ -107,12 +108,14 @@ export interface JoinedRoom extends Room {
 
 interface Joined extends Target {
   roster: Roster;
+  isRestoring?: boolean;
   confirmed: boolean; // by this relay or an earlier one
 }
 
 export interface PublicationsOptions {
   self: Key;
   requests: Requests;
+  handlers: Gate;
   publish: Sender['publish'];
   /** Called before a value is retained under a blinded name. */
   retains(group: Group, name: string): Promise<void>;
@@ -226,8 +229,10 @@ export class Publications {
     }
     for (const [topic, subscription] of moved) {
       void this.ask(topic)
-        .then(() => this.options.onGap({ topic: subscription.shown }), (err: unknown) => this.options.onError(asError(err)))
-        .finally(() => (subscription.confirmed = true)); // after a refusal, the next login tries again
+        .then(() => this.options.onGap({ topic: subscription.shown }), (err: unknown) => {
+          this.options.requests.repeat(this.renewal(topic, subscription), asError(err));
+        })
+        .finally(() => (subscription.confirmed = true)); // after a final refusal, the next login tries again
     }
     this.keeper.follow(group);
     await Promise.all(subscribers.map((subscriber) => this.followOlderKeys(subscriber)));
@@ -355,18 +360,22 @@ export class Publications {
     for (const [topic, s] of this.topics) {
       if (!s.confirmed) continue; // is asked for again by itself
       if ([...s.listeners].every((l) => l.spare)) {
-        spares.push({ verb: 'subscribe', fields: { topic }, settle: () => undefined });
+        spares.push({ ...this.renewal(topic, s), settle: () => undefined, onRecovered: undefined });
         continue;
       }
       this.options.onGap({ topic: s.shown });
-      asks.push({ verb: 'subscribe', fields: { topic }, settle: (_, err) => err && this.options.onError(err) });
+      asks.push(this.renewal(topic, s));
     }
     for (const [room, joined] of this.rooms) {
       if (!joined.confirmed) continue;
       this.options.onGap({ room });
+      joined.isRestoring = true;
       asks.push({
         verb: 'join_room', fields: { room, roster: true },
+        isWanted: () => this.rooms.get(room) === joined,
+        onRecovered: () => this.options.onGap({ room }),
         settle: (answer, err) => {
+          joined.isRestoring = false;
           if (err === undefined) return void joined.roster.count(answer!);
           joined.roster.forgetKeys();
           this.options.onError(err);
@@ -374,6 +383,20 @@ export class Publications {
       });
     }
     return [...asks, ...spares];
+  }
+
+  /** See SenderOptions. */
+  isRestoring(room: string): boolean {
+    return this.rooms.get(room)?.isRestoring === true;
+  }
+
+  private renewal(topic: string, s: Subscription): Ask {
+    return {
+      verb: 'subscribe', fields: { topic },
+      isWanted: () => this.topics.get(topic) === s,
+      onRecovered: () => this.options.onGap({ topic: s.shown }),
+      settle: (_, err) => err && this.options.onError(err),
+    };
   }
 
   /** Takes a notice about the members of a room. */
@@ -447,7 +470,10 @@ export class Publications {
     const bytes = to.how.group ? await this.open(to, to.how.group, arrival) : content;
     if (bytes === undefined) return;
     const text = fromUTF8(bytes) ?? new TextDecoder().decode(bytes);
-    void (async () => to.f?.({ name: shown, from, id, bytes, text, retained }))().catch((err: unknown) => this.options.onError(asError(err)));
+    const { handlers, onError } = this.options;
+    const listen = async () => to.f?.({ name: shown, from, id, bytes, text, retained });
+    // During a shutdown a running handler may wait for a publication, but a stream of them must not prolong it.
+    (handlers.closed.aborted ? listen() : handlers.run(listen)).catch((err: unknown) => onError(asError(err)));
   }
 
   /** Opens a group's publication, or holds it and returns undefined (spec groups.md, "Publications"). */

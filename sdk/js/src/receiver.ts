@@ -19,6 +19,7 @@ import type { Keyring } from './keyring.js';
 import { type LateReceipts, lateReceiptIn } from './latereceipts.js';
 import { type Letter, letterOf, openFrame, type Opened } from './letter.js';
 import type { Notices } from './notices.js';
+import type { Patience } from './patience.js';
 import { type Frame, Type, wantsReply } from './wire/frame.js';
 import { decodeSealed } from './wire/payload.js';
 
@@ -49,6 +50,7 @@ export interface ReceiverOptions {
   filesIn: FileReceiver;
   filesOut: FileSender;
   groups: Groups;
+  patience: Patience;
   lateReceipts: LateReceipts | undefined;
   /** Reports whether this client has sent the message with this id. */
   hasSent(id: Bytes): boolean;
@@ -118,11 +120,12 @@ export class Receiver {
   }
 
   async deliver(delivery: Delivery, opened: Opened): Promise<void> {
-    const { filesIn, filesOut, groups, notices } = this.options;
+    const { filesIn, filesOut, groups, notices, patience } = this.options;
     const { type, data } = opened.content;
     const from = hex(delivery.frame.sender);
     if (isAboutGroup(delivery.frame.id, opened.content)) {
-      return this.deliverToGroups(delivery, groups.receive(from, delivery.frame.id, opened.content, delivery.proceed));
+      const receive = () => groups.receive(from, delivery.frame.id, opened.content, delivery.proceed);
+      return this.deliverToGroups(delivery, patience.repeatLetter(receive));
     }
     switch (type) {
       case ContentType.filePart:

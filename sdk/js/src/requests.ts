@@ -3,6 +3,7 @@
 import { fromUTF8, utf8 } from './bytes.js';
 import { malformed, relayCodeNamed, SottoError } from './errors.js';
 import { untilAborted } from './outbox.js';
+import { type Backoff, mayPass, Patience } from './patience.js';
 import { refusal } from './refusal.js';
 import type { Session } from './session.js';
 import { newFrame, Type } from './wire/frame.js';
@@ -18,6 +19,10 @@ export interface Ask {
   verb: string;
   fields: Answer;
   settle(answer: Answer | undefined, err?: SottoError): void;
+  /** If set, the request is repeated after a refusal that may pass, for as long as this holds. */
+  isWanted?(): boolean;
+  /** Called when such a repeat has succeeded. */
+  onRecovered?(): void;
 }
 
 interface OpenRequest {
@@ -38,7 +43,7 @@ export class Requests {
   private error: SottoError | undefined;
 
   /** What the relay says unasked goes to onNotice. */
-  constructor(private readonly onNotice: (notice: Answer) => void) {}
+  constructor(private readonly onNotice: (notice: Answer) => void, readonly patience = new Patience()) {}
 
   /**
    * Sends a request, and waits for its answer, and for a connection before if there is none.
@@ -83,17 +88,30 @@ export class Requests {
       for (const r of waiting) r.settle(undefined, new SottoError('legacy-session', 'the relay supports only handshake v1, which has no requests; use a sotto relay'));
       return;
     }
-    for (const { verb, fields, settle } of first) {
-      const number = ++this.last;
-      const body = { t: verb, ...fields, req: number };
-      const once: Ask['settle'] = (answer, err) => {
-        this.open.delete(number);
-        settle(answer, err);
-      };
-      this.open.set(number, { body, standing: true, settle: once });
-      send(session, body);
-    }
+    for (const ask of first) this.restore(session, ask);
     for (const r of waiting) send(session, r.body);
+  }
+
+  private restore(session: Session, ask: Ask, backoff?: Backoff): void {
+    const number = ++this.last;
+    const body = { t: ask.verb, ...ask.fields, req: number };
+    const settle: Ask['settle'] = (answer, err) => {
+      this.open.delete(number);
+      if (err !== undefined) return this.repeat(ask, err, backoff);
+      ask.settle(answer);
+      if (backoff !== undefined) ask.onRecovered?.();
+    };
+    this.open.set(number, { body, standing: true, settle });
+    send(session, body);
+  }
+
+  /** Makes a request again in this session if its refusal may pass, and otherwise settles it. */
+  repeat(ask: Ask, err: SottoError, backoff = this.patience.backoff()): void {
+    const { session } = this;
+    if (ask.isWanted === undefined || !mayPass(err) || backoff.isOver) return ask.settle(undefined, err);
+    void backoff.pause().then(() => {
+      if (session !== undefined && session === this.session && ask.isWanted!()) this.restore(session, ask, backoff);
+    });
   }
 
   /** The session has ended. */

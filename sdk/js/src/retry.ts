@@ -6,6 +6,7 @@ const stableConnection = 1000; // a connection that lasted this long resets the 
 /** The pauses between attempts to connect. */
 export class Retry {
   private attempts = 0;
+  private failedSessions = 0;
   private outage: number | undefined; // when they began
   private over: AbortController | undefined; // ends a pause
 
@@ -21,6 +22,16 @@ export class Retry {
     this.outage ??= Date.now();
     const limit = Math.min(this.max, Math.max(this.min, (Date.now() - this.outage) / 2));
     return Math.random() * Math.min(limit, this.min * 2 ** Math.min(this.attempts++, 30));
+  }
+
+  /**
+   * Like `next`, after a session that the relay has ended with `internal`. Each login makes work for its failing database, so
+   * these pauses are longer: by default 2 to 4 s at first.
+   */
+  nextAfterFailure(lasted: number): number {
+    if (lasted >= this.max) this.failedSessions = 0;
+    const limit = Math.min(this.max, 8 * this.min * 2 ** Math.min(this.failedSessions++, 30));
+    return limit * (1 + Math.random()) / 2;
   }
 
   reset(): void {

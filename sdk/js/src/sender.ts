@@ -15,16 +15,19 @@ import { malformed, SottoError } from './errors.js';
 import { Lanes } from './lanes.js';
 import { Outbox, type Pending, reaches, type Sealing, type Status, untilAborted } from './outbox.js';
 import { type Pacer, sleep } from './pacer.js';
+import type { Patience } from './patience.js';
 import { pauseIfBusy } from './pause.js';
 import { refusal } from './refusal.js';
 import type { Requests } from './requests.js';
+import { Resender } from './resender.js';
 import { SendQueues } from './sendqueues.js';
 import type { Session } from './session.js';
-import { isRunning } from './waitbudget.js';
+import { isRunning, type Turn } from './waitbudget.js';
 import { Flag, type Frame, isLetter, markQuiet, maxPayload, newFrame, Type } from './wire/frame.js';
 import {
   ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
 } from './wire/payload.js';
+import type { Queued, Work } from './work.js';
 
 /** The options of `Client.send`. */
 export interface SendOptions {
@@ -81,6 +84,10 @@ export interface SenderOptions {
   outbox: Outbox;
   requests: Requests;
   pacer: Pacer;
+  patience: Patience;
+  work: Work;
+  /** Reports whether a room has yet to be joined again after a login. */
+  isRestoring(room: string): boolean;
   channels: Pick<ChannelPort, 'user' | 'letters'>;
   /** Returns the X25519 key of a contact that was given by hand, as by a user of MERK-BREP. */
   x25519(contact: Key): Bytes | undefined;
@@ -91,11 +98,14 @@ export const maxBuffered = 1 << 20; // in the socket
 export class Sender {
   readonly lanes: Lanes;
   readonly queues: SendQueues;
+  private readonly resender: Resender;
   private askLimit = false; // a relay has closed a connection with too-large
 
   constructor(private readonly options: SenderOptions) {
     this.lanes = new Lanes(options.outbox);
     this.queues = new SendQueues(this.lanes);
+    this.resender = new Resender(options.outbox, options.patience, options.isRestoring);
+    options.outbox.onRestored = (p) => this.track(p, options.work.queue.add());
   }
 
   /**
@@ -105,21 +115,22 @@ export class Sender {
   async send(to: Key, content: Content, o: SendOptions, how: Handling = {}): Promise<Receipt> {
     const recipient = checkedKeyBytes(to);
     // Controls must not wait behind the letters that they may unblock.
-    const queued = this.queues.run(isControl(content) ? `controls ${to}` : to, async (turn) => {
+    const queued = this.enqueue(isControl(content) ? `controls ${to}` : to, async (turn) => {
       await pauseIfBusy();
       o.signal?.throwIfAborted();
       const id = markQuiet((await how.id) ?? newID(), o.quiet ?? isControl(content));
       const { frame, sealing } = await this.prepare(to, recipient, content, markID(id, true), o, how);
       const reported = content.type <= ContentType.file;
+      const isAwaited = reported && o.until !== 'queued';
       if (reported && isLasting(frame)) {
         const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
         if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
       }
       const added = await this.options.outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
         sealing, reported, expendable: how.expendable ?? content.type === ContentType.notice,
+        isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
       }, () => this.lanes.waitForRoom(turn, o.signal));
-      const letter = this.lanes.track(added);
-      if (letter !== undefined && o.until !== 'queued') letter.awaitedBy = turn.caller;
+      this.lanes.track(added);
       if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
       if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
       return added;
@@ -129,12 +140,41 @@ export class Sender {
       throw err;
     });
     await this.reach(p, o.until ?? 'handed', o.signal);
+    p.isAwaited = false;
     return receiptOf(p);
+  }
+
+  /** Calls add in its turn. The message that it puts into the outbox counts as queued from now on. */
+  private async enqueue(queue: string, add: (turn: Turn) => Promise<Pending>): Promise<Pending> {
+    const item = this.options.work.queue.add();
+    try {
+      const p = await this.queues.run(queue, add);
+      this.track(p, item);
+      return p;
+    } catch (err) {
+      this.options.work.queue.end(item);
+      throw err;
+    }
+  }
+
+  /** Ends an item of the work's queue when its message has got beyond a status, or has failed. */
+  private track(p: Pending, item: Queued, status: Status = 'queued'): void {
+    item.stored = this.options.outbox.outlasts(p);
+    item.unattended = p.reported && !p.isAwaited;
+    item.isOwn = !p.reported && isLetter(p.frame.type);
+    const watch = () => {
+      if (p.error === undefined && p.status === status) return;
+      p.watchers.delete(watch);
+      this.options.work.queue.end(item, p.error);
+    };
+    p.watchers.add(watch);
+    watch();
   }
 
   /** Sends the publication that prepare returns, in the order of the calls, and waits for the relay's receipt. */
   async publish(type: number, flags: number, prepare: () => Promise<[name: string, content: Bytes]>): Promise<void> {
-    const p = await this.queues.run('publications', async (turn) => {
+    this.options.work.sends.closed.throwIfAborted();
+    const p = await this.enqueue('publications', async (turn) => {
       await pauseIfBusy();
       const id = newID();
       const payload = encodePublication(...(await prepare()));
@@ -214,6 +254,7 @@ export class Sender {
     const { outbox, channels } = this.options;
     channels.letters.reset();
     this.lanes.reconnected(signal);
+    this.resender.reconnected();
     void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
     const limit = await this.payloadLimit(signal);
     for (;;) {
@@ -231,14 +272,19 @@ export class Sender {
       while (session.buffered > maxBuffered) await sleep(20, signal);
       if (channels.user !== undefined) await channels.letters.room(p.frame.payload.length, signal);
       signal.throwIfAborted();
-      if (!outbox.has(p) || !this.lanes.maySend(p)) continue;
+      if (outbox.isPreceded(p)) {
+        outbox.resend(p);
+        continue;
+      }
+      if (!outbox.has(p) || !this.lanes.maySend(p) || !this.resender.maySend(p)) continue;
       const marked = session.confirmedSecondary && isLasting(p.frame);
       session.send(marked ? { ...p.frame, flags: p.frame.flags | Flag.secondary } : p.frame);
       if (session.legacy || (p.frame.flags & Flag.receipt) === 0) {
         outbox.advance(p, 'written');
         outbox.settle(p);
-      } else if (channels.user !== undefined) {
-        channels.letters.sent(p, performance.now());
+      } else {
+        this.resender.sent(p);
+        if (channels.user !== undefined) channels.letters.sent(p, performance.now());
       }
     }
   }
@@ -266,6 +312,9 @@ export class Sender {
     this.options.channels.letters.confirmed(p, performance.now());
     const error = r.code && refusal(r.code, r.reason ?? '');
     const full = r.code === 'quota' || r.code === 'inbox-full' ? error : undefined;
+    if (this.resender.receipt(p, error)) return this.requeue(p);
+    this.options.work.queue.end(p.requeued, error);
+    delete p.requeued;
     if (this.lanes.receipt(p, f.flags, r.status, full)) return;
     const once = !isLasting(p.frame); // such a message is handed over or not at all
     switch (r.status) {
@@ -288,6 +337,13 @@ export class Sender {
       }
     }
     outbox.fail(p, error!);
+  }
+
+  /** A letter that was handed over counts as queued again if the relay has then failed to store it. */
+  private requeue(p: Pending): void {
+    if (p.status === 'queued' || p.requeued !== undefined) return;
+    p.requeued = this.options.work.queue.add();
+    this.track(p, p.requeued, p.status);
   }
 
   /** Takes an ERROR. */

@@ -3,8 +3,9 @@
 
 import { builtinModule } from './builtin.js';
 import type { Lanes } from './lanes.js';
+import type { ListenerCall } from './outbox.js';
 import { Turns } from './turns.js';
-import type { ListenerCall, Turn } from './waitbudget.js';
+import type { Turn } from './waitbudget.js';
 
 /** So many letters can wait for their turn without endangering an answer behind them. */
 const shortQueue = 32;

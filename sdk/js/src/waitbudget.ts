@@ -2,7 +2,7 @@
 // senders wait meanwhile (spec native.md, "Flow control").
 
 import { SottoError } from './errors.js';
-import { untilAborted } from './outbox.js';
+import { type ListenerCall, untilAborted } from './outbox.js';
 
 // All times are in ms.
 const maxWaitForOne = 2000;
@@ -15,12 +15,6 @@ const maxDebtors = 1024;
 // Reading makes up for waiting, so a recipient that reads at least this fast never runs out of time.
 const readLettersPerSecond = 200;
 const readBytesPerSecond = 4 << 20;
-
-/** One call of the message listeners. */
-export interface ListenerCall {
-  from: string; // the sender of its letter
-  endedAt?: number;
-}
 
 /** What a send knows about the listeners when its turn has come. */
 export interface Turn {

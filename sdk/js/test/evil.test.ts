@@ -200,7 +200,7 @@ test('a letter that cannot be looked at now is left with the relay', async () =>
       return prefix.startsWith('card/') ? Promise.reject(new Error('disk failure')) : super.list(prefix);
     }
   }
-  const { relay, client } = await start({}, { storage: new Failing() });
+  const { relay, client } = await start({}, { storage: new Failing(), retryTimeout: 100 });
   const from = await Identity.generate();
   const errors: string[] = [];
   client.on('error', (e) => errors.push(e.message));

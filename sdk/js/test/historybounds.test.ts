@@ -43,6 +43,7 @@ async function scripted(p: Person, features: string[], answer: Answer): Promise<
     send: async (f: Frame, onReply?: (reply: LogReply) => void) => onReply?.(await call(f)),
   } as unknown as LogLink;
   const logPort = {
+    patience: port.patience, work: port.work,
     identity: port.identity, storage: port.storage, isOffline: () => false, onError: () => undefined,
     host: async () => undefined, ending: () => link.signal, view: async () => roster, retry: (f: (link: LogLink) => unknown) => f(link),
   };

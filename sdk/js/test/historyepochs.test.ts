@@ -122,7 +122,7 @@ test('against a scripted relay', async (t) => {
     } as unknown as LogLink;
     const source = {
       id, foundEmpty: false, view: async () => ({ ...real, epoch: s.epoch }),
-      port: { identity: port.identity, stopped: () => undefined, retry: (f: (link: LogLink) => unknown) => f(link) },
+      port: { ...port, stopped: () => undefined, retry: (f: (link: LogLink) => unknown) => f(link) },
     } as unknown as Source;
     const answer = async (error?: SottoError) => {
       await until(() => s.replies.length > 0);

@@ -33,7 +33,8 @@ test('the share grows only while receipts are prompt', async () => {
   for (const [took, want] of [[50, 3], [5000, 1]] as const) {
     const share = new LetterShare();
     const letter = (): Pending => ({
-      frame: newFrame(Type.data, { payload: new Uint8Array(100_000) }), made: 0, status: 'queued', reported: false, watchers: new Set(),
+      frame: newFrame(Type.data, { payload: new Uint8Array(100_000) }), made: 0, place: 0, status: 'queued',
+      reported: false, watchers: new Set(),
     });
     for (let i = 0; i < 3; i++) {
       const p = letter();

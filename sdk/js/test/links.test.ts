@@ -205,7 +205,7 @@ test('a member that keeps asking causes only a few rosters', async () => {
 });
 
 test('failed attempts to add a key do not use up its link', async (t) => {
-  const [ann, bob] = [await person(), await person()];
+  const [ann, bob] = [await person({ retryTimeout: 0 }), await person()];
   const group = await ann.client.createGroup();
   const link = await ann.links.create(group);
   const { groupKeys } = ann.client;

@@ -3,6 +3,7 @@
 import { type Bytes, equal, hex } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type SottoError } from '../errors.js';
+import { callerGrace } from './callwire.js';
 import type { Connection } from './connection.js';
 import { answerQuery, ListenerHandshake } from './handshake.js';
 import { Opener, Sealer } from './keys.js';
@@ -64,7 +65,7 @@ export class Acceptor {
       return;
     }
     const handshake = await ListenerHandshake.start(this.link.port.identity, f, service.name, this.endpoint.name);
-    if (handshake === undefined || this.closed) return;
+    if (handshake === undefined || this.closed || this.link.port.work.handlers.closed.aborted) return;
     const peer = hex(f.sender);
     if (!this.quota.fitsPeer(peer)) return this.reject(handshake, RejectReason.busy);
     const entry = { peer, service, handshake, timer: startTimer(() => this.drop(name), this.settings.timeout) };
@@ -73,6 +74,12 @@ export class Acceptor {
     if (this.unfinished.size > this.settings.maxChannels) this.drop(this.unfinished.keys().next().value!);
     // The application may take its time, so other frames are read meanwhile.
     this.answer(name, entry).catch((err: unknown) => this.link.port.onError(asError(err)));
+  }
+
+  /** Delays a shutdown if a handshake is unfinished, since a dialer sends its first request as soon as it has ACCEPT. */
+  expectCallers(): void {
+    if (this.unfinished.size === 0) return;
+    void this.link.port.work.callers.run(() => new Promise<void>((resolve) => startTimer(resolve, callerGrace)));
   }
 
   reconnected(): void {

@@ -1,10 +1,15 @@
 // The handling side of calls (docs/spec/channel.md, "Calls").
 
+import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
+import { sleep } from '../pacer.js';
+import type { Gate } from '../work.js';
 import { timedOut } from './caller.js';
-import { CallKind, type CallMessage, decodeCall, encodeCallHead, maxCallBody, maxErrorText } from './callwire.js';
+import {
+  allCalls, callerGrace, CallKind, type CallMessage, decodeCall, encodeCallHead, maxCallBody, maxErrorText,
+} from './callwire.js';
 import { checkedBytes } from './channel.js';
 import type { Connection } from './connection.js';
 import { Quota } from './limits.js';
@@ -22,6 +27,9 @@ export interface CallContext {
 /** Answers a call. The message of an error that it throws is sent to the caller. */
 export type Handler = (body: Bytes, context: CallContext) => Uint8Array | string | void | Promise<Uint8Array | string | void>;
 
+/** The running calls of a channel, by id. */
+type Running = Map<number, { stop: AbortController; done: Promise<void> }>;
+
 const none = new Uint8Array(0);
 
 /** Runs one handler for the calls on any number of channels. */
@@ -29,11 +37,33 @@ export class Callee {
   private readonly calls = new Quota(4096, 256);
   private readonly bytes = new Quota(128 << 20, 32 << 20);
 
-  constructor(private readonly handler: Handler) {}
+  constructor(private readonly handler: Handler, private readonly handlers: Gate) {}
 
   /** Answers the calls on a channel until it ends. It never rejects. */
   async serve(connection: Connection): Promise<void> {
-    const running = new Map<number, { stop: AbortController; done: Promise<void> }>();
+    const running: Running = new Map();
+    const ended = new AbortController();
+    const { closed } = this.handlers;
+    const goAway = (): void => void this.goAway(connection, running, ended.signal);
+    const unwatch = onAbort(closed, goAway);
+    if (closed.aborted) goAway();
+    await this.readCalls(connection, running);
+    unwatch();
+    ended.abort();
+  }
+
+  /** Tells the caller of a shutdown. A current one then closes the channel by itself (spec channel.md, "Shutting down"). */
+  private async goAway(connection: Connection, running: Running, ended: AbortSignal): Promise<void> {
+    const owesAnswers = running.size > 0 || connection.buffered > 0;
+    connection.send(encodeCallHead(CallKind.refusal, allCalls)).catch(() => undefined); // the channel may be ending
+    if (owesAnswers) {
+      await Promise.all([...running.values()].map(({ done }) => done));
+      await connection.delivered();
+    }
+    await sleep(callerGrace, ended).then(() => connection.abort(AbortReason.application), () => undefined);
+  }
+
+  private async readCalls(connection: Connection, running: Running): Promise<void> {
     connection.onChange = () => {
       if (connection.error !== undefined) for (const { stop } of running.values()) stop.abort(connection.error);
     };
@@ -48,7 +78,8 @@ export class Callee {
         }
         if (m?.kind !== CallKind.request || m.id <= lastID) return connection.abort(AbortReason.violation);
         lastID = m.id;
-        if (this.calls.fits(connection.peer) && this.bytes.fits(connection.peer, m.body.length)) {
+        const fits = this.calls.fits(connection.peer) && this.bytes.fits(connection.peer, m.body.length);
+        if (fits && !this.handlers.closed.aborted) {
           const stop = new AbortController();
           running.set(m.id, { stop, done: this.run(connection, m, stop).then(() => void running.delete(m.id)) });
         } else await connection.send(encodeCallHead(CallKind.refusal, m.id));
@@ -67,7 +98,7 @@ export class Callee {
     this.calls.add(peer, 1);
     this.bytes.add(peer, size);
     const timer = timeLeft === 0 ? undefined : startTimer(() => stop.abort(timedOut()), timeLeft);
-    const [kind, answer] = await this.answer(body, { peer, signal: stop.signal });
+    const [kind, answer] = await this.handlers.run(() => this.answer(body, { peer, signal: stop.signal }));
     // This fails only if nobody waits for the answer any more.
     await connection.send(answer, stop.signal, encodeCallHead(kind, id)).catch(() => undefined);
     clearTimeout(timer);

@@ -4,7 +4,7 @@ import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
 import { CallError } from './callerror.js';
-import { CallKind, type CallMessage, decodeCall, encodeCallHead } from './callwire.js';
+import { allCalls, CallKind, type CallMessage, decodeCall, encodeCallHead } from './callwire.js';
 import type { Connection } from './connection.js';
 import { startTimer, type Timer } from './waiting.js';
 import { AbortReason } from './wire.js';
@@ -20,6 +20,13 @@ interface Call {
   settle(result: Bytes | CallError): void;
 }
 
+/** The listener has refused a call because it is shutting down. Another replica may take it. */
+export class GoingAway extends CallError {
+  constructor() {
+    super('not-delivered', new SottoError('not-here', 'the listener is shutting down; call again'));
+  }
+}
+
 /** Makes the calls to one service of one peer. It dials as needed, and reuses the channel. */
 export class Caller {
   private readonly waiting = new Set<Call>(); // for a channel, or for room on it
@@ -29,6 +36,7 @@ export class Caller {
   /** `onIdle` is called when the caller has neither a channel for new calls nor calls that wait for one. */
   constructor(private readonly dial: (signal: AbortSignal) => Promise<Connection>, private readonly onIdle: () => void) {}
 
+  /** The body must not change until the call has ended. */
   call(body: Uint8Array, timeout: number, signal: AbortSignal | undefined): Promise<Bytes> {
     return new Promise((resolve, reject) => {
       const call: Call = {
@@ -51,7 +59,6 @@ export class Caller {
       const stop = onAbort(signal, () => giveUp(signal!.reason));
       this.waiting.add(call);
       this.advance();
-      if (call.cancel === undefined) call.body = new Uint8Array(body); // the application may reuse its buffer
     });
   }
 
@@ -97,6 +104,7 @@ class Line {
   private readonly open = new Map<number, Call>();
   private lastID = 0;
   private retired = false;
+  private isGoingAway = false;
   private idleTimer: Timer | undefined;
 
   constructor(private readonly connection: Connection, private readonly onChange: () => void) {
@@ -159,9 +167,13 @@ class Line {
           this.connection.abort(AbortReason.violation, reason);
           break;
         }
+        if (m.kind === CallKind.refusal && m.id === allCalls) {
+          this.isGoingAway = true;
+          this.end();
+        }
         const call = this.open.get(m.id);
         if (call === undefined) continue;
-        call.settle(resultOf(m));
+        call.settle(m.kind === CallKind.refusal && this.isGoingAway ? new GoingAway() : resultOf(m));
         this.finish(m.id);
       }
     } catch (err) {

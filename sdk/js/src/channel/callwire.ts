@@ -5,6 +5,12 @@ import { getU64, maxMessage, setU64 } from './wire.js';
 
 export const CallKind = { request: 1, response: 2, error: 3, refusal: 4, cancellation: 5 } as const;
 
+/** The id of a refusal that stands for all later requests, because the listener is shutting down. */
+export const allCalls = 0;
+
+/** For so many ms a listener that shuts down waits for requests that may be on their way, so that it can refuse them. */
+export const callerGrace = 2000;
+
 const headSize = 9;
 const requestHeadSize = headSize + 4;
 

@@ -8,7 +8,7 @@ import { asError, malformed, SottoError } from '../errors.js';
 import { readKey } from '../input.js';
 import { Acceptor } from './acceptor.js';
 import { CallError } from './callerror.js';
-import { Caller, givenUp } from './caller.js';
+import { Caller, givenUp, GoingAway } from './caller.js';
 import { maxCallBody } from './callwire.js';
 import { Channel, checkedBytes } from './channel.js';
 import type { Connection } from './connection.js';
@@ -101,6 +101,7 @@ export class Channels {
     checkSignal(signal);
     signal?.throwIfAborted();
     if (this.#error !== undefined) throw this.#error;
+    const { work } = this.#link.port;
     const backlog = new Backlog(name, allow, this.#settings.maxChannels);
     const { stopped } = backlog;
     const receiver: Receiver = { receive: (f) => this.#acceptor.open(f, backlog), unbound: (err) => backlog.stop(err) };
@@ -111,12 +112,18 @@ export class Channels {
       const endpoint = await serviceEndpoint(this.#link.port.identity.public, name);
       await this.#acceptor.endpoint.ready(stopped.signal);
       onAbort(stopped.signal, () => this.#link.unbind(endpoint, receiver));
+      work.handlers.closed.throwIfAborted();
+      const unwatch = onAbort(work.handlers.closed, () => {
+        this.#link.unbind(endpoint, receiver); // so that dialers find another replica
+        this.#acceptor.expectCallers();
+      });
+      onAbort(stopped.signal, unwatch);
       await this.#link.bind(endpoint, receiver, stopped.signal);
       stopped.signal.throwIfAborted();
       backlog.started = performance.now();
       const probing = setInterval(() => this.#link.port.login?.session.probe(), probeInterval);
       onAbort(stopped.signal, () => clearInterval(probing));
-      return new Listener(backlog);
+      return new Listener(backlog, work);
     } catch (err) {
       backlog.stop(asError(err));
       throw err;
@@ -127,7 +134,8 @@ export class Channels {
 
   /**
    * Calls the handler that serves a service of a key, and resolves to its response. Calls run
-   * concurrently over one channel, which is dialed as needed. A request is never sent twice.
+   * concurrently over one channel, which is dialed as needed. A handler never runs twice for one call. If the peer refuses it
+   * because it is shutting down, it is dialed once more, to reach another replica.
    *
    * Except for invalid arguments, it rejects with a CallError, whose `outcome` says whether the
    * handler may have run.
@@ -140,8 +148,15 @@ export class Channels {
     if (bytes.length > maxCallBody) {
       throw new CallError('not-delivered', new SottoError('too-large', `the request exceeds ${maxCallBody} bytes; use a channel`));
     }
-    if (options.signal?.aborted) throw givenUp('not-delivered', options.signal.reason);
-    return this.#callerOf(peer + service, peer, name).call(bytes, options.timeout ?? Infinity, options.signal);
+    const { sends } = this.#link.port.work;
+    if (sends.closed.aborted) throw new CallError('not-delivered', asError(sends.closed.reason));
+    const request = typeof body === 'string' ? bytes : new Uint8Array(bytes); // the application may reuse its buffer
+    const deadline = performance.now() + (options.timeout ?? Infinity);
+    const attempt = (): Promise<Bytes> => {
+      if (options.signal?.aborted) throw givenUp('not-delivered', options.signal.reason);
+      return this.#callerOf(peer + service, peer, name).call(request, Math.max(0, deadline - performance.now()), options.signal);
+    };
+    return sends.run(() => attempt().catch((err: unknown) => (err instanceof GoingAway ? attempt() : Promise.reject(err))));
   }
 
   /** Closes all listeners and aborts all channels. The client stays connected. Closing the client does the same. */

@@ -144,6 +144,11 @@ export class Connection implements Source {
     }
   }
 
+  /** Waits until the peer has all messages, is reported to be gone, or the channel ends. */
+  async delivered(): Promise<void> {
+    while (this.buffered > 0 && !this.bounced && this.error === undefined) await this.changed.wait();
+  }
+
   async close(): Promise<void> {
     this.writeClosed = this.readClosed = true;
     this.records.close(performance.now());

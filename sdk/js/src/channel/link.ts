@@ -113,7 +113,8 @@ export class Link implements PortUser {
     const limit = Math.min(maxPayload, limitOf(login.capabilities, 'message_bytes'));
     const error = unsuitable(login, limit);
     await Promise.all([...this.receivers].map(async ([name, receiver]) => {
-      const failure = error ?? (await this.request(name, login).then(() => undefined, asError));
+      const bind = () => this.port.requests.patience.repeat(() => this.request(name, login), login.signal);
+      const failure = error ?? (await bind().then(() => undefined, asError));
       if (failure !== undefined && !login.signal.aborted) receiver.unbound(failure);
     }));
     if (login.signal.aborted) return;

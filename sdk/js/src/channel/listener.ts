@@ -3,6 +3,7 @@ import { aFunction, check, checkSignal } from '../check.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import { readKey } from '../input.js';
+import type { Work } from '../work.js';
 import type { Service } from './acceptor.js';
 import { Callee, type Handler } from './callee.js';
 import { Channel } from './channel.js';
@@ -67,9 +68,11 @@ export class Backlog implements Service {
  */
 export class Listener implements AsyncIterable<Channel> {
   readonly #backlog: Backlog;
+  readonly #work: Work;
 
   /** @internal */
-  constructor(backlog: Backlog) {
+  constructor(backlog: Backlog, work: Work) {
+    this.#work = work;
     this.#backlog = backlog;
   }
 
@@ -86,16 +89,17 @@ export class Listener implements AsyncIterable<Channel> {
 
   /**
    * Answers the calls on all channels, concurrently, until the listener is closed. Those channels
-   * are then aborted, and it resolves. Each request runs the handler at most once.
+   * are then aborted, and it resolves. Each request runs the handler at most once. To let the running calls finish,
+   * use `Client.shutdown` instead.
    */
   async serve(handler: Handler): Promise<void> {
     check('the handler', handler, aFunction);
-    const callee = new Callee(handler);
+    const callee = new Callee(handler, this.#work.handlers);
     const served = new Set<Connection>();
     try {
       for await (const connection of this.#connections()) {
         served.add(connection);
-        void callee.serve(connection).then(() => served.delete(connection));
+        void this.#work.callers.run(() => callee.serve(connection)).then(() => served.delete(connection));
       }
     } finally {
       for (const connection of served) connection.abort(AbortReason.application);

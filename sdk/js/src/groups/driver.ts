@@ -59,6 +59,8 @@ export interface Surroundings {
   onDeparture(group: GroupName, departed: Departed, state: State): Promise<void>;
   /** The group is unknown and waits for nothing, so the driver can be dropped. */
   onIdle(address: Bytes): void;
+  /** A group that the client has not joined could not be fetched or stored. No machine will try that again. */
+  onMissed(err: SottoError): void;
   onError(err: SottoError): void;
 }
 
@@ -269,6 +271,7 @@ export class Driver {
         this.pending.get(effect.token)?.(effect);
         return void this.pending.delete(effect.token);
       case 'report':
+        if (!isJoined(this.stored?.state)) this.around.onMissed(effect.err);
         return onError(effect.err);
     }
   }
@@ -322,6 +325,7 @@ export class Driver {
   private restart(err: SottoError): void {
     if (this.closed) return;
     if (this.pending.size === 0) this.around.onError(err);
+    if (!isJoined(this.stored?.state)) this.around.onMissed(err);
     this.failPending(err);
     this.decision = undefined;
     this.machine = new Machine(this.around.self);

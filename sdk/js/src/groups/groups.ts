@@ -11,6 +11,7 @@ import type { Delivery } from '../inbox.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { sleep } from '../pacer.js';
+import type { Patience } from '../patience.js';
 import type { Answer } from '../requests.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
@@ -25,6 +26,7 @@ import { LastingCards, type LastingCardsOptions } from './lasting.js';
 import { recordLeaving } from './leaving.js';
 import { decodeLetter, departureKind, encodeLetter, linkContent } from './letters.js';
 import { byRank, decodeGroupList, type Row } from './list.js';
+import { Lister } from './lister.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
 import { reasonOf } from './machine/errors.js';
@@ -50,6 +52,7 @@ export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
   Omit<RostersOptions, 'latestTime' | 'cards' | 'needsFrame'> {
   prefix: string; // of names in the storage
   records: RecordTable;
+  patience: Patience;
   /** Other devices of the identity are likely to be online. */
   isShared: boolean;
   accept: AcceptGroup | undefined;
@@ -101,6 +104,7 @@ export class Groups {
   /** The keys that have caused an event since a group's epoch or login changed, because they or this client missed a key. */
   private readonly prompted = new WeakMap<Group, { period: string; keys: Set<Key> }>();
   private channel: BroadcastChannel | undefined; // names the groups that another tab has changed
+  private lister: Lister | undefined; // of the latest session that lists groups
   private closed: SottoError | undefined;
 
   constructor(readonly options: GroupsOptions) {
@@ -141,6 +145,7 @@ export class Groups {
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
       onDeparture: (...args) => this.announceDeparture(...args),
       onIdle: (address) => this.drivers.delete(hex(address)),
+      onMissed: (err) => this.lister?.repeatAfter(err),
       onError: (err) => this.report(err),
     };
   }
@@ -191,7 +196,8 @@ export class Groups {
   /** Gives the relay the client's lasting card, and waits briefly for the answer. It never rejects. */
   async publishCard(relay: Key | undefined, signal: AbortSignal): Promise<void> {
     const answered = new AbortController();
-    void this.cards.publish(signal).then((isNew) => isNew && this.resealer.askAll(relay))
+    void this.options.patience.repeat(() => this.cards.publish(signal), signal)
+      .then((isNew) => isNew && this.resealer.askAll(relay))
       .catch((err: unknown) => this.report(err)).finally(() => answered.abort());
     await sleep(cardPatience, answered.signal).catch(() => undefined);
   }
@@ -208,7 +214,8 @@ export class Groups {
     this.tick();
     if (!lists) return;
     this.catchUp.expectList();
-    void this.list(link).catch((err: unknown) => link.signal.aborted || this.options.onError(asError(err))).then(() => {
+    this.lister = new Lister(() => this.list(link), link.signal, this.options);
+    void this.lister.run().then(() => {
       if (link.signal.aborted) return;
       this.catchUp.listed([]); // in case the list has failed
       this.login.listing = false;
@@ -250,7 +257,10 @@ export class Groups {
   /** Takes the event `roster_changed`, and throws if it is invalid. The publications that follow it are held back. */
   notice(notice: Answer): void {
     const { address, event } = decodeRosterNotice(notice);
-    if (address === undefined) return this.drivers.forEach((driver) => driver.notice(event));
+    if (address === undefined) {
+      this.lister?.repeat(); // the relay may have left a group out of its list
+      return this.drivers.forEach((driver) => driver.notice(event));
+    }
     this.drivers.get(hex(address))?.notice(event);
     if (!event.removed) this.noticeAdmission(address).catch((err: unknown) => this.report(err));
   }

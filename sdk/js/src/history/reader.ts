@@ -49,9 +49,15 @@ export class Reader {
       this.sequence.loseAnchor();
       return [];
     };
+    const { port } = this.source;
+    const attempt = () => port.retry(nextPage, this.signal).catch((err: unknown) => {
+      follower?.stop(); // it may have dropped a reply, so the next attempt reads from the cursor
+      follower = undefined;
+      throw err;
+    });
     try {
       for (;;) {
-        for (const entry of await this.source.port.retry(nextPage, this.signal)) {
+        for (const entry of await port.patience.repeat(attempt, this.signal)) {
           this.signal?.throwIfAborted();
           entry.expired = this.expired;
           this.expired = false;

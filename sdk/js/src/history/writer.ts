@@ -2,7 +2,9 @@ import { base64url, type Bytes, equal, hex, random } from '../bytes.js';
 import { asError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
+import { type Backoff, mayPass } from '../patience.js';
 import { Flag, type Frame, maxPayload } from '../wire/frame.js';
+import type { Queue, Queued } from '../work.js';
 import { checkCanDelete, sealDeletion } from './deletion.js';
 import { markCurrent, type Outdated, outdatedBy, sealingView } from './epoch.js';
 import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead, startsRun } from './frames.js';
@@ -23,6 +25,7 @@ export interface AppendOptions {
 
 interface Pending {
   body: Bytes;
+  item: Queued;
   quiet?: boolean;
   stored: Promise<void>;
   resolve(): void;
@@ -35,14 +38,16 @@ interface Pending {
   saved?: Promise<void>; // the latest write to it
   sealed?: boolean; // it may have been sent, and can no longer be withdrawn
   rejection?: unknown; // why it cannot be sent as it was
+  overtaken?: boolean; // the relay has stored a later one
   link?: LogLink; // on which it was last sent
-  outdated?: Outdated; // the refusal on that link, if it is to be sealed again
+  refusal?: SottoError; // on that link, if it is to be sent again
+  outdated?: Outdated; // set if that refusal was for its epoch
 }
 
-function newPending(body: Bytes): Pending {
-  const p = { body } as Pending;
+function newPending(body: Bytes, queue: Queue): Pending {
+  const p = { body, item: queue.add() } as Pending;
   p.stored = new Promise((resolve, reject) => Object.assign(p, { resolve, reject }));
-  p.stored.catch(() => undefined); // the caller of `post` need not wait for it
+  p.stored.then(() => queue.end(p.item), (err: unknown) => queue.end(p.item, asError(err))); // the caller of `post` need not wait
   return p;
 }
 
@@ -71,6 +76,7 @@ export class Writer {
   // All entries that are on their way have the same epoch, so the relay stores none after one that it finds outdated.
   private epoch = 0;
   private held: LogLink | undefined; // on which nothing is sent until all of those have been answered
+  private backoff: Backoff | undefined; // since a failure that may pass; until an entry is stored, only the first is tried
 
   /** Unless `stores` is true, new entries are kept only in memory. */
   constructor(readonly source: Source, private readonly stores: boolean) {
@@ -92,7 +98,11 @@ export class Writer {
     const logs = resumed.get(port) ?? new Map<string, LastEntry>();
     const isFirst = !logs.has(this.prefix);
     if (isFirst) resumed.set(port, logs.set(this.prefix, new LastEntry(port, this.source.id)));
-    const left = isFirst ? await port.storage.list(this.prefix) : []; // first, since the last entry is saved before its record goes
+    // This comes first, since the last entry is saved before its record goes.
+    const left = !isFirst ? [] : await port.storage.list(this.prefix).catch((err: unknown) => {
+      logs.delete(this.prefix); // the next call takes them over
+      throw err;
+    });
     if (this.stores) await (this.shared = logs.get(this.prefix)!).load();
     const report = async (p: Pending, err: unknown): Promise<void> => {
       const { code, message } = asError(err);
@@ -100,7 +110,8 @@ export class Writer {
     };
     for (const [name, record] of left) {
       const { body, deletion, quiet } = record as Pick<Pending, 'body' | 'deletion' | 'quiet'>;
-      const p = Object.assign(newPending(body), { name, deletion, quiet, inherited: true });
+      const p = Object.assign(newPending(body, port.work.queue), { name, deletion, quiet, inherited: true });
+      Object.assign(p.item, { stored: true, unattended: true });
       this.inherited = p.stored.catch((err: unknown) => report(p, err));
       this.push(p);
     }
@@ -128,6 +139,7 @@ export class Writer {
       this.withdraw(p);
       throw err;
     }
+    p.item.unattended = true;
     await p.saved;
     return { id: await p.id!, stored: p.stored };
   }
@@ -158,8 +170,11 @@ export class Writer {
     signal?.throwIfAborted();
     const stopped = this.source.port.stopped();
     if (stopped !== undefined) throw stopped;
-    const p = newPending(encodeItems(items));
-    if (p.body.length > maxPayload) throw new SottoError('too-large', 'the items of an entry must have less than 4 MiB together');
+    const { sends, queue } = this.source.port.work;
+    sends.closed.throwIfAborted();
+    const body = encodeItems(items);
+    if (body.length > maxPayload) throw new SottoError('too-large', 'the items of an entry must have less than 4 MiB together');
+    const p = newPending(body, queue);
     p.quiet = quiet;
     this.waiting.add(p);
     return p;
@@ -167,7 +182,8 @@ export class Writer {
 
   /** Removes only the items of an entry that has a number, because readers would take a missing number for a gap. */
   private withdraw(p: Pending): void {
-    if (this.waiting.delete(p) || !this.queue.has(p) || p.sealed) return;
+    if (this.waiting.delete(p)) return this.source.port.work.queue.end(p.item);
+    if (!this.queue.has(p) || p.sealed) return;
     this.bytes -= p.body.length - entryHeadSize;
     [p.body, p.deletion] = [p.body.slice(0, entryHeadSize), undefined];
     this.save(p);
@@ -204,7 +220,10 @@ export class Writer {
     const { storage, onError } = this.source.port;
     if (name === undefined) return;
     const record = deletion ? { version: 2, body, deletion } : quiet ? { version: 3, body, quiet: true } : { version: 1, body };
-    const write = (): Promise<void> => (keep ? storage.set(name, record) : storage.delete(name));
+    const write = async (): Promise<void> => {
+      await (keep ? storage.set(name, record) : storage.delete(name));
+      p.item.stored = keep;
+    };
     p.saved = (p.saved?.then(write) ?? write()).catch((err: unknown) => onError(asError(err)));
   }
 
@@ -220,26 +239,43 @@ export class Writer {
       this.bytes = 0;
     }
     this.running = false;
+    this.backoff = undefined;
   }
 
   private async sendOn(link: LogLink): Promise<void> {
     while (this.queue.size > 0) {
       checkConnected(link);
       const isHeld = this.held === link;
-      const isWaiting = isHeld && [...this.queue].some((q) => q.link === link && q.outdated === undefined);
+      const isWaiting = isHeld && [...this.queue].some((q) => q.link === link && q.refusal === undefined);
       const refused = isHeld && !isWaiting ? this.release() : undefined;
       const p = isWaiting ? undefined : [...this.queue].find((q) => q.link !== link);
       if (p === undefined) await this.wakeup.wait(link.signal);
+      else if (this.backoff?.isOver === false) await this.probe(link, p, refused);
       else await this.transmit(link, p, refused);
     }
   }
 
-  /** Lets the outdated entries be sent again, and returns the last of their refusals. */
+  /** Sends an entry after a pause, and holds the others until the relay has answered. */
+  private async probe(link: LogLink, p: Pending, refused?: Outdated): Promise<void> {
+    await this.backoff!.pause(link.signal);
+    checkConnected(link);
+    await this.transmit(link, p, refused);
+    this.held = link;
+  }
+
+  /** Notes a failure, and reports whether it is worth another attempt. */
+  private tolerates(err: unknown): boolean {
+    if (!mayPass(err)) return false;
+    this.backoff ??= this.source.port.patience.backoff();
+    return !this.backoff.isOver;
+  }
+
+  /** Lets the refused entries be sent again, and returns the last refusal of an epoch. */
   private release(): Outdated | undefined {
     let last: Outdated | undefined;
     for (const p of this.queue) {
       if (p.link !== this.held) continue;
-      last = p.outdated;
+      last = p.outdated ?? last;
       p.link = undefined;
     }
     this.held = undefined;
@@ -251,6 +287,7 @@ export class Writer {
     const { seen } = this;
     this.seen = undefined;
     p.outdated = undefined;
+    p.refusal = undefined;
     try {
       await p.saved;
       const roster = await sealingView(this.source, link, seen, refused);
@@ -262,6 +299,7 @@ export class Writer {
       }
       this.epoch = roster.epoch;
       const frame = await this.seal(link, roster, p);
+      if (this.held === link) return; // an earlier entry has been refused meanwhile
       await link.send(markCurrent(link, frame), (reply) => this.answer(link, p, reply));
       p.link = link;
     } catch (err) {
@@ -269,10 +307,17 @@ export class Writer {
       const { code } = asError(err);
       if (code === 'disconnected' || code === 'closed') throw err;
       if (code === 'too-large' || (code === 'unsupported-version' && p.deletion)) return this.reject(p, err);
-      for (const q of Array.from(this.queue)) { // the later ones would follow a gap
-        if (q.inherited && code !== 'not-in-room') delete q.name; // it stays in the storage, since the cause may pass
-        this.settle(q, err);
-      }
+      if (!this.tolerates(err)) return this.failAll(err);
+      this.seen ??= seen;
+      this.held = link;
+    }
+  }
+
+  /** Fails all queued entries, since those after a failed one would follow a gap. */
+  private failAll(err: unknown): void {
+    for (const q of Array.from(this.queue)) {
+      if (q.inherited && asError(err).code !== 'not-in-room') delete q.name; // it stays in the storage, since the cause may pass
+      this.settle(q, err);
     }
   }
 
@@ -281,16 +326,19 @@ export class Writer {
     if (!this.queue.has(p)) return;
     this.seen = reply.roster;
     p.outdated = outdatedBy(link, reply, this.epoch);
-    if (p.outdated !== undefined) {
+    if (!mayPass(reply.error)) this.backoff = undefined;
+    if (p.outdated !== undefined || (!p.overtaken && this.tolerates(reply.error))) {
+      p.refusal = reply.error;
       this.held = link;
       this.wakeup.notify();
       return;
     }
-    if (reply.error === undefined && this.held === link) {
-      // No honest relay stores an entry after an outdated one. Readers would now drop that as a repeat.
+    if (reply.error === undefined) {
+      // Readers would now drop an earlier entry as a repeat.
       for (const earlier of this.queue) {
         if (earlier === p) break;
-        if (earlier.outdated !== undefined) this.settle(earlier, earlier.outdated.reply.error);
+        earlier.overtaken = true;
+        if (earlier.refusal !== undefined) this.settle(earlier, earlier.refusal);
       }
     }
     this.settle(p, reply.error);

@@ -151,12 +151,12 @@ export class Book {
   /** Calls `outlast` for the links that this device knows, and then in the background for those of all devices. */
   async takeOwnDeparture(group: string, from: number, to: number): Promise<void> {
     await this.outlast(group, from, to);
-    this.inBackground(this.lookUp().then(() => this.outlast(group, from, to)).then(() => this.share()));
+    this.inBackground(() => this.lookUp().then(() => this.outlast(group, from, to)).then(() => this.share()));
   }
 
-  /** Reports the failure of work that nobody waits for, unless the client has stopped. */
-  inBackground(work: Promise<void>): void {
-    work.catch((err: unknown) => {
+  /** Runs work that nobody waits for, repeatedly if need be. It reports a failure, unless the client has stopped. */
+  inBackground(work: () => Promise<void>): void {
+    this.client.logPort.patience.repeat(work).catch((err: unknown) => {
       if (this.client.logPort.stopped() === undefined) this.client.groupKeys.report(err);
     });
   }

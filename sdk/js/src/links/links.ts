@@ -104,14 +104,18 @@ export class Links extends Emitter<LinkEvents> {
     this.passes = new Passes(client, this.book);
     this.desk = new Desk(client, this.book, this.passes, (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r));
     this.joiner = new Joiner(client, { change, joined: (group) => this.emit('joined', group), refused: (join) => this.emit('refused', join) });
-    const review = (): Promise<void> => this.joiner.review().catch((err: unknown) => client.groupKeys.report(err));
+    const { patience } = client.logPort;
+    const report = (err: unknown): void => client.groupKeys.report(err);
+    // The login waits for the first review, but not for its repeats.
+    const reviewAgain = (): void => void patience.repeat(() => this.joiner.review()).catch(report);
+    const review = (): Promise<void> => this.joiner.review().catch(reviewAgain);
     channel?.addEventListener('message', () => void review().then(() => this.emit('change', undefined)));
-    this.on('error', (err) => client.groupKeys.report(err));
+    this.on('error', report);
     client.on('connected', review);
-    const share = (): void => this.book.inBackground(this.book.share().then(() => this.passes.sync()));
+    const share = (): void => this.book.inBackground(() => this.book.share().then(() => this.passes.sync()));
     client.on('connected', share);
     if (client.connected) share();
-    this.on('change', () => this.book.inBackground(this.passes.sync()));
+    this.on('change', () => this.book.inBackground(() => this.passes.sync()));
     client.on('group', review);
     for (const event of ['groupMembers', 'groupRemoved'] as const) client.on(event, () => this.emit('change', undefined));
     client.on('disconnected', ({ error, retryIn }) => {
@@ -247,7 +251,7 @@ export class Links extends Emitter<LinkEvents> {
     return this.book.currentOffers(group.name);
   }
 
-  /** Handles letters in order. One that fails stays at the relay for the next login. */
+  /** Handles letters in order. One that keeps failing stays at the relay for the next login. */
   private async receive({ frame, settle }: Delivery, data: Bytes): Promise<void> {
     const from = hex(frame.sender);
     let letter: LinkLetter;
@@ -258,7 +262,7 @@ export class Links extends Emitter<LinkEvents> {
       return settle('discard');
     }
     try {
-      await this.handle(from, letter, frame.time!);
+      await this.client.logPort.patience.repeatLetter(() => this.handle(from, letter, frame.time!));
     } catch (err) {
       if (!(err instanceof LacksGroup)) this.client.groupKeys.report(err);
       await settle('skip');

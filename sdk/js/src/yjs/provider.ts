@@ -201,12 +201,15 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.#stopGuarding?.();
     this.#stopGuarding = undefined;
     if (unsaved) {
-      const { beforeClose } = this.client.logPort;
+      const { beforeClose, work } = this.client.logPort;
+      const flush = async (): Promise<void> => (this.#observing ? this.flush() : this.#session?.flush());
+      work.documents.add(flush);
       const stopListening = onEvents(['pagehide'], () => void this.#journal.flush());
       beforeClose.add(this.#beforeClose);
       this.#stopGuarding = () => {
         stopListening();
         beforeClose.delete(this.#beforeClose);
+        work.documents.delete(flush);
       };
     }
     this.emit('unsaved', unsaved);

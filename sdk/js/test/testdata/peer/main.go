@@ -1,5 +1,5 @@
-// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, links.test.ts and putfile.test.ts. Its arguments are
-// the URL of a relay and the only key that it allows, and optionally its seed in hex. It prints its own key,
+// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, links.test.ts, putfile.test.ts and shutdown.test.ts.
+// Its arguments are the URL of a relay and the only key that it allows, and optionally its seed in hex. It prints its own key,
 // and runs until its standard input ends.
 package main
 
@@ -72,6 +72,10 @@ func (p peer) handle(ctx context.Context, from crypto.PublicKey, request []byte)
 			return nil, err
 		}
 		return p.client.ReadRecord(ctx, "notes")
+	case "shutdown": // answers while it is shutting down
+		go p.client.Shutdown(context.Background())
+		time.Sleep(200 * time.Millisecond)
+		return []byte("finished"), nil
 	case "group":
 		return group(ctx, p.client, argument)
 	case "put":

@@ -1,0 +1,91 @@
+// What a client has accepted and not finished. `flush` and `shutdown` wait for it.
+
+import { SottoError } from './errors.js';
+
+/** Counts running work of one kind. */
+export class Gate {
+  running = 0;
+  private readonly closing = new AbortController();
+  private readonly waiting: (() => void)[] = [];
+
+  /** Aborted when no new work is to begin. */
+  get closed(): AbortSignal {
+    return this.closing.signal;
+  }
+
+  /** Runs f, unless the gate is closed. */
+  async enter<T>(f: () => Promise<T>): Promise<T> {
+    this.closed.throwIfAborted();
+    return this.run(f);
+  }
+
+  /** Runs f, which belongs to work that has already been accepted. */
+  async run<T>(f: () => T | Promise<T>): Promise<T> {
+    this.running++;
+    try {
+      return await f();
+    } finally {
+      this.running--;
+      if (this.running === 0) for (const wake of this.waiting.splice(0)) wake();
+    }
+  }
+
+  /** Closes the gate, and resolves when nothing runs. */
+  async drain(): Promise<void> {
+    this.closing.abort(new SottoError('closed', 'the client is shutting down'));
+    while (this.running > 0) await new Promise<void>((resolve) => this.waiting.push(resolve));
+  }
+}
+
+/** A letter, publication or log entry that the relay has not answered. */
+export interface Queued {
+  /** The next client with the same storage would send it. */
+  stored: boolean;
+  /** It is the application's, and no call is waiting that would report its failure. */
+  unattended: boolean;
+  /** The client has sent it on its own behalf, and copes with its failure. */
+  isOwn?: boolean;
+}
+
+export class Queue {
+  /** How many messages have failed unattended, or while a flush was waiting, and the latest error. */
+  failures: { count: number; latest?: SottoError } = { count: 0 };
+  readonly items = new Set<Queued>();
+  private readonly watchers = new Set<(ended: Queued) => void>();
+
+  add(): Queued {
+    const item = { stored: false, unattended: false };
+    this.items.add(item);
+    return item;
+  }
+
+  end(item: Queued | undefined, err?: SottoError): void {
+    if (item === undefined || !this.items.delete(item)) return;
+    const counts = item.unattended || (this.watchers.size > 0 && !item.isOwn);
+    if (err !== undefined && err.code !== 'aborted' && counts) this.failures = { count: this.failures.count + 1, latest: err };
+    for (const watch of this.watchers) watch(item);
+  }
+
+  /** Calls f when the present items have ended, unless the returned function is called first. */
+  afterPresent(f: () => void): () => void {
+    const left = new Set(this.items);
+    const watch = (ended: Queued): void => {
+      if (left.delete(ended) && left.size === 0) f();
+    };
+    if (left.size === 0) f();
+    this.watchers.add(watch);
+    return () => void this.watchers.delete(watch);
+  }
+}
+
+export class Work {
+  /** The application's listeners for letters and publications, and its handlers of calls. */
+  readonly handlers = new Gate();
+  /** The application's calls that send something. */
+  readonly sends = new Gate();
+  /** The channels whose callers may still wait for an answer. */
+  readonly callers = new Gate();
+  readonly queue = new Queue();
+  /** Each of these flushes a shared document that has unsaved edits. */
+  readonly documents = new Set<() => Promise<void>>();
+}
