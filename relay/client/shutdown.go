@@ -10,8 +10,9 @@ import (
 var errShutdownInHandler = errors.New("client: Shutdown would wait for the handler that has called it; call it from another goroutine")
 
 // Flush waits until the relay has answered all letters, publications and log entries that were queued before the
-// call, including letters from the Store. For a letter, that is its first receipt. While offline, Flush waits for a
-// connection. If ctx is done first, it returns ctx.Err(), and the messages stay queued.
+// call, including letters from the Store. For a letter, that is its first receipt, unless it was sent with
+// Until(Stored). Only that option or a Store makes a letter safe while its recipient is online but has not read it.
+// While offline, Flush waits for a connection. If ctx is done first, it returns ctx.Err(), and the messages stay queued.
 //
 // If messages for which no call was waiting have failed instead, since the previous Flush, the error wraps that of
 // the latest. Trace.Settled reports each letter and publication. Flush may be called in a handler.
@@ -42,19 +43,23 @@ func (c *Client) Flush(ctx context.Context) error {
 // for transfers of package files, or for channels that carry no calls. It must not be called by a handler.
 //
 // If ctx is done first, Shutdown goes on with [Client.Close]. Give it a deadline, since it waits for a connection if
-// anything is queued. It returns a [*ShutdownError] if work is left, or if a queued message has failed meanwhile.
+// anything is queued. It returns a [*ShutdownError] if work is left, or if a queued message has failed since the
+// last Flush.
 func (c *Client) Shutdown(ctx context.Context) error {
 	if inHandler(context.Background()) {
 		return errShutdownInHandler
 	}
-	before := c.work.Queue.Failures()
+	reported := c.flushedFailures.Load()
 	err := c.whileRunning(ctx, c.drain)
 	running := c.work.Handlers.Running() + c.work.Sends.Running()
+	if running == 0 && err != nil {
+		running = c.work.Callers.Running()
+	}
 	_ = c.Close()
 
 	left := c.work.Queue.Close()
 	failures := c.work.Queue.Failures()
-	failed := int(failures.Count - before.Count)
+	failed := int(failures.Count - reported)
 	if failed > 0 {
 		err = cmp.Or(err, failures.Latest)
 	}
@@ -66,7 +71,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 
 // A ShutdownError says what [Client.Shutdown] could not finish. A message without a receipt may have arrived all the same.
 type ShutdownError struct {
-	Running int   // handlers, and calls such as Send, that had not returned
+	Running int   // handlers, and calls such as Send, that had not returned; or else callers that lacked an answer
 	Stored  int   // queued messages without a receipt that the next Client with the same Store will send
 	Dropped int   // other queued messages without a receipt, and those that the relay has refused
 	Err     error // that of the context or of Client.Err, or else the latest refusal

@@ -56,6 +56,28 @@ func TestFlush(t *testing.T) {
 	})
 }
 
+func TestShutdownWaitsUntilStored(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		to := testenv.Identity(t)
+		r.client(to, nil) // it is online, and reads nothing
+		c := r.client(testenv.Identity(t), nil)
+		send(t, c, to, "keep this", NoWait(), Until(Stored))
+		require.NoError(t, c.Shutdown(t.Context()))
+		require.EqualValues(t, 1, r.server.Stats().Held)
+	})
+}
+
+func TestShutdownReportsEarlierFailures(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		c := r.client(testenv.Identity(t), nil)
+		queuePublications(t, c, "invalid/#", 2)
+		synctest.Wait()
+		var left *ShutdownError
+		require.ErrorAs(t, c.Shutdown(t.Context()), &left)
+		require.Equal(t, 2, left.Dropped)
+	})
+}
+
 func TestShutdownLetsHandlersFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var db database

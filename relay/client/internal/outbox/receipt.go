@@ -15,7 +15,9 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 			return
 		}
 		m := e.Value.(*Message)
-		o.cfg.Queue.Done(&m.item, nil)
+		if s != Handed || m.Until != Stored {
+			o.cfg.Queue.Done(&m.item, nil)
+		}
 		m.best = max(m.best, s)
 		m.safe = m.safe || s == Read || s == Stored && o.durable
 		if m.stage == inFlight {
