@@ -110,6 +110,7 @@ const (
 	FlagRecipientReading   = 1 << 1
 
 	FlagUncharged = 1 << 2 // of a RECEIPT: the publication did not count against the publication rate
+	FlagOutOfTurn = 1 << 3 // of a RECEIPT: refused only because the previous message has failed
 
 	// Flags of direct messages (spec native.md, "Secondary sessions").
 	FlagSecondary = 1 << 2                        // unless ephemeral: sent by a secondary session

@@ -129,6 +129,35 @@ func TestLettersOutlastOutage(t *testing.T) {
 	}
 }
 
+func TestLettersDoNotOvertakeASlowFailure(t *testing.T) {
+	for _, delay := range []time.Duration{time.Second, 6 * time.Second} { // the second exceeds the HookTimeout
+		synctest.Test(t, func(t *testing.T) {
+			var db database
+			r := newRig(t)
+			r.policy.Send = func(context.Context, relay.SendInfo) error {
+				err := db.query()
+				if err != nil {
+					time.Sleep(delay)
+				}
+				return err
+			}
+			sender := r.start().client(testenv.Identity(t), nil)
+			to := testenv.Identity(t)
+			recipient := r.client(to, nil)
+			db.failFor(1500 * time.Millisecond)
+			for i := range 10 {
+				send(t, sender, to, strconv.Itoa(i), NoWait())
+			}
+			send(t, sender, to, "10") // its caller does not get the failure of another letter
+			require.NoError(t, sender.Flush(t.Context()))
+			for i := range 11 {
+				require.Equal(t, strconv.Itoa(i), string(next(t, recipient).Data))
+			}
+			time.Sleep(delay) // for the hook
+		})
+	}
+}
+
 func TestHandedLettersOutlastOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var db database

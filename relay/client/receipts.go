@@ -78,12 +78,14 @@ func (h *receiptHandler) handle(r *frame.Receipt, flags uint8) {
 	case frame.ReceiptExpired:
 		h.out.Fail(r.ID, ErrUnread)
 	default:
-		h.handleRefusal(r.ID, &RefusedError{r.Code, r.Reason})
+		h.handleRefusal(r.ID, flags, &RefusedError{r.Code, r.Reason})
 	}
 }
 
-func (h *receiptHandler) handleRefusal(id [16]byte, err *RefusedError) {
+func (h *receiptHandler) handleRefusal(id [16]byte, flags uint8, err *RefusedError) {
 	switch {
+	case flags&frame.FlagOutOfTurn != 0:
+		h.out.Defer(id, err)
 	case err.Code == frame.CodeQuota, err.Code == frame.CodeInboxFull:
 		h.out.Refuse(id, err)
 	case err.Code == frame.CodeNotInRoom && h.subs.IsRejoining():

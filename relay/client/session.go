@@ -75,7 +75,7 @@ func (s *session) run(ctx context.Context, started func()) error {
 	s.receiver.groups.driver.Login().Connecting()
 	defer s.receiver.groups.driver.Login().Disconnected()
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
-	s.askCapabilities(ctx)
+	greeting := s.askCapabilities(ctx)
 	s.receiver.groups.driver.Login().PublishCard(ctx, relay.Key)
 	started()
 
@@ -91,8 +91,9 @@ func (s *session) run(ctx context.Context, started func()) error {
 		wg.Go(func() { s.probe(ctx) })
 	}
 	s.relays.askForRelays(ctx, s.conn)
-	wg.Go(func() { s.writeRequests(ctx) })
 	wg.Go(func() {
+		s.writeRequests(ctx, greeting) // before any message, since it asks the relay to keep their order
+		wg.Go(func() { s.writeRequests(ctx, nil) })
 		select {
 		case <-restored: // a room accepts messages only from its members
 			s.writeMessages(ctx)
@@ -130,6 +131,9 @@ func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.Fe
 // session holds back (spec push.md, "Devices").
 func (s *session) firstRequest() []byte {
 	request := []byte(`{"t":"capabilities","notices":true`)
+	if s.cfg.RetryTimeout > 0 { // spec native.md, "Temporary failures"
+		request = append(request, `,"ordered":true`...)
+	}
 	if id := s.device.Sender().Device; id != nil && s.cfg.readsLetters() {
 		request = fmt.Appendf(request, `,"device":%q`, base64.RawURLEncoding.EncodeToString(id))
 	}
@@ -138,10 +142,10 @@ func (s *session) firstRequest() []byte {
 
 // askCapabilities queues the first request of a connection. The answer is handled by the goroutine
 // that reads, so a wrong clock is known before it makes a later request fail.
-func (s *session) askCapabilities(ctx context.Context) {
+func (s *session) askCapabilities(ctx context.Context) *request.Call {
 	asked := s.cfg.Now()
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
-	_, _ = s.requests.Post(s.firstRequest(), func(r *frame.Response, err error) {
+	call, _ := s.requests.Post(s.firstRequest(), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
 		if d, ok := s.transport.Value(netconn.Dialed{}).(*netconn.Dialed); ok {
 			link.Dialed = *d
@@ -165,6 +169,7 @@ func (s *session) askCapabilities(ctx context.Context) {
 		s.links.Connect(s.link)
 		s.receiver.groups.driver.Login().Connected(s.link, relayTime)
 	})
+	return call
 }
 
 // write sends a frame at the pace that the relay allows.
@@ -215,13 +220,14 @@ func (s *session) payloadLimit(ctx context.Context) int {
 	return math.MaxInt // see sender.checkSize
 }
 
-// writeRequests sends requests at the pace that the relay allows.
-func (s *session) writeRequests(ctx context.Context) {
-	for {
+// writeRequests sends requests at the pace that the relay allows, up to last unless that is nil.
+func (s *session) writeRequests(ctx context.Context, last *request.Call) {
+	for more := true; more; {
 		call, err := s.requests.Next(ctx)
 		if err != nil {
 			return
 		}
+		more = last == nil || call.Number < last.Number
 		if s.isLegacy() {
 			s.requests.Settle(call.Number, nil, ErrLegacySession)
 			continue

@@ -16,6 +16,10 @@ const NoticesFeature = "notices"
 // refuses such a frame if its epoch is below the roster's. The flag is not stored.
 const FlagCurrent = 1 << 3
 
+// FlagFollows is the header flag of an APPEND that was sent before its predecessor was confirmed. The relay refuses
+// it if that has failed temporarily. The flag is not stored.
+const FlagFollows = 1 << 4
+
 // FlagBased is the header flag of a ROSTER whose ID begins with the serial of the list of admins on which it is based.
 const FlagBased = 1 << 3
 

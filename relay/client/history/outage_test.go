@@ -68,6 +68,30 @@ func TestOutage(t *testing.T) {
 	})
 }
 
+func TestEntriesDoNotOvertakeASlowFailure(t *testing.T) {
+	var failures atomic.Int32
+	prepare := func(w *world) {
+		w.policy.Publish = func(context.Context, relay.SendInfo) error {
+			if failures.Add(-1) < 0 {
+				return nil
+			}
+			time.Sleep(time.Second)
+			return errors.New("the database is down")
+		}
+	}
+	inWorld(t, prepare, func(w *world) {
+		log := w.ann.open(nil)
+		w.write(log, "1")
+		failures.Store(2)
+		for _, item := range []string{"2", "3", "4"} {
+			_, err := log.Post(w.Context(), []byte(item))
+			require.NoError(w, err)
+		}
+		require.NoError(w, w.ann.Flush(w.Context()))
+		w.expect(log, Cursor{}, "1 2 3 4")
+	})
+}
+
 func TestShutdownDeliversPostedEntries(t *testing.T) {
 	var down atomic.Bool
 	inWorld(t, failingPolicy(&down), func(w *world) {

@@ -92,6 +92,7 @@ type transmission struct {
 	entry    *pending
 	previous []byte // see fieldPrevious
 	fresh    bool
+	follows  bool // an earlier entry is on its way
 	seen     *[16]byte
 	outdated *outdated // nil unless this is the first entry after such a refusal
 }
@@ -109,12 +110,13 @@ func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
 		refusal = w.release()
 	}
 	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
-	if i < 0 || !w.queue[i].recorded || i > 0 && w.outage.Ongoing() {
+	if i < 0 || !w.queue[i].recorded || i > 0 && (w.outage.Ongoing() || w.queue[i].lastAttempt) {
 		w.running = len(w.queue) > 0
 		return nil, !w.running
 	}
 	p := w.queue[i]
 	t = &transmission{entry: p, previous: w.previous(i), fresh: !p.sent && !p.inherited, seen: w.seen, outdated: refusal}
+	t.follows = i > 0
 	p.link = link
 	p.outdated = nil
 	w.seen = nil
@@ -177,6 +179,9 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	case target == nil:
 		if len(body) == entryHeadSize || p.Body[linkSize]&flagQuiet != 0 {
 			f.Flags = logs.FlagQuiet
+		}
+		if t.follows && currentFlag(link) != 0 { // earlier relays would store the flag
+			f.Flags |= logs.FlagFollows
 		}
 		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
 	case !slices.Contains(link.Features, logs.DeleteFeature):

@@ -34,6 +34,7 @@ type requestHandler struct {
 type requestState struct {
 	asked   *request // the find_match that is being answered
 	visible bool     // see set_visible
+	ordered bool     // see sent.recall
 
 	keepsUp atomic.Bool // see set_pace; unlike the rest, it is read by publishers at any time
 }
@@ -217,6 +218,9 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 }
 
 func (h requestHandler) capabilities(ctx context.Context, q *request) error {
+	if string(q.in.Get("ordered")) == "true" {
+		h.state.ordered = true
+	}
 	if h.restriction == unrestricted {
 		err := h.greetDevice(ctx, q)
 		if err == nil {

@@ -22,7 +22,11 @@ func (s *session) isRepeat(f *frame.Brep) bool {
 	if !repeat {
 		return false
 	}
-	s.port.Ignored("repeat")
+	if first == outOfTurn {
+		s.port.Ignored("out of turn")
+	} else {
+		s.port.Ignored("repeat")
+	}
 	if first.status != 0 && f.Flags&frame.FlagReceipt != 0 {
 		s.receipt(f.ID, first)
 	}

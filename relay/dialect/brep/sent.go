@@ -1,7 +1,6 @@
 package brep
 
 import (
-	"encoding/binary"
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
@@ -34,6 +33,7 @@ type sent struct {
 
 	mu      sync.Mutex // held by the callers of all methods but expire
 	history history
+	failing uint8 // for how many more sweeps followsFailure has to search
 }
 
 // An outcome is what a receipt says of a message. The zero value stands for a
@@ -68,15 +68,18 @@ type detail struct {
 const forgotten frame.ReceiptStatus = 0xff
 
 // recall reports whether a message that has arrived in the session s is a duplicate, and if so, returns the
-// outcome of the original. Otherwise it remembers the message from now on.
+// outcome of the original. Otherwise it remembers the message from now on. In an ordered session, a message that would
+// overtake a failed one is treated like a duplicate of that, once.
 func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bool) {
 	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
+	mustWait := s.requests.ordered && m.Flags&(frame.FlagReceipt|frame.FlagEphemeral) == frame.FlagReceipt
 	if n, ok := x.findHash(id); ok && h.entry(n).content == content {
+		mustWait = mustWait && h.detail(n).told != s.number
 		if x.mayRetry(n) { // it keeps its place, so that it does not seem to overtake those that failed with it
 			h.entry(n).status = 0
 			h.entry(n).tick = uint8(x.memory.tick.Load())
 			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole()})
-			return outcome{}, false
+			return x.checkTurn(n, s, mustWait)
 		}
 		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
@@ -97,25 +100,7 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 	if owner := s.owner(); owner != 0 {
 		h.setDetail(n, detail{owner: owner, hadRole: s.hasRole()})
 	}
-	return outcome{}, false
-}
-
-// mayRetry reports whether a message has failed temporarily, and no later one to the same destination has been
-// accepted or may still be.
-func (x *sent) mayRetry(n uint16) bool {
-	h := &x.history
-	code := h.detail(n).code
-	if code != relay.CodeInternal && code != relay.CodeOverloaded {
-		return false
-	}
-	to := h.entry(n).to
-	for later := n + 1; later != h.next; later++ {
-		e := h.entry(later)
-		if e.to == to && e.status <= frame.ReceiptAcknowledged {
-			return false
-		}
-	}
-	return true
+	return x.checkTurn(n, s, mustWait)
 }
 
 // learn records the outcome of a message. news is false if a higher status is already known.
@@ -139,6 +124,9 @@ func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news boo
 		return nil, false
 	}
 	asks, d.asks = d.asks, nil
+	if isTemporary(o.code) {
+		x.failing = failingSweeps
+	}
 	if e.status == 0 && o.status == frame.ReceiptRefused {
 		d.told = by
 		if asks != nil {
@@ -167,18 +155,6 @@ func (x *sent) findHash(id uint64) (n uint16, ok bool) {
 
 func (x *sent) hashID(id relay.ID) uint64 { return maphash.Bytes(x.memory.seed, id[:]) }
 
-// hashDestination tells apart the recipients, topics and rooms of messages. A collision only delays a retry.
-func (x *sent) hashDestination(m *frame.Brep) uint32 {
-	if m.Type == frame.TypePublish || m.Type == frame.TypeRoomSend {
-		p, _ := frame.DecodePublication(m.Payload) // a malformed one is refused
-		return uint32(maphash.Bytes(x.memory.seed, p.Name))
-	}
-	if len(m.Payload) < 4 {
-		return 0
-	}
-	return binary.LittleEndian.Uint32(m.Payload) // the start of the recipient's key
-}
-
 func (x *sent) hashContent(m *frame.Brep) uint32 {
 	if m.Signature == [64]byte{} {
 		// maphash.Bytes hashes 128 bytes at a time, which is several times slower for large messages.
@@ -199,6 +175,9 @@ func (x *sent) grow() {
 func (x *sent) expire(now uint8) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.failing > 0 {
+		x.failing--
+	}
 	h := &x.history
 	for h.len() > 0 && now-h.entry(h.first).tick > uint8(rememberFor/sweepInterval) {
 		h.dropOldest()

@@ -61,6 +61,7 @@ type Message struct {
 	place    uint64    // in the order of its lane
 	refusal  error     // why it is held, unless that is only for the order
 
+	deferred    bool // on this connection, which a relay does only once; see Defer
 	lastAttempt bool // it has been held through a whole outage; see lane.backOff
 }
 
@@ -93,11 +94,8 @@ func (m *Message) isFlowControlled() bool { return !m.IsEphemeral() && !m.Transi
 // laneKey returns the key of the lane for m, and false if m is never held. A late ephemeral letter is of no use.
 func (m *Message) laneKey() (key laneKey, ok bool) {
 	key = laneKey{to: m.To, topic: m.Topic, unpaced: !m.isFlowControlled()}
-	return key, m.Frame.Flags&frame.FlagEphemeral == 0 && !m.isTransfer()
+	return key, m.Frame.Flags&frame.FlagEphemeral == 0
 }
-
-// isTransfer reports whether m is a control or part of a file, which its sender repeats if necessary.
-func (m *Message) isTransfer() bool { return m.Transient && m.Awaited }
 
 // isFinal reports whether there is no better receipt to wait for.
 func (m *Message) isFinal() bool {

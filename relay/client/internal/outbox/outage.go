@@ -36,6 +36,28 @@ func (o *Outbox) retryOrFail(e *list.Element, err error) {
 		o.fail(e, err)
 		return
 	}
+	o.holdRefused(m, err)
+}
+
+// Defer handles the refusal of a message that would have overtaken a failed one. That does not count as an attempt.
+func (o *Outbox) Defer(id [16]byte, err error) {
+	o.update(func() {
+		e := o.byID[id]
+		if e == nil {
+			return
+		}
+		m := e.Value.(*Message)
+		if m.lane == nil || m.stage != inFlight || m.deferred || m.isOvertaken() {
+			o.retryOrFail(e, err)
+			return
+		}
+		m.deferred = true
+		m.lane.crowded = false
+		o.holdRefused(m, err)
+	})
+}
+
+func (o *Outbox) holdRefused(m *Message, err error) {
 	if m.stage == kept { // it was handed to a session that has ended, and could not be stored
 		o.kept.remove(m)
 		m.quietAt = time.Time{}
@@ -85,8 +107,8 @@ func (l *lane) endOutage() {
 	}
 }
 
-// sent records that m is on its way. If it was refused before, nothing follows until it is answered: an earlier
-// relay repeats a refusal from memory after a reconnect, and would accept the next message meanwhile.
+// sent records that m is on its way. If it was refused before, nothing follows until it is answered, since the
+// relay keeps a message from overtaking only once.
 func (l *lane) sent(m *Message) {
 	l.inFlight++
 	l.lastSent = m.place

@@ -285,6 +285,7 @@ func (o *Outbox) Rewind(durable bool) {
 			m.lane.lastStored = 0
 		}
 		m.stage, m.quietAt = queued, time.Time{}
+		m.deferred = false
 	}
 	o.lanes.reconnected(time.Now())
 	o.budget = newWaitBudget()

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
 
@@ -81,6 +82,9 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	if err := s.appending.WaitBelow(s.conn, 1); err != nil {
 		return g, err
 	}
+	if err := s.failed.check(h.Log, f.Flags); err != nil {
+		return g, err
+	}
 	w := logspace.Write{Log: h.Log, Entries: 1, Bytes: int64(len(encoded)), Priority: priority}
 	put := func(q inbox.Quota) inbox.Result {
 		done := make(chan inbox.Result, 1)
@@ -145,6 +149,9 @@ func (p *pendingAppend) storeWithin(v logspace.Verdict, quota inbox.Quota, put f
 
 func (a *appender) finish(p *pendingAppend, r inbox.Result) {
 	p.result = r
+	if putretry.IsFailure(r.Err) && !errors.As(r.Err, new(*relay.Refusal)) {
+		p.session.failed.add(p.log)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.finished = append(a.finished, p); !a.running {

@@ -53,6 +53,7 @@ type Session struct {
 	visits      map[logs.Group]*visit // belongs to Receive
 	pseudonym   logspace.Source       // likewise; see source
 	appending   membership.Window
+	failed      failedLogs
 	exemptReads membership.Window // see charge
 
 	mu      sync.Mutex
@@ -118,7 +119,12 @@ func (s *Session) Receive(f *frame.Brep, encoded []byte) {
 	case frame.TypeErase:
 		g, err = s.erase(f)
 	}
-	s.answer(f.ID, s.lastReply(g, err), nil)
+	reply := s.lastReply(g, err)
+	if f.Type == frame.TypeAppend && (reply.Code == frame.CodeInternal || reply.Code == frame.CodeOverloaded) {
+		h, _, _ := logs.DecodeHeader(f.Type, f.Payload) // it has been decoded before
+		s.failed.add(h.Log)
+	}
+	s.answer(f.ID, reply, nil)
 }
 
 // Close ends the reads. Appends that are in progress are still stored.
@@ -170,6 +176,12 @@ func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, 
 		return h, nil, errMalformed
 	}
 	g = s.hold(h.Log.Group())
+	if f.Type == frame.TypeAppend {
+		err = s.failed.check(h.Log, f.Flags)
+		if err != nil {
+			return h, g, err
+		}
+	}
 	if err := s.mayWrite(h.Log, size); err != nil {
 		return h, g, err
 	}
