@@ -10,9 +10,11 @@ import (
 var errShutdownInHandler = errors.New("client: Shutdown would wait for the handler that has called it; call it from another goroutine")
 
 // Flush waits until the relay has answered all letters, publications and log entries that were queued before the
-// call, including letters from the Store. For a letter, that is its first receipt, unless it was sent with
-// Until(Stored). Only that option or a Store makes a letter safe while its recipient is online but has not read it.
-// While offline, Flush waits for a connection. If ctx is done first, it returns ctx.Err(), and the messages stay queued.
+// call, including letters from the Store. While offline, it waits for a connection. If ctx is done first, it returns
+// ctx.Err(), and the messages stay queued.
+//
+// For a letter, Flush waits for the first receipt, unless it was sent with Until(Stored). Only that option or a Store
+// makes a letter safe while its recipient is online but has not read it.
 //
 // If messages for which no call was waiting have failed instead, since the previous Flush, the error wraps that of
 // the latest. Trace.Settled reports each letter and publication. Flush may be called in a handler.

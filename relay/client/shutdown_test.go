@@ -60,10 +60,11 @@ func TestShutdownWaitsUntilStored(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		to := testenv.Identity(t)
 		r.client(to, nil) // it is online, and reads nothing
-		c := r.client(testenv.Identity(t), nil)
+		var failed failedMessages
+		c := r.client(testenv.Identity(t), failed.watch)
 		send(t, c, to, "keep this", NoWait(), Until(Stored))
 		require.NoError(t, c.Shutdown(t.Context()))
-		require.EqualValues(t, 1, r.server.Stats().Held)
+		require.Empty(t, failed.all())
 	})
 }
 
