@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
@@ -53,7 +54,7 @@ func (w *world) scripted(features []string, answer func(*script, logs.Read) logs
 		link.Deliver(&frame.Brep{ID: f.ID, Payload: reply.Append(nil)})
 		return nil
 	}
-	parts := &extension.Parts{Identity: testenv.Identity(w), Links: exchange.NewTable(), Rosters: s}
+	parts := &extension.Parts{Identity: testenv.Identity(w), Links: exchange.NewTable(), Rosters: s, Work: new(drain.Work)}
 	parts.Drop = func(crypto.PublicKey, error) {}
 	parts.Links.Connect(link)
 	s.log = &Log{id: logID(logs.Group{}, logs.KindFeed, "notes"), group: w.ann.group(), parts: parts}
