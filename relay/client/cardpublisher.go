@@ -156,7 +156,7 @@ const republishDelay = 10 * time.Minute
 
 // republishPause returns the time until the next attempt, after a number of earlier failures on this connection.
 func republishPause(err error, failures int) time.Duration {
-	if mayPass(err) {
+	if isTemporary(err) {
 		return groupdriver.Backoff.Delay(failures)
 	}
 	return republishDelay

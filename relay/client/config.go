@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/retry"
@@ -166,7 +165,8 @@ type Config struct {
 	// attempt n, counted from 0, the Client waits a random time of up to min(BackoffMin·2ⁿ,
 	// BackoffMax), and above BackoffMin at most half as long as it has been trying. A connection
 	// that lasts for a second resets n. The defaults are 500 ms and 30 s. A relay that shuts down with
-	// many clients spreads their first attempts over up to 10 s.
+	// many clients spreads their first attempts over up to 10 s. After a session that a failure of the relay has
+	// ended, the Client waits at least 4·BackoffMin, which doubles likewise.
 	BackoffMin, BackoffMax time.Duration
 
 	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with frame.CodeInternal
@@ -380,9 +380,6 @@ func (c *Config) readsLetters() bool { return !c.Secondary && !c.GroupsOnly }
 func (c *Config) backoff() retry.Backoff { return retry.Backoff{Min: c.BackoffMin, Max: c.BackoffMax} }
 
 func (c *Config) retryPolicy() retry.Policy {
-	isTemporary := func(err error) bool {
-		return isRefused(err, frame.CodeInternal) || isRefused(err, frame.CodeOverloaded)
-	}
 	return retry.Policy{Timeout: c.RetryTimeout, IsTemporary: isTemporary}
 }
 

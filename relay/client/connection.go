@@ -55,6 +55,8 @@ func newReconnector(cfg *Config, out *outbox.Outbox) *reconnector {
 func (r *reconnector) run(ctx context.Context, template session) error {
 	relays := r.connector.relays
 	loop := retry.Loop{Backoff: r.cfg.backoff(), OnRetry: r.reportFailure}
+	// A relay that cannot read the inbox ends the session, and each login costs its store several more calls.
+	failing := retry.Backoff{Min: 8 * r.cfg.BackoffMin, Max: r.cfg.BackoffMax, Jitter: retry.HalfJitter}
 	var redirect *destination
 	r.offlineSince = time.Now()
 	return loop.Run(ctx, func() (result retry.Result) {
@@ -81,6 +83,10 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 			// A relay that shuts down spreads the return of its clients.
 			result.RetryAfter = min(re.RetryAfter, r.cfg.BackoffMax)
 			result.Planned = re.RetryAfter > 0
+		}
+		if !result.Connected.IsZero() && closedWith(err, frame.CodeInternal) {
+			failing.ResetIfStable(result.Connected)
+			result.RetryAfter = failing.Next()
 		}
 		redirect = r.connector.redirect(err)
 		result.Err, result.Final = err, permanent || ctx.Err() != nil

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -150,6 +151,11 @@ var limitAdvice = map[string]string{
 func isRefused(err error, code frame.Code) bool {
 	var r *RefusedError
 	return errors.As(err, &r) && r.Code == code
+}
+
+// isTemporary reports whether err comes from a failure of the relay's store or hooks, or of the Client's Store.
+func isTemporary(err error) bool {
+	return isRefused(err, frame.CodeInternal) || isRefused(err, frame.CodeOverloaded) || errors.Is(err, store.ErrFailed)
 }
 
 // A trustError means that the relay's key cannot be looked up or recorded.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
@@ -47,7 +48,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
-		AcceptsAtOnce: app.Groups, Drop: c.count.drop, MayPass: mayPass,
+		AcceptsAtOnce: app.Groups, Drop: c.count.drop, IsTemporary: isTemporary,
 	}
 	if app.AcceptGroup != nil {
 		cfg.Accepts = func(n groupdriver.Name, inviter crypto.PublicKey) bool {
@@ -101,6 +102,28 @@ func (p *groupParts) handle(a *arrival, failures int) {
 	} else {
 		p.driver.Receiver().Receive(in)
 	}
+}
+
+// maxGroupRetries is how often a letter about a group is handled again, which takes about an hour.
+const maxGroupRetries = 14
+
+// retry handles a skipped letter again after a pause, since the relay would repeat it only after the next login.
+func (p *groupParts) retry(a *arrival, failures int) {
+	if failures >= maxGroupRetries {
+		return
+	}
+	cost := int64(max(len(a.letter.Data), windowBytes/windowLetters))
+	if p.retryBytes.Add(cost) > windowBytes {
+		p.retryBytes.Add(-cost)
+		return
+	}
+	p.driver.Tasks.Start(func() {
+		defer p.retryBytes.Add(-cost)
+		link, err := p.cfg.Connections.Link(p.cfg.Life)
+		if err == nil && retry.Sleep(link.Context, groupdriver.Backoff.Delay(failures)) {
+			p.handle(a, failures+1)
+		}
+	})
 }
 
 // groupSender implements groupdriver.Client.

@@ -24,6 +24,7 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 		After:    after,
 		Extended: h.getsNotices(), // other clients would take the rows of left groups for invitations
 		Blocked:  func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) },
+		Listener: h.parts().listener,
 	})
 	if err == nil {
 		h.respond(q, logs.EncodeGroups(rows, next))

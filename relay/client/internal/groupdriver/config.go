@@ -50,8 +50,8 @@ type Config struct {
 	// Drop counts and reports a message that is discarded.
 	Drop func(from crypto.PublicKey, why error)
 
-	// MayPass reports whether an error, which may be nil, is a failure of the relay or the Store that is worth another attempt.
-	MayPass func(error) bool
+	// IsTemporary reports whether an error, which may be nil, is a failure of the relay or the Store that is worth another attempt.
+	IsTemporary func(error) bool
 }
 
 // A Lifetime is a context that lasts as long as the client.

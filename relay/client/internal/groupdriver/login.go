@@ -20,6 +20,9 @@ import (
 // maxListPages ends a list of groups that a relay would continue for ever.
 const maxListPages = 64
 
+// maxListRepeats ends the repeats after about a quarter of an hour, since a policy may refuse a group with a plain error.
+const maxListRepeats = 9
+
 // A Login tells the groups of the client's connections, and of the relay's list of its groups.
 type Login struct {
 	driver *Driver
@@ -50,7 +53,7 @@ func (l Login) publishCard(session context.Context, relay crypto.PublicKey, fail
 		switch {
 		case err == nil && (logs.IsLastingNew(r.Payload) || failures > 0): // a failed attempt may have stored it
 			d.resealer.askAll(relay)
-		case d.cfg.MayPass(err):
+		case d.cfg.IsTemporary(err):
 			d.Tasks.Start(func() {
 				if retry.Sleep(session, Backoff.Delay(failures)) {
 					l.publishCard(session, relay, failures+1)
@@ -94,18 +97,19 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 	}
 }
 
-// repeatList serves Driver.listAgainAfter until the connection ends.
+// repeatList serves Driver.listAgainSoon until the connection ends.
 func (l Login) repeatList(link *exchange.Link) {
-	backoff := Backoff
-	for {
+	for repeats := 0; ; repeats++ {
 		listed := time.Now()
 		select {
 		case <-l.driver.listAgain:
 		case <-link.Context.Done():
 			return
 		}
-		backoff.ResetIfStable(listed)
-		if retry.Sleep(link.Context, backoff.Next()) {
+		if Backoff.IsStable(listed) {
+			repeats = 0
+		}
+		if repeats < maxListRepeats && retry.Sleep(link.Context, Backoff.Delay(repeats)) {
 			l.driver.listAgainAfter(l.list(link))
 		}
 	}
@@ -131,6 +135,7 @@ func (l Login) Notice(body []byte) {
 	}
 	_ = d.locked(d.life, func() {
 		if notice == (logs.Notice{}) {
+			d.listAgainSoon()
 			for _, g := range slices.Collect(maps.Values(d.running)) {
 				d.step(g, groups.Noticed{})
 			}

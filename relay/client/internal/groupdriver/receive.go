@@ -136,7 +136,7 @@ func (r Receiver) settle(l *Incoming, err error) {
 		return
 	}
 	l.Skip()
-	if r.driver.cfg.MayPass(err) {
+	if r.driver.cfg.IsTemporary(err) {
 		l.Retry()
 	}
 }

@@ -17,7 +17,7 @@ func (d *Driver) Persist(ctx context.Context, work func(context.Context) error) 
 		if failures == 0 && ctx.Err() == nil {
 			d.Report(err)
 		}
-		if !d.cfg.MayPass(err) || !retry.Sleep(ctx, Backoff.Delay(failures)) {
+		if !d.cfg.IsTemporary(err) || !retry.Sleep(ctx, Backoff.Delay(failures)) {
 			return
 		}
 	}
@@ -26,9 +26,12 @@ func (d *Driver) Persist(ctx context.Context, work func(context.Context) error) 
 // listAgainAfter has the relay's list of groups read again, if err may pass. A group that the client has not joined yet
 // has no machine that would try again. It does not block.
 func (d *Driver) listAgainAfter(err error) {
-	if !d.cfg.MayPass(err) {
-		return
+	if d.cfg.IsTemporary(err) {
+		d.listAgainSoon()
 	}
+}
+
+func (d *Driver) listAgainSoon() {
 	select {
 	case d.listAgain <- struct{}{}:
 	default:

@@ -120,7 +120,7 @@ func (d *Desk) run() {
 			default:
 				d.cfg.Drop(l.in.From, err)
 				l.in.Skip()
-				if d.cfg.MayPass(err) {
+				if d.cfg.IsTemporary(err) {
 					l.in.Retry()
 				}
 			}
@@ -280,7 +280,7 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 		return err
 	}
 	err = d.passes.sync(ctx)
-	if d.cfg.MayPass(err) { // the pass of a link that is used up must not stay open
+	if d.cfg.IsTemporary(err) { // the pass of a link that is used up must not stay open
 		d.driver.Tasks.Start(func() { d.driver.Persist(d.cfg.Life, d.passes.sync) })
 	} else {
 		d.driver.Report(err)

@@ -46,6 +46,8 @@ type Listing struct {
 
 	// Blocked reports whether an owner's invitations are left out.
 	Blocked func(owner crypto.PublicKey) bool
+
+	Listener *Listener // of the peer, or nil
 }
 
 func (q *Listing) omits(row logs.GroupRow) bool {
@@ -71,7 +73,15 @@ func (s *Session) ListGroups(q Listing) (rows []logs.GroupRow, next string, err 
 	if size := max(1, min(logs.MaxGroupRows, (s.maxEntry-answerBytes)/rowBytes)); len(page) > size {
 		page, next = page[:size], positionOf(page[size-1])
 	}
-	page = slices.DeleteFunc(page, func(g summary) bool { return s.conn.AskToRead(addressOf(g.address.Roster())) != nil })
+	isIncomplete := false
+	page = slices.DeleteFunc(page, func(g summary) bool {
+		err := s.conn.AskToRead(addressOf(g.address.Roster()))
+		isIncomplete = isIncomplete || isUndecided(err)
+		return err != nil
+	})
+	if isIncomplete && q.Listener != nil {
+		q.Listener.tell(logs.Notice{}) // so that the peer asks again
+	}
 
 	rows = make([]logs.GroupRow, len(page))
 	err = inParallel(ctx, len(page), maxRowChecks, func(i int) (err error) {

@@ -105,6 +105,11 @@ func (l *Listener) applyPolicy(n logs.Notice) (logs.Notice, bool) {
 		return n, true
 	}
 	// A policy that has failed to decide must not hide a removal, and the zero Notice reveals no group.
+	return logs.Notice{}, isUndecided(err)
+}
+
+// isUndecided reports whether a result of the policy, which may be nil, is a failure to decide.
+func isUndecided(err error) bool {
 	code := relay.AsRefusal(err).Code
-	return logs.Notice{}, code == relay.CodeOverloaded || code == relay.CodeInternal
+	return code == relay.CodeOverloaded || code == relay.CodeInternal
 }
