@@ -1,0 +1,152 @@
+package sweep
+
+import (
+	"context"
+	"flag"
+	"reflect"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/race"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+var only = flag.String("case", "", "have TestSweep run only the cases that match this regular expression; -v adds their logs")
+
+const sampleSize = 12
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // each run has a small heap
+	testenv.Main(m)
+}
+
+func TestSample(t *testing.T) {
+	faults := possibleFaults(t)
+	checkCoverage(t, faults)
+	testenv.Rand(t).Shuffle(len(faults), reflect.Swapper(faults))
+	runEach(t, faults[:sampleSize])
+}
+
+func TestSweep(t *testing.T) {
+	if *only == "" {
+		testenv.Long(t)
+		if race.Enabled {
+			t.Skip("the race detector gets only the sample")
+		}
+	}
+	selected := regexp.MustCompile(*only)
+	faults := slices.DeleteFunc(possibleFaults(t), func(f fault) bool {
+		return !selected.MatchString(f.String()) || f.mode == everything && *only == "" && testenv.Quick()
+	})
+	if len(faults) == 0 {
+		t.Fatal("no case matches; some calls are not made in every run, so try -count")
+	}
+	t.Logf("%d cases", len(faults))
+	runEach(t, faults)
+}
+
+func run(t *testing.T, f fault) *injector {
+	in := &injector{fault: f}
+	synctest.Test(t, func(t *testing.T) { runScenario(newWorld(t, in)) })
+	return in
+}
+
+// possibleFaults runs the scenario without a fault, and returns the ways in which its calls can fail.
+func possibleFaults(t *testing.T) []fault {
+	faults := run(t, fault{}).possible
+	slices.SortFunc(faults, func(a, b fault) int { return strings.Compare(a.String(), b.String()) })
+	return faults
+}
+
+func runEach(t *testing.T, faults []fault) {
+	var missed atomic.Int64
+	t.Cleanup(func() {
+		if n := int(missed.Load()); n > sampleSize+len(faults)/20 {
+			t.Errorf("%d of %d calls were not made again; the scenario depends too much on the order of goroutines", n, len(faults))
+		}
+	})
+	for _, f := range faults {
+		t.Run(f.String(), func(t *testing.T) {
+			t.Parallel()
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("to repeat: go test ./internal/test/sweep -v -run Sweep -case '^%s$'", f)
+				}
+			})
+			if run(t, f).failed() == 0 {
+				missed.Add(1)
+				t.Skip("the call was not made in this run")
+			}
+		})
+	}
+}
+
+// notCalled says why the scenario does not call a method or a hook.
+var notCalled = map[string]string{
+	"Store.Lease":          "only the mailbox and the mesh lease entries",
+	"Store.Release":        "only the mailbox and the mesh lease entries",
+	"Store.PutReplacement": "only a full store on disk needs it",
+	"Store.Close":          "the relay leaves that to the store's owner",
+	"State.Close":          "the relay leaves that to the store's owner",
+	"ClientState.Close":    "the client leaves that to the store's owner",
+	"State.Lock":           "only a cluster has it, whose failures internal/test/cluster covers",
+	"State.Watch":          "only a cluster has it, whose failures internal/test/cluster covers",
+	"Server.Wake":          "it decides nothing, and nothing waits for it",
+}
+
+// checkCoverage fails unless each method and hook that can fail is either called or listed in notCalled.
+func checkCoverage(t *testing.T, faults []fault) {
+	names := fallibleFunctions()
+	for _, name := range names {
+		isCalled := slices.ContainsFunc(faults, func(f fault) bool { return f.method == name })
+		if !isCalled && notCalled[name] == "" {
+			t.Errorf("no call of %s is made to fail; extend the scenario, or give a reason in notCalled", name)
+		}
+		if isCalled && notCalled[name] != "" {
+			t.Errorf("the scenario calls %s; remove it from notCalled", name)
+		}
+	}
+	for name := range notCalled {
+		if !slices.Contains(names, name) {
+			t.Errorf("%s does not exist; remove it from notCalled", name)
+		}
+	}
+}
+
+func fallibleFunctions() (names []string) {
+	withAllOptions, _ := inbox.As[inbox.Lister](inbox.Wrap(inbox.NewMemory(nil), inbox.Hooks{}))
+	for prefix, store := range map[string]reflect.Type{
+		"Store.":       reflect.TypeOf(withAllOptions),
+		"State.":       reflect.TypeFor[inbox.SharedState](),
+		"ClientState.": reflect.TypeFor[inbox.State](),
+		"Files.":       reflect.TypeFor[blob.Store](),
+	} {
+		for method := range store.Methods() {
+			if canFail(method.Type) {
+				names = append(names, prefix+method.Name)
+			}
+		}
+	}
+	for _, hooks := range []reflect.Type{reflect.TypeFor[relay.Policy](), reflect.TypeFor[relay.Server]()} {
+		for field := range hooks.Fields() {
+			if field.IsExported() && field.Type.Kind() == reflect.Func && canFail(field.Type) {
+				names = append(names, hooks.Name()+"."+field.Name)
+			}
+		}
+	}
+	return names
+}
+
+// canFail reports whether a function takes a context or returns an error.
+func canFail(f reflect.Type) bool {
+	return slices.Contains(slices.Collect(f.Ins()), reflect.TypeFor[context.Context]()) ||
+		slices.Contains(slices.Collect(f.Outs()), reflect.TypeFor[error]())
+}
