@@ -69,7 +69,8 @@ func (c hostConn) CheckRead(log Address) error {
 
 func (c hostConn) AskToWrite(log Address, size int) error {
 	if hook := c.server.Policy.Publish; hook != nil {
-		if r := ask(c.port(), hookPublish, hook, SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}); r != nil {
+		info := SendInfo{Conn: c.port().Info(), From: c.Address(), To: log, Size: size}
+		if r := ask(c.port(), hookPublish, hook, info); r != nil {
 			return r
 		}
 	}

@@ -133,7 +133,9 @@ func (s *scenario) useTopics() {
 }
 
 func (s *scenario) subscribe(topic string) *client.Subscription {
-	return get(s.world, "subscribe", func(ctx context.Context) (*client.Subscription, error) { return s.bob.Subscribe(ctx, topic) })
+	return get(s.world, "subscribe", func(ctx context.Context) (*client.Subscription, error) {
+		return s.bob.Subscribe(ctx, topic)
+	})
 }
 
 func (s *scenario) join(p *person) *client.Room {
@@ -161,7 +163,8 @@ func (s *scenario) makeGroup() {
 	chat := s.followChat()
 	s.deleted = s.post(3)
 	s.do("subscribe to pushes", func(ctx context.Context) error {
-		return push.Subscribe(ctx, s.bob.Client, push.Subscription{Endpoint: "https://push.example/bob", Logs: []*history.Log{chat}})
+		subscription := push.Subscription{Endpoint: "https://push.example/bob", Logs: []*history.Log{chat}}
+		return push.Subscribe(ctx, s.bob.Client, subscription)
 	})
 	s.awaitArrival()
 	s.do("delete an entry", func(ctx context.Context) error { return s.chat.Delete(ctx, s.deleted) })
@@ -307,7 +310,9 @@ func (s *scenario) checkWhatWasKept() {
 	s.check(string(content) == "content", "the file has %q", content)
 
 	chat := s.openChat(s.guest)
-	page := get(s.world, "read the end of the log", func(ctx context.Context) (*history.Page, error) { return chat.Latest(ctx, 10) })
+	page := get(s.world, "read the end of the log", func(ctx context.Context) (*history.Page, error) {
+		return chat.Latest(ctx, 10)
+	})
 	hasDeleted := slices.ContainsFunc(page.Entries, func(e *history.Entry) bool { return e.ID == s.deleted })
 	s.check(!hasDeleted, "the log still has the deleted entry")
 	s.check(len(page.Entries) >= 3-s.faults.overtaken(), "the log has only %d entries", len(page.Entries))
@@ -354,7 +359,9 @@ func (s *scenario) comeBack() {
 	s.alice.readLetters()
 	s.group = s.groupOf(s.alice)
 	s.chat = s.openChat(s.alice)
-	setting := get(s.world, "read a record", func(ctx context.Context) ([]byte, error) { return s.alice.ReadRecord(ctx, "setting") })
+	setting := get(s.world, "read a record", func(ctx context.Context) ([]byte, error) {
+		return s.alice.ReadRecord(ctx, "setting")
+	})
 	s.check(string(setting) == "new", "the record has %q", setting)
 
 	s.bob.start()

@@ -70,7 +70,7 @@ func runEach(t *testing.T, faults []fault) {
 	var missed atomic.Int64
 	t.Cleanup(func() {
 		if n := int(missed.Load()); n > sampleSize+len(faults)/20 {
-			t.Errorf("%d of %d calls were not made again; the scenario depends too much on the order of goroutines", n, len(faults))
+			t.Errorf("%d of %d calls were not made again; the scenario depends too much on scheduling", n, len(faults))
 		}
 	})
 	for _, f := range faults {

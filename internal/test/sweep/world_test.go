@@ -100,7 +100,9 @@ type pushCounter[S, M any] struct {
 	count *atomic.Int64
 }
 
-func countPushes[S, M any](p relay.Pusher, _ func(context.Context, S, [32]byte, M, int) error, n *atomic.Int64) pushCounter[S, M] {
+func countPushes[S, M any](
+	p relay.Pusher, _ func(context.Context, S, [32]byte, M, int) error, n *atomic.Int64,
+) pushCounter[S, M] {
 	return pushCounter[S, M]{p, n}
 }
 

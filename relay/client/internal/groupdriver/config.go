@@ -50,7 +50,7 @@ type Config struct {
 	// Drop counts and reports a message that is discarded.
 	Drop func(from crypto.PublicKey, why error)
 
-	// IsTemporary reports whether an error, which may be nil, is a failure of the relay or the Store that is worth another attempt.
+	// IsTemporary reports whether an error, which may be nil, is a failure of the relay or the Store that may pass.
 	IsTemporary func(error) bool
 }
 
