@@ -53,8 +53,8 @@ export class Capabilities {
 
   constructor(private readonly onAnswer: (answer: Answer) => void) {}
 
-  /** Returns the first request after a login, which also asks for notices of rosters. */
-  request(): Ask {
+  /** Returns the first request after a login, which also asks for notices of rosters. For `ordered`, see Resender. */
+  request(ordered: boolean): Ask {
     const asked = Date.now();
     const settle = (answer: Answer = {}) => {
       const { time } = answer;
@@ -64,7 +64,7 @@ export class Capabilities {
       this.setKnown();
       this.onAnswer(answer);
     };
-    return { verb: 'capabilities', fields: { notices: true }, settle };
+    return { verb: 'capabilities', fields: { notices: true, ordered }, settle };
   }
 
   /** Releases those who wait for an answer that will not come. */

@@ -368,7 +368,7 @@ export class Client extends Emitter<ClientEvents> {
    * client flushes and closes. A listener or handler must not await it.
    *
    * Give it a signal with a timeout, since it waits for a connection if anything is queued. After an abort it closes at once.
-   * It rejects with a ShutdownError if work is left, or a queued message has failed meanwhile.
+   * It rejects with a ShutdownError if work is left, or a queued message has failed since the last flush.
    */
   async shutdown(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
@@ -779,7 +779,8 @@ export class Client extends Emitter<ClientEvents> {
       this.emit('insecure', { url });
     }
     this.requests.connect(session, [
-      this.relay.request(), ...this.visibility.restore(), ...this.publications.rejoin(), ...this.watches.restore(),
+      this.relay.request(this.requests.patience.isEnabled),
+      ...this.visibility.restore(), ...this.publications.rejoin(), ...this.watches.restore(),
       ...this.matches.again(),
     ]);
     if (session.legacy) {

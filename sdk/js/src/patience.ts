@@ -45,6 +45,10 @@ export class Patience {
 
   constructor(private readonly timeout = 120_000) {}
 
+  get isEnabled(): boolean {
+    return this.timeout > 0;
+  }
+
   /** Begins a series of failures. */
   backoff(atMost = Infinity): Backoff {
     return new Backoff(Math.min(this.timeout, atMost), this.life.signal);
@@ -70,7 +74,7 @@ export class Patience {
     try {
       return await handle();
     } catch (err) {
-      if (!mayPass(asError(err)) || this.letters >= maxLetters || this.backoff().isOver) throw err;
+      if (!mayPass(asError(err)) || this.letters >= maxLetters || !this.isEnabled) throw err;
     }
     this.letters++;
     await this.repeat(handle).finally(() => this.letters--);

@@ -23,6 +23,8 @@ export class Resender {
   private readonly holds = new Map<string, Hold>(); // by stream
   private readonly inFlight = new Set<Pending>(); // without a receipt on this connection, in the order of sending
   private readonly onLastAttempt = new WeakSet<Pending>();
+  private readonly overtaken = new WeakSet<Pending>();
+  private deferred = new WeakSet<Pending>(); // on this connection, which a relay does only once
   private readonly wasRefused = new WeakSet<Pending>();
 
   constructor(
@@ -32,6 +34,7 @@ export class Resender {
   /** Begins a new connection, on which the outbox sends everything again. */
   reconnected(): void {
     this.inFlight.clear();
+    this.deferred = new WeakSet();
     for (const hold of this.holds.values()) hold.wake();
   }
 
@@ -74,6 +77,21 @@ export class Resender {
     return isHeld;
   }
 
+  /**
+   * Takes the refusal of a message that would have overtaken a failed one, as a session asks for with `ordered`. That is no
+   * attempt. If it returns false, the refusal is one like any other.
+   */
+  defer(p: Pending, refusal: SottoError): boolean {
+    if (!this.isRepeatable(p) || this.deferred.has(p)) return false;
+    if (isRunning(p.awaitedBy) && this.holdOf(p)?.isPausing) return false; // see maySend
+    this.deferred.add(p);
+    this.inFlight.delete(p);
+    const hold = this.addToHold(p, refusal);
+    if (hold.probe === p) hold.probe = undefined;
+    hold.wake();
+    return true;
+  }
+
   private isTemporary({ frame }: Pending, refusal: SottoError): boolean {
     if (refusal.code !== 'not-in-room' || frame.type !== Type.roomSend) return mayPass(refusal);
     return this.isRestoring(decodePublication(frame.payload).name);
@@ -87,7 +105,7 @@ export class Resender {
   private overtake(p: Pending): void {
     for (const other of this.inFlight) {
       if (other.place >= p.place) break;
-      if (this.outbox.has(other) && streamOf(other) === streamOf(p)) this.onLastAttempt.add(other);
+      if (this.outbox.has(other) && streamOf(other) === streamOf(p)) this.overtaken.add(other);
     }
     const hold = this.holdOf(p);
     if (hold === undefined) return;
@@ -98,19 +116,28 @@ export class Resender {
   }
 
   private hold(p: Pending, refusal: SottoError): boolean {
-    if (isEphemeral(p) || p.isAwaited || this.onLastAttempt.has(p) || !this.outbox.has(p)) return false;
+    const known = this.holdOf(p);
+    if (!this.isRepeatable(p) || p.isAwaited || this.onLastAttempt.has(p) || known?.backoff.isOver) return false;
+    const hold = this.addToHold(p, refusal);
+    hold.refusal = refusal;
+    if (known === undefined) void pause(hold);
+    return true;
+  }
+
+  private isRepeatable(p: Pending): boolean {
+    return this.patience.isEnabled && !isEphemeral(p) && !this.overtaken.has(p) && this.outbox.has(p);
+  }
+
+  private addToHold(p: Pending, refusal: SottoError): Hold {
     const stream = streamOf(p);
     const hold = this.holds.get(stream) ?? {
       refusal, backoff: this.patience.backoff(), waiting: new Set(), isPausing: false,
       wake: () => queueMicrotask(() => this.advance(stream)),
     };
-    if (hold.backoff.isOver) return false;
-    if (!this.holds.has(stream)) void pause(hold);
     this.holds.set(stream, hold);
     this.wasRefused.add(p);
-    hold.refusal = refusal;
     hold.waiting.add(p);
-    return true;
+    return hold;
   }
 
   /** Tries the first message of a hold, once the pause is over and all those on their way have been answered. */
@@ -127,7 +154,7 @@ export class Resender {
     (unanswered ?? hold.probe!).watchers.add(hold.wake); // it may end without a receipt
   }
 
-  /** The refused messages follow one at a time: an earlier relay repeats a refusal from memory after a reconnect. */
+  /** The refused messages follow one at a time, since the relay keeps a message from overtaking only once. */
   private recover(stream: string, hold: Hold): void {
     hold.backoff = this.patience.backoff();
     if (![...hold.waiting].some((p) => this.wasRefused.has(p) && this.outbox.has(p))) this.release(stream, hold);

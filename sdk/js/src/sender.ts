@@ -312,7 +312,8 @@ export class Sender {
     this.options.channels.letters.confirmed(p, performance.now());
     const error = r.code && refusal(r.code, r.reason ?? '');
     const full = r.code === 'quota' || r.code === 'inbox-full' ? error : undefined;
-    if (this.resender.receipt(p, error)) return this.requeue(p);
+    const isDeferred = error !== undefined && (f.flags & Flag.outOfTurn) !== 0 && this.resender.defer(p, error);
+    if (isDeferred || this.resender.receipt(p, error)) return this.requeue(p);
     this.options.work.queue.end(p.requeued, error);
     delete p.requeued;
     if (this.lanes.receipt(p, f.flags, r.status, full)) return;

@@ -7,7 +7,7 @@ import type { Work } from './work.js';
 
 /** Says what `Client.shutdown` could not finish. A message without a receipt may have arrived all the same. */
 export class ShutdownError extends SottoError {
-  /** The listeners, handlers and calls such as `send` that had not returned. */
+  /** The listeners, handlers and calls such as `send` that had not returned, or else the callers that lacked an answer. */
   readonly running: number;
   /** The messages without a receipt that the next client with the same storage will send. */
   readonly stored: number;
@@ -75,7 +75,7 @@ export class Finisher {
 
   private async finish(stop: AbortSignal): Promise<void> {
     const { handlers, sends, callers, queue } = this.work;
-    const before = queue.failures.count;
+    const before = this.flushedFailures;
     let cause: unknown;
     try {
       await untilAborted(handlers.drain(), stop);
@@ -94,9 +94,10 @@ export class Finisher {
   }
 
   private left(): Left {
-    const { handlers, sends, queue } = this.work;
+    const { handlers, sends, callers, queue } = this.work;
     const stored = [...queue.items].filter((item) => item.stored).length;
-    return { running: handlers.running + sends.running, stored, dropped: queue.items.size - stored };
+    const running = (handlers.running + sends.running) || callers.running;
+    return { running, stored, dropped: queue.items.size - stored };
   }
 
   private async flushQueue(stop: AbortSignal): Promise<void> {

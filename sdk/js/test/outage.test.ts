@@ -14,7 +14,7 @@ import { buildProgram, closeClients, newClient, type Relay, until } from './rela
 const child = spawn(await buildProgram('sdk/js/test/testdata/flakyrelay'), { stdio: ['pipe', 'pipe', 'inherit'] });
 const address = String(await once(child.stdout, 'data')).trim();
 const relay = { url: `ws://${address}/brep` } as Relay;
-const setPolicy = (state: 'up' | 'down') => fetch(`http://${address}/${state}`, { method: 'POST' });
+const setPolicy = (state: 'up' | 'down' | 'blip') => fetch(`http://${address}/${state}`, { method: 'POST' });
 afterEach(() => setPolicy('up').then(closeClients));
 after(() => child.stdin.end());
 
@@ -80,6 +80,31 @@ test('letters, publications and entries arrive in order', async () => {
   await Promise.all(work);
   await until(() => letters.length + heard.length + entries.length >= 121);
   for (const got of [letters.map((l) => l.text), heard, entries.slice(1)]) assert.deepEqual(got, [...numbers, ...numbers]);
+});
+
+test('the rest of a burst does not overtake its first message', async () => {
+  const client = await newClient(relay);
+  const log = await openLog(client, await client.createGroup(), 'chat');
+  await log.append('before');
+  const letters = collect(client, 'message');
+  await setPolicy('blip');
+  await Promise.all(numbers.map((text) => client.send(client.key, text, { until: text === '0' ? 'queued' : 'handed' })));
+  await setPolicy('blip');
+  await Promise.all(numbers.map((text) => log.append(text)));
+  await client.flush();
+  const entries = follow(log);
+  await until(() => letters.length === 20 && entries.length === 21);
+  assert.deepEqual([letters.map((l) => l.text), entries.slice(1)], [numbers, numbers]);
+});
+
+test('a new device gets a group that the relay has left out of its list', async () => {
+  const identity = await Identity.generate();
+  const { bob } = await team({ identity });
+  await bob.close();
+  await setPolicy('down');
+  const device = await newClient(relay, { identity });
+  await setPolicy('up');
+  await until(() => device.groups.length === 1);
 });
 
 test('readers survive a reconnect, unless they are closed meanwhile', async () => {

@@ -64,7 +64,7 @@ test('other recipients are not held, and denied is final', async (t) => {
 });
 
 test('a letter that was overtaken fails, whichever receipt comes first', async (t) => {
-  const { sent, answer, refused } = await start(t);
+  const { client, sent, answer, refused } = await start(t);
   await answer(0, 'internal');
   await pass(3);
   await answer(2);
@@ -72,6 +72,7 @@ test('a letter that was overtaken fails, whichever receipt comes first', async (
   await pass(10);
   assert.equal(sent(), 'abc');
   assert.deepEqual(refused.map((r) => r.error.code), ['internal', 'internal']);
+  await assert.rejects(client.shutdown(), { code: 'internal', dropped: 2 });
 });
 
 test('a letter that was handed over and then dropped is repeated', async (t) => {

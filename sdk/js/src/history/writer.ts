@@ -16,6 +16,9 @@ import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 /** A writer has at most this many bytes in unconfirmed entries. */
 const windowBytes = 8 << 20;
 
+/** The header flag of an APPEND that the relay must refuse if the entry before it has failed. */
+const flagFollows = 1 << 4;
+
 /** The options of `Log.append` and `Log.post`. */
 export interface AppendOptions {
   /** The entry causes no push notification. The relay sees this mark. */
@@ -250,7 +253,7 @@ export class Writer {
       const refused = isHeld && !isWaiting ? this.release() : undefined;
       const p = isWaiting ? undefined : [...this.queue].find((q) => q.link !== link);
       if (p === undefined) await this.wakeup.wait(link.signal);
-      else if (this.backoff?.isOver === false) await this.probe(link, p, refused);
+      else if (this.backoff !== undefined) await this.probe(link, p, refused);
       else await this.transmit(link, p, refused);
     }
   }
@@ -300,6 +303,7 @@ export class Writer {
       this.epoch = roster.epoch;
       const frame = await this.seal(link, roster, p);
       if (this.held === link) return; // an earlier entry has been refused meanwhile
+      if (this.follows(link, p)) frame.flags |= flagFollows;
       await link.send(markCurrent(link, frame), (reply) => this.answer(link, p, reply));
       p.link = link;
     } catch (err) {
@@ -311,6 +315,12 @@ export class Writer {
       this.seen ??= seen;
       this.held = link;
     }
+  }
+
+  /** Reports whether an entry gets flagFollows. A relay without notices would store that. */
+  private follows(link: LogLink, p: Pending): boolean {
+    const [first] = this.queue;
+    return p !== first && p.deletion === undefined && link.offers('notices') && this.source.port.patience.isEnabled;
   }
 
   /** Fails all queued entries, since those after a failed one would follow a gap. */

@@ -66,6 +66,7 @@ export const Flag = {
   recipientConnected: 1 << 0, // of a RECEIPT
   recipientReading: 1 << 1, // likewise
   uncharged: 1 << 2, // of a RECEIPT: the publication did not count against the publication rate
+  outOfTurn: 1 << 3, // on a RECEIPT: refused only because an earlier message has failed
 } as const;
 
 /** One frame. Keys and signatures are not checked. */

@@ -1,5 +1,6 @@
 // Flakyrelay is a relay whose policy fails on request, for outage.test.ts. It prints its address, and runs until its
-// standard input ends. POST /down starts the failures, and POST /up ends them.
+// standard input ends. POST /down starts the failures, and POST /up ends them. POST /blip causes two, which
+// is enough for one refusal.
 package main
 
 import (
@@ -9,22 +10,25 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
-var down atomic.Bool
+var failuresLeft atomic.Int64
 
 func consult[T any](context.Context, T) error {
-	if !down.Load() {
+	if failuresLeft.Add(-1) < 0 {
 		return nil
 	}
+	time.Sleep(20 * time.Millisecond) // so that further messages are on their way
 	return errors.New("the database is down")
 }
 
@@ -45,8 +49,9 @@ func main() {
 	defer n.Close()
 	mux := http.NewServeMux()
 	mux.Handle("/", n.Handler())
-	mux.HandleFunc("POST /down", func(http.ResponseWriter, *http.Request) { down.Store(true) })
-	mux.HandleFunc("POST /up", func(http.ResponseWriter, *http.Request) { down.Store(false) })
+	mux.HandleFunc("POST /down", func(http.ResponseWriter, *http.Request) { failuresLeft.Store(math.MaxInt64) })
+	mux.HandleFunc("POST /blip", func(http.ResponseWriter, *http.Request) { failuresLeft.Store(2) })
+	mux.HandleFunc("POST /up", func(http.ResponseWriter, *http.Request) { failuresLeft.Store(0) })
 	fmt.Println(httptest.NewServer(mux).Listener.Addr())
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
