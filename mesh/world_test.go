@@ -54,6 +54,7 @@ type node struct {
 	store  inbox.Store
 	state  inbox.State
 	limits relay.Limits
+	policy relay.Policy
 	srv    *relay.Server
 	mesh   *Mesh
 	cancel context.CancelFunc
@@ -109,6 +110,7 @@ func (n *node) run(peers string, set ...func(*Config)) {
 	n.net = pipe.Listen()
 	n.mesh = New(cfg)
 	n.srv = &relay.Server{Inbox: withDurability(n.store, cfg.Durable), State: n.state, Limits: n.limits, Mesh: n.mesh, Logger: cfg.Logger}
+	n.srv.Policy = n.policy
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.wg.Go(func() { _ = n.mesh.Run(ctx, n.srv) })

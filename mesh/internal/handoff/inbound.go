@@ -56,11 +56,22 @@ func (in *Inbound) HandleMessage(f *frame.Brep, msg []byte, now time.Time) error
 	m.Ephemeral, m.Note = f.Flags&frame.FlagEphemeral != 0, f.Sender[:]
 	if o := in.port.Arrive(&m); o.Status != relay.Pending {
 		in.messageSettled(key, o)
-		if o.Status == relay.Refused && o.Code == relay.CodeNotHere {
-			in.raiseBarrier(key, frame.CodeNotHere)
+		if o.Status == relay.Refused && comesAgain(o.Code, time.Since(now)) {
+			in.raiseBarrier(key, frame.Code(o.Code))
 		}
 	}
 	return nil
+}
+
+// slowFailure is the time from which a failure is taken for an outage. A quicker one may be a policy that refuses a
+// single message with a plain error, which must not affect the next.
+const slowFailure = 100 * time.Millisecond
+
+// comesAgain reports whether a refused message is likely to be sent again. After a slow failure, the barrier also keeps
+// the messages behind it from occupying the link's reader until the other relay gives up the link.
+func comesAgain(code relay.Code, took time.Duration) bool {
+	isFailure := code == relay.CodeInternal || code == relay.CodeOverloaded
+	return code == relay.CodeNotHere || isFailure && took >= slowFailure
 }
 
 // messageOf returns a frame from another relay as the server takes it. Its hop count is at least

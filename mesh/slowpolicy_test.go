@@ -1,0 +1,40 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+func TestMessageDoesNotOvertakeASlowFailureOfThePolicy(t *testing.T) {
+	for delay, want := range map[time.Duration][]string{time.Second: {"three"}, 0: {"two", "three"}} {
+		bubble(t, func(t *testing.T, w *world) {
+			b := w.start("b", "")
+			b.stop()
+			failures := 0
+			b.policy.Send = func(context.Context, relay.SendInfo) error {
+				if failures == 2 { // the relay asks twice
+					return nil
+				}
+				failures++
+				time.Sleep(delay)
+				return errors.New("the database is down")
+			}
+			b.run("")
+			a := w.start("a", "b")
+			settle()
+			alice, bob := a.attach(testenv.NumberedIdentity(1)), b.attach(testenv.NumberedIdentity(2))
+			alice.text(bob.id, "one")
+			alice.text(bob.id, "two")
+			require.Contains(t, alice.hears(5*time.Second), "one:4 internal")
+			alice.text(bob.id, "three")
+			require.Equal(t, want, bob.hears(time.Second))
+		})
+	}
+}
