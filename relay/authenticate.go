@@ -151,7 +151,8 @@ func (s *Server) authenticate(
 // token has been revoked. It ends the sessions that are refused with CodeNotAuthenticated or CodeDenied,
 // waits for them as [Server.Kick] does, and returns their number. The mailbox's streams and long polls
 // check their credentials too. A session for which Authenticate fails stays connected, and is checked
-// again every 5 s until there is a decision. In a cluster, it affects only this node; node.Node.Reload reaches all.
+// again every 5 s until there is a decision. Once failed calls have taken 10 s, the remaining sessions are
+// left to that check. In a cluster, it affects only this node; node.Node.Reload reaches all.
 func (s *Server) Reauthenticate() (ended int) {
 	s.init()
 	ended, _ = s.reauthenticateAll()
@@ -160,25 +161,37 @@ func (s *Server) Reauthenticate() (ended int) {
 
 func (s *Server) reauthenticateAll() (ended, undecided int) {
 	s.router.SignalWatchers()
-	return s.reauthenticate(func(*Port) bool { return true })
+	return s.reauthenticate(func(*Port) bool { return true }, recheckPatience)
 }
 
-const recheckInterval = 5 * time.Second
+const (
+	recheckInterval = 5 * time.Second
+	recheckPatience = 10 * time.Second
+)
 
 // recheckUndecided starts the repeated check of the sessions for which Authenticate has failed.
 func (s *Server) recheckUndecided() {
 	s.tasks.Repeat(recheckInterval, func(time.Duration) {
-		s.reauthenticate(func(p *Port) bool { return p.auth.isUndecided() })
+		s.reauthenticate(func(p *Port) bool { return p.auth.isUndecided() }, 0)
 	})
 }
 
-func (s *Server) reauthenticate(selected func(*Port) bool) (ended, undecided int) {
+// reauthenticate checks the selected sessions. When failed calls have used up patience, the others become undecided.
+// Background work passes zero for no limit, so that every session gets its turn.
+func (s *Server) reauthenticate(selected func(*Port) bool, patience time.Duration) (ended, undecided int) {
+	var wasted time.Duration
 	var closing sync.WaitGroup
 	for _, p := range s.conns.list() {
-		if !selected(p) {
+		if p.auth == nil || !selected(p) {
 			continue
 		}
-		if r := p.auth.recheck(); r != nil {
+		began := time.Now()
+		var r *Refusal
+		decided := false
+		if patience == 0 || wasted < patience {
+			r, decided = p.auth.recheck()
+		}
+		if r != nil {
 			ended++
 			closing.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), kickGrace)
@@ -186,7 +199,9 @@ func (s *Server) reauthenticate(selected func(*Port) bool) (ended, undecided int
 				p.closeWithin(ctx, r)
 				<-p.ended.Done()
 			})
-		} else if p.auth.isUndecided() {
+		} else if !decided && !p.ending.Load() {
+			wasted += time.Since(began)
+			p.auth.undecided.Store(true)
 			undecided++
 			s.recheckOnce.Do(s.recheckUndecided)
 		}
@@ -218,7 +233,7 @@ type authentication struct {
 	hook   authenticator          // changed only before the first claim
 	permit atomic.Pointer[Permit] // nil until the session has been admitted
 
-	undecided atomic.Bool // the hook has failed in the last recheck
+	undecided atomic.Bool // a recheck has failed or was left out
 
 	// mu is held during calls of the hook, so that a revocation cannot miss a login that is under way.
 	mu          sync.Mutex
@@ -292,28 +307,25 @@ func (a *authentication) renew(token string) error {
 }
 
 // recheck asks about the current credentials again, and returns the reason to end the session, if any.
-func (a *authentication) recheck() *Refusal {
-	if a == nil {
-		return nil
-	}
+func (a *authentication) recheck() (_ *Refusal, decided bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.undecided.Store(false) // before the call, whose answer may be older than a mark that is set meanwhile
 	if a.permit.Load() == nil {
-		return nil
+		return nil, true
 	}
 	permit, r := a.ask(a.credentials)
-	a.undecided.Store(r != nil && !isRejection(r))
 	switch {
 	case r == nil:
-		return a.apply(permit)
+		return a.apply(permit), true
 	case isRejection(r):
-		return r
+		return r, true
 	}
-	return nil // the hook could not decide
+	return nil, false
 }
 
 func (a *authentication) isUndecided() bool {
-	return a != nil && a.undecided.Load() && !a.port.ending.Load()
+	return a.undecided.Load() && !a.port.ending.Load()
 }
 
 // apply replaces the permit. If the session may have subscriptions or groups that are no longer allowed,

@@ -264,7 +264,7 @@ func (d *guestDoor) recheck(selected func(guests.Stage, Address) bool) {
 	d.server.reauthenticate(func(p *Port) bool {
 		permit, address := p.auth.settled()
 		return permit.guest.Stage != "" && selected(permit.guest.Stage, address)
-	})
+	}, 0)
 }
 
 // AdmitGuests implements host.Conn.

@@ -69,7 +69,7 @@ func (r *reloader) here() (errs []error) {
 		s.log.Info("ended the sessions that are no longer admitted", "sessions", ended)
 	}
 	if undecided > 0 {
-		errs = append(errs, fmt.Errorf("relay: Authenticate has failed for %d of the sessions, "+
+		errs = append(errs, fmt.Errorf("relay: Authenticate has failed, so there is no decision on %d of the sessions, "+
 			"which stay connected and are checked again until it decides; the log has its error", undecided))
 	}
 	return errs

@@ -20,7 +20,7 @@ import (
 
 // A revokingAccess admits everybody until it has been reloaded.
 type revokingAccess struct {
-	reloaded, failing atomic.Bool
+	reloaded, failing, hanging atomic.Bool
 }
 
 func (a *revokingAccess) Reload() error {
@@ -28,8 +28,11 @@ func (a *revokingAccess) Reload() error {
 	return nil
 }
 
-func (a *revokingAccess) Authenticate(context.Context, relay.Credentials) (relay.Permit, error) {
+func (a *revokingAccess) Authenticate(ctx context.Context, _ relay.Credentials) (relay.Permit, error) {
 	switch {
+	case a.hanging.Load():
+		<-ctx.Done()
+		return relay.Permit{}, ctx.Err()
 	case a.failing.Load():
 		return relay.Permit{}, errors.New("the database is down")
 	case a.reloaded.Load():
@@ -100,6 +103,24 @@ func TestReloadAsksAgainWhenTheAccessHasFailed(t *testing.T) {
 		require.Equal(t, 1, r.sessions())
 		r.access.failing.Store(false)
 		time.Sleep(10 * time.Second)
+		require.Zero(t, r.sessions())
+	})
+}
+
+func TestReloadDoesNotWaitForEachCallThatHangs(t *testing.T) {
+	withReplicas(t, nil, func(t *testing.T, r *replicas) {
+		for range 7 {
+			c, err := client.New(t.Context(), &client.Config{Identity: testenv.Identity(t), Dial: r.far.Dialer("brep"), Logger: quiet})
+			require.NoError(t, err)
+			defer c.Close()
+		}
+		r.access.hanging.Store(true)
+		began := time.Now()
+		require.ErrorContains(t, r.far.Reload(), "8 of the sessions")
+		require.LessOrEqual(t, time.Since(began), 15*time.Second)
+		time.Sleep(time.Minute)
+		r.access.hanging.Store(false)
+		time.Sleep(15 * time.Second)
 		require.Zero(t, r.sessions())
 	})
 }
