@@ -190,7 +190,7 @@ func (s *Server) build() {
 	}
 	s.topics = fanout.NewTopics(topics)
 	s.waker = s.newWaker(marks)
-	s.host.StoreFailed = newStoreLog(s.log).failed
+	s.host.StoreFailed = newStoreLog(s.log, s.tasks).failed
 	s.router = delivery.New(delivery.Config{
 		Context: s.ctx, Inbox: s.Inbox, State: s.State, Remote: s.remote, Extension: s.extension,
 		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, LogRealm: RealmLog,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -97,7 +98,7 @@ func TestFailuresOfTheStoreAreLogged(t *testing.T) {
 				var log logBuffer
 				f := new(fault)
 				store := testStore{faultyInbox{inbox.NewMemory(nil), f}, faultyState{inbox.NewMemoryState(nil), f}}
-				n := start(t, Config{Store: store, Logger: log.logger()})
+				n := start(t, Config{Store: store, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 				if c.use == nil {
 					f.method.Store(c.method)
 				}
@@ -114,6 +115,11 @@ func TestFailuresOfTheStoreAreLogged(t *testing.T) {
 					}
 				}
 				require.Equal(t, 1, strings.Count(log.String(), errDevice.Error()), log.String())
+
+				f.method.Store("")
+				require.NotContains(t, log.String(), "no call of the store has failed")
+				time.Sleep(5 * time.Minute)
+				require.Equal(t, 1, strings.Count(log.String(), "no call of the store has failed"), log.String())
 			})
 		})
 	}
@@ -161,7 +167,9 @@ func TestLoginWaitsUntilEveryTableHasBeenRead(t *testing.T) {
 			var log logBuffer
 			state := unlistableState{inbox.NewMemoryState(nil), bucket, time.Now().Add(5 * time.Second)}
 			n := start(t, Config{Store: testStore{inbox.NewMemory(nil), state}, Logger: log.logger()})
-			c, err := client.New(t.Context(), &client.Config{Identity: testenv.Identity(t), Dial: n.Dialer("brep"), Logger: quiet})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			c, err := client.New(ctx, &client.Config{Identity: testenv.Identity(t), Dial: n.Dialer("brep"), Logger: quiet})
 			require.NoError(t, err, bucket)
 			defer c.Close()
 			require.False(t, time.Now().Before(state.until), bucket)
