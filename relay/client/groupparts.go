@@ -45,7 +45,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	cfg := &groupdriver.Config{
 		Life: life, Client: groupSender{c.sender, c.cards, c.link.role},
 		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
-		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted,
+		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted, HasStore: app.Store != nil,
 		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop, IsTemporary: isTemporary,
@@ -60,8 +60,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		return nil, err
 	}
 	links, err := grouplinks.New(ctx, &grouplinks.Config{
-		Config: cfg, Driver: driver, Invitations: invitations,
-		HasStore: app.Store != nil, Window: windowLetters,
+		Config: cfg, Driver: driver, Invitations: invitations, Window: windowLetters,
 		Requested: func(r grouplinks.Request, admitted bool) { app.Trace.JoinRequest(JoinRequest(r), admitted) },
 	})
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 // ignore the options [Group.Reading] and [Group.Writing].
 //
 // If the Client does not know the group, as after a start without a Store, they first ask the relay for it. Like opening
-// a log, that joins a hosted group which lists the Client, without Config.AcceptGroup.
+// a log, that joins a hosted group which lists the Client, without Config.AcceptGroup. During an outage, a publication with
+// [NoWait] waits for the group for up to Config.RetryTimeout, and then fails with [ErrTemporary].
 //
 // It needs no closing, and its methods are safe for concurrent use.
 type GroupTopics struct {

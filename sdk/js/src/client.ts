@@ -214,6 +214,7 @@ export class Client extends Emitter<ClientEvents> {
       open: async (f) => (await this.receiver.decrypt(f)).content,
       expireCard: (key) => this.contacts.expire(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
+      hasStorage: Boolean(options.storage),
       isSecondary: () => this.role.secondary,
       online: () => this.connection.online(),
       retry: (f, signal) => this.links.retry(f, signal),

@@ -69,7 +69,7 @@ export function offlineGroups(identity: Identity, storage: Storage, options: Par
   const records = new RecordTable({ identity, storage, links: new LogLinks(new Pacer()), requests: new Requests(() => {}), onError: assert.fail });
   return new Groups({
     online: async () => AbortSignal.abort(), retry: () => Promise.reject(new Error('there is no relay')),
-    records, patience: new Patience(0), isShared: false, cardPrefix: 'lasting/',
+    records, patience: new Patience(0), isShared: false, hasStorage: true, cardPrefix: 'lasting/',
     identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
     send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, login: () => undefined, onEpoch: async () => {}, emit() {},
     onError: assert.fail, ...options,

@@ -202,3 +202,21 @@ test('waiting letters and entries are not left behind when the storage fails at 
   const entries = follow(log);
   await until(() => letters.length === 1 && entries.length === 1);
 });
+
+test('a replica without storage waits for its group', async () => {
+  const identity = await Identity.generate();
+  const ann = await newClient(relay, { identity });
+  const group = await ann.createGroup();
+  await openLog(ann, group, 'chat');
+  const newcomer = await Identity.generate();
+  const start = () => newClient(relay, { identity, secondary: true });
+  const [publisher, inviter, offline] = await Promise.all([start(), start(), start()]);
+  offline.disconnect();
+  await setPolicy('down');
+  const results = Promise.allSettled([
+    publisher.topics(publisher.group(group.name)).publish('news', 'first'),
+    ...[inviter, offline].map((client) => client.invite(client.group(group.name), newcomer.key)),
+  ]);
+  await duringOutage(() => offline.connect());
+  assert.deepEqual((await results).filter((result) => result.status === 'rejected'), []);
+});

@@ -29,6 +29,7 @@ type Config struct {
 	Client    Client
 	Identity  *crypto.Identity
 	Secondary bool
+	HasStore  bool // what is stored outlasts the client
 	Shared    bool // other devices of the identity are likely to be online
 	Logger    *slog.Logger
 	Now       func() time.Time

@@ -351,11 +351,13 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 	if call.Op != groups.Create && d.Table.Get(n).State == nil {
 		d.awaitFirstAttempt(ctx) // the machine looks for an unknown group only if there is a connection
 	}
+	if d.needsGroup(call.Op, n) {
+		if err := d.Find(ctx, n, true); err != nil {
+			return err
+		}
+	}
 	if call.Op == groups.Leave {
 		if n.Owner == d.Table.Self {
-			if err := d.Find(ctx, n, true); err != nil {
-				return err
-			}
 			d.Accepted.Settle(ctx) // the end of a group can be recorded only if its beginning has been
 		}
 		defer d.Accepted.Settle(ctx) // the program may exit next

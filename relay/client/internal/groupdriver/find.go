@@ -4,17 +4,43 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
+// minFindTimeout leaves time for one attempt if the application has turned retries off.
+const minFindTimeout = 30 * time.Second
+
+var errNotFetched = fmt.Errorf("%w: it has not supplied the group within Config.RetryTimeout; try again", cause.ErrTemporary)
+
 // Find fetches a group that the application uses and this device does not know, as after a start without a Store. It is no
-// error if the identity has no such group at the relay. With mayBeOffline, it waits only for the first attempt to connect.
+// error if the identity has no such group at the relay.
+//
+// mayBeOffline is for work that would be queued if the group were known. It outlasts temporary failures as the outbox does.
+// A client with a Store then waits only for the first attempt to connect. One without cannot tell that it has no such group,
+// so it waits for a connection too, within the same limit.
 func (d *Driver) Find(ctx context.Context, n Name, mayBeOffline bool) error {
 	if d.Table.Get(n).State != nil {
 		return nil
 	}
+	if !mayBeOffline {
+		return d.findOnce(ctx, n, false)
+	}
+	policy := d.cfg.Requests.Retry
+	limited, cancel := context.WithTimeout(ctx, max(policy.Timeout, minFindTimeout))
+	defer cancel()
+	err := policy.Do(limited, new(retry.Outage), d.life.Done(), func() error { return d.findOnce(limited, n, d.cfg.HasStore) })
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return errNotFetched
+	}
+	return err
+}
+
+func (d *Driver) findOnce(ctx context.Context, n Name, mayBeOffline bool) error {
 	d.awaitFirstAttempt(ctx)
 	if mayBeOffline && !d.cfg.Requests.Online() {
 		return ctx.Err()
@@ -36,6 +62,17 @@ func (d *Driver) Find(ctx context.Context, n Name, mayBeOffline bool) error {
 		return nil
 	}
 	return fmt.Errorf("client: fetching the group from the relay: %w", err)
+}
+
+// needsGroup reports whether an operation would fail as if the client were no member, unless the group is found first.
+func (d *Driver) needsGroup(op groups.Op, n Name) bool {
+	switch op {
+	case groups.Create, groups.Compare, groups.Host:
+		return false
+	case groups.Leave, groups.SetAdmins, groups.Move:
+		return n.Owner == d.Table.Self
+	}
+	return true
 }
 
 func (d *Driver) awaitFirstAttempt(ctx context.Context) {

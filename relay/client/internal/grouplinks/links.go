@@ -40,8 +40,7 @@ type Config struct {
 	*groupdriver.Config
 	Driver      *groupdriver.Driver
 	Invitations *store.Invitations
-	HasStore    bool // Invitations outlasts the client
-	Window      int  // how many letters the relay delivers without an acknowledgement
+	Window      int // how many letters the relay delivers without an acknowledgement
 
 	// Requested is called when a key has been added, or has begun to wait for approval.
 	Requested func(r Request, admitted bool)

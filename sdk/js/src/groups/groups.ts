@@ -53,6 +53,7 @@ export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
   prefix: string; // of names in the storage
   records: RecordTable;
   patience: Patience;
+  hasStorage: boolean; // otherwise only the relay knows the client's groups
   /** Other devices of the identity are likely to be online. */
   isShared: boolean;
   accept: AcceptGroup | undefined;
@@ -290,7 +291,8 @@ export class Groups {
     if (op === 'add') for (const key of keys) checkedKeyBytes(key);
     if (this.table.get(group) === undefined) {
       const session = await this.options.online(); // the machine looks for an unknown group only if there is one
-      if (op === 'leave' && group.owner === this.self && !session.aborted) await this.find(group);
+      const needsGroup = op === 'add' || op === 'remove' || group.owner === this.self;
+      if (needsGroup && (!session.aborted || !this.options.hasStorage)) await this.options.patience.repeat(() => this.find(group));
     }
     if (op === 'remove') await this.clearRetained(group, keys[0]!);
     return this.call(group, op, [...new Set(keys)], acceptsLoss);
@@ -326,7 +328,7 @@ export class Groups {
    * key that a removed member has. For a hosted group, that takes a connection.
    */
   async awaitKey(group: Group): Promise<void> {
-    if (group.state === undefined) await this.find(group);
+    if (group.state === undefined) await this.options.patience.repeat(() => this.find(group));
     return this.table.until(() => {
       if (this.login.env().status === 'online') return !this.isHolding(group);
       return !isHosted(group.state) || errorOf(group.state) !== undefined;
