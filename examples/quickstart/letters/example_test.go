@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -216,4 +217,20 @@ func Example_store() {
 	receipt, err := erin.Send(ctx, erin.Key(), client.Text("hello"), client.Until(client.Stored))
 	fmt.Println(receipt.Status, err)
 	// Output: stored <nil>
+}
+
+func Example_shutdown() {
+	defer startRelay().Close()
+	ctx := context.Background()
+	var err error
+
+	frank := connect(ctx, "frank.key", nil)
+	_, err = frank.Publish(ctx, "status/frank", []byte("stopping"), client.NoWait())
+	check(err)
+	stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	check(frank.Shutdown(stopping)) // a *client.ShutdownError says what is left
+
+	fmt.Println(frank.Err())
+	// Output: client: closed
 }

@@ -112,6 +112,7 @@ var allowed = []struct {
 		[]string{"relay/client/internal/outbox", "relay/client/internal/extension", "relay/client/channel", "relay/client/history"},
 		[]string{"relay/client/internal/drain"},
 	},
+	{[]string{"relay/client/internal/drain"}, nil},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
 	{[]string{"relay/client/internal/endpoint"}, []string{"frame", "crypto", "relay/client/internal/request"}},

@@ -416,7 +416,7 @@ func TestRunFollowsWhatAnEarlierClientHasLeft(t *testing.T) {
 	first, _ := w.next(link)
 	second, _ := w.next(link)
 	assert.Equal(t, &transmission{entry: left}, first)
-	assert.Equal(t, &transmission{entry: own, previous: left.Body[:linkSize], fresh: true}, second)
+	assert.Equal(t, &transmission{entry: own, previous: left.Body[:linkSize], fresh: true, follows: true}, second)
 }
 
 func TestEraseForgetsThePredecessor(t *testing.T) {
