@@ -21,6 +21,7 @@ const (
 	forAWhile   mode = "5s"       // so do all calls of that method during the outage
 	afterEffect mode = "effect"   // it takes effect, or a loop yields its first item, and then it reports an error
 	late        mode = "late"     // a put reports its failure when later ones have succeeded
+	hangs       mode = "hang"     // a hook returns only when the relay has stopped waiting for it
 	everything  mode = "database" // all stores and hooks of the same owner fail during the outage
 )
 

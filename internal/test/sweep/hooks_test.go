@@ -10,15 +10,18 @@ import (
 // forbiddenTopic is the only thing that the policy denies.
 const forbiddenTopic = "forbidden"
 
-func (in *injector) hook(name string) error {
-	if in.fails(site{owner: "relay", method: name}) {
-		return errInjected
+func (in *injector) hook(ctx context.Context, name string) error {
+	switch in.enter(site{owner: "relay", method: name}, hangs) {
+	case works:
+		return nil
+	case hangs:
+		<-ctx.Done()
 	}
-	return nil
+	return errInjected
 }
 
 func allow[Info any](in *injector, name string) func(context.Context, Info) error {
-	return func(context.Context, Info) error { return in.hook(name) }
+	return func(ctx context.Context, _ Info) error { return in.hook(ctx, name) }
 }
 
 func newPolicy(in *injector) relay.Policy {
@@ -29,11 +32,11 @@ func newPolicy(in *injector) relay.Policy {
 		Join:    allow[relay.JoinInfo](in, "Policy.Join"),
 		Match:   allow[relay.JoinInfo](in, "Policy.Match"),
 		Push:    allow[relay.PushInfo](in, "Policy.Push"),
-		Claim: func(context.Context, relay.ClaimInfo) (relay.Grant, error) {
-			return relay.Grant{}, in.hook("Policy.Claim")
+		Claim: func(ctx context.Context, _ relay.ClaimInfo) (relay.Grant, error) {
+			return relay.Grant{}, in.hook(ctx, "Policy.Claim")
 		},
-		Subscribe: func(_ context.Context, info relay.JoinInfo) error {
-			err := in.hook("Policy.Subscribe")
+		Subscribe: func(ctx context.Context, info relay.JoinInfo) error {
+			err := in.hook(ctx, "Policy.Subscribe")
 			if err == nil && info.Group.Name == forbiddenTopic {
 				return &relay.Refusal{Code: relay.CodeDenied}
 			}
@@ -57,8 +60,9 @@ func (a *accounts) AuthenticateSponsor(_ context.Context, sponsor string) (relay
 }
 
 func (a *accounts) check(hook, token string) (relay.Permit, error) {
-	if err := a.in.hook(hook); err != nil {
-		return relay.Permit{}, err
+	// These hooks never hang: the relay holds a mutex meanwhile, whose waiters would stop the bubble's clock.
+	if a.in.fails(site{owner: "relay", method: hook}) {
+		return relay.Permit{}, errInjected
 	}
 	if _, isRevoked := a.revoked.Load(token); isRevoked || token == "" {
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeNotAuthenticated}

@@ -44,7 +44,8 @@ func TestSweep(t *testing.T) {
 	}
 	selected := regexp.MustCompile(*only)
 	faults := slices.DeleteFunc(possibleFaults(t), func(f fault) bool {
-		return !selected.MatchString(f.String()) || f.mode == everything && *only == "" && testenv.Quick()
+		needsFullSize := f.mode == everything || f.mode == hangs
+		return !selected.MatchString(f.String()) || needsFullSize && *only == "" && testenv.Quick()
 	})
 	if len(faults) == 0 {
 		t.Fatal("no case matches; some calls are not made in every run, so try -count")
