@@ -19,7 +19,7 @@ type handshake struct {
 	stream       *protocol.Stream
 	answered     time.Time
 	expiry       *time.Timer // drops the keys even if nothing else happens
-	arrived      func()      // see expectCaller
+	caller       expectedCaller
 }
 
 // An acceptor keeps the unfinished handshakes of all listeners, and turns confirmed ones into
@@ -75,7 +75,7 @@ func (a *acceptor) accept(l *Listener, w waitingOpen, open *protocol.Open) {
 		return // the peer has used the id for another service in the meantime
 	}
 	h := &handshake{listener: l, open: w.payload, accept: accept, stream: stream, answered: now, expiry: time.AfterFunc(timeout, a.sweep)}
-	h.arrived = expectCaller(a.work)
+	h.caller = expectCaller(a.work)
 	a.handshakes.Put(w.id, h, now.Add(timeout))
 	a.perPeer.add(w.id.peer, 1)
 	a.table.writer.post(accept)
@@ -109,7 +109,7 @@ func (a *acceptor) confirm(sender crypto.PublicKey, f frame.Channel, payload []b
 		if link == nil && c.route != nil {
 			c.route.confirmedThroughRelay(h.answered)
 		}
-		c.arrived = h.arrived
+		c.caller = h.caller
 		h.listener.enqueue(c)
 	}
 	return true

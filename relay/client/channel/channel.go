@@ -32,9 +32,9 @@ type Channel struct {
 	id      channelID
 	service string
 	remote  *remote
-	route   *route        // nil without Options.Direct
-	done    chan struct{} // closed when err is set
-	arrived func()        // see expectCaller; nil if we have dialed
+	route   *route         // nil without Options.Direct
+	done    chan struct{}  // closed when err is set
+	caller  expectedCaller // zero if we have dialed
 
 	mu       sync.Mutex
 	readable sync.Cond

@@ -210,7 +210,7 @@ func (l *Listener) abortBacklog() {
 func (l *Listener) Accept(ctx context.Context) (*Channel, error) {
 	c, err := l.next(ctx)
 	if err == nil {
-		c.arrived()
+		c.caller.arrived()
 	}
 	return c, err
 }

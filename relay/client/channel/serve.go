@@ -44,7 +44,7 @@ func (l *Listener) Serve(h Handler) error {
 		}
 		s := &callServer{channel: c, handler: h, quota: quota, work: work, running: make(map[uint64]context.CancelFunc)}
 		work.Callers.Enter()
-		c.arrived()
+		c.caller.arrived()
 		wg.Go(func() {
 			defer work.Callers.Leave()
 			s.serve(l.life)

@@ -2,7 +2,6 @@ package channel
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
@@ -14,15 +13,21 @@ import (
 // callerGrace is how long a client that shuts down waits for requests that may be on their way, so that it can refuse them.
 const callerGrace = 2 * time.Second
 
-// expectCaller delays a shutdown until arrived is called, or for callerGrace. A dialer that has been sent ACCEPT
+// An expectedCaller delays a shutdown until it has arrived, or for callerGrace. A dialer that has been sent ACCEPT
 // sends its first request without waiting for anything else.
-func expectCaller(work *drain.Work) (arrived func()) {
+type expectedCaller struct {
+	callers *drain.Gate
+	timer   *time.Timer
+}
+
+func expectCaller(work *drain.Work) expectedCaller {
 	work.Callers.Enter()
-	leave := sync.OnceFunc(work.Callers.Leave)
-	timer := time.AfterFunc(callerGrace, leave)
-	return func() {
-		timer.Stop()
-		leave()
+	return expectedCaller{callers: &work.Callers, timer: time.AfterFunc(callerGrace, work.Callers.Leave)}
+}
+
+func (e expectedCaller) arrived() {
+	if e.timer.Stop() {
+		e.callers.Leave()
 	}
 }
 
