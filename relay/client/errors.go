@@ -80,7 +80,7 @@ var ErrDiscarded = errors.New("client: the recipient discarded the message")
 var ErrLater = transfer.ErrLater
 
 // A RefusedError reports that the relay refused one message or request. The Client remains
-// usable and does not try again; the caller can decide that from Code.
+// usable and makes no further attempt (see Config.RetryTimeout); the caller can decide that from Code.
 type RefusedError struct {
 	Code   frame.Code
 	Reason string // an explanation in UTF-8, possibly empty; not to be trusted
