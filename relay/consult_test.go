@@ -102,6 +102,7 @@ func TestFailuresOfAHookAreLogged(t *testing.T) {
 		require.Empty(t, logOf(nil, &Refusal{Code: CodeDenied}))
 		require.Regexp(t, `^.*WARN.* hook=Authenticate err=".*cannot look up \[token]: file already closed"\n$`, logOf(failure))
 		require.Regexp(t, `^.*works again" hook=Authenticate failures=180\n$`, logOf(nil))
-		require.Equal(t, 6, strings.Count(logOf(failure, nil), "\n"))
+		require.Regexp(t, `^.*WARN.*\n.*works again.*\n.*WARN.*\n$`, logOf(failure, nil))
+		require.Regexp(t, `^.*works again.*\n$`, logOf(nil))
 	})
 }

@@ -36,16 +36,19 @@ func isHookFailure(r *Refusal) bool {
 	return r != nil && (r.Code == CodeInternal || r.Code == CodeOverloaded && r.Err != nil)
 }
 
-// hookWarningInterval bounds the log of a hook that fails for some peers and works for others.
+// hookWarningInterval bounds the log of a hook that fails for some peers and works for others. After two warnings
+// within that time, the hook counts as working only when it has not failed for as long.
 const hookWarningInterval = time.Minute
 
 // A hookLog tells the operator when a hook begins to fail, and when it works again. It is safe for concurrent use.
 type hookLog struct {
 	open atomic.Bool // a failure has been logged, and its end has not
 
-	mu       sync.Mutex
-	warned   time.Time
-	failures int // since the last end that was logged
+	mu         sync.Mutex
+	warned     time.Time
+	failedAt   time.Time
+	isFlapping bool // it has failed again soon after the previous warning
+	failures   int  // since the last end that was logged
 }
 
 // failed records a failure. token is the peer's, which the hook may have quoted in its error.
@@ -53,9 +56,11 @@ func (l *hookLog) failed(log *slog.Logger, id hookID, r *Refusal, token string) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failures++
-	if l.open.Load() || time.Since(l.warned) < hookWarningInterval {
+	l.failedAt = time.Now()
+	if l.open.Load() {
 		return
 	}
+	l.isFlapping = time.Since(l.warned) < hookWarningInterval
 	l.warned = time.Now()
 	l.open.Store(true)
 	cause := fmt.Sprint(r)
@@ -73,6 +78,9 @@ func (l *hookLog) decided(log *slog.Logger, id hookID) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.isFlapping && time.Since(l.failedAt) < hookWarningInterval {
+		return
+	}
 	if l.open.Swap(false) {
 		log.Info("a hook works again", "hook", hookNames[id], "failures", l.failures)
 		l.failures = 0

@@ -11,7 +11,7 @@ import (
 // CodeInternal. A Refusal with Close set also ends the session.
 //
 // CodeInternal means that the function could not decide, so clients try again for a while. Send and Publish are then
-// called a second time at once. The server logs the error, at most once a minute, and logs when the function works again.
+// called a second time at once. The server logs the error, at most twice a minute, and logs when the function works again.
 //
 // Each call runs on its own goroutine, possibly concurrently with others, and blocks only
 // the session concerned. So a function that ignores its context cannot delay the end of its

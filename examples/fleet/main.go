@@ -16,7 +16,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"log/slog"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -39,7 +38,6 @@ func main() {
 	if o.devices < 2 || flag.NArg() > 0 {
 		log.Fatal("usage: fleet [-devices N] [-postgres URL], with at least 2 devices")
 	}
-	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	err := run(ctx, os.Stdout, o)
