@@ -171,8 +171,8 @@ type Config struct {
 
 	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with frame.CodeInternal
 	// or frame.CodeOverloaded, as it does when its database is down. It applies to letters, publications and log
-	// entries for which no call is waiting, and to subscriptions, rooms, watches and the readers of logs. After that,
-	// a reader ends, and each queued message gets one more attempt. Time without a connection does not count.
+	// entries for which no call is waiting, to SendFile, and to subscriptions, rooms, watches and the readers of logs. After that,
+	// a reader ends, and each queued message gets one more attempt. Only the pauses between attempts count.
 	// The default is 2 minutes. If it is negative, the first such refusal is final.
 	RetryTimeout time.Duration
 

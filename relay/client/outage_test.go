@@ -1,8 +1,10 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -156,6 +158,29 @@ func TestLettersDoNotOvertakeASlowFailure(t *testing.T) {
 			time.Sleep(delay) // for the hook
 		})
 	}
+}
+
+func TestFileOutlastsOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var db database
+		var calls atomic.Int64
+		r := newRig(t)
+		r.policy.Send = func(context.Context, relay.SendInfo) error {
+			if !db.down.Load() && calls.Add(1)%3 == 2 { // for controls as well as parts
+				db.failFor(1500 * time.Millisecond)
+			}
+			return db.query()
+		}
+		dir := t.TempDir()
+		sender := r.start().client(testenv.Identity(t), nil)
+		recipient := r.client(testenv.Identity(t), func(c *Config) {
+			c.Files = &FilePolicy{Accept: SaveTo(dir, SaveLimits{Size: 10 << 20})}
+		})
+		content := bytes.NewReader(make([]byte, 2<<20))
+		require.NoError(t, sender.SendFile(t.Context(), recipient.Key(), FileSource{Name: "map", Size: content.Size(), Content: content}))
+		require.FileExists(t, filepath.Join(dir, "map"))
+		require.NotZero(t, db.failures.Load())
+	})
 }
 
 func TestHandedLettersOutlastOutage(t *testing.T) {

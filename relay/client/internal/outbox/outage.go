@@ -31,7 +31,7 @@ func (o *Outbox) retryOrFail(e *list.Element, err error) {
 	if m.stage == queued || m.stage == held { // the refusal is about an earlier attempt
 		return
 	}
-	hasCaller := m.Awaited && !m.reported
+	hasCaller := m.Awaited && !m.reported && !m.Transient // the application does not see single parts of a file
 	if m.lane == nil || hasCaller || m.lastAttempt || m.isOvertaken() || !m.lane.backOff(o.cfg.Retry, err) {
 		o.fail(e, err)
 		return
