@@ -31,7 +31,8 @@ func TestConnectionsBeyondTheLimitWait(t *testing.T) {
 	_, err := io.WriteString(waiting, "my turn")
 	require.NoError(t, err)
 	require.NoError(t, waiting.CloseWrite())
-	passes(t, locals[0], targets[0], "still open")
+	// On a busy machine, opening the others has used up their deadlines.
+	passes(t, r.limit(locals[0]), r.limit(targets[0]), "still open")
 	require.NoError(t, locals[0].Close())
 	require.NoError(t, targets[0].Close())
 	endsWith(t, r.accept(), []byte("my turn"))
