@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -136,9 +137,12 @@ func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content,
 	if !o.noWait {
 		return c.sender.send(ctx, to, content, o)
 	}
-	// Before the letter is queued, the relay may fail to look up the recipient's card.
+	// Before the letter is queued, the relay may fail to look up the recipient's card. An error of the Store
+	// goes to the caller, since the letter may have been written all the same.
+	policy := c.cfg.retryPolicy()
+	policy.IsTemporary = func(err error) bool { return isTemporary(err) && !errors.Is(err, store.ErrFailed) }
 	var receipt Receipt
-	err := c.cfg.retryPolicy().Do(ctx, new(retry.Outage), c.Done(), func() (err error) {
+	err := policy.Do(ctx, new(retry.Outage), c.Done(), func() (err error) {
 		receipt, err = c.sender.send(ctx, to, content, o)
 		return err
 	})
