@@ -7,7 +7,8 @@ import (
 	"fmt"
 )
 
-var errShutdownInHandler = errors.New("client: Shutdown would wait for the handler that has called it; call it from another goroutine")
+var errShutdownInHandler = errors.New("client: Shutdown would wait for the handler that has called it; " +
+	"call it from another goroutine")
 
 // Flush waits until the relay has answered all letters, publications and log entries that were queued before the
 // call, including letters from the Store. While offline, it waits for a connection. If ctx is done first, it returns
@@ -80,7 +81,8 @@ type ShutdownError struct {
 }
 
 func (e *ShutdownError) Error() string {
-	return fmt.Sprintf("client: incomplete shutdown (handlers and calls running: %d, messages left in the Store: %d, dropped: %d): %v",
+	return fmt.Sprintf("client: incomplete shutdown (handlers and calls running: %d, "+
+		"messages left in the Store: %d, dropped: %d): %v",
 		e.Running, e.Stored, e.Dropped, e.Err)
 }
 
