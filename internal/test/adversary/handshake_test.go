@@ -189,7 +189,7 @@ func sessionsOf(r *rig) (keys []string) {
 }
 
 // At first contact without a pin, whoever is at the address can be in the middle,
-// as SECURITY.md says. The client learns the key, and that it was new.
+// as the threat model says. The client learns the key, and that it was new.
 func TestFirstContactIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t)

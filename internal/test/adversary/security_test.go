@@ -14,27 +14,27 @@ import (
 const root = "../../.."
 
 var (
-	namedTest = regexp.MustCompile("`([a-z0-9/]+)/((?:Test|Fuzz)[A-Za-z0-9]+)`")
-	claims    = regexp.MustCompile(`(?ms)^\*\*Cannot\*\*$(.*?)(?:^\*\*|^#|\z)`)
+	namedTest  = regexp.MustCompile("`([a-z0-9/]+/)?((?:Test|Fuzz)[A-Za-z0-9]+)`")
+	claimTable = regexp.MustCompile(`(?m)^\| (?:Cannot|Claim) \| Tests \|\n\|---\|---\|\n((?:\|.*\n)+)`)
 )
 
-// Every "cannot" of SECURITY.md names a test, and every test that it names is one.
+// Every claim in the threat model's tables names a test, and every test that it names exists.
 func TestSecurityNamesTests(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join(root, "SECURITY.md"))
+	b, err := os.ReadFile(filepath.Join(root, "docs/reference/threats.md"))
 	require.NoError(t, err)
 	text := string(b)
 	for _, m := range namedTest.FindAllStringSubmatch(text, -1) {
-		assert.True(t, hasTest(t, m[1], m[2]), "%s has no %s", m[1], m[2])
+		assert.True(t, hasTest(t, m[1], m[2]), "there is no test %s", m[0])
 	}
-	n := 0
-	for _, section := range claims.FindAllStringSubmatch(text, -1) {
-		for _, item := range strings.Split(section[1], "\n- ")[1:] {
-			n++
-			assert.Regexp(t, namedTest, item, "a claim without a test")
+	tables := claimTable.FindAllStringSubmatch(text, -1)
+	assert.GreaterOrEqual(t, len(tables), 5, "each adversary has a table")
+	for _, table := range tables {
+		for row := range strings.Lines(table[1]) {
+			assert.Regexp(t, namedTest, row, "a claim without a test")
 		}
 	}
-	assert.Greater(t, n, 15)
-	assert.Equal(t, 5, len(claims.FindAllString(text, -1)), "adversaries")
+	prose := claimTable.ReplaceAllString(text, "")
+	assert.Empty(t, namedTest.FindAllString(prose, -1), "names of tests belong in the tables")
 }
 
 func hasTest(t *testing.T, dir, name string) bool {
