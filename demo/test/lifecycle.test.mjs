@@ -344,8 +344,9 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     assert.deepEqual(Object.values(metafile.inputs).flatMap((input) => input.imports).filter((i) => i.kind === 'dynamic-import'), []);
   });
 
-  test("the README's example tells an expired login cookie from an outage", async (t) => {
-    const example = /### Login cookies\n[^]*?```js\n([^]*?)```/.exec(readFileSync(join(root, 'sdk/js/README.md'), 'utf8'))[1];
+  test("the manual's example tells an expired login cookie from an outage", async (t) => {
+    const manual = readFileSync(join(root, 'sdk/js/docs/connections.md'), 'utf8');
+    const example = /### Login cookies\n[^]*?```js\n([^]*?)```/.exec(manual)[1];
     const context = await chromium.newContext();
     t.after(() => context.close().then(() => (site.refusal = undefined)));
     const tab = await openTab(context);

@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"path"
 	"path/filepath"
 	"regexp"
 	"testing"
@@ -9,20 +10,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSDKReadmeLinks checks the links of the SDK's README. It is installed without the other pages, so
-// it must link to them by URLs, which TestLinks does not follow.
+// TestSDKReadmeLinks checks the links of the SDK's README and reference. They are installed without the other
+// pages, so they must link to those by URLs, which TestLinks does not follow.
 func TestSDKReadmeLinks(t *testing.T) {
 	t.Parallel()
 	const files = "https://github.com/sotto-relay/sotto/blob/main/"
+	shipped := regexp.MustCompile(`^sdk/js/(README|docs/[^/]+)\.md$`)
+	url := regexp.MustCompile(regexp.QuoteMeta(files) + `([^)#]*)#?([^)]*)`)
 	all := pages(t)
-	readme := all["sdk/js/README.md"]
-	for _, l := range link.FindAllStringSubmatch(readme, -1) {
-		assert.Empty(t, l[1], "the installed package lacks this file; link to it below %s", files)
-	}
-	urls := regexp.MustCompile(regexp.QuoteMeta(files)+`([^)#]*)#?([^)]*)`).FindAllStringSubmatch(readme, -1)
-	require.NotEmpty(t, urls)
-	for _, l := range urls {
-		assert.FileExists(t, filepath.Join(root, l[1]))
-		assert.True(t, l[2] == "" || ids(all[l[1]])[l[2]], "%s has no heading #%s", l[1], l[2])
+	require.Regexp(t, url, all["sdk/js/docs/devices.md"])
+	for name, text := range all {
+		if !shipped.MatchString(name) {
+			continue
+		}
+		for _, l := range link.FindAllStringSubmatch(text, -1) {
+			if l[1] != "" {
+				target := path.Join(path.Dir(name), l[1])
+				assert.Regexp(t, shipped, target, "%s: the installed package lacks this file; link to it below %s", name, files)
+			}
+		}
+		for _, l := range url.FindAllStringSubmatch(text, -1) {
+			assert.FileExists(t, filepath.Join(root, l[1]), name)
+			assert.True(t, l[2] == "" || ids(all[l[1]])[l[2]], "%s: %s has no heading #%s", name, l[1], l[2])
+		}
 	}
 }

@@ -1,5 +1,5 @@
 // Measures what a page loads for each import, minified and gzipped, and fails if that is more
-// than the README says, or if a page loads code for logs, pairing or stored files that it has not imported.
+// than docs/platforms.md says, or if a page loads code for logs, pairing or stored files that it has not imported.
 
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
@@ -23,7 +23,7 @@ const imports = {
     "export { IndexedDBStorage } from './src/index.ts'; export { connectWhenNeeded, handlePush } from './src/push/index.ts';",
   '`JsonClient`': "export * from './src/json/index.ts';",
 };
-const rows = readFileSync('README.md', 'utf8').split('\n');
+const rows = readFileSync('docs/platforms.md', 'utf8').split('\n');
 
 for (const [name, contents] of Object.entries(imports)) {
   const { outputFiles, metafile } = await build({
@@ -34,7 +34,7 @@ for (const [name, contents] of Object.entries(imports)) {
   const stated = Number(rows.find((row) => row.startsWith(`| ${name} |`))?.split('|')[2]);
   console.log(`${kib.toFixed(1).padStart(5)} KiB  ${name}`);
   if (!(kib <= stated * 1.05)) {
-    console.error(`the README says ${stated} KiB; make it smaller, or correct the README`);
+    console.error(`docs/platforms.md says ${stated} KiB; make it smaller, or correct that page`);
     process.exitCode = 1;
   }
   const bundled = Object.entries(Object.values(metafile.outputs)[0].inputs).filter(([, { bytesInOutput }]) => bytesInOutput > 0).map(([path]) => path);

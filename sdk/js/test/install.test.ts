@@ -29,8 +29,8 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
   return (await promisify(execFile)(command, args, { cwd, env, timeout: 240_000 })).stdout;
 }
 
-/** `readme` is the path of the SDK's README in the installed package. */
-async function checkInstall(source: string, readme: string): Promise<void> {
+/** `docs` is the path of the SDK's reference pages in the installed package. */
+async function checkInstall(source: string, docs: string): Promise<void> {
   const project = scratch();
   writeFileSync(join(project, 'package.json'), '{}');
   await run(project, 'npm', 'install', source);
@@ -38,8 +38,10 @@ async function checkInstall(source: string, readme: string): Promise<void> {
   const { name, exports, devDependencies } = manifestIn(sdk);
   await run(project, 'npm', 'install', ...['yjs', 'y-protocols'].map((peer) => `${peer}@${devDependencies[peer]}`));
   const installed = join(project, 'node_modules', name);
-  assert.deepEqual(new Set(readdirSync(installed)), new Set(['LICENSE', 'README.md', 'dist', 'package.json', readme.split('/')[0]]));
-  assert.equal(readFileSync(join(installed, readme), 'utf8'), readFileSync(join(sdk, 'README.md'), 'utf8'));
+  assert.deepEqual(new Set(readdirSync(installed)), new Set(['LICENSE', 'README.md', 'dist', 'package.json', docs.split('/')[0]]));
+  for (const page of ['../README.md', ...readdirSync(join(sdk, 'docs'))]) {
+    assert.equal(readFileSync(join(installed, docs, page), 'utf8'), readFileSync(join(sdk, 'docs', page), 'utf8'));
+  }
 
   let program = `import { Identity } from '${name}'; await Identity.generate();`;
   const expected: string[] = [];
@@ -85,7 +87,7 @@ test('the package at the root of the repository matches the SDK', () => {
 test('it installs from a packed tarball', async () => {
   const dir = scratch();
   await run(sdk, 'npm', 'pack', '--pack-destination', dir);
-  await checkInstall(join(dir, readdirSync(dir)[0]!), 'README.md');
+  await checkInstall(join(dir, readdirSync(dir)[0]!), 'docs');
 });
 
 test('it installs from a git URL', async () => {
@@ -99,5 +101,5 @@ test('it installs from a git URL', async () => {
   await run(repository, 'git', 'add', '.');
   await run(repository, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', '-c', 'commit.gpgsign=false', 'commit', '-m', 'test');
   // npm always takes the README at the root, which links to that of the SDK.
-  await checkInstall(`git+${pathToFileURL(repository).href}`, 'sdk/js/README.md');
+  await checkInstall(`git+${pathToFileURL(repository).href}`, 'sdk/js/docs');
 });

@@ -19,7 +19,7 @@ test('what is exported is built from a source that is there', () => {
     assert.ok(read(e.default.replace('./dist', 'src').replace('.js', '.ts')).length > 0);
     assert.equal(e.types, e.default.replace('.js', '.d.ts'));
   }
-  assert.deepEqual(files, ['dist', 'README.md', 'LICENSE']);
+  assert.deepEqual(files, ['dist', 'docs', 'README.md', 'LICENSE']);
   assert.equal(sideEffects, false);
   // Versions of what does cryptography do not move by themselves.
   for (const [name, version] of Object.entries(dependencies)) assert.match(`${name} ${version}`, /^@noble\/\S+ \d+\.\d+\.\d+$/);

@@ -42,9 +42,12 @@ test('the quick start has less than 30 lines, and does what it says', async () =
   }
 });
 
-/** Runs the first example of a section with the given variables, and returns what it has logged. */
-async function runExample(t: TestContext, section: string, variables: Record<string, unknown>): Promise<string[]> {
-  const code = /```js\n([^]*?)```/.exec(readFileSync(new URL('README.md', sdk), 'utf8').split(`## ${section}\n`)[1]!)![1]!;
+/** Runs the first example of a page, or of `page#Heading`, with the given variables, and returns what it has logged. */
+async function runExample(t: TestContext, place: string, variables: Record<string, unknown>): Promise<string[]> {
+  const [page, heading] = place.split('#');
+  const markdown = readFileSync(new URL(`docs/${page}.md`, sdk), 'utf8');
+  const section = heading === undefined ? markdown : markdown.split(`## ${heading}\n`)[1]!;
+  const code = /```js\n([^]*?)```/.exec(section)![1]!;
   const [imports, ...body] = code.replace(/'@sotto-relay\/client\/(\w+)'/, "'../src/$1/index.js'").split('\n');
   const dir = mkdtempSync(fileURLToPath(new URL('build/example-', sdk)));
   t.after(() => rmSync(dir, { recursive: true }));
@@ -58,13 +61,13 @@ async function runExample(t: TestContext, section: string, variables: Record<str
 test('the example of channels does what it says', async (t) => {
   const client = await newClient(relay);
   t.after(() => client.close());
-  assert.deepEqual(await runExample(t, 'Channels', { client, friend: client.key }), ['HELLO', 'e2e4']);
+  assert.deepEqual(await runExample(t, 'channels', { client, friend: client.key }), ['HELLO', 'e2e4']);
 });
 
 test('the example of several devices does what it says', async (t) => {
   const [client, friend] = [await newClient(relay, { sharedIdentity: true }), await newClient(relay)];
   t.after(() => Promise.all([client.close(), friend.close()]));
-  const said = await runExample(t, 'Several devices', { client });
+  const said = await runExample(t, 'devices#Shared settings and logs', { client });
   await friend.send(client.key, 'hello', { until: 'read' });
   await until(() => said.length === 2);
   assert.deepEqual(said, ['dark', 'hello']);
@@ -73,33 +76,34 @@ test('the example of several devices does what it says', async (t) => {
 test('the example of pairing does what it says', async (t) => {
   const [ann, ben] = [await newClient(relay), await newClient(relay)];
   t.after(() => Promise.all([ann.close(), ben.close()]));
-  assert.match((await runExample(t, 'Pairing by a code', { ann, ben })).join(), new RegExp(`^\\d{4}-[a-z]+-[a-z]+,${ann.key},hello$`));
+  assert.match((await runExample(t, 'pairing', { ann, ben })).join(), new RegExp(`^\\d{4}-[a-z]+-[a-z]+,${ann.key},hello$`));
 });
 
 test('the example of linking a device does what it says', async (t) => {
   const client = await newClient(relay, { identity: await Identity.generate({ extractable: true }) });
   const temporary = await newClient(relay);
   t.after(() => Promise.all([client.close(), temporary.close()]));
-  const said = await runExample(t, 'Linking a device', { client, temporary, askUser: () => true, store: async () => undefined });
+  const said = await runExample(t, 'devices', { client, temporary, askUser: () => true, store: async () => undefined });
   assert.equal(said[1], client.key);
 });
 
 test('the example of invitation links does what it says', async (t) => {
   const [ann, ben] = [await newClient(relay), await newClient(relay)];
   t.after(() => Promise.all([ann.close(), ben.close()]));
-  assert.deepEqual(await runExample(t, 'Invitation links', { ann, ben }), [`joined Team of ${ann.key}`]);
+  assert.deepEqual(await runExample(t, 'groups#Invitation links', { ann, ben }), [`joined Team of ${ann.key}`]);
 });
 
 test('the example of stored files does what it says', async (t) => {
   const client = await newClient(relay);
   t.after(() => client.close());
   const [photo, img] = [new File(['pixels'], 'cat.png', { type: 'image/png' }), { src: '' }];
-  assert.deepEqual(await runExample(t, 'Stored files', { client, photo, img }), ['cat.png has 6 bytes']);
+  assert.deepEqual(await runExample(t, 'files', { client, photo, img }), ['cat.png has 6 bytes']);
   assert.equal(await (await fetch(img.src)).text(), 'pixels');
 });
 
-test('the examples of the guide on history do what it says', async (t) => {
-  const code = [...readFileSync(new URL('../../docs/history.md', sdk), 'utf8').matchAll(/```js\n([^]*?)```/g)].map((block) => block[1]).join('');
+test('the examples of the guides on logs and documents do what they say', async (t) => {
+  const guides = ['logs', 'documents'].map((page) => readFileSync(new URL(`../../docs/${page}.md`, sdk), 'utf8')).join('');
+  const code = [...guides.matchAll(/```js\n([^]*?)```/g)].map((block) => block[1]).join('');
   const lines = code.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'").split('\n');
   const [imports, body] = [true, false].map((isImport) => lines.filter((line) => line.startsWith('import ') === isImport).join('\n'));
   const dir = mkdtempSync(fileURLToPath(new URL('build/history-', sdk)));
