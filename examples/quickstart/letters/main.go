@@ -1,4 +1,4 @@
-// Letters is the program of docs/client.md. The examples in its test are the rest of that guide.
+// Letters is the program of docs/client.md. The examples in its test are those of the client guides.
 package main
 
 import (

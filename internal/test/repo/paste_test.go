@@ -58,16 +58,21 @@ func paste(t *testing.T, program string, examples ...example) string {
 	return strings.Replace(program[:end]+code+program[end:], "import (\n", "import (\n"+strings.Join(slices.Compact(imports), ""), 1)
 }
 
-// TestPastedExamples compiles the guide's first program with each later example, and with all of them.
+// TestPastedExamples compiles the client guide's first program with each later example, and with all those of one page.
 // examples/quickstart/letters runs them.
 func TestPastedExamples(t *testing.T) {
 	t.Parallel()
 	all := pages(t)
 	guide := examplesOf(all["docs/client.md"])
 	first := guide[0].code
-	programs := map[string]string{"client_all": paste(t, first, guide[1:]...)}
-	for page, examples := range map[string][]example{"client": guide[1:], "history": examplesOf(all["docs/history.md"])} {
+	later := map[string][]example{"client": guide[1:]}
+	for _, page := range []string{"groups", "logs", "channels"} {
+		later[page] = examplesOf(all["docs/"+page+".md"])
+	}
+	programs := make(map[string]string)
+	for page, examples := range later {
 		require.NotEmpty(t, examples, page)
+		programs[page+"_all"] = paste(t, first, examples...)
 		for i, e := range examples {
 			programs[fmt.Sprint(page, "_", i+1)] = paste(t, first, e)
 		}

@@ -24,7 +24,7 @@ bare() { env -i PATH="$PATH" "$@"; }
 
 // settingIn returns the rest of the line that begins with a pattern, in the guide's code block in a language.
 func settingIn(t *testing.T, language, pattern string) string {
-	match := regexp.MustCompile(`(?m)^ *` + pattern + `(.*)$`).FindStringSubmatch(snippet(t, "docs/cli.md", language))
+	match := regexp.MustCompile(`(?m)^ *` + pattern + `(.*)$`).FindStringSubmatch(snippet(t, "docs/scripts.md", language))
 	require.NotNil(t, match, "%s: %s", language, pattern)
 	return match[1]
 }
@@ -66,7 +66,7 @@ func TestScriptExamples(t *testing.T) {
 		assert.Equal(t, want, run(t, script))
 	})
 	t.Run("CI", func(t *testing.T) {
-		assert.Equal(t, 1, strings.Count(snippet(t, "docs/cli.md", "yaml"), "secrets."))
+		assert.Equal(t, 1, strings.Count(snippet(t, "docs/scripts.md", "yaml"), "secrets."))
 		values := map[string]string{
 			"SOTTO_IDENTITY_KEY": "$(sotto device recovery-key)", "SOTTO_RELAY": "$SOTTO_RELAY", "SOTTO_RELAY_KEY": "$(jq -r .key ready)",
 		}
@@ -79,7 +79,7 @@ func TestScriptExamples(t *testing.T) {
 		assert.Equal(t, "team: messages stored: 1\ndeploy[bot]|Build 7 has failed\nFAIL: TestX\n", run(t, script))
 	})
 	t.Run("bot", func(t *testing.T) {
-		bot := "bash -c " + shellWord(snippet(t, "docs/cli.md", "bash")) + " || echo died\n"
+		bot := "bash -c " + shellWord(snippet(t, "docs/scripts.md", "bash")) + " || echo died\n"
 		script := "seq 3 | sotto post team --quiet\n" +
 			"program handle 'jq -r .text | grep -v 2'\n" + bot + "program handle 'jq -r .text'\n" + bot + bot
 		assert.Equal(t, "1\ndied\n2\n3\n", run(t, script))

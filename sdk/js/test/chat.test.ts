@@ -72,7 +72,7 @@ test('a reader that resumes inside an entry misses nothing', async () => {
 });
 
 test('the bot of the guide answers in a group and in a chat between two', async (t) => {
-  const guide = readFileSync(new URL('docs/history.md', root), 'utf8').split('## Write a bot')[1]!;
+  const guide = readFileSync(new URL('docs/groups.md', root), 'utf8').split('## Write a bot')[1]!;
   const code = /```js\n([^]*?)```/.exec(guide)![1]!.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'");
   const program = new URL('guidebot.mjs', import.meta.url);
   writeFileSync(program, `${code}export { pingBot };`);
