@@ -97,6 +97,7 @@ func (m *Machine) refuse(offer Event) {
 func (m *Machine) tellRelay() {
 	if m.env.Leaving && m.State.EndedAdmins == 0 {
 		m.mail.left = m.State.Ended
+		m.mail.leftDuring = m.job
 	}
 }
 

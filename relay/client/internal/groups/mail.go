@@ -26,6 +26,11 @@ type mailQueue struct {
 	current []Done             // and with the one in progress
 	helped  []help
 
+	// leftDuring is the job that was in progress when left was set. If its request reached the relay after the Send,
+	// it would count as a use of the group, and the relay would forget that the client has left. Looking at an
+	// invitation does not count.
+	leftDuring *job
+
 	newcomers []crypto.PublicKey // whom the client adds, until they are told
 	pushing   []crypto.PublicKey // those of them whom the Send in progress tells
 }
@@ -168,12 +173,13 @@ func (m *Machine) lettersFor(n Notice, mayShare bool) (letters []Letter, ok bool
 	return letters, true
 }
 
-// post sends what is queued, unless a Send is in progress.
+// post sends what is queued, unless a Send is in progress or has to wait for a job.
 func (m *Machine) post() {
 	q, s := &m.mail, m.State
-	if q.busy {
+	if q.busy || m.job != nil && m.job == q.leftDuring && !m.job.fetch.Invitation {
 		return
 	}
+	q.leftDuring = nil
 	letters := filter(q.letters, func(l Letter) bool { return l.Key == nil || m.maySupply(l.Peer) })
 	q.letters, q.sending, q.current, q.next = nil, nil, q.next, nil
 	if s != nil && len(s.Untold) > 0 && (q.active || !m.Secondary) {

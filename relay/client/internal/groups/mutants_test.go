@@ -42,6 +42,7 @@ var mutants = []struct{ name, file, old, new string }{
 	{"6 a change does without the key", "change.go", "case m.wouldLoseLogs() &&", "case false &&"},
 	{"6 a repair does without the key", "change.go", "if m.wouldLoseLogs() &&", "if false &&"},
 	{"6 the relay is not asked who has left", "change.go", "slices.Contains(m.sync.left, k) ||", ""},
+	{"6 leaving overtakes a fetch", "leave.go", "m.mail.leftDuring = m.job", ""},
 	{"6 an admin who has left is added in the same epoch", "change.go", " || !m.owns() && k != m.Self && slices.Contains(m.State.Admins(), k)", ""},
 	{"6 the local clock decides the epoch", "draft.go", "min(env.Now, env.RelayNow)", "env.Now"},
 	{"6 the owner overrules its other device", "change.go", ", Basis: base.Admins.Serial}", "}"},

@@ -103,6 +103,9 @@ type client struct {
 	calls  map[int]func(Done)
 
 	releasedKey *crypto.GroupKey
+
+	lastFetch int // fetches are numbered as they begin
+	leftAfter int // the last one that began before a notice of leaving that has reached the relay
 }
 
 type backup struct {
@@ -238,7 +241,14 @@ func (w *world) perform(c *client, effect Effect) {
 	}
 	switch e := effect.(type) {
 	case Fetch:
-		ask(func() Event { return w.fetch(c, e) }, Fetched{Err: ErrDisconnected})
+		c.lastFetch++
+		number := c.lastFetch
+		ask(func() Event {
+			if e.Joined && c.leftAfter == number {
+				fail(6, "an earlier fetch of %v makes the relay forget that it has left", c.key)
+			}
+			return w.fetch(c, e)
+		}, Fetched{Err: ErrDisconnected})
 	case Submit:
 		ask(func() Event {
 			w.oracle.fight(c)
@@ -250,9 +260,14 @@ func (w *world) perform(c *client, effect Effect) {
 		later(func() { answer(signed) })
 	case Send:
 		w.oracle.sending(c, e.Letters)
+		lastFetch := c.lastFetch
+		if c.stored.IsJoined() {
+			lastFetch = 0 // it has been added again, so the relay may forget
+		}
 		later(func() {
 			if r := w.relay.current; e.Left != 0 && isConnected() && r != nil && r.Has(c.key) {
 				w.relay.left[c.key] = min(e.Left, r.Epoch)
+				c.leftAfter = lastFetch
 			}
 			answer(Sent{w.queue(c, e.Letters)})
 		})

@@ -86,7 +86,8 @@ function lettersFor(m: Core, { peer, withKey }: Notice, mayShare: boolean): Lett
 /** Sends what is queued, unless a send is in progress. */
 export function post(m: Core): void {
   const [q, s] = [m.mail, m.state];
-  if (q.busy) return;
+  if (q.busy || (m.job !== undefined && m.job === q.leftDuring && !m.job.fetch?.invitation)) return;
+  q.leftDuring = undefined;
   const letters = q.letters.filter((l) => l.key === undefined || maySupply(m, l.peer));
   [q.letters, q.sending, q.current, q.next] = [[], [], q.next, []];
   if (s !== undefined && s.untold.length > 0 && (q.active || !m.secondary)) {

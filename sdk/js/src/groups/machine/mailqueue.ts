@@ -25,6 +25,11 @@ export class MailQueue {
   letters: Letter[] = [];
   /** Also for the next send: the epoch in which the client has left, or zero. */
   left = 0;
+  /**
+   * The job that was in progress when `left` was set. If its request reached the relay after the send, it would count as a
+   * use of the group, and the relay would forget that the client has left. Looking at an invitation does not count.
+   */
+  leftDuring: object | undefined;
   /** Whose notices the send in progress settles. */
   sending: Key[] = [];
   /** Whose notices wait for the next retry. */
