@@ -20,7 +20,10 @@ const root = "../../.."
 // pages returns the Markdown files of the project, by path from the root.
 func pages(t *testing.T) map[string]string {
 	found := make(map[string]string)
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "sdk/js/*.md", "demo/*.md", "examples/sqlite*/*.md"} {
+	patterns := []string{
+		"*.md", "docs/*.md", "docs/*/*.md", "sdk/js/*.md", "sdk/js/docs/*.md", "demo/*.md", "examples/*.md", "examples/*/*.md",
+	}
+	for _, pattern := range patterns {
 		files, err := filepath.Glob(filepath.Join(root, pattern))
 		require.NoError(t, err)
 		for _, f := range files {
