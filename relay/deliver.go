@@ -10,8 +10,11 @@ import (
 )
 
 // Deliver sends a message on behalf of the embedding program, as if a session of d had sent
-// it. m.Data must be in d's wire format. m.From is not checked, and the Policy is not
-// consulted.
+// it. m.From is not authenticated, and the Policy is not consulted.
+//
+// Deliver neither encodes nor encrypts: m.Data must be in d's wire format. To send text or other data to a key,
+// connect a client through [Server.Dial] instead. If d has a method PrepareMessage(*Message) error, as brep does, it
+// checks and completes a copy of m first. Deliver returns its error, with CodeMalformed.
 //
 // Deliver waits until the message is delivered, stored or refused; a refusal is an Outcome,
 // not an error. If ctx is done first, it returns ctx.Err(), and the message may still be
@@ -19,7 +22,15 @@ import (
 // cluster refuses with CodeGoingAway, and may have stored the message nevertheless. One with Push refuses with
 // CodeOverloaded until it has read its State.
 func (s *Server) Deliver(ctx context.Context, d Dialect, m *Message) (Outcome, error) {
-	return s.deliver(ctx, d, m, netip.Prefix{})
+	prepared := *m
+	prepared.To = canonical(m.To)
+	if preparer, ok := d.(interface{ PrepareMessage(*Message) error }); ok {
+		err := preparer.PrepareMessage(&prepared)
+		if err != nil {
+			return Outcome{Code: CodeMalformed}, err
+		}
+	}
+	return s.deliver(ctx, d, &prepared, netip.Prefix{})
 }
 
 // deliver is Deliver for a message from a source.

@@ -12,12 +12,26 @@
 // [github.com/sotto-relay/sotto/relay/msg.Message]. An [Address] is a name within a dialect's realm;
 // [KeyAddress] returns that of a client's key.
 //
+// # Storage, logs and files
+//
+// The zero Server stores nothing. It has a field for each of three stores, and package inbox/disk provides them all:
+//
+//	srv := &relay.Server{
+//		Inbox: db.Inbox(), // waiting messages, and the logs of groups
+//		State: db.State(), // bans, cards, records and retained values
+//		Files: db.Files(), // the contents of stored files
+//	}
+//	dialect := brep.Dialect{Identity: id, Logs: true} // without Logs, groups have no chats or documents
+//	http.Handle("/relay", ws.Handler(srv.Speak(dialect), nil))
+//
+// To keep everything in memory, use inbox.NewMemory(nil) and new(blob.Memory), and leave State nil.
+// Close the Server before its stores.
+//
 // # Design
 //
 // A [Server] is assembled from parts: a [Dialect] implements a wire protocol, a
 // [transport.Listener] or an http.Handler supplies connections, and an [inbox.Store] holds
-// messages that cannot be delivered yet. The zero Server relays between live connections
-// only. A message takes this path:
+// messages that cannot be delivered yet. A message takes this path:
 //
 //	bytes -> transport.Conn.Read            whole messages of bounded size
 //	      -> read loop                      rate, then

@@ -23,7 +23,7 @@ func ExampleServer() {
 	id, ann, bob := generate(), generate(), generate()
 
 	srv := &relay.Server{
-		Inbox: inbox.NewMemory(nil), // or the Inbox of a disk.DB, or a Store of one's own
+		Inbox: inbox.NewMemory(nil), // the next example stores on disk
 		Policy: relay.Policy{
 			Send: func(_ context.Context, m relay.SendInfo) error {
 				if m.Size > 1024 {

@@ -209,10 +209,12 @@ func (p *Port) Source() netip.Prefix { return p.source }
 // if there is none. Concurrent callers may each call create, but all get the same value. The
 // key must be comparable. See also [Follower] and [Screener]. A server that loses its cluster
 // discards the values, after all sessions have ended.
-func (p *Port) Shared(key any, create func() any) any {
-	v, ok := p.server.shared.Load(key)
+func (p *Port) Shared(key any, create func() any) any { return p.server.sharedValue(key, create) }
+
+func (s *Server) sharedValue(key any, create func() any) any {
+	v, ok := s.shared.Load(key)
 	if !ok {
-		v, _ = p.server.shared.LoadOrStore(key, create())
+		v, _ = s.shared.LoadOrStore(key, create())
 	}
 	return v
 }

@@ -39,11 +39,11 @@ var ErrServerClosed = errors.New("relay: server closed")
 // also [KeyAddress].
 type Server struct {
 	// Inbox stores messages for offline recipients. If nil, such messages are refused. The
-	// server does not close it.
+	// server does not close it. A durable Inbox needs a durable State beside it.
 	Inbox inbox.Store
 
-	// State stores the dialects' data about keys, and the retained values of topics. If nil,
-	// a bounded in-memory store is used.
+	// State stores bans, cards, records, guests, push subscriptions and the retained values of topics. If nil,
+	// a bounded in-memory store is used, and the server logs a warning if its Inbox or Files would outlast that.
 	State State
 
 	// Files holds the contents of stored files (docs/spec/files.md), whose records are in the State. If nil,
@@ -186,6 +186,7 @@ func (s *Server) build() {
 		s.Inbox, s.State = s.Cluster.Inbox(), s.node.State()
 		topics.State, topics.Shared = nil, true
 	case s.State == nil: // the topics do without, since they need no second copy in memory
+		s.warnOfMissingState()
 		s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), limited}
 	}
 	s.topics = fanout.NewTopics(topics)
@@ -203,6 +204,7 @@ func (s *Server) build() {
 	s.reloader = newReloader(s)
 	s.host.Reload = s.reloader.everywhere
 	s.host.Log = s.log
+	s.host.Shared = s.sharedValue
 	s.serverHandle = host.NewServerHandle(&s.host)
 	s.buildLogs()
 	s.buildFiles()
@@ -211,6 +213,14 @@ func (s *Server) build() {
 	s.buildGuests()
 	s.backend = newBackend(s)
 	s.backend.node.start()
+}
+
+// warnOfMissingState is for a server that was given no State. An inbox that does not say otherwise may be durable.
+func (s *Server) warnOfMissingState() {
+	if inbox.IsDurable(s.Inbox, true) || s.Files != nil && s.Files.Durable() {
+		s.log.Warn("the relay has no State, so it forgets bans, cards, records and stored files at a restart",
+			"remedy", "set Server.State too, for example to the State of the disk.DB")
+	}
 }
 
 // begin registers a task that Shutdown waits for, and which must call s.tasks.End. The first one

@@ -32,6 +32,9 @@ type Server struct {
 	Tasks   *tasks.Group
 	Log     *slog.Logger
 
+	// Shared is relay.Port.Shared for a caller without a Port.
+	Shared func(key any, create func() any) any
+
 	// StoreFailed logs an error of the Inbox or the State, unless it is an ordinary refusal.
 	StoreFailed func(error)
 

@@ -1,0 +1,103 @@
+package relay_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+type durableInbox struct{ inbox.Store }
+
+func (durableInbox) Durable() bool { return true }
+
+type durableFiles struct{ blob.Store }
+
+func (durableFiles) Durable() bool { return true }
+
+func TestMissingStateIsReported(t *testing.T) {
+	memory := inbox.NewMemory(nil)
+	for name, test := range map[string]struct {
+		server   *relay.Server
+		warnings int
+	}{
+		"zero":             {&relay.Server{}, 0},
+		"all in memory":    {&relay.Server{Inbox: memory, Files: new(blob.Memory)}, 0},
+		"chosen State":     {&relay.Server{Inbox: durableInbox{memory}, State: inbox.NewMemoryState(nil)}, 0},
+		"durable inbox":    {&relay.Server{Inbox: durableInbox{memory}}, 1},
+		"undeclared inbox": {&relay.Server{Inbox: struct{ inbox.Store }{memory}}, 1},
+		"durable files":    {&relay.Server{Files: durableFiles{new(blob.Memory)}}, 1},
+	} {
+		var out strings.Builder
+		test.server.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		require.NoError(t, test.server.Ready(), name)
+		require.NoError(t, test.server.Close(), name)
+		assert.Equal(t, test.warnings, strings.Count(out.String(), "set Server.State"), name)
+	}
+}
+
+func sealedFrame(t *testing.T, to crypto.PublicKey, text string) []byte {
+	from := generate()
+	key, err := to.SealKey()
+	require.NoError(t, err)
+	f := frame.Brep{Type: frame.TypeSealed, ID: [16]byte{1, 2, 3}, Sender: from.Public()}
+	f.Payload, f.Signature, err = crypto.Seal(from, key, f.ID, crypto.Content{Type: crypto.Text, Data: []byte(text)})
+	require.NoError(t, err)
+	return f.Append(nil)
+}
+
+func TestDeliverRefusesWhatAKeyCannotReceive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := relaytest.NewPair(t, nil)
+		bob := pair.Bob.Key()
+		for name, data := range map[string][]byte{
+			"nothing":          nil,
+			"text":             []byte("hello"),
+			"long text":        []byte(strings.Repeat("hello", 100)),
+			"part of a frame":  sealedFrame(t, bob, "hello")[:200],
+			"no recipient":     (&frame.Brep{Type: frame.TypeData, Payload: []byte("hello")}).Append(nil),
+			"another's letter": sealedFrame(t, pair.Alice.Key(), "hello"),
+		} {
+			outcome, err := pair.Server.Deliver(t.Context(), pair.Dialect, &relay.Message{To: relay.KeyAddress(bob), Data: data})
+			assert.Error(t, err, name)
+			assert.Equal(t, relay.Outcome{Status: relay.Refused, Code: relay.CodeMalformed}, outcome, name)
+		}
+		assert.False(t, pair.Server.Waiting(relay.KeyAddress(bob)))
+	})
+}
+
+func TestDeliverNeedsOnlyARecipientAndAFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		pair := relaytest.NewPair(t, nil)
+		carol := generate()
+		inHex := relay.Address{Realm: relay.RealmBrep, Name: carol.Public().String()}
+		m := &relay.Message{To: inHex, Data: sealedFrame(t, carol.Public(), "hello")}
+		outcome, err := pair.Server.Deliver(ctx, pair.Dialect, m)
+		require.NoError(t, err)
+		require.Equal(t, relay.Stored, outcome.Status)
+
+		var text string
+		for letter, err := range pair.Peer(t, carol).Messages(ctx) {
+			require.NoError(t, err)
+			text = letter.Text()
+			break
+		}
+		assert.Equal(t, "hello", text)
+		time.Sleep(time.Second)
+		assert.False(t, pair.Server.Waiting(inHex), "her acknowledgement deletes it")
+	})
+}
