@@ -77,6 +77,14 @@ func adminCommand() *cli.Command {
 			Flags:  []cli.Flag{cli.Bool("discard-unreadable", "first delete any damaged bans; while there are some, the relay admits nobody").Rare()},
 			Action: adminAction((*manage.Admin).Bans),
 		}, {
+			Name: "free-alias", Summary: "let another key register an alias of the json dialect", ArgsUsage: "json:NAME",
+			Examples: []cli.Example{
+				{Comment: "Free the alias of a client that has a new key.", Line: "sotto admin free-alias json:bob --admin admin.sock"},
+			},
+			Description: "Also ends the session that has the alias. Its stored messages go to whoever registers it next,\n" +
+				"unless you first run sotto admin inbox purge json:NAME.",
+			Action: adminAction((*manage.Admin).FreeAlias),
+		}, {
 			Name: "guests", Summary: "list, remove, promote or move those whom invitation links have admitted",
 			Examples: []cli.Example{
 				{Comment: "Show the guests of a relay that runs with --guests.", Line: "sotto admin guests list --admin admin.sock"},

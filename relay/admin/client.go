@@ -57,6 +57,11 @@ func (c Client) DiscardUnreadableBans(ctx context.Context) (discarded int, err e
 	return call[int](ctx, c, "discard-bans", struct{}{})
 }
 
+// FreeAlias calls [Admin.FreeAlias].
+func (c Client) FreeAlias(ctx context.Context, alias string) (wasBound bool, err error) {
+	return call[bool](ctx, c, "free-alias", alias)
+}
+
 // Guests calls [Admin.Guests].
 func (c Client) Guests(ctx context.Context) ([]Guest, error) {
 	return call[[]Guest](ctx, c, "guests", struct{}{})

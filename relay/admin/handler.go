@@ -40,6 +40,7 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "unban", a.Unban)
 	route(mux, "bans", func(ctx context.Context, _ struct{}) ([]relay.Ban, error) { return a.Bans(ctx) })
 	route(mux, "discard-bans", func(ctx context.Context, _ struct{}) (int, error) { return a.DiscardUnreadableBans(ctx) })
+	route(mux, "free-alias", a.FreeAlias)
 	route(mux, "guests", func(ctx context.Context, _ struct{}) ([]Guest, error) { return a.Guests(ctx) })
 	route(mux, "remove-guest", func(ctx context.Context, key crypto.PublicKey) (struct{}, error) {
 		return struct{}{}, a.RemoveGuest(ctx, key)

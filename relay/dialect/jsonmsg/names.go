@@ -6,13 +6,18 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // books are what the sessions of a server know of names and keys.
 type books struct {
 	aliases book // whose key has which name
 	proven  book // keys that have been proven once, and are taken without proof no more
+
+	refused boundAliasLog
 }
+
+const aliasBucket = "json-alias"
 
 // A book is a *ledger or, in a cluster, a *sharedLedger.
 type book interface {
@@ -32,9 +37,13 @@ func newBook(state relay.State, bucket string) book {
 type booksKey struct{}
 
 func (s *session) books() *books {
-	return s.port.Shared(booksKey{}, func() any {
-		state := s.port.State()
-		return &books{aliases: newBook(state, "json-alias"), proven: newBook(state, "json-proven")}
+	server, _ := host.Of(s.port)
+	return booksOf(server)
+}
+
+func booksOf(server *host.Server) *books {
+	return server.Shared(booksKey{}, func() any {
+		return &books{aliases: newBook(server.State, aliasBucket), proven: newBook(server.State, "json-proven")}
 	}).(*books)
 }
 
@@ -51,6 +60,7 @@ func (s *session) mayHave(ctx context.Context, r *registration) error {
 		return s.stateFailed(err)
 	}
 	if bound && (!r.keyed || p.key != r.key) {
+		s.books().refused.report(s.port.Log(), r.addr)
 		return errBound
 	}
 	r.owner = bound
