@@ -147,11 +147,10 @@ func testTryWrite(t *testing.T, traits Traits, a, b transport.Conn) {
 		t.Skip("the Conn is no transport.TryWriter: a relay starts a goroutine whenever it writes to it")
 	}
 	const size, most = 50_000, 4000
-	template := traits.letter(transport.Binary, size)
 	numbered := func(i int) letter {
-		body := bytes.Clone(template.body[:size-i%7])
-		copy(body, fmt.Sprintf("%08d", i))
-		return letter{template.kind, body}
+		l := traits.letter(transport.Binary, size-i%7)
+		copy(l.body[len(l.body)-8:], fmt.Sprintf("%08d", i))
+		return l
 	}
 	sent := 0
 	for full := 0; full < 100; {
@@ -177,7 +176,7 @@ func testTryWrite(t *testing.T, traits Traits, a, b transport.Conn) {
 				return err
 			}
 			if want := numbered(i); k != want.kind || !bytes.Equal(got, want.body) {
-				return fmt.Errorf("message %d is %d bytes %.10q…", i, len(got), got)
+				return fmt.Errorf("message %d is %d bytes …%q", i, len(got), got[max(len(got)-8, 0):])
 			}
 		}
 		return nil

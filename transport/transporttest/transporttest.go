@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -29,12 +30,21 @@ type Traits struct {
 	// Datagrams are messages of at most 16 KiB that are lost when nobody takes them,
 	// and a peer is not told of the end. Tests of the opposite are skipped.
 	Datagrams bool
+
+	// BrepFrames is for a stream with the framing of the brep dialect, which carries only whole frames
+	// of that dialect. It implies NoKinds, NoCodes and NoEmpty.
+	BrepFrames bool
 }
 
 // Run tests a medium. dial returns the two ends of a new connection; Run closes
 // both. Every test runs in both directions. The connection must not take 200 MB that nobody
 // reads. A test that hangs for 20 seconds fails, and ends the test program if Close does not end it.
 func Run(t *testing.T, traits Traits, dial func(t *testing.T) (a, b transport.Conn)) {
+	if traits.BrepFrames {
+		traits.NoKinds = true
+		traits.NoCodes = true
+		traits.NoEmpty = true
+	}
 	const stream = true // not for datagrams
 	tests := []struct {
 		name   string
@@ -105,6 +115,10 @@ type letter struct {
 func (traits Traits) letter(k transport.Kind, size int) letter {
 	const prime = "abcdefghijklmnopqrstuvwxyz0123456789-" // 37 bytes: no buffer's size is a multiple
 	body := bytes.Repeat([]byte(prime), size/len(prime)+1)[:size]
+	if traits.BrepFrames { // of the same size, if that has room for the header
+		f := frame.Brep{Type: frame.TypeData, Payload: body[min(size, frame.BrepHeaderSize):]}
+		body = f.Append(nil)
+	}
 	if traits.NoKinds {
 		k = transport.Binary
 	}
@@ -176,6 +190,9 @@ func mustRead(t *testing.T, c transport.Conn, want ...letter) {
 	t.Helper()
 	for i, w := range want {
 		k, b, err := c.Read()
+		if errors.Is(err, frame.ErrMalformed) {
+			t.Log("a stream with the framing of the brep dialect needs Traits.BrepFrames")
+		}
 		if err != nil {
 			t.Fatalf("Read %d of %d: %v", i, len(want), err)
 		}
