@@ -7,7 +7,7 @@
 // statement that names its relay. Attachments are kept by the client's owners, three relays
 // chosen by rendezvous hashing, which can withhold them but not forge them. Stored mail
 // moves only for a valid attachment. If no attachment of a client has ever been seen, any
-// linked relay can claim its new messages; see SECURITY.md.
+// linked relay can claim its new messages; see docs/reference/threats.md.
 //
 // A [Mesh] is the [relay.Forwarder] of a server, and takes over the connections of other
 // relays from the brep dialect:

@@ -1,4 +1,4 @@
-// Client is the README's client. It writes to itself through the relay of ../server.
+// Client writes to itself through the relay of ../server.
 package main
 
 import (
@@ -15,7 +15,7 @@ func main() {
 	ctx := context.Background()
 	me, err := crypto.LoadOrCreateIdentity("me.key")
 	check(err)
-	c, err := dial.Connect(ctx, "ws://127.0.0.1:8080/sotto/", me, nil)
+	c, err := dial.Connect(ctx, "ws://127.0.0.1:8080", me, nil)
 	check(err)
 	defer c.Close()
 	_, err = c.Send(ctx, me.Public(), client.Text("hello"))

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/dial"
@@ -39,14 +39,20 @@ func logOut(n *node.Node, user string) {
 	}
 }
 
+func newIdentity(t *testing.T) *crypto.Identity {
+	id, err := crypto.GenerateIdentity()
+	require.NoError(t, err)
+	return id
+}
+
 func TestLogOut(t *testing.T) {
 	sessions["other"] = "bob"
-	n, err := node.New(node.Config{Identity: testenv.Identity(t), Policy: relay.Policy{Claim: bindKey}})
+	n, err := node.New(node.Config{Identity: newIdentity(t), Policy: relay.Policy{Claim: bindKey}})
 	require.NoError(t, err)
 	host := httptest.NewServer(requireLogin(n.Handler()))
 	defer host.Close()
 	defer n.Close()
-	url, ann := strings.Replace(host.URL, "http", "ws", 1), testenv.Identity(t)
+	url, ann := strings.Replace(host.URL, "http", "ws", 1), newIdentity(t)
 
 	c, err := dial.Connect(t.Context(), url, ann, &dial.Options{Token: "s3cret"})
 	require.NoError(t, err)

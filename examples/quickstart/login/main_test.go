@@ -3,8 +3,8 @@
 package main
 
 import (
-	"net"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"testing"
 	"time"
@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/transport"
@@ -24,13 +23,15 @@ func TestLogin(t *testing.T) {
 		t.Skip("main keeps its store open, so Windows could not delete the directory")
 	}
 	t.Chdir(t.TempDir())
-	address = testenv.FreeAddress(t)
+	address = "127.0.0.1:0"
 	go main() // serves until the process ends
 	require.Eventually(t, func() bool {
-		conn, err := net.Dial("tcp", address)
-		return err == nil && conn.Close() == nil
+		_, pattern := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, "/sotto/", nil))
+		return pattern != ""
 	}, time.Minute, 10*time.Millisecond)
-	ctx, url := t.Context(), "ws://"+address+"/sotto/"
+	host := httptest.NewServer(http.DefaultServeMux) // the routes of main, on a port that the test knows
+	defer host.Close()
+	ctx, url := t.Context(), "ws://"+host.Listener.Addr().String()+"/sotto/"
 	me, err := crypto.GenerateIdentity()
 	require.NoError(t, err)
 

@@ -1,23 +1,34 @@
-// Server is the README's relay, mounted in an HTTP server.
+// Server is the README's service: a relay with a disk store, which stops gracefully.
 package main
 
 import (
+	"context"
+	"errors"
 	"log"
-	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
 func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
+	check(err)
+	db, err := disk.Open("relay-store", nil)
+	check(err)
+	n, err := node.New(node.Config{Identity: id, Store: db, Listeners: []node.Listener{{URL: "ws://127.0.0.1:8080"}}})
+	check(err)
+	err = n.Run(ctx) // until a signal
+	check(errors.Join(err, db.Close()))
+}
+
+func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	relay, err := node.New(node.Config{Identity: id})
-	if err != nil {
-		log.Fatal(err)
-	}
-	http.Handle("/sotto/", relay.Handler())
-	log.Fatal(http.ListenAndServe("127.0.0.1:8080", nil))
 }

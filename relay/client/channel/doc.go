@@ -12,7 +12,7 @@
 //   - a byte stream, with [Channel.NetConn] and [Listener.NetListener];
 //   - requests and responses, with [Mux.Call] and [Listener.Serve].
 //
-// docs/client.md has an example of a call and of an HTTP server.
+// docs/channels.md has an example of a call and of an HTTP server.
 //
 // Messages arrive once and in order. A channel survives reconnects and restarts of relays, as long as they
 // keep their keys. It fails if the peer aborts it, restarts, or does not answer for [Options].Timeout; see

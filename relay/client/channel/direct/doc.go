@@ -17,7 +17,7 @@
 // An allowed peer learns this machine's local and public addresses, and can make it try up to eight
 // addresses of the peer's choice. The relay's limits and bans do not apply to a direct connection, but
 // [client.Client.Block] closes it. No socket is opened before both sides have agreed, or if the client
-// reaches its relay through a proxy or with a DialOptions.Dial of its own. See SECURITY.md.
+// reaches its relay through a proxy or with a DialOptions.Dial of its own. See docs/reference/threats.md.
 //
 // # Limits
 //
