@@ -17,6 +17,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -25,28 +26,27 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/internal/terminal"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
 func main() {
-	o := options{wait: 2 * time.Second}
-	flag.Func("join", "the `URL` of a relay; if omitted, a local relay is started", input.URLFlag(&o.join))
+	var o options
+	flag.StringVar(&o.join, "join", "", "the `URL` of a relay; if omitted, a local relay is started")
 	flag.StringVar(&o.to, "to", "", "the `ADDRESS` to write to; without it, the first guest who joins")
 	flag.StringVar(&o.name, "name", "", "the `NAME` to keep an identity under (default host, or guest with -join)")
-	flag.Func("wait", "`TIME` to wait for answers after standard input ends (default 2s)", func(s string) (err error) {
-		o.wait, err = input.Duration(s)
-		return err
-	})
+	flag.DurationVar(&o.wait, "wait", 2*time.Second, "`TIME` to wait for answers after standard input ends")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	// These signals must let run return, so that it restores the terminal.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	defer stop()
 	if err := run(ctx, o, &room{in: os.Stdin, out: os.Stdout}); err != nil {
 		fmt.Fprintln(os.Stderr, "chat:", printable(err.Error()))
@@ -63,9 +63,13 @@ func run(ctx context.Context, o options, r *room) error {
 	r.guest = o.join != "" && o.to != ""
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
-	if editor := terminal.Edit(r.in, r.out, interrupt); editor != nil {
-		defer editor.Close()
-		r.in, r.out = editor, editor
+	if isTerminal(r.in) && isTerminal(r.out) {
+		e, err := newEditor(r.in.(*os.File), r.out.(*os.File), interrupt)
+		if err != nil {
+			return err
+		}
+		defer e.restore()
+		r.in, r.out = e.lines, e
 	}
 	switch {
 	case o.name != "":
@@ -81,8 +85,9 @@ func run(ctx context.Context, o options, r *room) error {
 	r.self = id.Public()
 	r.introduce("you are", r.self)
 	if o.to != "" {
-		if r.peer, err = input.Key(o.to); err != nil {
-			return fmt.Errorf("-to must be the address that the other side shows: %w", err)
+		r.peer, err = crypto.ParsePublicKey(normalize(o.to))
+		if err != nil {
+			return errors.New("-to must be the address that the other side shows, which has 64 hexadecimal digits")
 		}
 		r.introduce("your messages go to", r.peer)
 	}
@@ -92,10 +97,25 @@ func run(ctx context.Context, o options, r *room) error {
 			return err
 		}
 		defer stop()
-		r.say("* to join from another terminal:\n\ngo run ./examples/chat -join %s -to %v\n", url, r.self)
+		r.say("* to join from another terminal:\n\ngo run %s -join %s -to %v\n", ownPackage(), url, r.self)
 		o.join = url
 	}
 	return r.chat(ctx, id, o.join, o.wait)
+}
+
+// normalize returns a command or an address in lower case, without the space around it.
+func normalize(s string) string { return strings.ToLower(strings.TrimSpace(s)) }
+
+// ownPackage returns the argument with which "go run" finds this program, also if it is a copy in another module.
+func ownPackage() string {
+	info, ok := debug.ReadBuildInfo()
+	switch {
+	case !ok || info.Main.Path == "":
+		return "."
+	case info.Main.Sum != "": // the module was downloaded
+		return info.Path + "@" + info.Main.Version
+	}
+	return info.Path
 }
 
 // loadIdentity loads the identity of a name among those of a kind, or makes one.

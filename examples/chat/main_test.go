@@ -6,8 +6,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -18,11 +18,17 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// TestMain lets the test binary stand in for the program.
+func TestMain(m *testing.M) {
+	if os.Getenv("RUN_CHAT") != "" {
+		main()
+		return
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // A process is the program with pipes.
 type process struct {
@@ -33,11 +39,11 @@ type process struct {
 	lines []string
 }
 
-func start(t *testing.T, binary, home string, args ...string) *process {
+func start(t *testing.T, home string, args ...string) *process {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	p := &process{t: t, cmd: exec.CommandContext(ctx, binary, args...)}
-	p.cmd.Env = []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home, "AppData=" + home}
+	p := &process{t: t, cmd: exec.CommandContext(ctx, os.Args[0], args...)}
+	p.cmd.Env = []string{"RUN_CHAT=1", "HOME=" + home, "XDG_CONFIG_HOME=" + home, "AppData=" + home}
 	p.cmd.Stderr = new(bytes.Buffer)
 	var err error
 	p.in, err = p.cmd.StdinPipe()
@@ -98,16 +104,13 @@ func (p *process) store(line string) int {
 
 func TestConversation(t *testing.T) {
 	home := t.TempDir()
-	binary := filepath.Join(home, "chat")
-	require.NoError(t, testenv.Build(".", home))
-
-	host := start(t, binary, home, "-wait=0")
+	host := start(t, home, "-wait=0")
 	host.expect(`^  fingerprint: (\w+ ){5}\w+$`)
-	command := host.expect(`^go run ./examples/chat (-join ws://127\.0\.0\.1:\d+ -to [0-9a-f]{64})$`)
+	command := host.expect(`^go run \S+ (-join ws://127\.0\.0\.1:\d+ -to [0-9a-f]{64})$`)
 	host.write("is there somebody?")
 	host.expect("will be sent when a guest joins")
 
-	guest := start(t, binary, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
+	guest := start(t, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
 	guest.expect(": is there somebody")
 	guest.write("hello host")
 	guest.expect("^  handed$")
@@ -121,7 +124,7 @@ func TestConversation(t *testing.T) {
 
 	host.store("are you away?")
 
-	guest = start(t, binary, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
+	guest = start(t, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
 	guest.expect(": are you away\\?$")
 	guest.write("back")
 	host.expect("^" + address[:8] + ": back$")

@@ -14,8 +14,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
-	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/internal/terminal"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -82,7 +80,7 @@ func (r *room) chat(ctx context.Context, id *crypto.Identity, url string, wait t
 	for {
 		select {
 		case line, more := <-lines:
-			if more && input.Word(line) != "/quit" {
+			if more && normalize(line) != "/quit" {
 				r.speak(ctx, c, line)
 				continue
 			}
@@ -138,7 +136,7 @@ func (r *room) speak(ctx context.Context, c *client.Client, line string) {
 	peer := r.currentPeer()
 	switch {
 	case strings.TrimSpace(line) == "":
-	case input.Word(line) == "/who":
+	case normalize(line) == "/who":
 		r.introduce("you are", r.self)
 		if peer != (crypto.PublicKey{}) {
 			r.introduce("your messages go to", peer)
@@ -254,14 +252,4 @@ func (r *room) say(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	fmt.Fprintf(r.out, format+"\n", args...)
-}
-
-// printable replaces what could command a terminal, or fake a line of ours.
-func printable(s string) string {
-	return strings.Map(func(c rune) rune {
-		if terminal.Safe(c) {
-			return c
-		}
-		return '\uFFFD'
-	}, s)
 }

@@ -26,7 +26,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
@@ -36,8 +35,7 @@ import (
 )
 
 func main() {
-	url := new(string)
-	flag.Func("url", "the `URL` of a relay, such as ws://localhost:7710/blind; if omitted, a relay runs in this process", input.URLFlag(url))
+	url := flag.String("url", "", "the `URL` of a relay, such as ws://localhost:7710/blind; if omitted, a relay runs in this process")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
+	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { testenv.Main(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestOneReplica(t *testing.T) {
 	var out strings.Builder
@@ -24,18 +22,4 @@ the backend restarts: everything has arrived in order (readings: 15, commands: 2
 the database fails: everything has arrived in order (readings: 20, commands: 3, for each of 3 devices)
 a device is revoked: everything has arrived in order (readings: 25, commands: 4, for each of 2 devices)
 `, out.String())
-}
-
-func TestReplicasOnPostgres(t *testing.T) {
-	server := pgtest.New(t, nil)
-	t.Chdir(t.TempDir())
-	crash := func() {
-		server.Crash(t)
-		time.Sleep(time.Second)
-		server.Start(t)
-	}
-	var out strings.Builder
-	require.NoError(t, run(t.Context(), &out, options{devices: 4, postgresURL: server.URL(), outage: crash}))
-	require.Contains(t, out.String(), "replicas: 2")
-	require.Contains(t, out.String(), "(readings: 30, commands: 4, for each of 3 devices)")
 }

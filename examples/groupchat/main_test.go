@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -31,8 +31,10 @@ func TestMain(m *testing.M) {
 }
 
 func TestChat(t *testing.T) {
+	id, err := crypto.GenerateIdentity()
+	require.NoError(t, err)
 	relay, err := node.New(node.Config{
-		Identity: testenv.Identity(t), Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
+		Identity: id, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	defer relay.Close()

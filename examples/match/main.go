@@ -25,7 +25,6 @@ import (
 	"strconv"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/transport"
@@ -33,8 +32,7 @@ import (
 )
 
 func main() {
-	url := new(string)
-	flag.Func("relay", "the `URL` of a relay; if omitted, a self-contained demonstration runs", input.URLFlag(url))
+	url := flag.String("relay", "", "the `URL` of a relay; if omitted, a self-contained demonstration runs")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -6,8 +6,6 @@ import (
 	"bytes"
 	"context"
 	"os"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -42,19 +40,4 @@ Python hears: greetings from Go
 Python hears: who are you?
 Python has told that it has m1
 `, out.String())
-}
-
-var fenced = regexp.MustCompile("(?ms)^```python\n(.*?)^```$")
-
-// TestPage: the Python of the page about the dialect stands to the letter in the module.
-func TestPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/spec/json-client.md")
-	require.NoError(t, err)
-	client, err := sources.ReadFile("secure_relay_client.py")
-	require.NoError(t, err)
-	blocks := fenced.FindAllStringSubmatch(string(page), -1)
-	require.NotEmpty(t, blocks)
-	for _, block := range blocks {
-		assert.True(t, strings.Contains(string(client), block[1]), "secure_relay_client.py does not have\n%s", block[1])
-	}
 }

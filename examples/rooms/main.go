@@ -26,7 +26,6 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/transport"
@@ -34,8 +33,7 @@ import (
 )
 
 func main() {
-	url := new(string)
-	flag.Func("relay", "the `URL` of a relay; if omitted, a self-contained demonstration runs", input.URLFlag(url))
+	url := flag.String("relay", "", "the `URL` of a relay; if omitted, a self-contained demonstration runs")
 	room := flag.String("room", "lobby", "the `ROOM` to enter")
 	name := flag.String("name", "guest", "your `NAME` in the room")
 	secret := flag.String("key", "", "the `KEY` that the members of the room share; if omitted, a new one is generated")
@@ -192,7 +190,8 @@ func newSecret() string {
 }
 
 func parseKey(secret string) (*jsonmsg.SharedKey, error) {
-	b, err := input.Base64(secret)
+	urlSafe := strings.NewReplacer("+", "-", "/", "_", "=", "") // for keys from "openssl rand -base64 32"
+	b, err := base64.RawURLEncoding.DecodeString(urlSafe.Replace(secret))
 	if err != nil {
 		return nil, err
 	}

@@ -30,8 +30,8 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
+	"strings"
 
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/transport"
@@ -41,8 +41,7 @@ import (
 )
 
 func main() {
-	address := new(string)
-	flag.Func("relay", "the `URL` of a relay; if omitted, a self-contained demonstration runs", input.URLFlag(address))
+	address := flag.String("relay", "", "the `URL` of a relay; if omitted, a self-contained demonstration runs")
 	topic := flag.String("publish", "", "the `TOPIC` to publish the lines of the input to")
 	filter := flag.String("watch", "#", "the `FILTER` of what to show: + is one level, # is all that follow")
 	secret := flag.String("key", "", "the `KEY` that sensors and dashboards share; if omitted, a new one is generated")
@@ -98,7 +97,7 @@ func use(ctx context.Context, address, topic, filter, secret string) error {
 func dialer(address string) (transport.Dialer, error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("-relay must be a URL such as ws://127.0.0.1:8080/json: %w", err)
 	}
 	switch u.Scheme {
 	case "ws", "wss":
@@ -243,7 +242,8 @@ func newSecret() string {
 }
 
 func parseKey(secret string) (*jsonmsg.SharedKey, error) {
-	b, err := input.Base64(secret)
+	urlSafe := strings.NewReplacer("+", "-", "/", "_", "=", "") // for keys from "openssl rand -base64 32"
+	b, err := base64.RawURLEncoding.DecodeString(urlSafe.Replace(secret))
 	if err != nil {
 		return nil, err
 	}

@@ -1,3 +1,7 @@
+// This test uses a package that is internal to sotto. The tag keeps it out of the build of a copy.
+
+//go:build checkout
+
 package sqlitestore
 
 import (
@@ -7,7 +11,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
-// The scenario is internal to sotto, so leave this file out of a copy.
 func TestScenario(t *testing.T) {
 	dir := t.TempDir()
 	scenario.Run(t, scenario.Store{Open: func(t *testing.T) (node.Store, func() error) {

@@ -136,17 +136,3 @@ func CanonicalURL(s string) string {
 	}
 	return strings.TrimPrefix(canonical.String(), "//")
 }
-
-// URLFlag returns a function for flag.Func that stores a relay URL in dst, normalized by [URL].
-func URLFlag(dst *string) func(string) error {
-	return func(s string) error {
-		if *dst = ""; s == "" {
-			return nil
-		}
-		u, err := URL(s)
-		if err == nil {
-			*dst = u.String()
-		}
-		return err
-	}
-}

@@ -246,7 +246,7 @@ var owners = map[string]string{
 	"github.com/minio/minio-go/v7":     "blob/s3 internal/testenv/s3test",
 	"github.com/go-jose/go-jose/v4":    "relay/access",
 	"github.com/pires/go-proxyproto":   "transport/proxyproto",
-	"golang.org/x/term":                "internal/terminal",
+	"golang.org/x/term":                "internal/terminal examples/chat",
 	"github.com/gtank/ristretto255":    "relay/client/pairing",
 	"github.com/pion/stun/v4":          "internal/stun",
 	"github.com/gofrs/flock":           "cmd/sotto/internal/filelock relay/client/state",

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/terminal"
+	"github.com/sotto-relay/sotto/internal/escape"
 )
 
 var hostile = []string{
@@ -48,7 +48,7 @@ func FuzzPrintable(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, r := range Printable(s) {
-			require.True(t, terminal.Safe(r) || r == '\t', "%q", r)
+			require.True(t, escape.Safe(r) || r == '\t', "%q", r)
 		}
 		for i, line := range strings.Split(Indented(s), "\n") {
 			require.True(t, i == 0 || strings.HasPrefix(line, "    "))
