@@ -1,11 +1,9 @@
 package postgres
 
 import (
-	"archive/zip"
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/test/compat"
 )
 
 func openDisk(t *testing.T, dir string) *disk.DB {
@@ -103,11 +102,8 @@ func TestInterruptedImportLeavesNothing(t *testing.T) {
 }
 
 func TestImportOfReleasedStore(t *testing.T) {
-	archive, err := zip.OpenReader("../../internal/test/compat/testdata/6ba59dc.zip")
-	require.NoError(t, err)
-	defer archive.Close()
-	dir := t.TempDir()
-	require.NoError(t, os.CopyFS(dir, archive))
+	t.Chdir("../../internal/test/compat")
+	dir := compat.Unpack(t, compat.First)
 	written := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	from, db := openDisk(t, dir+"/relay"), openDB(t, Options{now: func() time.Time { return written }})
 	ctx := t.Context()

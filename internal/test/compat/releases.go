@@ -35,7 +35,11 @@ func Unpack(t *testing.T, commit string) string { return unpackFolder(t, commit,
 // unpackFolder is like Unpack, but copies only the contents of one folder.
 func unpackFolder(t *testing.T, commit, folder string) string {
 	// Tests run in the directory of their package, which is this one or a sibling.
-	archive, err := zip.OpenReader(filepath.Join("..", "compat", "testdata", commit+".zip"))
+	releases := filepath.Join("..", "compat", "testdata", "releases")
+	if _, err := os.Stat(releases); os.IsNotExist(err) && os.Getenv("SOTTO_REQUIRE_TOOLS") == "" {
+		t.Skip("the downloaded module does not contain the stores of the releases; use a Git clone")
+	}
+	archive, err := zip.OpenReader(filepath.Join(releases, commit+".zip"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import { build } from 'esbuild';
 import * as history from '../src/history/index.js';
 import type * as core from '../src/index.js';
 import { type Browser, browserNames, withBrowser } from './benchbrowsers.js';
-import { closeClients, newClient, startRelay } from './relay.js';
+import { buildProgram, closeClients, newClient, startRelay } from './relay.js';
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
@@ -97,8 +97,8 @@ const owner = await newClient(relay);
 const group = await owner.createGroup();
 
 async function fill(): Promise<void> {
-  const args = ['run', './test/testdata/logfill', relay.url, ...group.name.split('/'), String(small), String(entries)];
-  const filler = spawn('go', args, { cwd, stdio: ['pipe', 'pipe', 'inherit'] });
+  const args = [relay.url, ...group.name.split('/'), String(small), String(entries)];
+  const filler = spawn(await buildProgram('internal/test/testdata/sdk/logfill'), args, { stdio: ['pipe', 'pipe', 'inherit'] });
   const exited = once(filler, 'exit');
   await history.openLog(owner, group, String(small)); // hands the roster to the relay
   for await (const line of createInterface(filler.stdout)) {

@@ -1,4 +1,4 @@
-// Channels between this client and the Go package: its vectors, and its program in testdata/peer.
+// Channels between this client and the Go package: its vectors, and its program in internal/test/testdata/sdk/peer.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// A Go client with one group, whose program is in testdata/peer.
+// A Go client with one group, whose program is in internal/test/testdata/sdk/peer.
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';

@@ -1,4 +1,4 @@
-// Groups with the Go client, whose program is in testdata/peer.
+// Groups with the Go client, whose program is in internal/test/testdata/sdk/peer.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';

@@ -4,7 +4,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { base64url, type Bytes, concat, fromBase64url, random, u32, utf8 } from '../src/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
@@ -15,9 +14,8 @@ import { type Frame, Type } from '../src/wire/frame.js';
 import { collect, Disk } from './helpers.js';
 import { type Person, World } from './historykit.js';
 import { expect, follow, forge, numbered, open, post, replacing, submit, write } from './logkit.js';
-import { scratch, until } from './relay.js';
+import { buildProgram, scratch, until } from './relay.js';
 import { seeded } from './seeded.js';
-import { root } from './vectors.js';
 
 test('members read a feed live, from a cursor, and from the start', async (t) => {
   const w = await World.start(t);
@@ -316,8 +314,8 @@ test('bad arguments get a clear error, and do not disturb the log', async (t) =>
 });
 
 test('Go reads the entries, snapshots and cursors of this package, and the reverse', async (t) => {
-  const [program, file] = [join(scratch(), 'logpeer'), join(scratch(), 'identity')];
-  await promisify(execFile)('go', ['build', '-ldflags=-s -w', '-o', program, './sdk/js/test/testdata/logpeer'], { cwd: fileURLToPath(root) });
+  const file = join(scratch(), 'identity');
+  const program = await buildProgram('internal/test/testdata/sdk/logpeer');
   const w = await World.start(t);
   const identity = await Identity.generate({ extractable: true });
   writeFileSync(file, await identity.export(), { mode: 0o600 });

@@ -11,7 +11,7 @@ import { Links } from '../src/links/index.js';
 import { collect, Disk } from './helpers.js';
 import { buildProgram, closeClients, newClient, type Relay, until } from './relay.js';
 
-const child = spawn(await buildProgram('sdk/js/test/testdata/flakyrelay'), { stdio: ['pipe', 'pipe', 'inherit'] });
+const child = spawn(await buildProgram('internal/test/testdata/sdk/flakyrelay'), { stdio: ['pipe', 'pipe', 'inherit'] });
 const address = String(await once(child.stdout, 'data')).trim();
 const relay = { url: `ws://${address}/brep` } as Relay;
 const setPolicy = (state: 'up' | 'down' | 'blip') => fetch(`http://${address}/${state}`, { method: 'POST' });

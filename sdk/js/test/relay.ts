@@ -137,9 +137,9 @@ export async function buildProgram(directory: string): Promise<string> {
   return path;
 }
 
-/** Builds the Go program in testdata/peer, and returns its path. */
+/** Builds the Go program in internal/test/testdata/sdk/peer, and returns its path. */
 export function buildPeer(): Promise<string> {
-  return buildProgram('sdk/js/test/testdata/peer');
+  return buildProgram('internal/test/testdata/sdk/peer');
 }
 
 /** Starts that program, which takes calls from one key. */
