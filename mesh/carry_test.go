@@ -67,6 +67,7 @@ func startOrders(names string) []string {
 
 // Whatever order relays are started in, each message reaches its application once.
 func TestStartOrders(t *testing.T) {
+	testenv.Long(t)
 	for _, shape := range []map[string]string{
 		{"a": "bc", "b": "ac", "c": "ab"},                                 // a triangle
 		{"a": "b", "b": "c", "c": "a"},                                    // which each names one of

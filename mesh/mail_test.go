@@ -57,6 +57,7 @@ func TestMailMoves(t *testing.T) {
 
 // Neither the holder nor the client's relay need be an owner of its key.
 func TestMailFarOwners(t *testing.T) {
+	testenv.Long(t)
 	for _, cut := range []bool{false, true} {
 		bubble(t, func(t *testing.T, w *world) {
 			a, c := w.start("a", "bcdefgh"), w.start("c", "defgh")
@@ -148,6 +149,7 @@ func TestMailOrder(t *testing.T) {
 // the link may break: nothing is lost, and no application sees a double. The client
 // that reads knows what it had.
 func TestMailFaults(t *testing.T) {
+	testenv.Long(t)
 	for _, fault := range []string{"none", "link", "holder stops", "holder is killed", "other is killed", "client goes home"} {
 		most := 6
 		if testenv.Quick() {

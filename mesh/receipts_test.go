@@ -13,6 +13,7 @@ import (
 )
 
 func TestLateReceipts(t *testing.T) {
+	testenv.Long(t)
 	for _, event := range []string{"an hour passes", "relay restarts", "sender moves", "partition"} {
 		t.Run(event, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {

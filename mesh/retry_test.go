@@ -160,6 +160,7 @@ func TestRelaysWithoutCommonOwners(t *testing.T) {
 
 // Both relays look for absent clients as fast as they may. Neither takes that for a flood.
 func TestLookupsInBothDirections(t *testing.T) {
+	testenv.Long(t)
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", "b"), w.start("b", "")
 		settle()

@@ -13,6 +13,7 @@ import (
 
 // Whichever standby session has the role draws the mail from other relays.
 func TestStandbySessions(t *testing.T) {
+	testenv.Long(t)
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", "c"), w.start("b", "c")
 		w.start("c", "")

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 )
 
@@ -102,6 +103,7 @@ func checkEmpty[S comparable](t *testing.T, tree *Tree[S]) {
 }
 
 func TestTreeRandom(t *testing.T) {
+	testenv.Long(t)
 	if race.Enabled {
 		t.Skip("long, and nothing in it is concurrent")
 	}

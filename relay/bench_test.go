@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -114,6 +115,7 @@ func receive(p *Port, msg []byte, n int) {
 }
 
 func TestNoAllocations(t *testing.T) {
+	testenv.Long(t)
 	for _, to := range []string{"r0", "all"} {
 		for _, size := range []int{128, 4096} {
 			t.Run(fmt.Sprint(to, "/", size), func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/stretchr/testify/assert"
@@ -57,6 +58,7 @@ func boards(tb testing.TB, s *Server, n int, retain Retain) (publisher *Port, fi
 }
 
 func TestTopicsDoNotAllocate(t *testing.T) {
+	testenv.Long(t)
 	for _, size := range []int{128, 4096} {
 		for name, c := range map[string]struct {
 			first, then Retain

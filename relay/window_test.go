@@ -233,6 +233,7 @@ func TestAcknowledgementsAreFree(t *testing.T) {
 // Sessions that acknowledge are cut at any moment, with what is on the way to
 // them lost. Everything arrives, and without its repeats in order.
 func TestNothingLostUnacknowledged(t *testing.T) {
+	testenv.Long(t)
 	for round := range 30 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) { testUnacknowledged(t, random(t)) })
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
@@ -32,6 +33,7 @@ func serveEverything(t *testing.T, o operator, args ...string) *running {
 }
 
 func TestBansOfSubjectsAndTokens(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	o := newOperator(t)
 	ctx, cancel := context.WithTimeout(t.Context(), wait)

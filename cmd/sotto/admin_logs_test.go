@@ -130,6 +130,7 @@ func (c frameClient) append(log logs.ID, size int) frame.Code {
 }
 
 func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	o, hog, other := newOperator(t), testenv.Identity(t), testenv.Identity(t)
 	r := runRelay(t, "--admin", o.socket, "--data", t.TempDir(), "--limit", "store-bytes=4MB", "--metrics", "127.0.0.1:0")
@@ -177,6 +178,7 @@ func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
 }
 
 func TestDoctorFindsThatNoMoreLogsFit(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	r := runRelay(t, "--data", t.TempDir(), "--limits", "off", "--limit", "store-messages=40")
 	c := connectFrames(t, r.url, testenv.Identity(t))

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // parseOnly returns the value that a command would use for a flag.
@@ -30,6 +31,7 @@ func parseOnly(t *testing.T, path []string, flag string, env environment, args .
 }
 
 func TestNoRepeatedFlagIsDroppedSilently(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	var refused []string
 	check := func(path []string, f cli.Flag) {

@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/client/files"
@@ -259,6 +260,7 @@ func TestMoveBackBesideAListener(t *testing.T) {
 }
 
 func TestOnlyTheOwnerForwardsAGroup(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	home(t)
 	ann, bob, team := teamOfTwo(t)

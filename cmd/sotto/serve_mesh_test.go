@@ -42,6 +42,7 @@ func TestMeshUsage(t *testing.T) {
 // other, while sealed messages go from a client of one to a client of another: none
 // that was acknowledged is lost, and none comes twice.
 func TestMeshProcesses(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	names := []string{"a", "b", "c"}

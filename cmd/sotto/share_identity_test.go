@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func TestAGuestSharesWithItsOwnIdentity(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	home(t)
 	r := runRelay(t, "--tokens", fileWith(t, sponsorToken), "--guests")

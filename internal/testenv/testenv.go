@@ -20,10 +20,11 @@ var (
 	longTag bool // the build tag "long" is set
 )
 
-// Long skips the test unless the build tag "long" is set, as it is in CI, or -long is given.
+// Long skips the test unless the build tag "long" is set, as it is in CI, or -long is given. It never skips a benchmark.
 func Long(t testing.TB) {
 	t.Helper()
-	if !*long && !longTag {
+	_, isBenchmark := t.(*testing.B)
+	if !*long && !longTag && !isBenchmark {
 		t.Skip("a long test; run it with -tags long")
 	}
 }

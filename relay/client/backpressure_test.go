@@ -164,6 +164,7 @@ func TestQuotaWithoutAReader(t *testing.T) {
 
 // The sender's next run knows nothing of the letters that fill its quota.
 func TestQuotaFilledByAnEarlierRun(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		r, bob := withQuota(t, relay.DialectLimits{}), testenv.NumberedIdentity(2)
 		var failed atomic.Int32

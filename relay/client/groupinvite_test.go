@@ -173,6 +173,7 @@ func TestKeyFromAnotherRosterOfTheEpoch(t *testing.T) {
 }
 
 func TestMemberFetchesTheWholeBlockLater(t *testing.T) {
+	testenv.Long(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		withCrowd(t, owner)
 		admin, bob := owner.inviteAdmin(t, 2), owner.invite(t, 3)

@@ -524,6 +524,7 @@ func (s readOnlyState) Put(_ context.Context, bucket, _ string, _ []byte) error 
 }
 
 func TestJobsKeepACardValid(t *testing.T) {
+	testenv.Long(t)
 	jobs := map[string]func(*Config){"secondary": secondary, "groups only": groupsOnly, "standby": allOf(standby, groupsOnly)}
 	for name, job := range jobs {
 		for _, hasStore := range []bool{false, true} {

@@ -40,6 +40,7 @@ func (r *rig) roamer(medium string, who byte, first *relaytest.Network) *roamer 
 var blackHole = relaytest.Faults{BlackHole: true}
 
 func TestWaitingClientNoticesADeadLink(t *testing.T) {
+	testenv.Long(t)
 	for _, medium := range []string{"ws", "tcp"} {
 		for _, what := range []string{"letter", "request", "typing", "upload", "listener"} {
 			t.Run(medium+"/"+what, func(t *testing.T) {
@@ -127,6 +128,7 @@ func TestWaitingOnASlowLinkIsNoAlarm(t *testing.T) {
 }
 
 func TestOutgoingDataDoesNotKeepADeadClient(t *testing.T) {
+	testenv.Long(t)
 	for _, medium := range []string{"browser", "tcp"} {
 		// At the higher rate, over 64 KiB may lie between two PINGs over TCP.
 		for rate, limit := range map[int]int{2500: 100, 25_000: 175} {

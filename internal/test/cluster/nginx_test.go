@@ -42,6 +42,7 @@ func writeCertificate(t *testing.T, dir string) {
 
 // TestNginxWithPrefix runs deploy/nginx.conf as it is written, and with the slash that strips the prefix.
 func TestNginxWithPrefix(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for name, slash := range map[string]string{"as written": "", "stripped": "/"} {
 		t.Run(name, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -41,6 +42,7 @@ func TestReleasedData(t *testing.T) {
 }
 
 func TestReleasedBackups(t *testing.T) {
+	testenv.Long(t)
 	for _, commit := range Commits[1:] {
 		t.Run(commit, func(t *testing.T) {
 			unpack(t, commit)

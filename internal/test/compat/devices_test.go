@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/chat"
@@ -110,6 +111,7 @@ func TestReleasedSharedClientStore(t *testing.T) {
 }
 
 func TestReleasedLastingCards(t *testing.T) {
+	testenv.Long(t)
 	withDevices(t, func(t *testing.T, d *devices) {
 		// Each reader has only its identity, and no other member is online to give it a key.
 		readAlone := func(who *crypto.Identity, token string) {
@@ -149,6 +151,7 @@ func TestReleasedGuests(t *testing.T) {
 }
 
 func TestReleasedPasses(t *testing.T) {
+	testenv.Long(t)
 	withDevices(t, func(t *testing.T, d *devices) {
 		// Both log in before the sponsor, who would register the passes again.
 		newcomer := must(d.login(client.Config{Identity: identity(60), Token: d.link.Pass()}))
@@ -163,6 +166,7 @@ func TestReleasedPasses(t *testing.T) {
 }
 
 func TestReleasedPushesOfDevices(t *testing.T) {
+	testenv.Long(t)
 	withDevices(t, func(t *testing.T, d *devices) {
 		must(d.newDevice(promoted, "").Send(d.ctx, sponsor.Public(), client.Text("muted")))
 		expectPushes(t, d.pushes, 0)

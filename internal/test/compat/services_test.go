@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
@@ -80,6 +81,7 @@ func (s *services) login(who *crypto.Identity) (*client.Client, *client.Group) {
 }
 
 func TestReleasedStoredFile(t *testing.T) {
+	testenv.Long(t)
 	withServices(t, func(t *testing.T, s *services) {
 		c, _ := s.login(joined)
 		ref := must(files.ParseRef(string(must(os.ReadFile("file")))))
@@ -106,6 +108,7 @@ func TestReleasedCursorOfPage(t *testing.T) {
 }
 
 func TestReleasedLinksOfMaker(t *testing.T) {
+	testenv.Long(t)
 	withServices(t, func(t *testing.T, s *services) {
 		_, group := s.login(maker)
 		links := must(group.Links(s.ctx))
@@ -132,6 +135,7 @@ func TestReleasedLinksOfMaker(t *testing.T) {
 }
 
 func TestReleasedRequestsToJoin(t *testing.T) {
+	testenv.Long(t)
 	withServices(t, func(t *testing.T, s *services) {
 		// The maker's record is read before the newcomer can repeat the request.
 		_, group := s.login(maker)
@@ -155,6 +159,7 @@ func TestReleasedRequestsToJoin(t *testing.T) {
 }
 
 func TestReleasedPushSubscription(t *testing.T) {
+	testenv.Long(t)
 	withServices(t, func(t *testing.T, s *services) {
 		must(s.client(client.Config{Identity: muted}).Send(s.ctx, joined.Public(), client.Text("muted")))
 		expectPushes(t, s.pushes, 0)

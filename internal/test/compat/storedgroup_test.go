@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -22,6 +23,7 @@ import (
 
 // TestReleasedHostedGroup opens what testdata/hosted_test.go wrote.
 func TestReleasedHostedGroup(t *testing.T) {
+	testenv.Long(t)
 	for _, commit := range WithLogs {
 		for _, dir := range []string{"relay", "backup/store"} {
 			t.Run(commit+"/"+dir, func(t *testing.T) {

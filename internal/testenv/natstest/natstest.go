@@ -41,6 +41,7 @@ type Server struct {
 // Start starts a server. settings are additional lines of its configuration file.
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
+	testenv.Long(t)
 	path, err := program()
 	if err != nil {
 		if os.Getenv("SOTTO_REQUIRE_TOOLS") != "" {

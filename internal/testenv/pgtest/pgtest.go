@@ -63,9 +63,10 @@ var binDir = sync.OnceValue(func() string {
 
 const notInstalled = "PostgreSQL is not installed: initdb is neither on PATH nor in /usr/lib/postgresql"
 
-// Require skips or fails the test if PostgreSQL is not installed.
+// Require skips or fails the test if PostgreSQL is not installed. It also makes it a long test; see [testenv.Long].
 func Require(t testing.TB) {
 	t.Helper()
+	testenv.Long(t)
 	if binDir() == "" {
 		missing(t, notInstalled)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -36,6 +37,7 @@ func (w *world) delayStore(delay time.Duration) *atomic.Int64 {
 }
 
 func TestDownloadFromADistantStore(t *testing.T) {
+	testenv.Long(t)
 	inWorld(t, nil, func(w *world) {
 		content := w.content(24 * mib)
 		ref := w.person(1).put(content)

@@ -173,6 +173,7 @@ func heapInUse() int64 {
 }
 
 func TestPageHoldsNoContentThatItOmits(t *testing.T) {
+	testenv.Long(t)
 	large := make([]byte, 1<<20)
 	entries := map[string]func(*script, uint32) []byte{
 		"copies": func(s *script, _ uint32) []byte { return s.entry(1, trailer{}, large) },

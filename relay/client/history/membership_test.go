@@ -413,6 +413,7 @@ func testMissedRemoval(t *testing.T, change func(w *watchedWorld, dan *person) [
 }
 
 func TestRemovalHoldsWhenAdminAdds(t *testing.T) {
+	testenv.Long(t)
 	testMissedRemoval(t, func(w *watchedWorld, dan *person) []*person {
 		newcomer := w.person()
 		require.NoError(w, w.bob.group().Add(w.Context(), newcomer.key()))
@@ -421,6 +422,7 @@ func TestRemovalHoldsWhenAdminAdds(t *testing.T) {
 }
 
 func TestRemovalHoldsWhenAdminRemoves(t *testing.T) {
+	testenv.Long(t)
 	testMissedRemoval(t, func(w *watchedWorld, dan *person) []*person {
 		require.NoError(w, w.bob.group().Remove(w.Context(), dan.key()))
 		return nil
@@ -727,6 +729,7 @@ func TestRemovalUnderWrongClock(t *testing.T) {
 }
 
 func TestChangeCostsAMemberLittle(t *testing.T) {
+	testenv.Long(t)
 	const limit = 30_000
 	size := 250
 	if testenv.Quick() {

@@ -211,6 +211,7 @@ func (s *screen) open(w *world, m *chatModel, log *Log, r *rand.Rand, pause time
 }
 
 func TestPagesEqualAFullRead(t *testing.T) {
+	testenv.Long(t)
 	for _, limit := range []int{0, 60} {
 		t.Run(fmt.Sprint("limit=", limit), func(t *testing.T) {
 			r := testenv.Rand(t)

@@ -317,6 +317,7 @@ func TestRelayInTheMiddleFails(t *testing.T) {
 }
 
 func TestFiftyPairsOnTenNumbers(t *testing.T) {
+	testenv.Long(t)
 	inPair(t, func(t *testing.T, p *relaytest.Pair) {
 		random := testenv.Rand(t)
 		partners := map[crypto.PublicKey]<-chan result{} // by the key that the result must have

@@ -51,6 +51,7 @@ func TestLastingCards(t *testing.T) {
 }
 
 func TestLastingCardsAreDroppedByLastUse(t *testing.T) {
+	testenv.Long(t)
 	logBubble(t, nil, func(t *testing.T, r *rig, _ *logPeer) {
 		publish := func(seed byte) crypto.PublicKey {
 			p := r.logPeer(testenv.NumberedIdentity(seed))

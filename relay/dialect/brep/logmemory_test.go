@@ -389,6 +389,7 @@ func TestOrdinaryReadsFit(t *testing.T) {
 }
 
 func TestRostersInMemoryAreBounded(t *testing.T) {
+	testenv.Long(t)
 	withMemory(t, 64<<20, nil, func(t *testing.T, r *smallRelay) {
 		const groups = 320
 		var small, large []*roster.Roster
