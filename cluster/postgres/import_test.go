@@ -48,7 +48,7 @@ func inUTC(entries []*inbox.Entry) []*inbox.Entry {
 }
 
 func TestImport(t *testing.T) {
-	from, db := filledDisk(t), openDB(t, Options{})
+	db, from := openDB(t, Options{}), filledDisk(t)
 	entries, items, err := db.Import(t.Context(), from)
 	require.NoError(t, err)
 	assert.Equal(t, []int{7, 4}, []int{entries, items})
@@ -88,7 +88,7 @@ func (s interrupted) Export(ctx context.Context, entry func(*inbox.Entry, bool) 
 }
 
 func TestInterruptedImportLeavesNothing(t *testing.T) {
-	from, db := filledDisk(t), openDB(t, Options{})
+	db, from := openDB(t, Options{}), filledDisk(t)
 	_, _, err := db.Import(t.Context(), interrupted{from, func() error { return fs.ErrPermission }})
 	require.ErrorIs(t, err, fs.ErrPermission)
 	ctx, cancel := context.WithCancel(t.Context())
