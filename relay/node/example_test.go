@@ -18,7 +18,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -137,17 +136,6 @@ func ExampleConfig_policy() {
 	closed, _ := errors.AsType[*transport.CloseError](err)
 	fmt.Println(closed.Code == transport.ClosePolicy)
 	// Output: true
-}
-
-// One dialect on the core, without a Node.
-func Example_core() {
-	id, err := crypto.GenerateIdentity()
-	check(err)
-	mux := http.NewServeMux()
-
-	srv := &relay.Server{Inbox: inbox.NewMemory(nil)}
-	defer srv.Close()
-	mux.Handle("/relay", ws.Handler(srv.Speak(brep.Dialect{Identity: id}), nil))
 }
 
 // TestInMemory connects to a node without a port or real time.

@@ -89,7 +89,7 @@ func TestLinks(t *testing.T) {
 	t.Parallel()
 	all := pages(t)
 	for name, text := range all {
-		for _, l := range link.FindAllStringSubmatch(text, -1) {
+		for _, l := range link.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
 			file := name
 			if l[1] != "" {
 				file = filepath.ToSlash(filepath.Join(filepath.Dir(name), l[1]))
@@ -99,6 +99,16 @@ func TestLinks(t *testing.T) {
 			if l[2] != "" {
 				assert.True(t, ids(all[file])[l[2]], "%s links to %s#%s", name, l[1], l[2])
 			}
+		}
+	}
+}
+
+func TestGuidesAreShort(t *testing.T) {
+	t.Parallel()
+	for name, text := range pages(t) {
+		if name == "README.md" || filepath.Dir(name) == "docs" {
+			words := strings.Fields(fence.ReplaceAllString(text, ""))
+			assert.LessOrEqual(t, len(words), 1500, "%s: move edge cases to the reference, or a topic to a page of its own", name)
 		}
 	}
 }
