@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
@@ -46,6 +47,17 @@ func TestMissingStateIsReported(t *testing.T) {
 		require.NoError(t, test.server.Close(), name)
 		assert.Equal(t, test.warnings, strings.Count(out.String(), "set Server.State"), name)
 	}
+}
+
+func TestMisconfiguredDialectIsReportedOnce(t *testing.T) {
+	var out strings.Builder
+	srv := &relay.Server{Logger: slog.New(slog.NewTextHandler(&out, nil))}
+	for range 3 {
+		_, _, err := srv.Dial(brep.Dialect{}).Read()
+		require.Error(t, err)
+	}
+	require.NoError(t, srv.Close())
+	assert.Equal(t, 1, strings.Count(out.String(), "Dialect.Identity is required"))
 }
 
 func sealedFrame(t *testing.T, to crypto.PublicKey, text string) []byte {

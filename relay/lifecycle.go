@@ -20,6 +20,10 @@ func (p *Port) startSession() error {
 	session, err := p.binding.dialect.NewSession(p)
 	if err == nil {
 		p.session = session
+	} else if AsRefusal(err).Code == CodeInternal { // the peer is not told the cause
+		p.server.warnNoSession.Do(func() {
+			p.server.log.Error("a dialect cannot start sessions; check its settings", "dialect", p.identity.dialect, "err", err)
+		})
 	}
 	return err
 }

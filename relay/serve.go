@@ -102,6 +102,9 @@ func (s *Server) ServeConn(ctx context.Context, c transport.Conn, d Dialect) err
 }
 
 // Dial returns the client end of an in-memory connection that is served with the dialect d.
+// For a client.Config, write:
+//
+//	Dial: func(context.Context) (transport.Conn, error) { return srv.Dial(d), nil }
 func (s *Server) Dial(d Dialect) transport.Conn {
 	client, server := pipe.New()
 	s.Speak(d).HandleConn(server)

@@ -82,7 +82,8 @@ func adminCommand() *cli.Command {
 				{Comment: "Free the alias of a client that has a new key.", Line: "sotto admin free-alias json:bob --admin admin.sock"},
 			},
 			Description: "Also ends the session that has the alias. Its stored messages go to whoever registers it next,\n" +
-				"unless you first run sotto admin inbox purge json:NAME.",
+				"unless you first run sotto admin inbox purge json:NAME. If the log shows NAME in double quotes,\n" +
+				`keep them, as in 'json:"my name"'.`,
 			Action: adminAction((*manage.Admin).FreeAlias),
 		}, {
 			Name: "guests", Summary: "list, remove, promote or move those whom invitation links have admitted",

@@ -40,7 +40,7 @@ type boundAliasLog struct {
 func (l *boundAliasLog) report(log *slog.Logger, alias string) {
 	if l.isDue(alias) {
 		log.Warn("json: refused an alias that is bound to another key", "alias", alias,
-			"remedy", "if its owner has a new key, run sotto admin free-alias json:NAME, or call Admin.FreeAlias")
+			"remedy", "if its owner has a new key, run sotto admin free-alias json:NAME --admin SOCKET, or call Admin.FreeAlias")
 	}
 }
 
