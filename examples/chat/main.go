@@ -85,7 +85,7 @@ func run(ctx context.Context, o options, r *room) error {
 	r.self = id.Public()
 	r.introduce("you are", r.self)
 	if o.to != "" {
-		r.peer, err = crypto.ParsePublicKey(normalize(o.to))
+		r.peer, err = parseAddress(o.to)
 		if err != nil {
 			return errors.New("-to must be the address that the other side shows, which has 64 hexadecimal digits")
 		}
@@ -106,6 +106,12 @@ func run(ctx context.Context, o options, r *room) error {
 // normalize returns a command or an address in lower case, without the space around it.
 func normalize(s string) string { return strings.ToLower(strings.TrimSpace(s)) }
 
+// parseAddress also accepts the prefix 0x, and separators between the digits.
+func parseAddress(s string) (crypto.PublicKey, error) {
+	digits := strings.NewReplacer(" ", "", ":", "", "-", "").Replace(normalize(s))
+	return crypto.ParsePublicKey(strings.TrimPrefix(digits, "0x"))
+}
+
 // ownPackage returns the argument with which "go run" finds this program, also if it is a copy in another module.
 func ownPackage() string {
 	info, ok := debug.ReadBuildInfo()
@@ -114,6 +120,8 @@ func ownPackage() string {
 		return "."
 	case info.Main.Sum != "": // the module was downloaded
 		return info.Path + "@" + info.Main.Version
+	case info.Main.Path == "github.com/sotto-relay/sotto":
+		return "./examples/chat"
 	}
 	return info.Path
 }

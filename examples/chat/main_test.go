@@ -176,7 +176,9 @@ func TestScript(t *testing.T) {
 		{"upper case", strings.ToUpper(id.String()), "/who\n", id.String(), false},
 		{"too many waiting", "", strings.Repeat("x\n", maxWaiting+1), "too many lines", true},
 		{"weak key", "01" + strings.Repeat("0", 62), "one\n", "not sent: client: recipient", true},
-		{"too long", id.String(), strings.Repeat("x", 2<<20), "not sent: bufio", true},
+		{"too long", id.String(), strings.Repeat("x", 2<<20), "not sent: a line must be shorter than 1 MiB", true},
+		{"after a long line", id.String(), strings.Repeat("x", 3<<20) + "\nafter\n", "the relay has stopped: 1", true},
+		{"pasted key", " 0x" + id.String()[:32] + " " + id.String()[32:], "/who\r\n", id.String(), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer

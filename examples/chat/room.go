@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/transport/ws"
+	"github.com/sotto-relay/sotto/relay/client/dial"
 )
 
 // A room is where two talk.
@@ -44,24 +44,25 @@ const maxWaiting = 100
 func (r *room) chat(ctx context.Context, id *crypto.Identity, url string, wait time.Duration) error {
 	connected, joined := make(chan struct{}, 1), make(chan struct{})
 	r.joined = joined
-	c, err := client.New(ctx, &client.Config{
-		Identity: id,
-		Dial:     ws.Dialer(url, nil),
-		Logger:   slog.New(slog.DiscardHandler),
-		Trace: &client.Trace{
-			Connected: func(handshake.Relay) {
-				r.say("* connected to the relay")
-				select {
-				case connected <- struct{}{}:
-				default:
-				}
-			},
-			Disconnected: func(err error, in time.Duration) {
-				r.say("* no connection to the relay (%s); trying again in %v", printable(err.Error()), in.Round(time.Millisecond))
-			},
-			Settled: r.settled,
+	config, err := dial.Config(url, id, nil)
+	if err != nil {
+		return err
+	}
+	config.Logger = slog.New(slog.DiscardHandler)
+	config.Trace = &client.Trace{
+		Connected: func(handshake.Relay) {
+			r.say("* connected to the relay")
+			select {
+			case connected <- struct{}{}:
+			default:
+			}
 		},
-	})
+		Disconnected: func(err error, in time.Duration) {
+			r.say("* no connection to the relay (%s); trying again in %v", printable(err.Error()), in.Round(time.Millisecond))
+		},
+		Settled: r.settled,
+	}
+	c, err := client.New(ctx, config)
 	if err != nil {
 		return err
 	}
@@ -117,17 +118,29 @@ func (r *room) chat(ctx context.Context, id *crypto.Identity, url string, wait t
 // read sends the lines of the input, and closes lines at its end.
 func (r *room) read(ctx context.Context, lines chan<- string) {
 	defer close(lines)
-	const longest = 1 << 20
-	s := bufio.NewScanner(r.in)
-	for s.Buffer(nil, longest); s.Scan(); {
+	in := bufio.NewReaderSize(r.in, 1<<20)
+	isSkipping := false
+	for {
+		line, isPartial, err := in.ReadLine()
+		switch {
+		case err == io.EOF:
+			return
+		case err != nil:
+			r.fail(err)
+			return
+		case isSkipping:
+			isSkipping = isPartial
+			continue
+		case isPartial:
+			r.fail(errors.New("a line must be shorter than 1 MiB"))
+			isSkipping = true
+			continue
+		}
 		select {
-		case lines <- s.Text():
+		case lines <- string(line):
 		case <-ctx.Done():
 			return
 		}
-	}
-	if err := s.Err(); err != nil {
-		r.fail(err)
 	}
 }
 

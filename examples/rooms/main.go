@@ -56,7 +56,7 @@ func main() {
 func visit(ctx context.Context, url, room, name, secret string) error {
 	if secret == "" {
 		secret = newSecret()
-		fmt.Printf("to join: go run ./examples/rooms -relay %s -room %s -key %s -name NAME\n", url, room, secret)
+		fmt.Printf("to join, run this program with: -relay %s -room %s -key %s -name NAME\n", url, room, secret)
 	}
 	key, err := parseKey(secret)
 	if err != nil {

@@ -68,7 +68,7 @@ func use(ctx context.Context, address, topic, filter, secret string) error {
 	}
 	if secret == "" {
 		secret = newSecret()
-		fmt.Printf("to watch: go run ./examples/sensors -relay %s -key %s -watch '#'\n", address, secret)
+		fmt.Printf("to watch, run this program with: -relay %s -key %s -watch '#'\n", address, secret)
 	}
 	key, err := parseKey(secret)
 	if err != nil {
