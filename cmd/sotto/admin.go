@@ -79,7 +79,7 @@ func adminCommand() *cli.Command {
 		}, {
 			Name: "free-alias", Summary: "let another key register an alias of the json dialect", ArgsUsage: "json:NAME",
 			Examples: []cli.Example{
-				{Comment: "Free the alias of a client that has a new key.", Line: "sotto admin free-alias json:bob --admin admin.sock"},
+				{Comment: "Let a new key register as bob.", Line: "sotto admin free-alias json:bob --admin admin.sock"},
 			},
 			Description: "Also ends the session that has the alias. Its stored messages go to whoever registers it next,\n" +
 				"unless you first run sotto admin inbox purge json:NAME. If the log shows NAME in double quotes,\n" +

@@ -35,7 +35,8 @@ import (
 )
 
 func main() {
-	url := flag.String("url", "", "the `URL` of a relay, such as ws://localhost:7710/blind; if omitted, a relay runs in this process")
+	url := flag.String("url", "",
+		"the `URL` of a relay, such as ws://localhost:7710/blind; if omitted, a relay runs in this process")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
