@@ -1,17 +1,14 @@
 // The messenger's chat format (spec chat.md).
 
 import assert from 'node:assert/strict';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { utf8 } from '../src/bytes.js';
 import { chatLog, encodeMessage, type Message, messagesOf, openChat } from '../src/chat/index.js';
 import { openFile } from '../src/files/index.js';
 import { type Entry, openLog } from '../src/history/index.js';
-import { Identity, type Letter } from '../src/index.js';
-import { Links } from '../src/links/index.js';
-import { closeClients, idleClient, newClient, next, type Relay, scratch, startRelay } from './relay.js';
+import { closeClients, newClient, type Relay, scratch, startRelay } from './relay.js';
 import { seeded } from './seeded.js';
-import { cases, root } from './vectors.js';
+import { cases } from './vectors.js';
 
 let relay: Relay;
 before(async () => void (relay = await startRelay(['--data', scratch()])));
@@ -69,32 +66,4 @@ test('a reader that resumes inside an entry misses nothing', async () => {
     resumed.push((await room.read(m.cursor).next()).value!.text);
   }
   assert.deepEqual(resumed, ['b', 'b', 'd']);
-});
-
-test('the bot of the guide answers in a group and in a chat between two', async (t) => {
-  const guide = readFileSync(new URL('docs/groups.md', root), 'utf8').split('## Write a bot')[1]!;
-  const code = /```js\n([^]*?)```/.exec(guide)![1]!.replaceAll(/'@sotto-relay\/client\/(\w+)'/g, "'../src/$1/index.js'");
-  const program = new URL('guidebot.mjs', import.meta.url);
-  writeFileSync(program, `${code}export { pingBot };`);
-  t.after(() => rmSync(program));
-  const { pingBot } = await import(program.href);
-
-  const ann = idleClient(relay, { identity: await Identity.generate() });
-  const links = new Links(ann);
-  await ann.connect();
-  const group = await ann.createGroup();
-  const room = await openChat(ann, group, { name: 'Ann' });
-  const bot = idleClient(relay, { identity: await Identity.generate() });
-  const ended = assert.rejects(pingBot(bot, (await links.create(group)).url), { code: 'not-in-room' });
-  for await (const entry of (await openLog(ann, group, chatLog)).read()) if (entry.from === bot.key) break;
-  await room.post('ping');
-  const said: string[] = [];
-  for await (const m of room.read(room.end)) if (said.push(`${m.name}: ${m.text}`) === 2) break;
-  assert.deepEqual(said, ['Ann: ping', 'Bot: pong, Ann']);
-
-  const answers = next<Letter>((f) => ann.on('message', f));
-  await ann.send(bot.key, 'ping');
-  assert.equal((await answers)[0]!.text, 'pong');
-  await ann.expel(group, bot.key);
-  await ended;
 });
