@@ -57,6 +57,16 @@ export class HeadersUnsupported extends SottoError {
   }
 }
 
+/**
+ * The owner has moved a group to another relay, and has signed its address and key. Connect to `url`, and pin `relayKey`.
+ * The code is `not-here`.
+ */
+export class MovedError extends SottoError {
+  constructor(readonly url: string, readonly relayKey: string) {
+    super('not-here', `the group has moved to ${url}; connect to that relay`);
+  }
+}
+
 /** Returns the name of a number on the wire. */
 export function relayCode(n: number): RelayCode {
   return (n > 0 && relayCodes[n] as RelayCode | undefined) || `code-${n}`;

@@ -6,7 +6,7 @@ export { Identity, type IdentityKeys, type Key } from './crypto/identity.js';
 export { parseKey, readURL as parseRelayURL } from './input.js';
 export { addressOf as normalizeRelayURL } from './trust.js';
 export { formatPairing, type Pairing, parsePairing } from './pairing.js';
-export { type OwnCode, type RelayCode, SottoError } from './errors.js';
+export { MovedError, type OwnCode, type RelayCode, SottoError } from './errors.js';
 export type { ErrorDetail } from './reasons.js';
 export type { Off } from './events.js';
 export type { AcceptFile, FileOffer, FileProgress } from './filereceive.js';
