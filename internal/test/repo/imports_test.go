@@ -126,7 +126,9 @@ var allowed = []struct {
 	{[]string{"relay/client/channel/direct"}, []string{"frame", "crypto", "relay/client/channel", "relay/client/channel/internal/routing", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/internal/exchange"}, []string{"relay/client/internal/request"}},
 	{[]string{"relay/client/history"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/exchange", "relay/client/internal/extension", "relay/client/internal/store"}},
-	{[]string{"relay/client/chat"}, []string{"crypto", "relay/client", "relay/client/files", "relay/client/history", "relay/client/internal/extension"}},
+	{[]string{"relay/client/chat"}, []string{
+		"crypto", "frame", "relay/client", "relay/client/files", "relay/client/history", "relay/client/internal/extension",
+	}},
 	{[]string{"relay/client/pairing"}, []string{"frame", "crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},

@@ -1,6 +1,8 @@
-// Package chat reads and writes a group's chat in the format of the web messenger, sotto post and sotto read
-// (docs/spec/chat.md). A [Chat] is enough for a bot. An application that also shows earlier pages, gaps and deletions opens
-// the log [LogName] with package history, and uses [MessagesOf] and [Message.Encode].
+// Package chat reads and writes a group's chat (docs/spec/chat.md). The commands sotto post and sotto read are built on it,
+// and the web messenger on its counterpart in TypeScript.
+//
+// A bot needs only [Chat.Read] and [Chat.Post]. An application that shows a conversation begins with [Chat.Latest], and
+// follows it with [Chat.Updates], which also reports deletions.
 //
 // A chat between two needs no package: its messages are letters with a text.
 package chat
@@ -11,9 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
-	"slices"
-	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
@@ -23,26 +23,35 @@ import (
 // titleWindow is how many of the latest entries Open searches for the title.
 const titleWindow = 50
 
-// ErrFileKept means that a message is deleted, but its file stays at the relay until it expires.
-var ErrFileKept = errors.New("chat: the message is deleted, but its file is not erased")
+var errEmpty = errors.New("chat: the text of a message must not be empty")
 
-// Options say what the other members see. A nil pointer means the zero value.
+// Options configure a Chat. A nil pointer means the zero value.
 type Options struct {
-	Name  string // of the writer
-	Title string // of the group; by default, the one that the chat has
+	// Name is what the other members call the writer.
+	Name string
+
+	// Title is that of the group; by default, the one that the chat has. If the owner gives another, it renames the group.
+	Title string
+
+	// KnownTitle is what [Chat.Title] has returned earlier, for an application that stores it. It counts until a newer one
+	// is read.
+	KnownTitle Title
+
+	// Lazy keeps Open from reading the latest messages and from posting an introduction. It suits a program that only posts,
+	// or that has a position of its own. [Chat.End] is then the start of the chat.
+	Lazy bool
 }
 
 // A Chat is a member's handle for a group's chat. It needs no closing, and is safe for concurrent use. Its methods wait
-// while the client is offline, and fail as those of [history.Log] do.
+// while the client is offline, and fail as those of [history.Log] do. At a relay that the group has left, posting fails
+// with a [*client.MovedError].
 type Chat struct {
 	client  *client.Client
 	group   *client.Group
 	log     *history.Log
 	options Options
 	end     history.Cursor
-
-	mu    sync.Mutex
-	title string // the latest that was read
+	title   currentTitle
 }
 
 // Open opens the chat of one of the client's groups. It tells the members the name and the title in o, unless the latest
@@ -52,24 +61,21 @@ func Open(ctx context.Context, c *client.Client, group *client.Group, o *Options
 	if err != nil {
 		return nil, err
 	}
-	page, err := log.Latest(ctx, titleWindow)
-	if err != nil {
-		return nil, err
-	}
-	chat := &Chat{client: c, group: group, log: log, options: *cmp.Or(o, new(Options)), end: page.Cursor()}
+	o = cmp.Or(o, new(Options))
+	chat := &Chat{client: c, group: group, log: log, options: *o}
+	chat.title.noteLatest(o.KnownTitle)
 	var told Message
-	for _, e := range page.Entries {
-		for _, m := range MessagesOf(e) {
-			chat.noteTitle(m)
-			if m.From == c.Key() {
-				told = m
-			}
+	if !o.Lazy {
+		told, err = chat.readEnd(ctx)
+		if err != nil {
+			return nil, err
 		}
 	}
-	hasNewName := chat.options.Name != "" && chat.options.Name != told.Name
-	hasNewTitle := chat.options.Title != "" && chat.options.Title != told.Title
-	if hasNewName || hasNewTitle {
-		_, err = chat.post(ctx, "", nil)
+	renames := chat.isOwner() && o.Title != "" && chat.title.choose(o.Title, time.Now())
+	hasNewName := o.Name != "" && o.Name != told.Name
+	hasNewTitle := o.Title != "" && o.Title != told.Title
+	if !o.Lazy && (renames || hasNewName || hasNewTitle) {
+		err = chat.Introduce(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -77,91 +83,123 @@ func Open(ctx context.Context, c *client.Client, group *client.Group, o *Options
 	return chat, nil
 }
 
+// readEnd finds the end and the title, and returns the client's own latest message near the end, if there is one.
+func (c *Chat) readEnd(ctx context.Context) (own Message, _ error) {
+	page, err := c.log.Latest(ctx, titleWindow)
+	if err != nil {
+		return Message{}, err
+	}
+	c.end = page.Cursor()
+	for _, e := range page.Entries {
+		for _, m := range MessagesOf(e) {
+			c.title.noteLatest(titleOf(m, c.group.Owner()))
+			if m.From == c.client.Key() {
+				own = m
+			}
+		}
+	}
+	return own, nil
+}
+
+func (c *Chat) isOwner() bool { return c.client.Key() == c.group.Owner() }
+
 // End returns the position at which the chat ended when it was opened.
 func (c *Chat) End() history.Cursor { return c.end }
 
-// Read yields the messages after a position, and then new ones as they are stored. The zero Cursor is the start. It includes
-// the client's own messages, and leaves out introductions. The sequence ends as that of [history.Log.Read] does.
-//
-// Resuming at a message's Cursor repeats its entry if that has further messages, so that none is missed.
-func (c *Chat) Read(ctx context.Context, from history.Cursor) iter.Seq2[Message, error] {
-	return func(yield func(Message, error) bool) {
-		before := from
-		for e, err := range c.log.Read(ctx, from) {
-			if err != nil {
-				yield(Message{}, err)
-				return
-			}
-			messages := MessagesOf(e)
-			for _, m := range messages {
-				c.noteTitle(m)
-			}
-			messages = slices.DeleteFunc(messages, Message.IsIntroduction)
-			after := e.Cursor()
-			for i, m := range messages {
-				m.Cursor = before
-				if i == len(messages)-1 {
-					m.Cursor = after
-				}
-				if !yield(m, nil) {
-					return
-				}
-			}
-			before = after
-		}
+// Title returns the group's title, according to what has been read so far.
+func (c *Chat) Title() Title { return c.title.get() }
+
+// Rename gives the group a title of 1 to 255 bytes. Members see it when they next read; their aliases do not change.
+// For anybody but the owner, the error wraps [client.ErrNotOwner].
+func (c *Chat) Rename(ctx context.Context, text string) error {
+	if !c.isOwner() {
+		return fmt.Errorf("chat: only the owner may rename a group (%w)", client.ErrNotOwner)
 	}
+	if !isValidTitle(text) {
+		return fmt.Errorf("chat: a title must be 1 to %d bytes of UTF-8", maxTitle)
+	}
+	title := c.Title().renamed(text, time.Now())
+	_, err := c.post(ctx, Message{Name: c.options.Name, Title: title.Text, titleSerial: title.Serial})
+	if err == nil {
+		c.title.noteLatest(title)
+	}
+	return err
+}
+
+// Introduce tells the members the writer's name and the group's title, without a message or a notification.
+func (c *Chat) Introduce(ctx context.Context) error {
+	_, err := c.post(ctx, c.newMessage("", nil))
+	return err
 }
 
 // Post posts a text, and returns its message, without a Time, when the relay has stored it. If ctx is done first, it may
 // still be posted. For a text that does not fit into [MaxSize], the error wraps [client.ErrTooLarge].
 func (c *Chat) Post(ctx context.Context, text string) (Message, error) {
 	if text == "" {
-		return Message{}, errors.New("chat: the text of a message must not be empty")
+		return Message{}, errEmpty
 	}
-	return c.post(ctx, text, nil)
+	return c.post(ctx, c.newMessage(text, nil))
 }
 
 // PostFile stores a file as [files.Put] does, and posts it. The messenger previews it if its name or type is that of an image.
 func (c *Chat) PostFile(ctx context.Context, content io.Reader, o *files.Options) (Message, error) {
-	o = cmp.Or(o, new(files.Options))
-	ref, err := files.Put(ctx, c.client, content, o)
+	file, err := c.Upload(ctx, content, o)
 	if err != nil {
 		return Message{}, err
 	}
-	return c.post(ctx, "", &File{Ref: ref.String(), Name: o.Name, Size: ref.Size(), Type: o.Type, Erase: HideToken(c.group, ref)})
+	return c.post(ctx, c.newMessage("", file))
 }
 
-// Delete deletes a message for everybody, with any others of its entry, and then erases its file. The author, the owner and
-// the admins may call it, also again after an error. If only the erasing fails, the error wraps [ErrFileKept].
-func (c *Chat) Delete(ctx context.Context, m Message) error {
-	err := c.log.Delete(ctx, m.ID)
-	if err != nil || m.File == nil {
-		return err
+// Upload stores a file as [files.Put] does, so that [Chat.Queue] can post it with a caption.
+func (c *Chat) Upload(ctx context.Context, content io.Reader, o *files.Options) (*File, error) {
+	err := c.group.Err()
+	if errors.Is(err, client.ErrGroupElsewhere) || errors.Is(err, client.ErrRemoved) {
+		return nil, err // the file could not be posted
 	}
-	token, found := FindToken(c.client, m.From, m.File)
-	if !found {
-		return fmt.Errorf("%w: its author has not given this member the token", ErrFileKept)
+	o = cmp.Or(o, new(files.Options))
+	ref, err := files.Put(ctx, c.client, content, o)
+	if err != nil {
+		return nil, err
 	}
-	err = files.Erase(ctx, c.client, token)
-	if err != nil && !errors.Is(err, files.ErrNotFound) {
-		return fmt.Errorf("%w: %w", ErrFileKept, err)
-	}
-	return nil
+	return &File{Ref: ref.String(), Name: o.Name, Size: ref.Size(), Type: o.Type, Erase: HideToken(c.group, ref)}, nil
 }
 
-func (c *Chat) post(ctx context.Context, text string, file *File) (Message, error) {
-	c.mu.Lock()
-	m := Message{From: c.client.Key(), Name: c.options.Name, Title: cmp.Or(c.options.Title, c.title), Text: text, File: file}
-	c.mu.Unlock()
+// Queue posts a text, a file from [Chat.Upload], or both. Unlike Post, it returns before the relay has stored the message,
+// as [history.Log.Post] does, so that many can be on their way at once. Wait on the result for the outcome.
+func (c *Chat) Queue(ctx context.Context, text string, file *File) (*history.Pending, error) {
+	m := c.newMessage(text, file)
+	if m.IsIntroduction() {
+		return nil, errEmpty
+	}
+	return c.queue(ctx, m)
+}
+
+func (c *Chat) newMessage(text string, file *File) Message {
+	m := Message{From: c.client.Key(), Name: c.options.Name, Text: text, File: file}
+	title := c.Title()
+	switch {
+	case !c.isOwner():
+		m.Title = cmp.Or(c.options.Title, title.Text)
+	case title.ByOwner: // by repeating a member's title, the owner would let that member rename the group
+		m.Title = title.Text
+		m.titleSerial = title.Serial
+	}
+	return m
+}
+
+func (c *Chat) queue(ctx context.Context, m Message) (*history.Pending, error) {
 	item := m.Encode()
 	if len(item) > MaxSize {
-		return Message{}, fmt.Errorf("%w: a chat message may have %d bytes; post a longer text as a file", client.ErrTooLarge, MaxSize)
+		return nil, fmt.Errorf("%w: a chat message may have %d bytes; post a longer text as a file", client.ErrTooLarge, MaxSize)
 	}
-	post := c.log.Post
 	if m.IsIntroduction() {
-		post = c.log.PostQuiet
+		return c.log.PostQuiet(ctx, item)
 	}
-	pending, err := post(ctx, item)
+	return c.log.Post(ctx, item)
+}
+
+func (c *Chat) post(ctx context.Context, m Message) (Message, error) {
+	pending, err := c.queue(ctx, m)
 	if err == nil {
 		err = pending.Wait(ctx)
 	}
@@ -170,14 +208,4 @@ func (c *Chat) post(ctx context.Context, text string, file *File) (Message, erro
 	}
 	m.ID = pending.ID
 	return m, nil
-}
-
-// noteTitle remembers the title to repeat. It ignores a long one, with which a member could leave no room for a text.
-func (c *Chat) noteTitle(m Message) {
-	const maxTitle = 255
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if m.Title != "" && len(m.Title) <= maxTitle && (c.title == "" || m.From == c.group.Owner()) {
-		c.title = m.Title
-	}
 }

@@ -54,9 +54,10 @@ func TestTheOwnerDeletesAMembersFile(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "content", string(content))
 
-	withoutToken := m
-	withoutToken.File = &chat.File{Ref: m.File.Ref}
-	require.ErrorIs(t, anns.Delete(ctx, withoutToken), chat.ErrFileKept)
+	withoutToken, err := bots.Queue(ctx, "", &chat.File{Ref: m.File.Ref})
+	require.NoError(t, err)
+	require.NoError(t, withoutToken.Wait(ctx))
+	require.ErrorIs(t, anns.Delete(ctx, chat.Message{ID: withoutToken.ID}), chat.ErrFileKept)
 	require.NoError(t, anns.Delete(ctx, m))
 	_, err = files.Open(ctx, ann, ref)
 	require.ErrorIs(t, err, files.ErrNotFound)

@@ -3,7 +3,7 @@ package chat
 import (
 	"bytes"
 	"encoding/json"
-	"strings"
+	"math"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -27,11 +27,15 @@ type Message struct {
 	From   crypto.PublicKey // the author
 	Time   time.Time        // by the author's clock
 	Cursor history.Cursor   // where to resume once it is handled; only [Chat.Read] sets it
+	Former bool             // the author is no longer a member, so a bot should not obey it
+	Gap    bool             // messages may be missing before this one, because they have expired, were lost, or are at another relay
 
 	Name  string // what the author calls itself; may be empty
-	Title string // what the author calls the group; may be empty
+	Title string // what the author calls the group, which may be empty or outdated; see [Chat.Title]
 	Text  string // plain text; may be empty if there is a file
 	File  *File  // may be nil
+
+	titleSerial int64
 }
 
 // A File is a stored file that is attached to a message. To read it, pass Ref to [files.ParseRef], and the result to
@@ -47,23 +51,21 @@ type File struct {
 // IsIntroduction reports whether the message has nothing to show.
 func (m Message) IsIntroduction() bool { return m.Text == "" && m.File == nil }
 
-// The text of a message that has only a file is the file's name between these, for readers that know no files.
-const (
-	placeholderStart = "[File: "
-	placeholderEnd   = "]"
-)
+// placeholder returns the text of an item that has only the file, for readers that know no files.
+func (f *File) placeholder() string { return "[File: " + f.Name + "]" }
 
 // Encode returns the item for [history.Log.Append] that has the message's name, title, text and file.
 // It must not be posted if it exceeds [MaxSize].
 func (m Message) Encode() []byte {
 	item := struct {
-		Name  string `json:"name"`
-		Title string `json:"title"`
-		Text  string `json:"text,omitempty"`
-		File  *File  `json:"file,omitempty"`
-	}{m.Name, m.Title, m.Text, m.File}
+		Name   string `json:"name"`
+		Title  string `json:"title"`
+		Serial int64  `json:"title_serial,omitempty"`
+		Text   string `json:"text,omitempty"`
+		File   *File  `json:"file,omitempty"`
+	}{m.Name, m.Title, m.titleSerial, m.Text, m.File}
 	if m.Text == "" && m.File != nil {
-		item.Text = placeholderStart + m.File.Name + placeholderEnd
+		item.Text = m.File.placeholder()
 	}
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
@@ -80,6 +82,8 @@ func MessagesOf(e *history.Entry) []Message {
 		m.ID = e.ID
 		m.From = e.From
 		m.Time = e.Time
+		m.Former = e.Former
+		m.Gap = e.Gap && len(all) == 0
 		all = append(all, m)
 	}
 	return all
@@ -94,6 +98,10 @@ func parseItem(item []byte) Message {
 		return Message{Text: string(item)}
 	}
 	m := Message{Name: name, Title: textIn(fields, "title"), Text: textIn(fields, "text")}
+	serial, _ := fields["title_serial"].(float64)
+	if serial > 0 && serial <= maxSerial && serial == math.Trunc(serial) {
+		m.titleSerial = int64(serial)
+	}
 	file, _ := fields["file"].(map[string]any)
 	if textIn(file, "ref") == "" {
 		return m
@@ -103,7 +111,7 @@ func parseItem(item []byte) Message {
 	if err == nil {
 		m.File.Size = ref.Size() // which a download cannot exceed
 	}
-	if strings.HasPrefix(m.Text, placeholderStart) && strings.HasSuffix(m.Text, placeholderEnd) {
+	if m.Text == m.File.placeholder() {
 		m.Text = ""
 	}
 	return m

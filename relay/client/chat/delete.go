@@ -1,0 +1,158 @@
+package chat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/files"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+// This file implements spec chat.md, "Deleting".
+
+// ErrFileKept means that a message is deleted, but its file stays at the relay until it expires.
+var ErrFileKept = errors.New("chat: the message is deleted, but its file is not erased")
+
+// A Deletion says what has become of the files of a deleted entry.
+type Deletion struct {
+	ID     string
+	Erased int // how many files are gone
+	Kept   []KeptFile
+}
+
+// A KeptFile is a file that the client cannot erase. It stays at its relay until it expires.
+type KeptFile struct {
+	File   File
+	Reason error
+}
+
+// Delete deletes a message for everybody, with any others of its entry, and erases their files. The author, the owner and the
+// admins may call it, also again after an error; others get a [*client.RefusedError]. If the message is deleted but a file
+// cannot be erased, the error wraps [ErrFileKept].
+func (c *Chat) Delete(ctx context.Context, m Message) error {
+	deleted, err := c.deleteAll(ctx, []Message{m})
+	if err == nil && len(deleted[0].Kept) > 0 {
+		return fmt.Errorf("%w: %w", ErrFileKept, deleted[0].Kept[0].Reason)
+	}
+	return err
+}
+
+// DeleteByID is like Delete for the messages with some IDs. It first checks that the client may delete each that the relay has.
+// It returns what it has deleted, also with an error. Files that cannot be erased are only listed there. For an ID that the chat
+// has never had, the error wraps [history.ErrNotFound].
+func (c *Chat) DeleteByID(ctx context.Context, ids ...string) ([]Deletion, error) {
+	targets := make([]Message, len(ids))
+	for i, id := range ids {
+		targets[i].ID = id
+	}
+	return c.deleteAll(ctx, targets)
+}
+
+func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Deletion, _ error) {
+	var entries [][]Message
+	for _, target := range targets {
+		entry, err := c.entryOf(ctx, target)
+		if err != nil {
+			return nil, err
+		}
+		if !c.mayDelete(entry[0].From) {
+			reason := "only its author, the owner and the admins may delete the message " + target.ID
+			return nil, &client.RefusedError{Code: frame.CodeDenied, Reason: reason}
+		}
+		entries = append(entries, entry)
+	}
+	for _, entry := range entries {
+		d, err := c.deleteEntry(ctx, entry)
+		if err != nil {
+			return deleted, err
+		}
+		deleted = append(deleted, d)
+	}
+	return deleted, nil
+}
+
+// entryOf returns all messages of a message's entry, or only that message if the relay no longer has the entry.
+func (c *Chat) entryOf(ctx context.Context, m Message) ([]Message, error) {
+	after, err := c.log.After(ctx, m.ID)
+	if err != nil {
+		return nil, err
+	}
+	page, err := c.log.UpTo(ctx, after, 1)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(page.Entries, func(e *history.Entry) bool { return e.ID == m.ID })
+	if i < 0 {
+		return []Message{m}, nil
+	}
+	return MessagesOf(page.Entries[i]), nil
+}
+
+// mayDelete reports whether the client may delete an author's entry. If the author is unknown, the log decides later.
+func (c *Chat) mayDelete(author crypto.PublicKey) bool {
+	self := c.client.Key()
+	return author == crypto.PublicKey{} || author == self || c.isOwner() || slices.Contains(c.group.Admins(), self)
+}
+
+// deleteEntry erases the files of an entry, and then deletes it. In the other order, an interruption would lose their tokens.
+func (c *Chat) deleteEntry(ctx context.Context, entry []Message) (Deletion, error) {
+	d := Deletion{ID: entry[0].ID}
+	for _, m := range entry {
+		if m.File == nil {
+			continue
+		}
+		whyKept, err := eraseFile(ctx, c.client, m.From, m.File)
+		switch {
+		case err != nil:
+			return d, err
+		case whyKept != nil:
+			d.Kept = append(d.Kept, KeptFile{File: *m.File, Reason: whyKept})
+		default:
+			d.Erased++
+		}
+	}
+	err := c.log.Delete(ctx, d.ID)
+	if err != nil && d.Erased > 0 {
+		return d, fmt.Errorf("chat: the file of %s is erased, but the message is not deleted: %w", d.ID, err)
+	}
+	return d, err
+}
+
+// eraseFile erases a file that author has posted, or says why it never can. An error means that it may work another time.
+func eraseFile(ctx context.Context, c *client.Client, author crypto.PublicKey, file *File) (whyKept, err error) {
+	ref, err := files.ParseRef(file.Ref)
+	if err != nil {
+		return errors.New("the message's reference to it is damaged"), nil
+	}
+	opened, err := files.Open(ctx, c, ref)
+	switch {
+	case err == nil:
+		_ = opened.Close()
+	case errors.Is(err, files.ErrOtherRelay):
+		return errors.New("it is not at the group's relay"), nil
+	}
+	token, found := FindToken(c, author, file)
+	switch {
+	case found:
+	case errors.Is(err, files.ErrNotFound):
+		return nil, nil
+	case file.Erase == "":
+		return errors.New("the program that posted it has left no way to erase it"), nil
+	default:
+		return errors.New("only its uploader, and those who were admins when it was posted, can erase it"), nil
+	}
+	err = files.Erase(ctx, c, token)
+	refused, _ := errors.AsType[*client.RefusedError](err)
+	switch {
+	case errors.Is(err, files.ErrNotFound):
+		return nil, nil
+	case errors.Is(err, files.ErrUnsupported), refused != nil && refused.Code == frame.CodeDenied:
+		return fmt.Errorf("the relay does not erase it: %w", err), nil
+	}
+	return nil, err
+}
