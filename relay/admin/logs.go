@@ -143,6 +143,9 @@ func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error
 			// Readers would take a snapshot and a rest for complete, and a member may be making the next one.
 			parts = []logs.ID{id.Snapshot(), id, id.Snapshot()}
 		}
+		if id.Kind() == logs.KindRoster {
+			parts = []logs.ID{id.Group().Move(), id}
+		}
 		for _, part := range parts {
 			n, err := a.erase(ctx, logAddress(part))
 			if deleted += n; err != nil {

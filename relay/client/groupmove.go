@@ -2,23 +2,44 @@ package client
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// MovedError reports that the owner has moved a group to another relay. It matches [ErrGroupElsewhere].
+// A MovedError reports that the owner has moved a group to another relay, and has signed both fields. To follow, connect
+// to URL with RelayKey pinned, and without the former relay's token. It matches [ErrGroupElsewhere].
 type MovedError struct {
-	URL      string
+	URL      string // up to 512 printable ASCII characters
 	RelayKey crypto.PublicKey
 }
 
-func (e *MovedError) Error() string { return "client: the group has moved to " + e.URL }
+func (e *MovedError) Error() string {
+	return fmt.Sprintf("client: the group has moved to %s; connect to that relay", e.URL)
+}
 
 // Unwrap returns [ErrGroupElsewhere].
 func (e *MovedError) Unwrap() error { return ErrGroupElsewhere }
 
-// AnnounceMove stores a signed move at the group's former relay.
+// AnnounceMove tells the group's former relay that the group is now at url. Call it after [Group.Move], on the same
+// handle. former is a Client of the owner at the former relay, and needs no Store. That relay and all members on its
+// roster see url, so it must contain no token.
+//
+// From then on, appends, snapshots and changes fail there with a [*MovedError], and readers get one after the last
+// entry. Deleting and erasing still work. Moving the group back ends this.
+//
+// AnnounceMove then repeats the removals that were made at the former relay and that the move has missed, and returns
+// those members, even with an error. If that relay is too old to keep a move, the error matches [errors.ErrUnsupported],
+// and the removals have been repeated all the same. It can be called again, also to correct the URL.
 func (g *Group) AnnounceMove(ctx context.Context, former *Client, url string) (removed []crypto.PublicKey, err error) {
-	return nil, errors.ErrUnsupported
+	removed, err = g.parts.driver.AnnounceMove(ctx, g.name, former.groups.driver, url)
+	if len(removed) == 0 {
+		return nil, err
+	}
+	if failed := g.Remove(ctx, removed...); failed != nil {
+		removed = slices.DeleteFunc(removed, g.parts.table.Get(g.name).Has)
+		return removed, fmt.Errorf("client: repeating the removals of the former relay: %w", failed)
+	}
+	return removed, err
 }

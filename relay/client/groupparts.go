@@ -167,6 +167,10 @@ func (groupSender) WithHandlers(ctx context.Context, waiting *atomic.Int32) cont
 
 func (groupSender) Refusal(code frame.Code, reason string) error { return &RefusedError{code, reason} }
 
+func (groupSender) Moved(url string, relay crypto.PublicKey) error {
+	return &MovedError{URL: url, RelayKey: relay}
+}
+
 func (g groupSender) CardError(contact crypto.PublicKey, err error) error {
 	return cardError(contact, err, g.sender.skew)
 }

@@ -163,7 +163,12 @@ func (g *Group) Epoch() (uint32, <-chan struct{}) {
 // Err returns nil if the Client can write to the group. Otherwise it returns [ErrRemoved], [ErrNoGroupKey],
 // or an error that says what the owner or an admin has to repair, which they do when they connect. The
 // channel of [Group.Epoch] is closed when the result changes.
-func (g *Group) Err() error { return g.parts.table.Get(g.name).Err }
+//
+// It returns a [*MovedError] once a log or a change has met the group's move on the current connection.
+func (g *Group) Err() error {
+	v := g.parts.table.Get(g.name)
+	return cmp.Or(v.Moved, v.Err)
+}
 
 // Members returns the members other than the owner. Only the owner knows them until the roster has
 // arrived, if the group has over 256 members, or if the owner's client is too old to keep a roster.
@@ -245,6 +250,8 @@ func (g *Group) Share(ctx context.Context) error { return g.change(ctx, groups.S
 // Move makes the relay to which the Client is connected the group's host. Use it if the former one is gone,
 // or has lost its identity. Only the owner may call it. Members follow when they connect there. Logs are not
 // copied, and admins' changes that the owner has not heard of are lost. It returns errors as Add does.
+//
+// If the former relay is still running, call [Group.AnnounceMove] next. At a relay that holds such a move, Move lifts it.
 func (g *Group) Move(ctx context.Context) error { return g.change(ctx, groups.Move) }
 
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of

@@ -23,6 +23,7 @@ const (
 	LastingCard     = "sotto lasting card v1\x00"
 	LogSource       = "sotto log source v1\x00"
 	Mailbox         = "sotto mailbox v2\x00"
+	Move            = "sotto move v1\x00"
 	PushReceiver    = "sotto push receiver v1\x00"
 	PushKey         = "sotto push key v1\x00"
 	Roster          = "sotto roster v1\x00"

@@ -43,6 +43,7 @@ const (
 	KindFeed
 	KindDocument
 	KindSnapshot // only in a relay's store
+	KindMove     // likewise
 )
 
 func (id ID) Group() Group { return Group(id[:]) }
@@ -57,8 +58,11 @@ func (id ID) Snapshot() ID {
 	return id
 }
 
-// Log is the inverse of Snapshot, and returns other IDs unchanged.
+// Log returns the document of a snapshot and the roster of a move. It returns other IDs unchanged.
 func (id ID) Log() ID {
+	if id.Kind() == KindMove {
+		return id.Group().Roster()
+	}
 	if id.Kind() == KindSnapshot {
 		id[len(Group{})] = byte(KindDocument)
 	}
@@ -189,6 +193,7 @@ const (
 	SnapshotWanted              // the relay asks this reader for a snapshot
 	SnapshotChanged             // the reply has only Reply.Snapshot; never combined with other flags
 	Outlived                    // the reply begins a feed whose earlier entries, if it had any, have expired or were lost
+	Moved                       // the group has moved; GetMoveVerb tells where
 )
 
 // A Reply is the payload of a LOG_REPLY frame.

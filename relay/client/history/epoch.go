@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ func currentFlag(link *exchange.Link) uint8 {
 	return 0
 }
 
-// outdated is the refusal of a frame because of its epoch, or because the relay's roster no longer lists the client.
+// outdated is the refusal of a frame because of its epoch or a move, or because the relay's roster no longer lists the client.
 // A writer also keeps a temporary failure in one, since it holds back the later entries in the same way.
 type outdated struct {
 	epoch uint32
@@ -30,7 +31,7 @@ type outdated struct {
 
 // outdatedBy returns nil unless a reply calls for comparing rosters, after which the frame may be sealed again.
 func outdatedBy(link *exchange.Link, r *logs.Reply, epoch uint32) *outdated {
-	if r.Code == frame.CodeNotInRoom || r.Code == frame.CodeExpired && currentFlag(link) != 0 {
+	if r.Code == frame.CodeNotInRoom || isRefusedForMove(r) || r.Code == frame.CodeExpired && currentFlag(link) != 0 {
 		return &outdated{epoch: epoch, reply: r}
 	}
 	return nil
@@ -40,6 +41,9 @@ func outdatedBy(link *exchange.Link, r *logs.Reply, epoch uint32) *outdated {
 func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]byte, refused *outdated) (*extension.View, error) {
 	if refused == nil {
 		return l.writableView(ctx, link, seen)
+	}
+	if isRefusedForMove(refused.reply) {
+		return nil, cmp.Or(l.checkMove(ctx, link, refused.reply), refusal(refused.reply))
 	}
 	v, err := l.writableView(ctx, link, &refused.reply.Roster)
 	switch {

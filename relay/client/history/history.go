@@ -66,6 +66,8 @@ type Log struct {
 // Open joins a group that lists the client. It waits to be added until the deadline of ctx, or for 10 s if
 // there is none.
 //
+// Open succeeds at a relay from which the group has moved, and [client.Group.Err] then says where it is.
+//
 // A client's calls for the same log share one queue of entries, so a service may call Open for each request.
 func Open(ctx context.Context, group *client.Group, name string, o *Options) (*Log, error) {
 	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
@@ -107,6 +109,9 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 	}
 	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
 	if err != nil {
+		return err
+	}
+	if err := l.checkMove(ctx, link, reply); err != nil && !isMoved(err) { // the log can still be read
 		return err
 	}
 	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)

@@ -31,6 +31,8 @@ var (
 // The sequence ends with an error: that of ctx or the client, a refusal, client.ErrRemoved,
 // client.ErrNoGroupKey, or one that says that the relay goes on without sending anything new. A temporary
 // failure of the relay ends it only after client.Config.RetryTimeout.
+//
+// If the group has moved, it ends with a [*client.MovedError] after all entries, including the one with CaughtUp.
 func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		err := l.check(from)
@@ -110,6 +112,9 @@ func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
 		default:
 			repaired = false
 			err = c.readPage(ctx, view, page)
+		}
+		if err == nil && page.Code == 0 {
+			err = l.checkMove(ctx, link, page)
 		}
 		if err == nil && page.Flags&logs.Last != 0 {
 			pages, err = follow(ctx, link, l.id, c.anchor())

@@ -327,7 +327,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		w.log.foundEmpty.Store(false)
 	}
 	// An entry of an earlier client that has not reached the relay is left for the next one.
-	if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) {
+	if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) || isMoved(err) {
 		w.log.parts.Appends.Erase(p.Number)
 	}
 	signal(w.room)

@@ -93,6 +93,10 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.leaveGroup
 	case logs.HasLeftVerb:
 		return requestHandler.hasLeft
+	case logs.PutMoveVerb:
+		return requestHandler.putMove
+	case logs.GetMoveVerb:
+		return requestHandler.getMove
 	case logs.RoomVerb:
 		return requestHandler.logRoom
 	case pushwire.PutVerb:

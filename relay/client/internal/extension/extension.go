@@ -64,6 +64,9 @@ type Rosters interface {
 	// owner to, and waits. A client that does not know the group fetches its roster and joins.
 	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
 
+	// Moved compares rosters with the relay, and returns a *client.MovedError if that has a valid move of the group.
+	Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
+
 	// Stored returns the view that the client has without asking the relay, or nil.
 	Stored(owner crypto.PublicKey, id crypto.GroupID) *View
 

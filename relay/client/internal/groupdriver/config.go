@@ -86,6 +86,9 @@ type Client interface {
 	// Refusal returns a *client.RefusedError.
 	Refusal(code frame.Code, reason string) error
 
+	// Moved returns a *client.MovedError.
+	Moved(url string, relay crypto.PublicKey) error
+
 	// CardError returns a *client.CardError if err is about a contact's card, and otherwise err.
 	CardError(contact crypto.PublicKey, err error) error
 }

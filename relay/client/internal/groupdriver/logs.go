@@ -119,6 +119,18 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 	return v.forLogs(), nil
 }
 
+func (l *logAccess) Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
+	n := Name{owner, id}
+	if err := l.compare(ctx, link, n); err != nil {
+		return err
+	}
+	moved := l.driver.Table.Get(n).Moved
+	if moved == nil && link.Context.Err() != nil {
+		return exchange.ErrDisconnected
+	}
+	return moved
+}
+
 func (l *logAccess) Stored(owner crypto.PublicKey, id crypto.GroupID) *extension.View {
 	if v := l.driver.Table.Get(Name{owner, id}); v.IsHosted() && v.HasKey() {
 		return v.forLogs()

@@ -124,7 +124,7 @@ func (r Receiver) settle(l *Incoming, err error) {
 		l.Acknowledge()
 		return
 	}
-	if r.driver.life.Reason() == nil && err != groups.ErrDisconnected {
+	if r.driver.life.Reason() == nil && err != groups.ErrDisconnected && !errors.Is(err, groups.ErrOtherRelay) {
 		r.driver.cfg.Drop(l.From, err)
 	}
 	final := []error{

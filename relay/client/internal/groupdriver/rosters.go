@@ -71,6 +71,9 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	if r := fetched.Roster; r != nil && r.IsAdmin(s.cfg.Identity.Public()) {
 		fetched.Left, fetched.Err = s.whoHasLeft(link, r, f.Adding)
 	}
+	if reply.Flags&logs.Moved != 0 && fetched.Roster != nil && fetched.Err == nil && !f.Invitation {
+		fetched.Forward, fetched.Err = s.fetchMove(link, address)
+	}
 	return fetched, cost
 }
 
@@ -328,6 +331,8 @@ func (s *RosterService) Submit(link *exchange.Link, e groups.Submit) error {
 	case err != nil || reply.Code == 0:
 		return err
 	case reply.Code == frame.CodeExpired || reply.Code == frame.CodeNotInRoom:
+		return groups.ErrOutrun
+	case reply.Flags&logs.Moved != 0: // the next comparison fetches the move
 		return groups.ErrOutrun
 	}
 	return s.cfg.Client.Refusal(reply.Code, reply.Reason)

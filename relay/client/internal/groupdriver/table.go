@@ -29,6 +29,7 @@ type View struct {
 	*groups.State // nil if the group is unknown
 
 	Err        error           // see groups.Machine.Err
+	Moved      error           // see groups.Machine.Moved
 	released   chan struct{}   // closed when Holding ends
 	logKey     roster.EpochKey // that of its latest key
 	Holding    bool            // publications must wait
@@ -51,7 +52,7 @@ type Table struct {
 
 	mu      sync.Mutex
 	all     map[Name]*View
-	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal
+	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal or a move
 }
 
 func newTable(cfg *Config) *Table {
@@ -77,6 +78,7 @@ func (t *Table) Get(n Name) *View {
 // A status is what a machine knows of a group beyond its State. See View.
 type status struct {
 	err     error
+	moved   error
 	holding bool
 	synced  *exchange.Link
 }
@@ -86,6 +88,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	old := t.Get(n)
 	v := new(*old)
 	v.State, v.Err, v.Holding, v.synced = s, now.err, now.holding, now.synced
+	v.Moved = now.moved
 	removalChanged := (v.Err == groups.ErrRemoved) != (old.Err == groups.ErrRemoved)
 	if v.Holding && !old.Holding {
 		v.released = make(chan struct{})
@@ -105,7 +108,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	}
 	t.mu.Lock()
 	t.all[n] = v
-	if s != old.State || removalChanged {
+	if s != old.State || removalChanged || (v.Moved == nil) != (old.Moved == nil) {
 		close(t.changed)
 		t.changed = make(chan struct{})
 	}

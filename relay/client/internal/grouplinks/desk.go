@@ -115,7 +115,7 @@ func (d *Desk) run() {
 				l.isSecondTry = true
 				time.AfterFunc(departureWait, func() { d.queue(l) })
 				continue
-			case err == errNotOurs || d.cfg.Life.Reason() != nil:
+			case err == errNotOurs || errors.Is(err, groups.ErrOtherRelay) || d.cfg.Life.Reason() != nil:
 				l.in.Skip()
 			default:
 				d.cfg.Drop(l.in.From, err)
@@ -206,7 +206,7 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	if o == nil || n != NameOf(&o.Link) {
 		return err
 	}
-	s, err := d.cfg.compare(ctx, n)
+	s, err := d.cfg.compareHere(ctx, n)
 	if err != nil {
 		return err
 	}

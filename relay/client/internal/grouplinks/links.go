@@ -58,6 +58,15 @@ func (c *Config) compare(ctx context.Context, n groupdriver.Name) (s *groups.Sta
 	return s, err
 }
 
+// compareHere is compare, but fails if the group has moved, since nobody can be added at this relay then.
+func (c *Config) compareHere(ctx context.Context, n groupdriver.Name) (*groups.State, error) {
+	s, err := c.compare(ctx, n)
+	if err == nil {
+		err = c.Driver.Table.Get(n).Moved
+	}
+	return s, err
+}
+
 // Links has both sides of a client's invitation links. It implements groupdriver.Links.
 type Links struct {
 	*Desk

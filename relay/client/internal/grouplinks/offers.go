@@ -93,7 +93,7 @@ func (d *Desk) NewLink(ctx context.Context, n groupdriver.Name, o Options, addre
 		return nil, err
 	}
 	self := d.driver.Table.Self
-	s, err := d.cfg.compare(ctx, n)
+	s, err := d.cfg.compareHere(ctx, n)
 	switch {
 	case err != nil:
 		return nil, err
@@ -215,7 +215,7 @@ func (d *Desk) Waiting(ctx context.Context, n groupdriver.Name) (all []Request, 
 
 // Approve adds a key whose request waits, or refuses it and returns the reason.
 func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.PublicKey) error {
-	s, err := d.cfg.compare(ctx, n)
+	s, err := d.cfg.compareHere(ctx, n)
 	if err != nil {
 		return err
 	}

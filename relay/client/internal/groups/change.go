@@ -27,6 +27,7 @@ type call struct {
 
 	roster      [16]byte // of a Reseal
 	acceptsLoss bool
+	signsAgain  bool
 	waitsSince  int64 // for the current key, or zero
 }
 
@@ -65,6 +66,7 @@ func (m *Machine) call(e Call) {
 		m.done(e.Token, ErrNotOwner)
 	default:
 		c := &call{token: e.Token, op: e.Op, keys: e.Keys, epoch: e.Epoch, roster: e.Roster, acceptsLoss: e.AcceptsLoss}
+		c.signsAgain = e.SignsAgain
 		m.calls = append(m.calls, c)
 	}
 }
@@ -123,7 +125,9 @@ func (m *Machine) serveCall() bool {
 		m.finish(c, nil)
 	case m.MayChange() != nil:
 		m.finish(c, m.MayChange())
-	case hosted && (v == failed || v == elsewhere && c.op != Move):
+	case c.op != Move && m.Moved() != nil:
+		m.finish(c, m.Moved())
+	case hosted && (v == failed || c.op != Move && (v == elsewhere || m.hasOutdatedMove())):
 		m.finish(c, m.verdictError())
 	case c.op == removeLeaver && !s.HasKey(): // a new epoch would have to do without the earlier log keys
 		m.finish(c, ErrKeyLost)
@@ -154,7 +158,7 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 		return change{remove: c.keys, rekey: true}, true
 	case SetAdmins:
 		dismisses := len(without(s.Admins(), c.keys)) > 0 // the new epoch ends that admin's links, even if it is appointed again
-		return change{admins: c.keys, setsAdmins: true, rekey: dismisses, mayRekey: true}, true
+		return change{admins: c.keys, setsAdmins: true, rekey: dismisses, mayRekey: true, move: c.signsAgain}, true
 	case Share:
 		return change{share: true}, true
 	case Reseal:
@@ -162,7 +166,7 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 	case Host:
 		return change{}, !s.IsHosted()
 	case Move:
-		return change{move: true, mayRekey: true}, m.sync.verdict != same
+		return change{move: true, mayRekey: true}, m.sync.verdict != same || m.sync.forward != nil
 	}
 	peer := c.keys[0]
 	if m.MayChange() != nil || !s.Has(peer) || peer == m.Owner {
@@ -186,7 +190,7 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 // repair starts what is due without a call, and reports whether there was anything.
 func (m *Machine) repair() bool {
 	s, c := m.State, &m.sync
-	if !s.IsJoined() || c.repairs >= maxAttempts {
+	if !s.IsJoined() || c.repairs >= maxAttempts || m.Moved() != nil {
 		return false
 	}
 	isAdmin := s.IsAdmin(m.Self)
@@ -229,6 +233,9 @@ func (m *Machine) start(c *call, ch change) {
 		s = &State{Owner: m.Owner}
 	}
 	ch.isAutomatic = c.op == repair || c.isLetter()
+	if f := m.sync.forward; f != nil {
+		ch.above = f.Serial
+	}
 	d, err := draft(s, m.Self, m.ID, ch, m.env)
 	if err != nil {
 		m.finish(c, err)
@@ -306,6 +313,7 @@ func (m *Machine) submitted(j *job, err error) {
 	case err == nil && m.State.accepts(j.signed.Roster):
 		m.commit(j)
 		c.verdict, c.repairs = same, 0
+		c.forward = nil
 	case err == nil: // a letter has brought a later roster, which may have overtaken this one
 		c.doubt()
 	case err != ErrOutrun:
@@ -329,6 +337,9 @@ func (m *Machine) submitted(j *job, err error) {
 // presented takes the relay's answer to the client's own roster.
 func (m *Machine) presented(err error) {
 	s, c := m.State, &m.sync
+	if err == nil {
+		c.forward = nil
+	}
 	switch {
 	case c.verdict == unknown: // a letter has brought another roster
 	case err == ErrOutrun:

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -43,6 +44,7 @@ type comparison struct {
 	isUsed    bool               // the relay has listed the group as one that the client's key uses
 	left      []crypto.PublicKey // see Fetched.Left
 	withheld  bool               // see Fetched.Withheld
+	forward   *Forward           // see Fetched.Forward
 
 	// The relay's notices also apply to one connection.
 	freshAt    int  // the first fetch that has begun after the latest notice of another epoch, or zero
@@ -208,6 +210,7 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		return
 	}
 	c.answered, c.left = c.started, e.Left
+	c.forward = e.Forward
 	c.withheld = e.Withheld && idOf(r) == idOf(rosterOf(m.State))
 	m.confirmRemoval(r != nil)
 	switch s := m.State; {
@@ -288,13 +291,15 @@ func (m *Machine) verdictError() error {
 	case v == failed:
 		return m.sync.err
 	case v == elsewhere:
-		return ErrOtherRelay
+		return cmp.Or(m.Moved(), ErrOtherRelay)
 	case v == behind:
 		return ErrBehind
 	case v == missing && m.State.IsHosted() && (m.sync.presented || m.sync.repairs > 0):
 		return ErrRemoved
 	case v == missing:
 		return ErrNotHosted
+	case m.hasOutdatedMove():
+		return ErrOutdatedMove
 	}
 	return nil
 }

@@ -14,12 +14,13 @@ type change struct {
 	add, remove []crypto.PublicKey
 	admins      []crypto.PublicKey
 	setsAdmins  bool
-	rekey       bool // start a new epoch
-	mayRekey    bool // do so if the current key is missing
-	share       bool // give all members the key again
-	hosted      bool // the relay is to have the roster
-	isAutomatic bool // the application has not asked for it
-	move        bool // a new list of admins makes it newer than all rosters at another relay
+	rekey       bool   // start a new epoch
+	mayRekey    bool   // do so if the current key is missing
+	share       bool   // give all members the key again
+	hosted      bool   // the relay is to have the roster
+	isAutomatic bool   // the application has not asked for it
+	move        bool   // a new list of admins makes it newer than all rosters at another relay
+	above       uint32 // the admin serial of a move that it has to lift, or zero
 }
 
 // needsRepair reports whether an admin has to replace the roster before the group can be written to.
@@ -86,7 +87,7 @@ func draft(s *State, self crypto.PublicKey, id crypto.GroupID, c change, env Env
 		return Sign{}, ErrAdminUnlisted
 	case s.Roster != nil && isSameList && !c.move && serial <= math.MaxUint32 && s.SignedAdmins <= old.Admins.Serial:
 	case self == s.Owner:
-		d.Draft.Admins = roster.Admins{Owner: self, Group: id, Serial: max(old.Admins.Serial, s.SignedAdmins) + 1, Keys: admins}
+		d.Draft.Admins = roster.Admins{Owner: self, Group: id, Serial: max(old.Admins.Serial, s.SignedAdmins, c.above) + 1, Keys: admins}
 		if serial > math.MaxUint32 {
 			d.Draft.Serial = restartSerial
 		}

@@ -55,6 +55,9 @@ type (
 
 		// Roster is the one whose key block a Reseal is to replace. The call does nothing if there is another by then.
 		Roster [16]byte
+
+		// SignsAgain makes SetAdmins raise the admin serial even if the list stays the same.
+		SignsAgain bool
 	}
 
 	// Cancel withdraws a Call, which may take effect all the same.
@@ -101,6 +104,7 @@ type (
 		Complete bool               // LogKeys includes the earlier ones
 		Withheld bool               // the whole key block gives the key to nobody but its signer
 		Left     []crypto.PublicKey // those of Fetch.Adding that Roster lists although they have left
+		Forward  *Forward           // nil unless the relay has a move
 		Err      error
 
 		// Recorded says that another of the identity's devices has accepted the group, so the application is not asked.

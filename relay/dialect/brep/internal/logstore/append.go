@@ -44,6 +44,8 @@ type pendingAppend struct {
 	cost    int    // in the windows
 	result  inbox.Result
 	notify  func(seq uint64, members iter.Seq[[32]byte]) // may be nil
+
+	isDeletion bool // a move does not prevent it
 }
 
 // append starts to store an entry. Unless it returns an error, the reply follows after the commit.
@@ -55,6 +57,9 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 	h, g, err := s.admitEntry(f, len(encoded))
 	if err != nil {
 		return g, err
+	}
+	if m := g.move(); m != nil {
+		return g, s.confirmRepeat(g, m, h.Log, f.ID)
 	}
 	if err := s.checkSize(len(encoded)); err != nil {
 		return g, err
@@ -118,6 +123,7 @@ func (p *pendingAppend) begin() error {
 		return relay.ErrServerClosed
 	}
 	p.session.appending.Acquire(p.cost)
+	k.acquire(p.group.address) // a group that has left the cache would miss a move
 	return nil
 }
 
@@ -170,11 +176,13 @@ func (a *appender) take() (batch []*pendingAppend) {
 
 func (a *appender) run() {
 	for batch := a.take(); len(batch) > 0; batch = a.take() {
+		refuseOvertaken(batch)
 		confirmAndDeliver(batch)
 		for _, p := range batch {
 			if p.notify != nil && p.isNew() {
 				p.notify(p.result.Seq, p.group.members)
 			}
+			p.session.keeper.release(p.group)
 			p.session.appending.Release(p.cost)
 			a.pending.Release(p.cost)
 			p.session.keeper.Tasks.End()

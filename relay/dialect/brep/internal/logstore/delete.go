@@ -65,7 +65,7 @@ func (s *Session) delete(f *frame.Brep) (*group, error) {
 		return g, err
 	}
 	size := len(d.notice.Data)
-	p := &pendingAppend{session: s, group: g, id: f.ID, log: d.log, cost: size + appendOverhead}
+	p := &pendingAppend{session: s, group: g, id: f.ID, log: d.log, cost: size + appendOverhead, isDeletion: true}
 	put := func(q inbox.Quota) inbox.Result {
 		var r inbox.Result
 		if len(d.replacements) > 0 {

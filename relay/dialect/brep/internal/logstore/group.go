@@ -35,6 +35,7 @@ type group struct {
 	mayBeGone      atomic.Bool                  // it may have expired or been erased
 	cataloged      atomic.Bool                  // see Session.catalogUsed
 	renewAfter     atomic.Int64                 // Unix time; see renew
+	foundUnmoved   atomic.Pointer[time.Time]    // when the last load began that found no move; see moveLease
 }
 
 // A storedRoster is a roster without its encoding and key block.
@@ -43,7 +44,8 @@ type storedRoster struct {
 	seq     uint64
 	size    int
 	expires time.Time
-	since   time.Time // see keeper.groupStart
+	since   time.Time   // see keeper.groupStart
+	move    *storedMove // nil unless the group has moved
 }
 
 func newGroup(k *keeper, address logs.Group) *group {
@@ -58,6 +60,9 @@ func (g *group) cost() int {
 	n := fixed
 	if r := g.roster.Load(); r != nil {
 		n += perMember*cap(r.Members) + perAdmin*cap(r.Admins.Keys)
+	}
+	if m := g.move(); m != nil {
+		n += 2 * len(m.encoded)
 	}
 	return (n + 1023) &^ 1023
 }
@@ -94,9 +99,13 @@ func (g *group) current(ctx context.Context) (*storedRoster, error) {
 		defer g.loading.release()
 		if g.loaded.Load() < doubts {
 			doubts = g.doubts.Load()
+			began := time.Now()
 			if err := g.load(ctx); err != nil {
 				g.mayBeGone.Store(true)
 				return nil, err
+			}
+			if g.move() == nil {
+				g.foundUnmoved.Store(&began)
 			}
 			g.keeper.index.put(g.address, g.roster.Load())
 			g.loaded.Store(doubts)
@@ -127,7 +136,13 @@ func (g *group) load(ctx context.Context) error {
 			return err
 		}
 		r.Encoded, r.KeyBlock = nil, nil
-		g.roster.Store(&storedRoster{*r, e.Seq, len(e.Data), e.Expires, e.Stored})
+		stored := &storedRoster{Roster: *r, seq: e.Seq, size: len(e.Data), expires: e.Expires, since: e.Stored}
+		if e.Flags&flagNoMove == 0 {
+			if err := g.loadMove(ctx, stored); err != nil {
+				return err
+			}
+		}
+		g.roster.Store(stored)
 		g.cataloged.Store(false)
 	case err == nil && old != nil && mayBeGone:
 		var n int
@@ -206,7 +221,7 @@ func (g *group) latest(ctx context.Context, id logs.ID) (*inbox.Entry, error) {
 	return g.keeper.store.latest(ctx, id, 0)
 }
 
-// replace stores a roster or snapshot, and then deletes the previous one. It is called within change.
+// replace stores a roster, move or snapshot, and then deletes the previous one. It is called within change.
 func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority) error {
 	if err := g.loading.acquire(ctx); err != nil {
 		return err
@@ -216,9 +231,13 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority
 	if isRoster {
 		defer g.doubts.Add(1)
 	}
+	if isRoster && e.Flags&flagNoMove == 0 {
+		g.doubts.Add(1) // appends wait for a move, or they would be stored and then refused
+	}
 	seq, err := s.put(ctx, e, inbox.Quota{})
-	if isRoster && errors.Is(err, inbox.ErrStorageFull) {
-		seq, err = s.putReplacement(ctx, e, p == logspace.Removal)
+	isMove := e.To == addressOf(g.address.Move())
+	if (isRoster || isMove) && errors.Is(err, inbox.ErrStorageFull) {
+		seq, err = s.putReplacement(ctx, e, isMove || p == logspace.Removal)
 	}
 	if err == nil {
 		if _, err = s.deleteBefore(ctx, e.To, seq); errors.Is(err, inbox.ErrStorageFull) {
@@ -269,6 +288,9 @@ func (g *group) renew(ctx context.Context, r *storedRoster) error {
 			return err
 		}
 		e.Expires = g.keeper.rosterExpiry()
+		if err := g.renewMove(ctx, e.Expires); err != nil {
+			return err
+		}
 		if err = g.replace(ctx, e, logspace.Normal); err == nil {
 			g.renewAfter.Store(0)
 		}

@@ -24,9 +24,10 @@ type read struct {
 	reported bool // the last reply said that it had caught up
 	after    logs.Anchor
 	credit   int
-	roster   [16]byte // the id of the one that has admitted its last turn
-	snapshot [16]byte // the id of the last snapshot that it has sent or reported
-	awaited  *pageKey // the page for which its last turn had no memory, or nil
+	roster   [16]byte    // the id of the one that has admitted its last turn
+	snapshot [16]byte    // the id of the last snapshot that it has sent or reported
+	awaited  *pageKey    // the page for which its last turn had no memory, or nil
+	move     *storedMove // the last one that it has reported, or nil
 }
 
 // read handles a READ frame. Unless it returns an error, it sees to the replies.
@@ -110,6 +111,9 @@ func (s *Session) check(frameID [16]byte, g *group, id logs.ID) error {
 	n, _, err := s.keeper.store.Count(s.conn.Context(), addressOf(id))
 	if err == nil {
 		reply := s.lastReply(g, nil)
+		if g.move() != nil {
+			reply.Flags |= logs.Moved
+		}
 		if n == 0 {
 			reply.Flags |= logs.CaughtUp
 		}
@@ -161,6 +165,9 @@ func (r *read) fetchRoster(m *turnMemory) (*logs.Reply, error) {
 			return nil, err
 		}
 		reply := &logs.Reply{Flags: logs.Last | logs.CaughtUp, Roster: roster.ID}
+		if roster.move != nil {
+			reply.Flags |= logs.Moved
+		}
 		if r.after.ID == roster.ID {
 			return reply, nil
 		}
@@ -235,7 +242,8 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	var p page
 	var err error
 	cached, wakes := false, t.wakes.Load()
-	if r.live {
+	move := r.moveToReport()
+	if r.live && move == nil { // the tail may still lack the last entries before a move
 		p, cached = t.pageAfter(r.after, r.credit)
 	}
 	if !cached {
@@ -258,6 +266,10 @@ func (r *read) nextPage(m *turnMemory) (*logs.Reply, error) {
 	}
 	if p.atEnd && r.isAskedForSnapshot(m, cached) {
 		reply.Flags |= logs.SnapshotWanted
+	}
+	if p.atEnd && move != nil {
+		reply.Flags |= logs.Moved
+		r.move = move
 	}
 	if r.credit <= 0 {
 		reply.Flags |= logs.Last

@@ -237,6 +237,10 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		switch {
 		case err != nil || old != nil && old.ID == r.ID:
 			return err
+		case old != nil && old.move != nil && !old.move.IsLiftedBy(r) && old.Has(s.key):
+			return old.move.refusal()
+		case old != nil && old.move != nil && !old.move.IsLiftedBy(r): // a removed member does not learn the address
+			return errNotSuccessor
 		case old != nil && !r.Replaces(&old.Roster, repair):
 			return errNotSuccessor
 		case old != nil && f.Flags&logs.FlagBased != 0 && !r.Overrules(&old.Roster, binary.BigEndian.Uint32(f.ID[:])):
@@ -248,10 +252,14 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		}
 		e := newEntry(id, s.key, encoded, s.keeper.rosterExpiry())
 		e.Stored = s.keeper.groupStart(old, repair)
+		e.Flags = flagNoMove
 		err = s.replace(ctx, g, e, oldSize, priority)
 		s.announceRoster(old, r) // it may have been stored in spite of an error
 		if err != nil {
 			return err
+		}
+		if old != nil && old.move != nil {
+			s.dropMove(ctx, g)
 		}
 		_, err = g.current(ctx)
 		s.keeper.index.setSource(g.address, s.conn.Source())
@@ -301,6 +309,9 @@ func (s *Session) lastReply(g *group, err error) *logs.Reply {
 	}
 	if err == nil {
 		return reply
+	}
+	if errors.As(err, new(movedError)) {
+		reply.Flags |= logs.Moved
 	}
 	r := s.refusal(err)
 	reply.Code, reply.Reason = frame.Code(r.Code), r.Sentence()

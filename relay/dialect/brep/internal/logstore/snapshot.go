@@ -79,6 +79,13 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 	k := s.keeper
 	encoded = withFlags(encoded, f.Flags&^logs.FlagCurrent)
 	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
+		r, err := g.admit(ctx, s.key)
+		if err != nil {
+			return err
+		}
+		if r.move != nil {
+			return r.move.refusal()
+		}
 		anchor, err := k.store.find(ctx, h.Log, h.Anchor)
 		if err != nil {
 			return err
@@ -140,7 +147,7 @@ func (s store) holdsBefore(ctx context.Context, id logs.ID, end uint64, size int
 // first that may write checks.
 func (r *read) isAskedForSnapshot(m *turnMemory, cached bool) bool {
 	t, conn := r.tail, r.session.conn
-	if _, mayWrite := conn.Permissions(); !mayWrite || t.log.Kind() != logs.KindDocument {
+	if _, mayWrite := conn.Permissions(); !mayWrite || t.log.Kind() != logs.KindDocument || t.group.move() != nil {
 		return false
 	}
 	return (t.unchecked.Swap(false) || !cached) && t.wantsSnapshot(conn.Context(), m)
