@@ -64,7 +64,7 @@ func TestAfterAnEntryThatARestoreHasLost(t *testing.T) {
 		id := w.post(anns, "2")
 		w.restart(backup)
 		w.write(w.bob.open(nil), "3")
-		w.expectAfter(anns, id, "GAP 1 3")
+		w.expectAfter(anns, id, "GAP 3")
 	})
 }
 

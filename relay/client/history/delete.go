@@ -132,6 +132,7 @@ type deletion struct {
 	copies    [][]byte // those that the relay can replace; see copySize
 
 	first        logs.Anchor // of the oldest copy
+	earlier      logs.Anchor // of the last entry of its run, if that run ends before it
 	mayBeDropped bool        // it was not found, and the log has lost entries among which it may have been
 }
 

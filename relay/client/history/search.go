@@ -23,8 +23,9 @@ const searchMargin = 32
 
 // After returns the position after an entry of a feed, given its ID, so that a program need only remember the last entry
 // that it has handled. The entry may have been deleted since. If the relay does not have it any more, as after it has
-// expired or the group has moved, Read reports a gap at the result and goes on with the oldest entry. For an ID that no member
-// can have made for this log, the error wraps [ErrNotFound].
+// expired or the group has moved, Read reports a gap at the result and goes on with the oldest entry, or after the last one
+// that it has from the same session of that writer. An ID has no time, so only a [Cursor] avoids repeats at a restored relay.
+// For an ID that no member can have made for this log, the error wraps [ErrNotFound].
 //
 // After waits and fails as Read does. It finds an entry as Delete does, so it may have to read the log back.
 func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
@@ -54,7 +55,7 @@ func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
 	switch {
 	case err != nil:
 		return Cursor{}, err
-	case target.found:
+	case target.found, isByMember && target.earlier != logs.Anchor{}:
 	case isByMember || target.mayBeDropped:
 		lost := logs.Anchor{Seq: 1, ID: [16]byte(parsed[idFrameAt:])}
 		return Cursor{log: tagOf(l.id), anchor: lost}, nil
@@ -62,11 +63,15 @@ func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
 		return Cursor{}, fmt.Errorf("%w: %s", ErrNotFound, parsed)
 	}
 	// With the entries before it, the cursor recognizes their later copies.
-	page, err := l.page(ctx, searchMargin, target.first, l.newTrail())
+	page, err := l.page(ctx, searchMargin, cmp.Or(target.first, target.earlier), l.newTrail())
 	if err != nil {
 		return Cursor{}, err
 	}
-	return page.Cursor(), nil
+	at := page.Cursor()
+	if !target.found {
+		at.anchor.ID = [16]byte(parsed[idFrameAt:]) // which the relay does not have, so Read reports the gap
+	}
+	return at, nil
 }
 
 // everyMember returns the present and former members, including the owner.
@@ -119,6 +124,7 @@ func (l *Log) search(ctx context.Context, all []*deletion) (err error) {
 		return nil
 	}
 	s := search{targets: make(map[entryID]*deletion), lowest: make(map[runPrefix]uint32), trimmed: true}
+	s.latest = make(map[runPrefix]runEnd)
 	for _, d := range all {
 		s.targets[d.id], s.lowest[d.id.run()] = d, math.MaxUint32
 	}
@@ -136,14 +142,24 @@ func (l *Log) search(ctx context.Context, all []*deletion) (err error) {
 	for _, d := range all {
 		// The relay drops entries in the order of a run's numbers.
 		d.mayBeDropped = !d.found && s.trimmed && s.lowest[d.id.run()] > d.id.number()
+		if end := s.latest[d.id.run()]; end.number < d.id.number() {
+			d.earlier = end.anchor
+		}
 	}
 	return nil
+}
+
+// A runEnd is the entry of a run with the highest number.
+type runEnd struct {
+	number uint32
+	anchor logs.Anchor
 }
 
 // A search finds entries in records that come latest first. It does no I/O.
 type search struct {
 	targets map[entryID]*deletion
 	lowest  map[runPrefix]uint32 // the lowest number seen of each target's run
+	latest  map[runPrefix]runEnd // of the same runs
 	found   int
 	copies  int    // of all targets
 	oldest  uint64 // the time of the oldest one found
@@ -159,6 +175,9 @@ func (s *search) add(r *record, isOldest bool) {
 	}
 	if number, ok := s.lowest[r.id.run()]; ok {
 		s.lowest[r.id.run()] = min(number, r.id.number())
+		if r.id.number() >= s.latest[r.id.run()].number {
+			s.latest[r.id.run()] = runEnd{number: r.id.number(), anchor: r.anchor}
+		}
 	}
 	d := s.targets[r.id]
 	if d == nil {

@@ -24,24 +24,22 @@ type sequencer struct {
 	preceding map[counter]bool
 }
 
-// A reread describes what a restored relay may send again after an anchor was lost.
-type reread struct {
-	seq    uint64 // that of the anchor
-	before uint64 // if the cursor was partial, a time just after its last entry
-}
-
 func newSequencer(log logs.ID, from Cursor) *sequencer {
 	from.log = tagOf(log)
-	return &sequencer{cursor: from, isFeed: log.Kind() == logs.KindFeed}
+	s := &sequencer{cursor: from, isFeed: log.Kind() == logs.KindFeed}
+	if from.anchor == (logs.Anchor{}) && !from.isZero() { // it lost its anchor in a log that was empty
+		s.reread = newReread(from, s.isFeed, time.Now())
+	}
+	return s
 }
 
 func (s *sequencer) anchor() logs.Anchor { return s.cursor.anchor }
 
 func (s *sequencer) loseAnchor() {
-	s.reread = reread{seq: max(s.reread.seq, s.cursor.anchor.Seq)}
-	if s.cursor.partial && len(s.cursor.recent) > 0 {
-		s.reread.before = s.cursor.recent[0].time + 1
-	}
+	earlier := s.reread.seq
+	s.reread = newReread(s.cursor, s.isFeed, time.Now())
+	s.reread.seq = max(s.reread.seq, earlier)
+	s.anyStart = false
 	s.cursor.anchor, s.cursor.partial, s.lost = logs.Anchor{}, true, true
 }
 
@@ -65,12 +63,16 @@ func (s *sequencer) take(r *record) *Entry {
 		return nil
 	}
 
+	if s.anyStart { // the reader has caught up, so this entry was stored since
+		s.reread = reread{}
+	}
 	v := s.judge(r.stamp)
-	if r.anchor.Seq <= s.reread.seq {
-		if last, _ := c.last(r.stamp.run); v == suspect || last == 0 && r.stamp.time < s.reread.before {
-			v = repeated
-		}
-	} else if v == suspect && isAnchor { // a snapshot's own, which an import has renumbered
+	last, _ := c.last(r.stamp.run)
+	if s.reread.covers(r, v, last != 0) {
+		s.gap = s.gap || s.reread.leading // a wrong clock can make a new entry look old
+		return nil
+	}
+	if v == suspect && isAnchor { // a snapshot's own, which an import has renumbered
 		v = repeated
 	}
 	switch v {
@@ -83,6 +85,7 @@ func (s *sequencer) take(r *record) *Entry {
 			s.unverified(r.stamp)
 		}
 	}
+	s.reread.leading = false
 	c.progress, s.latest = c.after(r.stamp.position, s.isFeed), r.head.time
 
 	e := &Entry{From: r.signer, Time: r.head.time, Former: r.former}

@@ -17,7 +17,7 @@ const olderRunsKept = 16;
 export const windowEntries = 256;
 
 /** By how much the clocks of a writer and of a snapshot's maker may differ, in ms. */
-const clockMargin = 5 * 60_000;
+export const clockMargin = 5 * 60_000;
 
 /** A number within a run, which is named in hex. The name includes the author, so that nobody can use up another's numbers. */
 export interface Counter {

@@ -3,6 +3,7 @@ import type { Key } from '../crypto/identity.js';
 import { type Cursor, noAnchor } from './cursor.js';
 import { advance, type Counter, judge, lastOf, needs, type Stamp, type Verdict } from './progress.js';
 import type { LogRecord, RecordEntry } from './record.js';
+import { Reread } from './reread.js';
 
 /** What one call of `append`, `post`, `delete` or `snapshot` has stored. An entry without items only carries flags, or `deleted`. */
 export interface Entry {
@@ -53,22 +54,25 @@ export class Sequencer {
   anyStart = false; // the first entry need not begin the log: that was empty, or this is a page
   latest = 0; // the time of the last entry that was read
   preceding: Counter[] = []; // entries that were found just before the first record, if the records are those of a page
-  /** What a restored relay may send again: up to the seq of a lost anchor, and if the cursor was partial, before a time. */
-  private reread = { seq: 0n, before: 0 };
+  private reread: Reread | undefined;
 
   /** `unverified` gets the entries whose predecessors could not be checked. */
-  constructor(public cursor: Cursor, private readonly isFeed: boolean, private readonly unverified?: (s: Stamp) => void) {}
+  constructor(public cursor: Cursor, private readonly isFeed: boolean, private readonly unverified?: (s: Stamp) => void) {
+    const hasLostAnchor = !cursor.isAnchored && cursor.progress.recent.length > 0; // in a log that was empty
+    if (hasLostAnchor) this.reread = new Reread(0n, isFeed, cursor.progress);
+  }
 
   loseAnchor(): void {
-    const { anchor, progress: { partial, recent } } = this.cursor;
-    const seq = view(anchor).getBigUint64(0);
-    this.reread = { seq: seq > this.reread.seq ? seq : this.reread.seq, before: partial && recent[0] ? recent[0].time + 1 : 0 };
+    const seq = view(this.cursor.anchor).getBigUint64(0);
+    const earlier = this.reread?.seq ?? 0n;
+    this.reread = new Reread(seq > earlier ? seq : earlier, this.isFeed, this.cursor.progress);
+    this.anyStart = false;
     [this.cursor, this.lost] = [this.cursor.withAnchor(noAnchor).with({ partial: true }), true];
   }
 
   /** Continues from the cursor of a snapshot. */
   restart(at: Cursor): void {
-    [this.cursor, this.lost, this.reread] = [at, false, { seq: 0n, before: 0 }];
+    [this.cursor, this.lost, this.reread] = [at, false, undefined];
   }
 
   /** Moves the cursor past a record. It returns undefined if there is nothing to yield. */
@@ -78,7 +82,7 @@ export class Sequencer {
     [this.cursor, this.lost] = [this.cursor.withAnchor(anchor), false];
     if (entry === undefined) return undefined;
 
-    if (!this.count(entry.stamp, isFirst, seq <= this.reread.seq, isAnchor)) return undefined;
+    if (!this.count(entry.stamp, isFirst, seq, isAnchor)) return undefined;
     this.latest = entry.time.getTime();
     const content = { from: signer, time: entry.time, former };
     if (entry.deletes !== undefined) return { ...content, deleted: entry.deletes };
@@ -94,13 +98,17 @@ export class Sequencer {
   }
 
   /** Adds an entry to the cursor's progress and returns true, unless it has been read before. */
-  private count(stamp: Stamp, isFirst: boolean, isReread: boolean, isAnchor: boolean): boolean {
+  private count(stamp: Stamp, isFirst: boolean, seq: bigint, isAnchor: boolean): boolean {
     const { progress } = this.cursor;
     const verdict = this.judge(stamp);
-    const wasRead = isReread
-      ? verdict === 'suspect' || (lastOf(progress, stamp.run) === 0 && stamp.time < this.reread.before)
-      : verdict === 'suspect' && isAnchor; // a snapshot's own, which an import has renumbered
-    if (verdict === 'repeated' || wasRead) return false;
+    if (this.anyStart) this.reread = undefined; // the reader has caught up, so this entry was stored since
+    if (this.reread?.covers(seq, stamp, verdict, lastOf(progress, stamp.run) !== 0)) {
+      this.gap ||= this.reread.leading; // a wrong clock can make a new entry look old
+      return false;
+    }
+    const isRenumbered = verdict === 'suspect' && isAnchor; // a snapshot's own entry, after an import
+    if (verdict === 'repeated' || isRenumbered) return false;
+    if (this.reread) this.reread.leading = false;
     this.cursor = this.cursor.with(advance(progress, stamp, this.isFeed));
     if (verdict === 'unverified') this.unverified?.(stamp);
     else if (verdict !== 'inOrder') this.noteGap(isFirst);

@@ -1,0 +1,49 @@
+// What a reader drops when it has to begin again with a feed's oldest entry (spec logs.md, "Gaps").
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { view } from '../src/bytes.js';
+import { Cursor } from '../src/history/cursor.js';
+import { Sequencer } from '../src/history/sequencer.js';
+
+const inMinutes = (n: number) => Date.now() + n * 60_000;
+
+function anchorAt(seq: number) {
+  const anchor = new Uint8Array(24).fill(seq);
+  view(anchor).setBigUint64(0, BigInt(seq));
+  return anchor;
+}
+
+/** Returns a reader that has lost the anchor with a seq. Zero is for one that has last seen an empty log. */
+function readerAt(seq: number): Sequencer {
+  const recent = Object.entries({ fast: 1440, right: -1, slow: -60 })
+    .map(([author, minutes]) => ({ run: author, number: 1, author, time: inMinutes(minutes), horizon: 0 }));
+  const reader = new Sequencer(new Cursor(new Uint8Array(32), anchorAt(seq)).with({ recent, partial: true }), true);
+  if (seq > 0) reader.loseAnchor();
+  return reader;
+}
+
+function isNew(reader: Sequencer, seq: number, author: string, minutes: number): boolean {
+  const stamp = { run: `run ${seq}`, number: 1, author, time: inMinutes(minutes), fresh: true };
+  const entry = { id: 'id', stamp, time: new Date(stamp.time), foundEmpty: false, items: [new Uint8Array(1)] };
+  return reader.take({ seq: BigInt(seq), anchor: anchorAt(seq), signer: author, former: false, entry }) !== undefined;
+}
+
+for (const [event, seq] of [['a restore', 10], ['a move back', 1], ['a move back from an empty log', 0]] as const) {
+  test(`after ${event}, only new entries are read, also with wrong clocks`, () => {
+    assert.equal(isNew(readerAt(seq), 5, 'slow', -120), false);
+    assert.equal(isNew(readerAt(seq), 5, 'slow', -30), true);
+    assert.equal(isNew(readerAt(seq), 5, 'fast', 0), true);
+    assert.equal(isNew(readerAt(seq), 5, 'unknown', -2), false);
+    assert.equal(isNew(readerAt(seq), 5, 'unknown', 0), true);
+  });
+}
+
+test('times do not count after a new entry beyond the anchor, or after catching up', () => {
+  const moved = readerAt(1);
+  assert.ok(isNew(moved, 5, 'right', 0));
+  assert.ok(isNew(moved, 6, 'unknown', -2));
+  const restored = readerAt(10);
+  restored.anyStart = true;
+  assert.ok(isNew(restored, 5, 'unknown', -2));
+});
