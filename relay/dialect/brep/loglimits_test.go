@@ -213,18 +213,19 @@ func TestTokensAndBansApplyToLogs(t *testing.T) {
 			permit relay.Permit
 			want   []string
 		}{
-			{relay.Permit{}, []string{"read", "write"}},
+			{relay.Permit{}, []string{"check", "read", "write"}},
 			{relay.Permit{Topics: topics}, nil},
 			{relay.Permit{Groups: new(relay.GroupPermissions)}, nil},
 			{relay.Permit{Logs: new(relay.LogPermissions)}, nil},
-			{relay.Permit{Topics: topics, Logs: &relay.LogPermissions{Read: true}}, []string{"read"}},
-			{relay.Permit{Topics: topics, Logs: &relay.LogPermissions{Write: true}}, []string{"write"}},
+			{relay.Permit{Topics: topics, Logs: &relay.LogPermissions{Read: true}}, []string{"check", "read"}},
+			{relay.Permit{Topics: topics, Logs: &relay.LogPermissions{Write: true}}, []string{"check", "write"}},
 		} {
 			permit.Store(&c.permit)
 			p := r.logPeer(groupMember)
 			p.must(p.readFrame(logs.Read{Log: rosterLog}))
 			for use, frames := range map[string][]*frame.Brep{
-				"read":  {p.readFrame(logs.Read{Log: feed, Mode: logs.Check}), p.readFrame(logs.Read{Log: feed})},
+				"check": {p.readFrame(logs.Read{Log: feed, Mode: logs.Check})},
+				"read":  {p.readFrame(logs.Read{Log: feed})},
 				"write": {p.entry(feed, "x"), p.rosterFrame(firstRoster, false)},
 			} {
 				for _, f := range frames {

@@ -88,7 +88,12 @@ func (s *Session) admitRead(g *group, q *logs.Read) error {
 	if q.Mode == logs.Invitation {
 		return s.mayReadInvitation(g)
 	}
-	err := s.mayRead(g, q.Log)
+	var err error
+	if _, mayWrite := s.conn.Permissions(); mayWrite && q.Mode == logs.Check {
+		_, err = s.use(g) // a writer marks the first entry of a log, so it has to know whether that is empty
+	} else {
+		err = s.mayRead(g, q.Log)
+	}
 	if err != nil {
 		return err
 	}
