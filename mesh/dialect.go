@@ -82,7 +82,8 @@ func (m *Mesh) Attach(client crypto.PublicKey, statement []byte) error {
 		return &relay.Refusal{Code: relay.CodeNotFound, Reason: "no mesh here"}
 	case m.parts == nil: // clients that return to a starting relay try again
 		return &relay.Refusal{Code: relay.CodeOverloaded, Reason: "the mesh is not up yet"}
-	case m.parts.server.Online(locate.AddressOf(client)):
+	case m.parts.server.HasReceiver(locate.AddressOf(client)):
+		m.parts.handoff.Lender.Forget(client) // what it has skipped stays here too
 		m.parts.locate.Presence.Attach(a, now)
 	}
 	return nil

@@ -82,7 +82,7 @@ func (m *Mesh) Came(a relay.Address) {
 func (m *Mesh) Went(a relay.Address) {
 	if client, ok := locate.ClientOf(a); ok {
 		m.ifRunning(func(p *parts, now time.Time) {
-			if p.server.Online(a) {
+			if p.server.HasReceiver(a) {
 				return
 			}
 			p.locate.Presence.Detach(client, now)
@@ -98,7 +98,8 @@ func (m *Mesh) Went(a relay.Address) {
 func (m *Mesh) Kept(a relay.Address) {
 	if client, ok := locate.ClientOf(a); ok {
 		m.ifRunning(func(p *parts, now time.Time) {
-			if !p.server.Online(a) {
+			// A session that skips letters and does not attach leaves them to one at another relay.
+			if !p.server.HasReceiver(a) || p.locate.Presence.Get(client) == nil {
 				p.handoff.Lender.Stored(client, now)
 			}
 		})

@@ -115,7 +115,7 @@ func (n *node) run(peers string, set ...func(*Config)) {
 	n.cancel = cancel
 	n.wg.Go(func() { _ = n.mesh.Run(ctx, n.srv) })
 	n.wg.Go(func() {
-		_ = n.srv.Serve(n.net, brep.Dialect{Identity: n.id, Mesh: n.mesh, Durable: cfg.Durable, Advertise: cfg.Advertise})
+		_ = n.srv.Serve(n.net, brep.Dialect{Identity: n.id, Mesh: n.mesh, Durable: cfg.Durable, Advertise: cfg.Advertise, Logs: true})
 	})
 	w.mu.Lock()
 	w.nodes[addressFor(n.name)] = n

@@ -1,13 +1,19 @@
 package relay
 
-import "github.com/sotto-relay/sotto/relay/internal/delivery"
+import (
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/delivery"
+)
 
 // A Forwarder delivers messages to recipients connected to other relays. Package mesh
 // implements it.
 //
 // Except for Stop, its methods may be called from any goroutine and under the server's
 // locks. They must not block, and may call back only [Server.Online], [Server.Waiting],
-// [Server.Bound], [Port.Offer] and the Release method of the inbox.
+// [Server.HasReceiver], [Server.Bound], [Port.Offer] and the Release method of the inbox.
+//
+// A standby session that handles only the letters about groups counts as no session here,
+// except that those letters are not forwarded.
 type Forwarder interface {
 	Follower
 
@@ -22,16 +28,31 @@ type Forwarder interface {
 	Comes(Address)
 
 	// Came is called after an address gets a session, and Went after it loses its last one.
-	// The state may have changed again by then; see [Server.Online].
+	// The state may have changed again by then; see [Server.HasReceiver].
 	Came(Address)
 	Went(Address)
 
-	// Kept is called after a message is stored for an address without a session.
+	// Kept is called after a message is stored for an address without a session, and after
+	// a session has left one in the inbox for another. See [Server.Wanted].
 	Kept(Address)
 
 	// Stop gives all pending messages back to the server before it returns, and disables
 	// forwarding. Each Shutdown calls it, without locks, after all sessions have ended.
 	Stop()
+}
+
+// HasReceiver is like [Server.Online], but does not count a standby session that handles only the
+// letters about groups. It is for a [Forwarder], and so ignores the other nodes of a cluster.
+func (s *Server) HasReceiver(a Address) bool {
+	s.init()
+	return s.router.HasReceiver(canonical(a))
+}
+
+// Wanted reports whether a session of this server may still consume an entry of the inbox.
+// A [Forwarder] leaves such entries here.
+func (s *Server) Wanted(e *inbox.Entry) bool {
+	s.init()
+	return s.router.Wanted(e)
 }
 
 // A replyForwarder is a Forwarder that can reach secondary sessions at other relays.

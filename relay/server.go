@@ -204,6 +204,7 @@ func (s *Server) build() {
 	s.reloader = newReloader(s)
 	s.host.Reload = s.reloader.everywhere
 	s.host.Log = s.log
+	s.host.HasReceiver = s.router.HasReceiver
 	s.host.Shared = s.sharedValue
 	s.serverHandle = host.NewServerHandle(&s.host)
 	s.buildLogs()

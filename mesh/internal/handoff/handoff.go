@@ -53,7 +53,8 @@ type Network interface {
 
 // Server is the part of *relay.Server that this package uses.
 type Server interface {
-	Online(relay.Address) bool
+	HasReceiver(relay.Address) bool
+	Wanted(*inbox.Entry) bool
 	Waiting(relay.Address) bool
 	Tell(relay.Address, relay.Notice)
 	Flush(relay.Address)
@@ -73,7 +74,7 @@ type Config struct {
 }
 
 func (c *Config) online(client crypto.PublicKey) bool {
-	return c.Server.Online(locate.AddressOf(client))
+	return c.Server.HasReceiver(locate.AddressOf(client))
 }
 
 // Parts holds the types of this package that all links share, connected to one another.

@@ -55,7 +55,8 @@ func run(t *testing.T, f func(t *testing.T, r *rig)) {
 	})
 }
 
-func (*rig) Online(relay.Address) bool { return false }
+func (*rig) Wanted(*inbox.Entry) bool       { return false }
+func (*rig) HasReceiver(relay.Address) bool { return false }
 
 func (r *rig) Waiting(a relay.Address) bool {
 	n, _, err := r.inbox.Count(context.Background(), a)

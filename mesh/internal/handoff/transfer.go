@@ -124,7 +124,7 @@ func (t *transfer) run() {
 			more, err = t.sendBatch(count, bytes, now)
 			t.check(err)
 		}
-		if !more && t.tryExit() {
+		if !more && t.tryExit(over) {
 			return
 		}
 		if !over {
@@ -138,11 +138,11 @@ func (t *transfer) run() {
 }
 
 // tryExit reports whether the goroutine may exit, which it may unless an entry awaits DONE or
-// deletion.
-func (t *transfer) tryExit() bool {
+// deletion, or the transfer was resumed while it read the inbox.
+func (t *transfer) tryExit(over bool) bool {
 	t.cfg.Exec.Lock()
 	defer t.cfg.Exec.Unlock()
-	if len(t.unanswered)+len(t.done) > 0 {
+	if len(t.unanswered)+len(t.done) > 0 || !over && len(t.wake) > 0 {
 		return false
 	}
 	t.running = false
@@ -159,6 +159,9 @@ func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err er
 		}
 		if t.attempts[e.Seq] >= MaxAttempts || atHopLimit(e.Flags) || len(e.Data) < frame.BrepHeaderSize || len(e.Data) > peering.MaxMessage {
 			continue
+		}
+		if t.cfg.Server.Wanted(e) {
+			continue // the transfer is resumed if that session skips it, or ends
 		}
 		if count <= 0 || bytes <= 0 {
 			return true, nil

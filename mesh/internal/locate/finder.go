@@ -302,5 +302,5 @@ func (f *Finder) delayed(k *lookup, now time.Time) bool {
 			break
 		}
 	}
-	return now.Sub(k.delayedAt) < QueryTimeout && !f.cfg.Server.Online(AddressOf(k.client))
+	return now.Sub(k.delayedAt) < QueryTimeout && !f.cfg.Server.HasReceiver(AddressOf(k.client))
 }

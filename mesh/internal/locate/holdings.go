@@ -52,7 +52,7 @@ func (h *Holdings) Add(client crypto.PublicKey, now time.Time) {
 // announced in batches.
 func (h *Holdings) Restore(recipients []relay.Address) {
 	for _, a := range recipients {
-		if client, ok := ClientOf(a); ok && !h.Has(client) && !h.cfg.Server.Online(a) {
+		if client, ok := ClientOf(a); ok && !h.Has(client) && !h.cfg.Server.HasReceiver(a) {
 			h.clients[client] = &holding{told: make(relaySet)}
 		}
 	}

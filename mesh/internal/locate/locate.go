@@ -41,7 +41,7 @@ type Members interface {
 
 // Server tells which local clients are connected and which have mail. *relay.Server implements it.
 type Server interface {
-	Online(relay.Address) bool
+	HasReceiver(relay.Address) bool
 	Waiting(relay.Address) bool
 }
 

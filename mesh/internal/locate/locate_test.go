@@ -36,8 +36,8 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-func (*rig) Online(relay.Address) bool  { return false }
-func (*rig) Waiting(relay.Address) bool { return true }
+func (*rig) HasReceiver(relay.Address) bool { return false }
+func (*rig) Waiting(relay.Address) bool     { return true }
 
 func (r *rig) Fetch(_ *Attachment, holder crypto.PublicKey, _ time.Time) {
 	r.fetched = append(r.fetched, holder)

@@ -77,7 +77,7 @@ func (p *Presence) Detach(client crypto.PublicKey, now time.Time) {
 // AnswerQuery answers QUERY_CLIENT. If the client has an attachment, that is sent first.
 func (p *Presence) AnswerQuery(l *peering.Link, client crypto.PublicKey) error {
 	answer := frame.NodeInfo{Subtype: frame.NodeInfoQueryResponse, Client: client}
-	if p.cfg.Server.Online(AddressOf(client)) {
+	if p.cfg.Server.HasReceiver(AddressOf(client)) {
 		answer.Found, answer.Relay = true, p.cfg.Self
 		if a := p.Get(client); a != nil {
 			at := frame.At{Client: client, Places: []frame.Place{{Attachment: a.Signed, Address: p.cfg.Network.Address(p.cfg.Self)}}}

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // The cards of clients (spec native.md, "Sealing") are kept in the state store:
@@ -135,9 +136,10 @@ func (h requestHandler) getCard(ctx context.Context, q *request) error {
 	}
 	reportLegacy, _ := q.in.Get("legacy").Bool()
 	mesh, ok := h.dialect.Mesh.(cardMesh)
-	// A client that is connected here keeps its card here up to date.
+	server, _ := host.Of(h.port)
+	// A client that receives here keeps its card here up to date.
 	current := ok && key != h.key && (local.Card != nil || local.Legacy) &&
-		h.port.Online(relay.KeyAddress(key))
+		server.HasReceiver(relay.KeyAddress(key))
 	if !ok || current {
 		h.answerCard(q, local, reportLegacy)
 		return nil

@@ -187,9 +187,9 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	return replaced, nil
 }
 
-// prepareRemote must be called before a new consumer reads the inbox. The caller holds order.
+// prepareRemote must be called before a new receiver reads the inbox. The caller holds order.
 func (rc *recipient) prepareRemote() {
-	if remote := rc.router.config.Remote(); remote != nil && !rc.online() {
+	if remote := rc.router.config.Remote(); remote != nil && !rc.hasReceiver() {
 		remote.Comes(rc.addr)
 	}
 }

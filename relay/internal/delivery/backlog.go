@@ -194,7 +194,7 @@ func (b *backlogReader) queueEntries() error {
 // queueEntry waits for room and queues e, unless it is unfit. It returns false if the session has
 // left.
 func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
-	m := msg.Message{To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data}
+	m := messageOf(e)
 	meta := sendq.Meta{Seq: e.Seq, Received: b.recipient.router.sinceStart(e.Stored)}
 	for {
 		switch b.push(&m, meta) {
@@ -235,4 +235,8 @@ func (b *backlogReader) deleteDelivered() {
 	if seqs := b.entries.TakeDelivered(); len(seqs) > 0 {
 		b.recipient.router.deleteDelivered(b.recipient.addr, seqs...)
 	}
+}
+
+func messageOf(e *inbox.Entry) msg.Message {
+	return msg.Message{To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data}
 }

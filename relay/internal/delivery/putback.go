@@ -100,6 +100,9 @@ func (rc *recipient) putBackDone(s *Session, l *sendq.Leftover, result inbox.Res
 		counts.Move(ledger.Storing, ledger.Queued, 1)
 	}
 	rc.endPut(seq, true)
+	if l.Skipped && seq != 0 {
+		rc.announceKept()
+	}
 }
 
 func (rc *recipient) notifySender(s *Session, l *sendq.Leftover, kind msg.NoticeKind, code msg.Code) {

@@ -164,6 +164,7 @@ func (rc *recipient) endPutFrom(sender Sender, seq uint64, ordered bool) {
 	rc.mu.Lock()
 	rc.flow.landed(seq)
 	online := rc.consumer != nil
+	hasReceiver := rc.consumer.isReceiver()
 	if online && ordered && rc.flow.phase != live {
 		rc.ensureReader()
 	}
@@ -176,9 +177,9 @@ func (rc *recipient) endPutFrom(sender Sender, seq uint64, ordered bool) {
 	rc.mu.Unlock()
 	if seq != 0 && !online {
 		rc.router.Unattended(rc.addr, sender)
-		if remote := rc.router.config.Remote(); remote != nil {
-			remote.Kept(rc.addr)
-		}
+	}
+	if seq != 0 && !hasReceiver {
+		rc.announceKept()
 	}
 }
 

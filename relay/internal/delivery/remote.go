@@ -36,16 +36,15 @@ type Ticket struct {
 	size      int
 }
 
-// forward offers e to the Remote if the recipient is offline, or if earlier forwarded messages
-// could still come before e.
-func (r *Router) forward(e *envelope) bool {
+// forward offers e to the Remote, unless it is for a session here. reason is why none has taken it yet.
+func (r *Router) forward(e *envelope, reason offerResult) bool {
 	remote := r.config.Remote()
 	if remote == nil {
 		return false
 	}
 	rc := r.recipients.acquire(e.To)
 	rc.mu.Lock()
-	if rc.consumer != nil && rc.flow.forwarded == 0 {
+	if rc.staysHere(e.Message, reason) {
 		rc.mu.Unlock()
 		rc.release()
 		return false
@@ -99,9 +98,9 @@ func (t *Ticket) end(m *msg.Message, o msg.Outcome) {
 	}
 }
 
-// sessionLeft informs the Remote if rc is now offline, and releases the session's reference to it.
+// sessionLeft informs the Remote if rc now has no receiver, and releases the session's reference to it.
 func (r *Router) sessionLeft(rc *recipient) {
-	if remote := r.config.Remote(); remote != nil && !rc.online() {
+	if remote := r.config.Remote(); remote != nil && !rc.hasReceiver() {
 		remote.Went(rc.addr)
 	}
 	rc.release()

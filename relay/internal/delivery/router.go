@@ -161,7 +161,7 @@ func (r *Router) Send(m *msg.Message, origin *Origin, received time.Time) msg.Ou
 			return delivered
 		}
 	}
-	if result == unavailable && r.forward(&e) {
+	if r.forward(&e, result) {
 		return pending
 	}
 	return r.store(&e, result)
@@ -174,7 +174,7 @@ func (r *Router) sinceStart(t time.Time) time.Duration {
 	return t.Sub(r.start)
 }
 
-// SendLocal routes a message from another relay. It is refused unless the recipient has a session.
+// SendLocal routes a message from another relay. It is refused unless a session takes it, or there is a receiver.
 func (r *Router) SendLocal(m *msg.Message, origin *Origin) msg.Outcome {
 	e := envelope{Message: m, meta: sendq.Meta{Received: time.Since(r.start)}, origin: origin}
 	if m.SecondaryOnly {
@@ -185,7 +185,7 @@ func (r *Router) SendLocal(m *msg.Message, origin *Origin) msg.Outcome {
 		if result == accepted {
 			return delivered
 		}
-		if rc.online() || e.meta.Shared {
+		if rc.hasReceiver() || e.meta.Shared {
 			return r.store(&e, result)
 		}
 	}

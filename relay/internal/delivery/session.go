@@ -86,7 +86,7 @@ func (s *Session) Attach(c *Claim, attached func()) error {
 	rc := s.router.recipients.acquire(c.Address)
 	replaced, err := rc.attach(s, c)
 	if err != nil {
-		rc.release()
+		s.router.sessionLeft(rc) // the Remote may have been told that it comes
 		return err
 	}
 	if !c.Granted {
@@ -94,7 +94,7 @@ func (s *Session) Attach(c *Claim, attached func()) error {
 	}
 	s.recipient.Store(rc)
 	attached()
-	if remote := s.router.config.Remote(); remote != nil && (!c.Secondary || c.Standby != standby.None && rc.online()) {
+	if remote := s.router.config.Remote(); remote != nil && (!c.Secondary || c.Standby == standby.Reading && rc.online()) {
 		remote.Came(rc.addr)
 	}
 	if replaced != nil {
@@ -154,11 +154,15 @@ func (s *Session) Skip(from msg.Address, id msg.ID) {
 	if s.flusher.Hold() {
 		defer s.flusher.Release()
 	}
-	var flush bool
+	var flush, wasStored bool
 	rc.storeCopies(s, func() (unstored []sendq.Leftover) {
 		unstored, flush = s.queue.Skip(from, id)
+		wasStored = len(unstored) == 0 && s.queue.Entries().HasSkipped(from, id)
 		return unstored
 	})
+	if wasStored {
+		rc.announceKept()
+	}
 	if flush {
 		s.flusher.Schedule(s.queue)
 	}

@@ -46,7 +46,7 @@ func (s *Session) announceRole(primary bool) {
 func (rc *recipient) attachStandby(s *Session, c *Claim) error {
 	rc.order.Lock()
 	defer rc.order.Unlock()
-	if c.Consumes || !c.Granted {
+	if (c.Consumes || !c.Granted) && c.Standby != standby.Yielding {
 		rc.prepareRemote()
 	}
 	rc.mu.Lock()

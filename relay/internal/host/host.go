@@ -32,6 +32,8 @@ type Server struct {
 	Tasks   *tasks.Group
 	Log     *slog.Logger
 
+	HasReceiver func(msg.Address) bool // see relay.Server.HasReceiver
+
 	// Shared is relay.Port.Shared for a caller without a Port.
 	Shared func(key any, create func() any) any
 

@@ -103,6 +103,13 @@ func (e *Entries) Skipped(entry *inbox.Entry) bool {
 	return c != nil && (!c.putDone || c.seq == entry.Seq)
 }
 
+// HasSkipped reports whether the session has skipped a message with this sender and ID.
+func (e *Entries) HasSkipped(from msg.Address, id msg.ID) bool {
+	e.queue.mu.Lock()
+	defer e.queue.mu.Unlock()
+	return e.skipped[messageKey{from, id}] != nil
+}
+
 // Unskip marks a skipped message as delivered. If seq is not zero, the caller must delete that
 // entry. If the message is still being stored, TakeDelivered returns the entry later.
 func (e *Entries) Unskip(from msg.Address, id msg.ID) (seq uint64, found bool) {

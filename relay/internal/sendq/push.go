@@ -49,13 +49,24 @@ func (q *Queue) PushCopy(m *msg.Message) Result { return q.push(publication, m, 
 // PushRetained queues a retained value, which is never dropped or stored.
 func (q *Queue) PushRetained(m *msg.Message) Result { return q.push(retained, m, Meta{}) }
 
+// Fits reports whether the peer selects a direct message, and accepts its size.
+func (q *Queue) Fits(m *msg.Message) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.fits(m)
+}
+
+func (q *Queue) fits(m *msg.Message) bool {
+	return (q.maxMessage <= 0 || len(m.Data) <= q.maxMessage) && (q.selects == nil || q.selects(m))
+}
+
 func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.unproven && meta.Seq != 0 && !q.stopped {
 		return NoCredit
 	}
-	if c == direct && (q.maxMessage > 0 && len(m.Data) > q.maxMessage || q.selects != nil && !q.selects(m)) {
+	if c == direct && !q.fits(m) {
 		return Unfit
 	}
 	if c == direct && q.drains > 0 && !m.Ephemeral && !q.stopped {
