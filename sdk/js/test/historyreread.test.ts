@@ -5,6 +5,8 @@ import { test } from 'node:test';
 import { view } from '../src/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
 import { Sequencer } from '../src/history/sequencer.js';
+import { World } from './historykit.js';
+import { expect, open, post, write } from './logkit.js';
 
 const inMinutes = (n: number) => Date.now() + n * 60_000;
 
@@ -46,4 +48,22 @@ test('times do not count after a new entry beyond the anchor, or after catching 
   const restored = readerAt(10);
   restored.anyStart = true;
   assert.ok(isNew(restored, 5, 'unknown', -2));
+});
+
+test('a reader resumes after an id, also if the entry is deleted or lost', async (t) => {
+  const w = await World.start(t);
+  const [anns, bobs] = [await open(w.ann), await open(w.bob)];
+  const first = await post(anns, '1');
+  const backup = await w.restart();
+  const second = await post(anns, '2');
+  const third = await post(bobs, '3');
+  await expect(bobs, await bobs.after(first), '2 3');
+  await anns.delete(second);
+  await expect(bobs, await bobs.after(second), '3 DELETED');
+  await assert.rejects(bobs.after(`${third.slice(0, -8)}AAAAAAAA`), { code: 'not-found' });
+
+  await w.restart(backup);
+  await write(await open(await w.member()), '4');
+  await expect(bobs, await bobs.after(second), 'GAP 4');
+  await expect(bobs, await bobs.after(third), 'GAP 1 4');
 });

@@ -15,7 +15,7 @@ import type { Source } from './source.js';
 import { checkHeld, Walk } from './walk.js';
 
 /** How many older entries in a row end the search for copies of an entry. Writers of earlier releases can store one twice. */
-const searchMargin = 32;
+export const searchMargin = 32;
 const maxCopies = 16; // in one frame
 const concurrentLookups = 16;
 
@@ -25,6 +25,14 @@ interface Deletion {
   found: boolean;
   announced: boolean; // the log has a notice after its last copy
   copies: Bytes[]; // those that the relay can replace
+  first?: Bytes; // the anchor of the oldest copy
+}
+
+/** What a search has seen of a target's run. */
+interface Run {
+  lowest: number;
+  highest: number;
+  end?: Bytes; // the anchor of the highest number
 }
 
 /** A copy of an entry is described by anchor ‖ author ‖ head ‖ the link of its predecessor, or zeros. */
@@ -44,11 +52,11 @@ export async function findDeletions(source: Source, ids: Bytes[], signal: AbortS
     return current;
   }, signal);
   const targets = new Map([...all].filter(([, d]) => !d.found));
-  const lowest = new Map(ids.map((id) => [runOf(id), Infinity])); // the lowest number seen of each target's run
-  const isTrimmed = targets.size > 0 && await search(source, targets, lowest, signal);
+  const runs = new Map(ids.map((id): [string, Run] => [runOf(id), { lowest: Infinity, highest: 0 }]));
+  const isTrimmed = targets.size > 0 && await search(source, targets, runs, signal);
   for (const [text, d] of targets) {
     // Members may still have what the relay has dropped, which it does in the order of a run's numbers.
-    const mayBeDropped = isTrimmed && lowest.get(runOf(d.id))! > view(d.id).getUint32(18);
+    const mayBeDropped = isTrimmed && runs.get(runOf(d.id))!.lowest > numberOf(d.id);
     if (d.found || d.announced || (mayBeDropped && (await authorOf(d.id, roster)))) continue;
     throw new SottoError('not-found', `the log has no entry with the id ${text}`);
   }
@@ -56,6 +64,23 @@ export async function findDeletions(source: Source, ids: Bytes[], signal: AbortS
     const length = Math.ceil(d.copies.length / maxCopies) || (d.announced ? 0 : 1);
     return Array.from({ length }, (_, i) => concat(d.id, ...d.copies.slice(i * maxCopies, (i + 1) * maxCopies)));
   });
+}
+
+/** Returns the anchor of an entry. If the relay has lost the entry, it is that of the last earlier one of its run, if any. */
+export async function findEntry(source: Source, id: Bytes, signal: AbortSignal): Promise<{ found: boolean; anchor?: Bytes }> {
+  const target: Deletion = { id, found: false, announced: false, copies: [] };
+  const roster = await source.port.retry(async (link) => {
+    const current = await untilAborted(source.view(link), signal);
+    if (link.offers('delete')) await lookUp(source, link, current, target, signal);
+    return current;
+  }, signal);
+  const run: Run = { lowest: Infinity, highest: 0 };
+  const targets = new Map([[base64url(id), target]]);
+  const isTrimmed = !target.found && await search(source, targets, new Map([[runOf(id), run]]), signal);
+  if (target.found) return { found: true, anchor: target.first };
+  if (await authorOf(id, roster)) return { found: false, anchor: run.highest < numberOf(id) ? run.end : undefined };
+  if (isTrimmed && run.lowest > numberOf(id)) return { found: false };
+  throw new SottoError('not-found', `the log has no entry with the id ${base64url(id)}`);
 }
 
 async function checkAllowed(source: Source, link: LogLink, ids: Bytes[], signal: AbortSignal): Promise<RosterView> {
@@ -87,17 +112,18 @@ async function lookUp(source: Source, link: LogLink, roster: RosterView, d: Dele
 
 function addCopy(d: Deletion, { author, head, previous, final }: RecordEntry, anchor: Bytes): void {
   d.found = true;
+  d.first = anchor;
   if (!final) d.copies.push(concat(anchor, author, head, previous ?? new Uint8Array(linkSize)));
 }
 
 /** Fills in the targets. It returns true if it has found that the log is empty, or has lost its first entries. */
-async function search(source: Source, targets: Map<string, Deletion>, lowest: Map<string, number>, signal: AbortSignal): Promise<boolean> {
+async function search(source: Source, targets: Map<string, Deletion>, runs: Map<string, Run>, signal: AbortSignal): Promise<boolean> {
   let [missing, oldest, older] = [targets.size, Infinity, 0];
   let copies = 0; // of all targets
   let again = false; // a target was deleted before, so its author may have hidden a copy beyond the margin
   for await (const [{ entry, anchor }, isOldest] of backward(source, new Walk(), endOfLog, 2 * searchMargin, signal)) {
     const [announced, d] = [targets.get(entry?.deletes ?? ''), targets.get(entry?.id ?? '')];
-    noteNumber(lowest, entry);
+    noteNumber(runs, entry, anchor);
     if (announced?.found === false) again = announced.announced = true;
     if (entry !== undefined && d !== undefined) {
       if (!d.found) missing--;
@@ -116,10 +142,16 @@ async function search(source: Source, targets: Map<string, Deletion>, lowest: Ma
 
 /** The beginning of a run's name, as an id has it. */
 const runOf = (id: Bytes): string => hex(id.subarray(6, 18));
+const numberOf = (id: Bytes): number => view(id).getUint32(18);
 
-function noteNumber(lowest: Map<string, number>, entry: RecordEntry | undefined): void {
-  const run = entry?.stamp.run.slice(0, 24) ?? '';
-  if (lowest.has(run)) lowest.set(run, Math.min(lowest.get(run)!, entry!.stamp.number));
+function noteNumber(runs: Map<string, Run>, entry: RecordEntry | undefined, anchor: Bytes): void {
+  const run = runs.get(entry?.stamp.run.slice(0, 24) ?? '');
+  if (entry === undefined || run === undefined) return;
+  run.lowest = Math.min(run.lowest, entry.stamp.number);
+  if (entry.stamp.number >= run.highest) {
+    run.highest = entry.stamp.number;
+    run.end = anchor;
+  }
 }
 
 /** Returns the DELETE frame for an entry's id followed by its copies, given the frame id, body and trailer that an APPEND of the notice would have. */

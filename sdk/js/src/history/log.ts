@@ -1,4 +1,4 @@
-import { base64url, type Bytes, random, utf8, view } from '../bytes.js';
+import { base64url, type Bytes, concat, random, u64, utf8, view } from '../bytes.js';
 import { aBoolean, aGroup, aSignal, aString, check, checkOptions, checkSignal, copyBytes, optional, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
@@ -9,10 +9,10 @@ import { untilAborted } from '../outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
-import { findDeletions } from './deletion.js';
+import { findDeletions, findEntry, searchMargin } from './deletion.js';
 import { markCurrent, type Outdated, outdatedBy, sealingView } from './epoch.js';
 import { encodeSnapshot, seal, snapshotID } from './frames.js';
-import { parseID } from './id.js';
+import { frameID, parseID } from './id.js';
 import { logID } from './logid.js';
 import { type Page, readPage } from './page.js';
 import { Reader } from './reader.js';
@@ -169,6 +169,27 @@ export class Log {
     check('the cursor', cursor, aString);
     const { anchor } = Cursor.parse(this.#source.id, cursor);
     return readPage(this.#source, this.#ready, { seq: view(anchor).getBigUint64(0), anchor }, n, signal);
+  }
+
+  /**
+   * Returns the cursor after an entry of a feed, which may have been deleted since. If the relay no longer has it, `read`
+   * reports a gap there, and goes on with the oldest entry, or after the last one from the same session of that writer. An id
+   * has no time, so only an entry's own cursor avoids repeats at a restored relay.
+   *
+   * It finds an entry as `delete` does, and rejects with `not-found` for an id that no member can have made.
+   */
+  async after(id: string, signal?: AbortSignal): Promise<string> {
+    checkFeed(this.#source);
+    check('the id', id, aString);
+    checkSignal(signal);
+    const parsed = parseID(this.#source.id, id);
+    const { found, anchor } = await findEntry(this.#source, parsed, await this.#ready(signal));
+    const lostAt = (seq: bigint): Bytes => concat(u64(seq), frameID(parsed));
+    if (anchor === undefined) return new Cursor(this.#source.id, lostAt(1n)).toString();
+    // With the entries before it, the cursor recognizes their later copies.
+    const seq = view(anchor).getBigUint64(0);
+    const { cursor } = await readPage(this.#source, this.#ready, { seq, anchor }, searchMargin, signal);
+    return found ? cursor : Cursor.parse(this.#source.id, cursor).withAnchor(lostAt(seq)).toString();
   }
 
   /** Waits for the entries that `openLog` found unsent, and returns a signal that also ends with the membership. */
