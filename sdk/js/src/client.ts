@@ -4,7 +4,7 @@ import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
-import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, optional } from './check.js';
+import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, optional, withMethod } from './check.js';
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';
@@ -14,6 +14,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './events.js';
 import { type FileProgress, FileReceiver } from './filereceive.js';
 import { FileSender } from './filesend.js';
+import { announceMove } from './groups/announce.js';
 import { isDeviceGroup } from './groups/devicegroup.js';
 import type { ChangeOptions, Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
@@ -236,6 +237,7 @@ export class Client extends Emitter<ClientEvents> {
       ending: (group) => this.groupKeys.table.handle(group).ending,
       host: (link, group, signal) => this.groupKeys.host(link, group, signal),
       view: (link, group, seen) => this.groupKeys.view(link, group, seen),
+      moved: (link, group) => this.groupKeys.logs.moved(link, group),
     };
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
@@ -518,10 +520,29 @@ export class Client extends Emitter<ClientEvents> {
    * Makes the current relay the host of a group's roster and logs. Use it if the former one is gone, or has lost its
    * identity. Only the owner may. Members follow when they connect there. Logs are not copied, and admins' changes that
    * the owner has not heard of are lost.
+   *
+   * If the former relay is still running, call `announceMove` next. At a relay that holds such a move, this call lifts it.
    */
   async moveGroup(group: Group, options: ChangeOptions = {}): Promise<void> {
     const acceptsLoss = checkChange(group, options);
     return this.groupKeys.change(group, 'move', [], acceptsLoss);
+  }
+
+  /**
+   * Tells a group's former relay that the group is now at `url`, which must contain no token. Call it after `moveGroup`.
+   * `former` is a client of the owner at that relay, and needs no storage. From then on, appends, snapshots and changes reject
+   * there with a MovedError, and readers get one after the last entry.
+   *
+   * It then repeats the removals that the move has missed, and returns those members. If the former relay is too old to keep a
+   * move, it does so too, and rejects with `unsupported-version`. It can be called again, also to correct the URL. The signal
+   * ends the wait for a connection.
+   */
+  async announceMove(group: Group, former: Client, url: string, signal?: AbortSignal): Promise<Key[]> {
+    check('the group', group, aGroup);
+    check('the former client', former, withMethod('announceMove', 'a Client'));
+    check('the URL', url, aString);
+    checkSignal(signal);
+    return announceMove(this.groupKeys, former.groupKeys, group, url, signal);
   }
 
   /**

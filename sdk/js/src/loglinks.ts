@@ -19,6 +19,7 @@ export function decodeLogReply(b: Bytes): LogReply {
   const [v, flags] = [view(b), b[0]!];
   const reply: LogReply = { last: (flags & 1) !== 0, caughtUp: (flags & 2) !== 0, snapshotWanted: (flags & 4) !== 0, roster: b.slice(1, 17), entries: [] };
   if ((flags & 16) !== 0) reply.outlived = true;
+  if ((flags & 32) !== 0) reply.moved = true;
   const code = v.getUint16(17);
   if (code !== 0) return { ...reply, last: true, error: refusal(relayCode(code), new TextDecoder().decode(b.subarray(19))) };
   for (let at = 19; at < b.length;) {

@@ -3,7 +3,7 @@
 
 import type { Bytes } from './bytes.js';
 import type { Identity, Key } from './crypto/identity.js';
-import type { SottoError } from './errors.js';
+import type { MovedError, SottoError } from './errors.js';
 import type { Patience } from './patience.js';
 import type { Storage } from './storage.js';
 import type { Frame } from './wire/frame.js';
@@ -16,6 +16,8 @@ export interface LogReply {
   snapshotWanted: boolean;
   /** The reply begins a feed whose earlier entries, if it had any, have expired or were lost. */
   outlived?: boolean;
+  /** The relay claims that the group has moved. */
+  moved?: boolean;
   /** The id of the relay's roster, or zeros if this client is not on it. */
   roster: Bytes;
   /** Set in a refusal, which is always the last reply. A malformed reply counts as one. */
@@ -101,4 +103,6 @@ export interface LogPort {
    * `not-in-room` if the client is not a member, and with `unknown-key` if it lacks the current key.
    */
   view(link: LogLink, group: { owner: Key; id: string }, seen?: Bytes): Promise<RosterView>;
+  /** Compares rosters with the relay, and returns its move of the group, if it has one. Rejects if that is forged or outdated. */
+  moved(link: LogLink, group: { owner: Key; id: string }): Promise<MovedError | undefined>;
 }

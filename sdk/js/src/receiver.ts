@@ -156,7 +156,7 @@ export class Receiver {
     return work.catch((err: unknown) => {
       const error = asError(err);
       if (error.code === 'closed' || error.code === 'disconnected') return delivery.settle('skip');
-      if (reasonOf(error) === 'otherRelay' || reasonOf(error) === 'unsupported') return undefined; // the next call reports that
+      if (error.code === 'not-here' || reasonOf(error) === 'unsupported') return undefined; // the next call reports that
       if (!['denied', 'malformed', 'bad-signature', 'quota', 'unknown-key', 'not-in-room'].includes(error.code)) throw err;
       return this.options.onError(error);
     });

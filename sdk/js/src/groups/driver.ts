@@ -2,7 +2,7 @@
 
 import type { Bytes } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, type SottoError } from '../errors.js';
+import { asError, type MovedError, type SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
 import type { Storage } from '../storage.js';
 import { exclusively } from '../tabs.js';
@@ -14,6 +14,7 @@ import type {
   Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Received, Send,
 } from './machine/events.js';
 import { Machine } from './machine/machine.js';
+import { moved } from './machine/move.js';
 import { ended, isJoined, keyEpoch, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
@@ -33,6 +34,7 @@ export interface Snapshot {
   released: number | undefined;
   /** The connection on which the relay has the same roster. */
   synced: LogLink | undefined;
+  moved?: MovedError;
 }
 
 /** What the drivers of a client share. */
@@ -69,7 +71,7 @@ export class Driver {
   name: GroupName | undefined;
   private machine: Machine;
   private stored: { state: State; rosterless: boolean; revision?: number } | undefined;
-  private shown: Pick<Snapshot, 'released' | 'synced'> = { released: undefined, synced: undefined };
+  private shown: Pick<Snapshot, 'released' | 'synced' | 'moved'> = { released: undefined, synced: undefined };
   private readonly turns = new Turns();
   private queued = 0;
   private readonly pending = new Map<number, (done: Done) => void>(); // by token
@@ -205,7 +207,7 @@ export class Driver {
     const effects = outputs.flatMap((o) => o.effects);
     for (const effect of effects) if (effect.type === 'departed') await this.around.onDeparture(this.name!, effect, m.state!);
     this.noteMembership(env);
-    this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined };
+    this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined, moved: moved(m) };
     await this.show(event);
     const { wake } = outputs.at(-1)!;
     this.wakeIn(wake === 0 ? undefined : wake - env.now);

@@ -3,7 +3,7 @@
 import type { Bytes } from '../bytes.js';
 import type { GroupKey, Names } from '../crypto/group.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, type MovedError, SottoError } from '../errors.js';
 import { admins, errorOf, has, hasEnded, keyEpoch, latest, type State, usableKeys } from './machine/state.js';
 import { formatGroupName } from './name.js';
 
@@ -26,6 +26,7 @@ export interface ChangeOptions {
 /** A set of clients that share a key for sealed topics and rooms. Its owner and admins control the membership. */
 export class Group {
   #state: State | undefined; // with secrets, shown by no inspection
+  #moved: MovedError | undefined;
   readonly #ending = new AbortController();
 
   constructor(
@@ -62,6 +63,16 @@ export class Group {
   /** The members that may invite and remove others, as the owner may. */
   get admins(): Key[] {
     return [...admins(this.#state)];
+  }
+
+  /** Says where the group is, once a log or a change has met its move on the current connection. Check it after `openLog`. */
+  get moved(): MovedError | undefined {
+    return this.#moved;
+  }
+
+  /** @internal */
+  showMove(moved: MovedError | undefined): void {
+    this.#moved = moved;
   }
 
   /** @internal Undefined until the client has joined. */

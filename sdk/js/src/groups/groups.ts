@@ -94,7 +94,7 @@ export class Groups {
   readonly accepted: Accepted;
   readonly catchUp: CatchUp;
   readonly rosters: Rosters;
-  private readonly logs: LogAccess;
+  readonly logs: LogAccess;
   private readonly invitations = new Invitations((invitation) => this.resumeInvitation(invitation));
   private readonly cards: LastingCards;
   private readonly resealer: Resealer;

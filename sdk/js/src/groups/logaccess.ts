@@ -4,7 +4,7 @@ import { type Bytes, equal, hex, isZero } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { importLogKey } from '../crypto/logkeys.js';
 import { isAdminOf } from '../crypto/roster.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, type MovedError, SottoError } from '../errors.js';
 import { disconnected } from '../loglinks.js';
 import type { LogLink, RosterView } from '../logport.js';
 import { groupError, reasonOf } from './machine/errors.js';
@@ -74,6 +74,12 @@ export class LogAccess {
     if (!hasKey(state)) throw errorOf(state);
     if (!this.views.has(state!)) this.views.set(state!, viewOf(state!));
     return this.views.get(state!)!;
+  }
+
+  async moved(link: LogLink, group: GroupName): Promise<MovedError | undefined> {
+    await this.compare(link, group);
+    if (link.signal.aborted) throw disconnected();
+    return this.table.get(group)?.moved;
   }
 
   /** A member without the key block cannot tell a removal from a relay that has lost the roster, so it waits a little for the signal or the repair. */

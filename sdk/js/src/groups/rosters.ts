@@ -16,6 +16,7 @@ import type { LogLink, LogReply } from '../logport.js';
 import { Turns } from '../turns.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from '../wire/frame.js';
 import { forEachMember } from './each.js';
+import { fetchMove } from './forward.js';
 import type { LastingCards } from './lasting.js';
 import { type AskRelay, whoHasLeft } from './leaving.js';
 import { groupError } from './machine/errors.js';
@@ -65,7 +66,9 @@ export class Rosters {
       const reply = await this.read(link, address, f);
       onCost?.(reply.entries.reduce((sum, { frame }) => sum + frame.length, fetchOverhead));
       const opened = await this.open(link, address, f, reply);
-      return { ...opened, left: await this.leaversOf(link, address, opened.roster, f.adding) };
+      const hasMoved = reply.moved && opened.roster !== undefined && !f.invitation;
+      const forward = hasMoved ? await fetchMove(this.options.ask, link, address) : undefined;
+      return { ...opened, forward, left: await this.leaversOf(link, address, opened.roster, f.adding) };
     }).catch((err: unknown) => ({ err: errorFor(err) }));
     return { type: 'fetched', logKeys: [], ...found };
   }
@@ -73,7 +76,8 @@ export class Rosters {
   async submit(link: LogLink, { roster, repair, basis }: Submit): Promise<Event> {
     const payload = concat(Uint8Array.of(repair ? 1 : 0), roster.encoded, roster.keyBlock);
     const header = basis ? { flags: basedFlag, id: concat(u32(basis), random(12)) } : { id: newID() };
-    const err = await link.call(newFrame(Type.roster, { ...header, payload })).then((reply) => reply.error, errorFor);
+    const errorIn = (reply: LogReply) => (reply.error && reply.moved ? groupError('outrun') : reply.error); // a comparison fetches the move
+    const err = await link.call(newFrame(Type.roster, { ...header, payload })).then(errorIn, errorFor);
     return { type: 'submitted', err: err?.code === 'expired' || err?.code === 'not-in-room' ? groupError('outrun') : err };
   }
 

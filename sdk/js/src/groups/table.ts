@@ -67,6 +67,7 @@ export class GroupTable {
   async show(name: GroupName, next: Snapshot, cause?: Event): Promise<void> {
     const [group, old] = [this.handle(name), this.get(name)];
     this.snapshots.set(group.name, next);
+    group.showMove(next.moved);
     if (hasEnded(next.state)) this.end(group, next.state);
     else if (next.state !== old?.state) await this.update(group, next.state, hasEnded(old?.state) ? undefined : cause);
     else if (next.released !== old.released) await this.options.onEpoch(group);

@@ -4,12 +4,12 @@ import type { Bytes } from '../bytes.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
 import type { Frame } from '../wire/frame.js';
-import type { Source } from './source.js';
+import { type Source, verifyMove } from './source.js';
 
 /** The header flag of a frame whose sender can seal it again. The relay does not store it. */
 const flagCurrent = 1 << 3;
 
-/** The refusal of a frame because of its epoch. */
+/** The refusal of a frame because of its epoch, or of a move that has yet to be verified. */
 export interface Outdated {
   epoch: number;
   reply: LogReply;
@@ -22,11 +22,13 @@ export function markCurrent(link: LogLink, f: Frame): Frame {
 
 /** Returns undefined unless a reply asks for a frame to be sealed again. */
 export function outdatedBy(link: LogLink, reply: LogReply, epoch: number): Outdated | undefined {
+  if (reply.error !== undefined && reply.moved) return { epoch, reply };
   return reply.error?.code === 'expired' && link.offers('notices') ? { epoch, reply } : undefined;
 }
 
 /** Returns the roster to seal with. After a refusal it insists on a later epoch, or a relay could keep a writer in a loop. */
 export async function sealingView(source: Source, link: LogLink, seen?: Bytes, refused?: Outdated): Promise<RosterView> {
+  if (refused?.reply.moved) throw (await verifyMove(source, link)) ?? refused.reply.error;
   const roster = await source.view(link, refused?.reply.roster ?? seen);
   if (refused !== undefined && roster.epoch <= refused.epoch) {
     throw new SottoError('expired', "the relay refuses the group's epoch, but has no roster with a later one");

@@ -56,6 +56,8 @@ export const overflowLogs = 2;
  *
  * It joins a group from `client.group` that lists this client, without asking `acceptGroup`, and waits up to 10 s for its key.
  *
+ * It succeeds at a relay from which the group has moved, and `group.moved` then says where it is.
+ *
  * A client's calls for the same log share one queue of entries, so a service may call it for each request.
  */
 export async function openLog(client: Client, group: Group, name: string, options: LogOptions = {}): Promise<Log> {
@@ -63,6 +65,7 @@ export async function openLog(client: Client, group: Group, name: string, option
   checkOptions(options, { document: aBoolean, signal: aSignal });
   const source = await connect(client.logPort, group, await logID(group, name, options.document ?? false), options.signal, checkAccess);
   const writer = await sharedWriter(source);
+  if (group.moved !== undefined) await writer.source.onMoved?.();
   const overflow = Array.from({ length: options.document ? overflowLogs : 0 }, (_, i) => i);
   const overflowIDs = (): Promise<Bytes[]> => Promise.all(overflow.map((i) => logID(group, name, true, i)));
   return new Log(writer.source, writer, overflowIDs, { group: group.name, name, document: options.document });
@@ -78,7 +81,10 @@ export async function openDocument(port: LogPort, group: Group, name: string, ov
 
 /** Makes sure that the relay has the group's roster, unless the client is offline and knows that it had. */
 async function connect(port: LogPort, group: Group, id: Bytes, signal?: AbortSignal, verify?: typeof checkAccess): Promise<Source> {
-  const source: Source = { id, port, view: (link, seen) => port.view(link, group, seen), ending: () => port.ending(group) };
+  const source: Source = {
+    id, port, view: (link, seen) => port.view(link, group, seen), ending: () => port.ending(group),
+    moved: (link) => port.moved(link, group),
+  };
   if (!port.isOffline() || !group.state?.roster?.relay) {
     await port.retry(async (link) => {
       await port.host(link, group, signal);
@@ -207,6 +213,7 @@ export class Log {
    *
    * It ends by throwing: `not-in-room` after a removal, `unknown-key` until an admin invites this client again,
    * `malformed` if the relay goes on without sending anything new, the reason why the client has stopped, or that of the signal.
+   * If the group has moved, it throws a MovedError after all entries, including the one with `caughtUp`.
    */
   read(cursor?: string | null, signal?: AbortSignal): AsyncGenerator<Entry, void> {
     return this.watch(cursor, signal);

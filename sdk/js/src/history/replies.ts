@@ -5,7 +5,7 @@ import { untilAborted } from '../outbox.js';
 import { type Frame, headerSize, Type, typeOffset } from '../wire/frame.js';
 import { noAnchor } from './cursor.js';
 import { credit, Mode, readFrame } from './frames.js';
-import { checkConnected, type Source, Wakeup } from './source.js';
+import { checkConnected, type Source, verifyMove, Wakeup } from './source.js';
 
 const maxBuffered = credit + (8 << 20); // a relay may exceed the credit by one entry
 const maxStalls = 64; // replies in a row
@@ -16,6 +16,7 @@ const sizeOf = (page: LogReply): number => page.entries.reduce((size, e) => size
 export class Follower {
   private replies: Replies | undefined;
   private repaired = false;
+  private moveClaimed = false; // by the last reply, whose entries come first
   private highest = 0n; // seq
   private stalls = 0; // replies since the last that got further in the log
 
@@ -24,6 +25,8 @@ export class Follower {
   /** Returns the next reply and its roster, or undefined if the anchor is gone. `anchor` is that of the last entry that was read. */
   async next(anchor: Bytes): Promise<[RosterView, LogReply] | undefined> {
     const { source, link, signal } = this;
+    const moved = this.moveClaimed ? await untilAborted(verifyMove(source, link), signal) : undefined;
+    if (moved !== undefined) throw moved;
     for (;;) {
       if (this.replies === undefined) await untilAborted(source.view(link), signal);
       this.replies ??= new Replies(link, source.id, anchor, this.mode);
@@ -34,6 +37,7 @@ export class Follower {
       if (page.error?.code === 'not-found' && !isZero(anchor)) return undefined;
       if (page.error !== undefined && (page.error.code !== 'not-in-room' || this.repaired)) throw page.error;
       this.repaired = page.error !== undefined; // view has presented the roster
+      this.moveClaimed = page.moved === true;
       if (!this.repaired) return [roster, page];
     }
   }

@@ -1,6 +1,6 @@
 import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
-import { malformed, SottoError } from '../errors.js';
+import { malformed, type MovedError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { Mode, readFrame } from './frames.js';
 import type { LogRecord } from './record.js';
@@ -13,6 +13,9 @@ export interface Source {
   view(link: LogLink, seen?: Bytes): Promise<RosterView>;
   /** See LogPort. */
   ending(): AbortSignal;
+  moved(link: LogLink): Promise<MovedError | undefined>;
+  /** Tells the writer that its next entry will go to another relay. */
+  onMoved?(): Promise<void>;
   /** Whether no entry has been seen since the log was found empty. Undefined until that is known. */
   foundEmpty?: boolean | undefined;
   /** The id of the last snapshot that was sent. */
@@ -35,9 +38,17 @@ export function reportDropped(source: Source, { signer, entry, error }: LogRecor
 
 /** Asks the relay whether a log may be read, and whether it is empty. */
 export async function checkAccess(source: Source, link: LogLink, signal?: AbortSignal): Promise<void> {
-  const { error, caughtUp } = await link.call(readFrame(source.id, Mode.check), signal);
+  const { error, caughtUp, moved } = await link.call(readFrame(source.id, Mode.check), signal);
   if (error !== undefined) throw error;
   source.foundEmpty ??= caughtUp;
+  if (moved) await verifyMove(source, link); // the log can still be read
+}
+
+/** Verifies a reply's claim that the group has moved. It returns undefined if the move has been lifted since. */
+export async function verifyMove(source: Source, link: LogLink): Promise<MovedError | undefined> {
+  const moved = await source.moved(link);
+  if (moved !== undefined) await source.onMoved?.();
+  return moved;
 }
 
 /** Lets one task wait until another has news for it. */

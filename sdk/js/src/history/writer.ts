@@ -1,5 +1,5 @@
 import { base64url, type Bytes, equal, hex, random } from '../bytes.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, MovedError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../outbox.js';
 import { type Backoff, mayPass } from '../patience.js';
@@ -84,6 +84,10 @@ export class Writer {
   /** Unless `stores` is true, new entries are kept only in memory. */
   constructor(readonly source: Source, private readonly stores: boolean) {
     this.prefix = `append/${source.port.identity.key}/${hex(source.id)}/`;
+    source.onMoved = () => {
+      source.foundEmpty = undefined;
+      return this.forgetLast(); // readers at the new relay would take a predecessor at this one for a gap
+    };
   }
 
   /** Queues the entries that an earlier client has left, once. If another tab sends them too, readers drop the copies. */
@@ -325,8 +329,9 @@ export class Writer {
 
   /** Fails all queued entries, since those after a failed one would follow a gap. */
   private failAll(err: unknown): void {
+    const isFinal = asError(err).code === 'not-in-room' || err instanceof MovedError;
     for (const q of Array.from(this.queue)) {
-      if (q.inherited && asError(err).code !== 'not-in-room') delete q.name; // it stays in the storage, since the cause may pass
+      if (q.inherited && !isFinal) delete q.name; // it stays in the storage, since the cause may pass
       this.settle(q, err);
     }
   }

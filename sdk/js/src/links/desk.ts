@@ -42,6 +42,14 @@ export async function compare(client: Client, group: string, signal?: AbortSigna
   }, signal);
 }
 
+/** Like compare, but rejects if the group has moved, since nobody can be added at this relay then. */
+export async function compareHere(client: Client, group: string, signal?: AbortSignal): Promise<State | undefined> {
+  const state = await compare(client, group, signal);
+  const moved = client.groupKeys.table.get(parseGroupName(group))?.moved;
+  if (moved !== undefined) throw moved;
+  return state;
+}
+
 type Decide = (o: Offer, state: State | undefined, known: Applicant | undefined) => [Applicant, Verdict] | undefined;
 
 export class Desk {
@@ -71,7 +79,7 @@ export class Desk {
   async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, time: number, isSecondTry: boolean): Promise<boolean> {
     const offer = await this.book.find(request);
     if (offer === undefined) return false;
-    await compare(this.client, request.group);
+    await compareHere(this.client, request.group);
     const now = Math.floor(this.client.groupKeys.login.now() - Math.min(Date.now() - time, maxDelay));
     await this.decide(offer, key, (o, state, known) => {
       if (isAhead(o, state)) throw new LacksGroup();

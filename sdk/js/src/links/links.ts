@@ -17,7 +17,7 @@ import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { whyUnavailable } from '../unsupported.js';
 import { Book } from './book.js';
-import { compare, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
+import { compareHere, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
 import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf, withSecret } from './format.js';
 import { Joiner, type PendingJoin } from './joiner.js';
 import { isAdmittedSince, Passes } from './passes.js';
@@ -143,7 +143,7 @@ export class Links extends Emitter<LinkEvents> {
     const { client } = this;
     const relay = readURL(options.relay ?? client.server.url).replace(/\?.*/s, '').replace(/\/\/[^/]*@/, '//'); // the rest may hold a token
     if (!isRelayURL(relay)) throw malformed("the relay's URL in a link must have at most 255 ASCII characters; set the option relay");
-    const state = await compare(client, group.name, options.signal);
+    const state = await compareHere(client, group.name, options.signal);
     const err = errorOf(state) ?? (isAdmin(state, client.key) ? undefined : groupError('notOwner'));
     if (err !== undefined) throw err;
     const relayKey = await client.logPort.retry(async (link) => link.relay, options.signal);
@@ -213,7 +213,7 @@ export class Links extends Emitter<LinkEvents> {
   /** Adds a key whose request waits. If the link has ended or is used up by now, or the group is full, it refuses the request, and rejects with that JoinError. */
   async approve(group: Group, key: Key): Promise<void> {
     const [offers, newcomer] = [await this.offersOf(group), readKey(key)];
-    await compare(this.client, group.name);
+    await compareHere(this.client, group.name);
     let refusal: Refusal | undefined;
     for (const offer of offers) { // under another link, the key may fare better
       const verdict = await this.desk.settle(offer, newcomer, 'admit');

@@ -2,7 +2,7 @@ import * as Y from 'yjs';
 import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, malformed, SottoError } from '../errors.js';
+import { asError, MovedError, malformed, SottoError } from '../errors.js';
 import type { Entry } from '../history/index.js';
 import { overflowLogs } from '../history/log.js';
 import { Changes } from './changes.js';
@@ -146,7 +146,12 @@ export class Replica {
       onItem: (update, entry) => this.take({ update, entry, isOverflow }),
       onEntry: (entry, wasLive) => this.advance(entry, wasLive, isOverflow),
       onNewSnapshot: () => this.outdate(),
-    }).catch((err: unknown) => this.fail(err));
+    }).catch(async (err: unknown) => {
+      // The other logs are read to their end first, since this may be the only copy of the document.
+      const isOver = () => this.caughtUp || !follower.caughtUp;
+      if (err instanceof MovedError) await this.changes.until(isOver, this.controller.signal).catch(() => undefined);
+      this.fail(err);
+    });
     return follower;
   }
 

@@ -1,7 +1,7 @@
 import * as Y from 'yjs';
 import { onAbort } from '../abort.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, MovedError, SottoError } from '../errors.js';
 import { onEvents } from '../events.js';
 import type { Group } from '../groups/group.js';
 import { checkConnected, Wakeup } from '../history/source.js';
@@ -292,6 +292,7 @@ export class Session {
       const duration = performance.now() - started;
       if (this.replica === replica) failures = 0;
       await this.changes.until(() => replica.failure || replica.hasGap || replica.isOutdated, signal);
+      if (replica.failure instanceof MovedError) throw replica.failure;
       if (['closed', 'not-in-room'].includes(replica.failure?.code ?? '')) throw replica.failure;
       if (replica.failure && (failures === 0 || replica.failure.code !== reported)) this.onError(replica.failure);
       reported = replica.failure?.code;

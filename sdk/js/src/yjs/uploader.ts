@@ -1,6 +1,6 @@
 import * as Y from 'yjs';
 import { onAbort } from '../abort.js';
-import { asError, type SottoError } from '../errors.js';
+import { asError, MovedError, type SottoError } from '../errors.js';
 import { sleep } from '../pacer.js';
 import { Burst, type Edit } from './burst.js';
 import { Changes } from './changes.js';
@@ -131,7 +131,8 @@ export class Uploader {
   private async recover(err: SottoError, failures: number, waiters: number): Promise<void> {
     if (err.code === 'disconnected') return sleep(retryDelay(Math.min(failures, 2)), this.signal);
     for (const w of this.waiting.splice(0, waiters)) w.reject(err);
-    if (err.code !== this.reported && !['closed', 'not-in-room'].includes(err.code)) this.host.onError(err); // those end the reading too
+    const endsReading = ['closed', 'not-in-room'].includes(err.code) || err instanceof MovedError; // which reports it
+    if (err.code !== this.reported && !endsReading) this.host.onError(err);
     this.reported = err.code;
     await sleep(retryDelay(Math.min(failures, 2)), this.signal);
     await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.hasDeleted); // that may have made room

@@ -15,6 +15,7 @@ import { emptyLedger, newcomers, withRemoval } from './ledger.js';
 import { decided } from './letters.js';
 import { without } from './lists.js';
 import { announce, signal, tell } from './mail.js';
+import { hasOutdatedMove, moved } from './move.js';
 import {
   accepts, addKey, admins, adoptRoster, epoch, errorOf, firstPause, has, hasEnded, hasKey, isAdmin, isHosted, isInvitedAgain,
   isJoined, joinedIn, keyEpoch, needsRepair, newState, schedule, setMembers, type State,
@@ -26,7 +27,7 @@ const maxAttempts = 32;
 const maxRepairAttempts = 2;
 
 export function call(m: Core, e: Call): void {
-  const { token, op, keys } = e;
+  const { token, op, keys, acceptsLoss, signsAgain } = e;
   if (m.invite.deciding && op !== 'leave') decided(m, true); // an application that uses a group wants to be in it
   if (op === 'compare') {
     if (m.env.status === 'offline') m.done(token, groupError('disconnected'));
@@ -40,7 +41,7 @@ export function call(m: Core, e: Call): void {
   } else if ((op === 'setAdmins' || op === 'move') && !m.owns()) {
     m.done(token, groupError('notOwner'));
   } else {
-    m.calls.push({ token, op, keys, epoch: e.epoch, roster: e.roster, acceptsLoss: e.acceptsLoss, round: 0, attempts: 0 });
+    m.calls.push({ token, op, keys, epoch: e.epoch, roster: e.roster, acceptsLoss, signsAgain, round: 0, attempts: 0 });
   }
 }
 
@@ -81,6 +82,7 @@ export function serveCall(m: Core): boolean {
 function obstacleTo(m: Core, c: QueuedCall, change: Change, hosted: boolean): SottoError | undefined {
   const [s, { verdict }] = [m.state!, m.sync];
   if (mayChange(m)) return mayChange(m);
+  if (c.op !== 'move' && (moved(m) || hasOutdatedMove(m))) return moved(m) ?? verdictError(m);
   if (hosted && (verdict === 'failed' || (verdict === 'elsewhere' && c.op !== 'move'))) return verdictError(m);
   if (c.op === 'removeLeaver' && !hasKey(s)) return groupError('keyLost'); // a new epoch would lack the earlier log keys
   if (needsKey(m, c, change)) return groupError('losesLogs');
@@ -122,7 +124,7 @@ function changeFor(m: Core, c: QueuedCall): Change | undefined {
     case 'remove':
       return { remove: c.keys, rekey: true };
     case 'setAdmins': // the new epoch ends a dismissed admin's links, even if it is appointed again
-      return { admins: c.keys, rekey: without(admins(m.state), c.keys).length > 0, mayRekey: true };
+      return { admins: c.keys, rekey: without(admins(m.state), c.keys).length > 0, mayRekey: true, move: c.signsAgain };
     case 'share':
       return { share: true };
     case 'reseal':
@@ -130,7 +132,7 @@ function changeFor(m: Core, c: QueuedCall): Change | undefined {
     case 'host':
       return isHosted(m.state) ? undefined : {};
     case 'move':
-      return m.sync.verdict === 'same' ? undefined : { move: true, mayRekey: true };
+      return m.sync.verdict === 'same' && m.sync.forward === undefined ? undefined : { move: true, mayRekey: true };
     default:
       return changeForLetter(m, c);
   }
@@ -157,7 +159,7 @@ function changeForLetter(m: Core, c: QueuedCall): Change | undefined {
 /** Starts what is due without a call, and reports whether there was anything. */
 export function repair(m: Core): boolean {
   const [s, c] = [m.state!, m.sync];
-  if (!isJoined(s) || c.repairs >= maxAttempts) return false;
+  if (!isJoined(s) || c.repairs >= maxAttempts || moved(m)) return false;
   const mayRepair = isAdmin(s, m.self);
   if (!isHosted(s) && (c.verdict !== 'behind' || s.roster === undefined)) {
     if (!mayRepair || m.secondary || !needsRoster(s)) return false;
@@ -190,7 +192,7 @@ function mayPresent(m: Core): boolean {
 /** Has the result of a change signed. */
 function start(m: Core, c: QueuedCall, change: Change): void {
   const s = c.op === 'create' ? newState(m.owner) : m.state!;
-  const sign = draft(s, m.self, { ...change, isAutomatic: c.op === 'repair' || isLetter(c) }, m.env);
+  const sign = draft(s, m.self, { ...change, isAutomatic: c.op === 'repair' || isLetter(c), above: m.sync.forward?.serial }, m.env);
   if (sign instanceof SottoError) return finish(m, c, sign);
   if (change.hosted && m.owns() && sign.draft.admins.serial > s.signedAdmins) m.edit().signedAdmins = sign.draft.admins.serial;
   if (change.hosted && sign.key === undefined) m.edit().signedEpoch = sign.draft.epoch;
@@ -238,6 +240,7 @@ export function submitted(m: Core, j: Job, err: SottoError | undefined): void {
     commit(m, j);
     c.verdict = 'same';
     c.repairs = 0;
+    c.forward = undefined;
     return;
   }
   // Without an error, a letter has brought a later roster, which may have overtaken this one.
@@ -258,6 +261,7 @@ export function submitted(m: Core, j: Job, err: SottoError | undefined): void {
 /** Takes the relay's answer to the client's own roster. */
 function presented(m: Core, err: SottoError | undefined): void {
   const [s, c] = [m.state!, m.sync];
+  if (err === undefined) c.forward = undefined;
   if (c.verdict === 'unknown') return; // a letter has brought another roster
   if (reasonOf(err) === 'outrun') {
     c.presented = true;

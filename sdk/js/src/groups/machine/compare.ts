@@ -12,6 +12,7 @@ import { join } from './invitation.js';
 import { isRefusing, repeatLeaving } from './leave.js';
 import { departures, merge } from './ledger.js';
 import { announce, isToAnnounce, signal } from './mail.js';
+import { hasOutdatedMove, moved } from './move.js';
 import {
   accepts, adoptRoster, firstPause, hasEnded, hasKey, isAdmin, isHosted, isJoined, keepsKey, latest, newState, schedule,
 } from './state.js';
@@ -107,6 +108,7 @@ export function fetched(m: Core, j: Job, e: Fetched): void {
   }
   c.answered = c.started;
   c.left = e.left ?? [];
+  c.forward = e.forward;
   c.withheld = e.withheld === true && isSame;
   confirmRemoval(m, r !== undefined);
   judge(m, j.fetch!, e);
@@ -206,13 +208,13 @@ export function verdictError(m: Core): SottoError | undefined {
     case 'failed':
       return c.err;
     case 'elsewhere':
-      return groupError('otherRelay');
+      return moved(m) ?? groupError('otherRelay');
     case 'behind':
       return groupError('behind');
     case 'missing':
       return groupError(isHosted(m.state) && (c.presented || c.repairs > 0) ? 'removed' : 'notHosted');
     default:
-      return undefined;
+      return hasOutdatedMove(m) ? groupError('outdatedMove') : undefined;
   }
 }
 

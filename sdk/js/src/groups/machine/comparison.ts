@@ -3,6 +3,7 @@
 import type { Key } from '../../crypto/identity.js';
 import type { SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';
+import type { Forward } from './events.js';
 
 /**
  * The relay has the client's roster (`same`), an older one (`behind`) or none that lists the client (`missing`). With
@@ -38,6 +39,7 @@ export class Comparison {
   /** See Fetched. */
   left: Key[] = [];
   withheld = false;
+  forward: Forward | undefined;
 
   // The relay's notices also apply to one connection.
   /** The first fetch that has begun after the latest notice of another epoch, or zero. */

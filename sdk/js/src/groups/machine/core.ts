@@ -26,6 +26,7 @@ export interface QueuedCall {
   /** That the relay has refused. */
   attempts: number;
   acceptsLoss?: boolean;
+  signsAgain?: boolean;
   /** Of a `reseal`. */
   roster?: Bytes;
   /** When it began to wait for the current key. */

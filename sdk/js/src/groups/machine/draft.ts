@@ -28,6 +28,8 @@ export interface Change {
   isAutomatic?: boolean;
   /** A new list of admins makes it newer than all rosters at another relay. */
   move?: boolean;
+  /** The admin serial of a move that it has to lift. */
+  above?: number;
 }
 
 /** Returns the successor of the roster of s after a change by self. It also makes all repairs that are due. */
@@ -68,7 +70,8 @@ function numbersAfter(s: State, self: Key, c: Change, members: Map<Key, number>)
   if (keys.some((key) => !members.has(key))) return groupError('adminUnlisted');
   if (s.roster !== undefined && isSameList && !c.move && serial <= maxUint32 && s.signedAdmins <= old.serial) return { admins: old, serial };
   if (self !== s.owner) return groupError(isSameList ? 'serialUsedUp' : 'notOwner');
-  return { admins: { serial: Math.max(old.serial, s.signedAdmins) + 1, keys }, serial: serial > maxUint32 ? restartSerial : serial };
+  const admins = { serial: Math.max(old.serial, s.signedAdmins, c.above ?? 0) + 1, keys };
+  return { admins, serial: serial > maxUint32 ? restartSerial : serial };
 }
 
 /**

@@ -17,6 +17,8 @@ const errors = {
   notHosted: ['not-in-room', 'the relay has no roster of this group that lists this client; the owner or an admin must invite it, or connect to restore the roster'],
   behind: ['expired', "the group's roster is outdated; the owner or an admin must connect to repair it"],
   otherRelay: ['not-here', "the group's roster and logs are at a relay with another key; connect to that one, or if it is gone, have the owner call moveGroup"],
+  outdatedMove: ['expired', 'the relay presents an outdated move of the group, which was not followed; ' +
+    'tell its operator, or have the owner call moveGroup'],
   outrun: ['expired', 'other changes to the group kept coming first; try again'],
   newEpoch: ['expired', 'the group has changed while a request to join was being handled; try again'],
   tooLarge: ['quota', `a group with logs or admins can have ${maxMembers} members; remove some first`],

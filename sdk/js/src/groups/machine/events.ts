@@ -5,7 +5,7 @@ import type { GroupKey } from '../../crypto/group.js';
 import type { Key } from '../../crypto/identity.js';
 import type { LogKeys } from '../../crypto/logkeys.js';
 import type { Draft, Removal, SignedRoster } from '../../crypto/roster.js';
-import type { SottoError } from '../../errors.js';
+import type { MovedError, SottoError } from '../../errors.js';
 import type { Membership } from './state.js';
 
 /** The client's surroundings at the time of an event. */
@@ -84,6 +84,8 @@ export interface Call {
   acceptsLoss?: boolean;
   /** The id of the roster whose key block a `reseal` is to replace. The call does nothing if there is another by then. */
   roster?: Bytes;
+  /** Makes `setAdmins` raise the admin serial even if the list stays the same. */
+  signsAgain?: boolean;
 }
 
 /** An authentic letter. It is answered by Done. */
@@ -114,6 +116,12 @@ export interface Noticed {
   removed?: boolean;
 }
 
+/** What a machine needs of a signed move that its driver has verified. */
+export interface Forward {
+  serial: number;
+  err: MovedError;
+}
+
 export interface Fetched {
   type: 'fetched';
   /** Undefined if the relay has none that lists the client. */
@@ -128,6 +136,8 @@ export interface Fetched {
   withheld?: boolean;
   /** Those of the Fetch's `adding` that the roster lists although they have left. */
   left?: Key[];
+  /** Set if the relay has a move. */
+  forward?: Forward;
   /** Another of the identity's devices has accepted the group, so the application is not asked. */
   recorded?: boolean;
   err?: SottoError;
