@@ -298,6 +298,7 @@ func parseAccountFor(cmd *cli.Context, to account.Contact) (a *account.Account, 
 	} else if a = rememberedAccountWith(cmd, pairing.Relay); a == nil {
 		if a, err = parseAccountAt(cmd, pairing.URL(), true); err == nil {
 			a.Source = "the relay of " + source
+			a.Fallback = fallbackFor(cmd, a)
 		}
 	}
 	if err != nil {
@@ -315,6 +316,19 @@ func parseAccountFor(cmd *cli.Context, to account.Contact) (a *account.Account, 
 		a.RelayKey = &pairing.Relay
 	}
 	return a, viaMesh, nil
+}
+
+// fallbackFor returns the account at the relay of sotto use, in case a contact's relay is private. It returns nil if
+// there is no such relay, or if the command line has settings that are meant for the contact's.
+func fallbackFor(cmd *cli.Context, theirs *account.Account) *account.Account {
+	if !hasOwnRelay(cmd) || cmd.Given("token") || cmd.Given("header") || cmd.Given("relay-key") {
+		return nil
+	}
+	own, err := parseAccount(cmd)
+	if err != nil || own.IsAt(theirs.Address) {
+		return nil
+	}
+	return own
 }
 
 // rememberedAccountWith returns the account at the relay of sotto use if that is known to have this

@@ -36,6 +36,7 @@ type Account struct {
 	NoNewRelays   bool              // check a key in KnownRelays, but add none
 	Direct        bool              // the user allows direct paths; see DirectPaths
 	Addressee     Contact           // whom the command is to reach, for messages; may be zero
+	Fallback      *Account          // at the user's own relay, if this one is at the Addressee's; may be nil
 
 	IfUnreachable string // advice for a relay that cannot be reached; empty for the usual
 
@@ -56,7 +57,8 @@ type Account struct {
 
 	Watchdog Watchdog // runs only within RunWithTimeout
 
-	triesOwnIdentity bool // see PreferTemporary
+	triesOwnIdentity bool  // see PreferTemporary
+	firstRefusal     error // why this account is used as a Fallback
 
 	conns    connTracker
 	suite    atomic.Uint32                    // see Suite

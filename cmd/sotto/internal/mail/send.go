@@ -56,11 +56,22 @@ func (s *sender) run(interrupt context.Context) error {
 	if err != nil {
 		return err
 	}
+	return s.RunWithFallback(func(a *account.Account) error {
+		s.Account = a
+		return s.sendAll(interrupt, items)
+	})
+}
+
+// sendAll logs in, and sends the items.
+func (s *sender) sendAll(interrupt context.Context, items []item) error {
 	return s.RunWithTimeout(interrupt, s.Timeout, true, func(ctx context.Context, c *client.Client) error {
 		if err := s.prepare(ctx, c); err != nil {
 			return s.Explain(ctx, err)
 		}
 		limits, err := account.RelayLimits(ctx, c) // only the relay has the recipient's current card
+		if err == nil {
+			err = s.CheckFallback(ctx, c)
+		}
 		if err == nil {
 			err = s.checkRecipient(ctx, c)
 		}

@@ -61,10 +61,13 @@ func ParseLoopback(s string) (netip.AddrPort, error) {
 
 // Connect joins a peer's service to a local port, or to standard input and output.
 func Connect(ctx context.Context, o *ConnectOptions) error {
-	if o.Listen.IsValid() {
-		return o.runListener(ctx)
-	}
-	return o.runStdio(ctx)
+	return o.RunWithFallback(func(a *account.Account) error {
+		o.Account = a
+		if o.Listen.IsValid() {
+			return o.runListener(ctx)
+		}
+		return o.runStdio(ctx)
+	})
 }
 
 func (o *ConnectOptions) directPaths() *channel.Direct {
@@ -85,6 +88,9 @@ func (o *ConnectOptions) runStdio(interrupt context.Context) error {
 		return err
 	}
 	defer closeClient()
+	if err := o.CheckFallback(ctx, c); err != nil {
+		return o.Explain(ctx, err)
+	}
 	mux := o.newMux(c, stdioDialWait, o.directPaths())
 	defer mux.Close()
 	ch, err := mux.Dial(ctx, o.Peer, o.Service)
@@ -106,6 +112,9 @@ func (o *ConnectOptions) runListener(interrupt context.Context) error {
 	return o.RunUntilInterrupted(interrupt, func(ctx context.Context, c *client.Client) error {
 		if relay, err := c.Capabilities(ctx); err == nil && !slices.Contains(relay.Features, "channels") {
 			return o.explainChannel(ctx, channel.ErrUnsupported)
+		}
+		if err := o.CheckFallback(ctx, c); err != nil {
+			return o.Explain(ctx, err)
 		}
 		if err := o.announce(l.Addr()); err != nil {
 			return err
