@@ -37,13 +37,14 @@ var (
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
+	postTable    = &table{"", "What a post costs", "", ""}
 	privateTable = &table{"", "A private relay", "server", "token"}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
 		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
 		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
-		deviceTable, ntfyTable, privateTable,
+		deviceTable, ntfyTable, postTable, privateTable,
 	}
 )
 
@@ -317,6 +318,13 @@ var comparisons = []comparison{
 	}},
 	{ntfyTable, "ms", timePosts(ntfyPoster, eachPost), []row{
 		{"post, one message", timePosts(sottoPoster, eachPost)},
+	}},
+	{postTable, "ms", nil, []row{
+		{"post, 100,000 piped lines", pipedLines},
+	}},
+	{postTable, "round trips", nil, []row{
+		{"post, round trips with a state directory", postRoundTrips(true)},
+		{"post, round trips without one", postRoundTrips(false)},
 	}},
 }
 

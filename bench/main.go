@@ -1,7 +1,7 @@
 // Bench compares sotto with NATS. It builds both servers, runs each as a child process, and connects
 // to it over loopback. Run it in its own directory:
 //
-//	go run . [-run REGEXP] [-rounds 5] [-time 600ms] [-write]
+//	go run . [-run REGEXP] [-rounds 5] [-time 600ms] [-sotto PROGRAM] [-write]
 //
 // docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
@@ -40,6 +40,7 @@ type settings struct {
 	dir         string        // in which the temporary directory is created
 	write       bool
 	cpuprofile  string
+	sotto       string // a program to measure in place of this checkout's; may be empty
 
 	warmUp   time.Duration // before a rate is measured
 	settle   time.Duration // how long connections are idle before their memory is measured
@@ -99,6 +100,7 @@ func parseFlags(args []string) (*settings, error) {
 	flags.StringVar(&s.dir, "dir", ".", "keep temporary files in this `directory`, whose disk the durable rows measure")
 	flags.BoolVar(&s.write, "write", false, "replace the tables and the chart of docs/reference/figures.md")
 	flags.StringVar(&s.cpuprofile, "cpuprofile", "", "write a CPU profile of the clients to this `file`")
+	flags.StringVar(&s.sotto, "sotto", "", "run this `program`, such as an earlier release, instead of building sotto")
 	err := flags.Parse(args)
 	switch {
 	case err != nil:
@@ -111,6 +113,8 @@ func parseFlags(args []string) (*settings, error) {
 		return nil, fmt.Errorf("-time must be positive and at most %v", maxDuration)
 	case s.connections < 1 || s.connections > 20_000:
 		return nil, errors.New("-connections must be between 1 and 20000")
+	case s.write && s.sotto != "":
+		return nil, errors.New("-write cannot be combined with -sotto, because the page describes this checkout")
 	case s.write && *filter != "":
 		return nil, errors.New("-write cannot be combined with -run, because the page shows one complete run")
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 )
@@ -90,4 +91,20 @@ func postsAtOnce(t *trial, post poster) int {
 	}
 	running.Wait()
 	return 1
+}
+
+// pipedLines measures the milliseconds that one sotto post takes for many lines of input.
+func pipedLines(t *trial) (sample, error) {
+	_, err := sottoPoster(t)
+	if err != nil {
+		return sample{}, err
+	}
+	cmd := t.command("sotto", "post", "team")
+	cmd.Stdin = strings.NewReader(strings.Repeat("a line of a build's log\n", t.logEntries))
+	began := time.Now()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return sample{}, fmt.Errorf("sotto post: %w\n%s", err, out)
+	}
+	return sample{value: time.Since(began).Seconds() * 1000}, nil
 }

@@ -34,7 +34,7 @@ func measureAll(ctx context.Context, s *settings, selected []comparison) (*repor
 		return nil, err
 	}
 	log.Print("building sotto and nats-server")
-	if err := buildServers(ctx, g.programs); err != nil {
+	if err := buildServers(ctx, g.programs, s.sotto); err != nil {
 		return nil, err
 	}
 	for i := range g.users {

@@ -29,11 +29,21 @@ func programPath(dir, name string) string {
 	return filepath.Join(dir, name)
 }
 
-func buildServers(ctx context.Context, dir string) error {
-	for _, args := range [][]string{
-		{"build", "-C", "..", "-buildvcs=false", "-o", programPath(dir, "sotto"), "./cmd/sotto"},
-		{"build", "-buildvcs=false", "-o", programPath(dir, "nats-server"), "github.com/nats-io/nats-server/v2"},
-	} {
+// buildServers builds the programs in dir. If sotto is not empty, it names a program that is copied instead.
+func buildServers(ctx context.Context, dir, sotto string) error {
+	builds := [][]string{{"build", "-buildvcs=false", "-o", programPath(dir, "nats-server"), "github.com/nats-io/nats-server/v2"}}
+	if sotto == "" {
+		builds = append(builds, []string{"build", "-C", "..", "-buildvcs=false", "-o", programPath(dir, "sotto"), "./cmd/sotto"})
+	} else {
+		program, err := os.ReadFile(sotto)
+		if err == nil {
+			err = os.WriteFile(programPath(dir, "sotto"), program, 0o700)
+		}
+		if err != nil {
+			return fmt.Errorf("-sotto: %w", err)
+		}
+	}
+	for _, args := range builds {
 		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Env = append(os.Environ(), "GOTMPDIR="+dir) // an interrupted build leaves its files behind
 		if out, err := cmd.CombinedOutput(); err != nil {
