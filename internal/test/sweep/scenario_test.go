@@ -59,6 +59,7 @@ var steps = []struct {
 	{"return", (*scenario).comeBack},
 	{"device", (*scenario).changeDevice},
 	{"removal", (*scenario).remove},
+	{"move", (*scenario).moveAndReturn},
 	{"idle", (*scenario).idle},
 }
 

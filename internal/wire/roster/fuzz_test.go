@@ -102,3 +102,19 @@ func FuzzParseKeyBlock(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseMove(f *testing.F) {
+	m := &Move{Owner: owner.Public(), From: crypto.PublicKey{1}, To: crypto.PublicKey{2}, Serial: 2, URL: "wss://new.example"}
+	valid := m.Sign(owner)
+	parsed, err := ParseMove(valid)
+	require.NoError(f, err)
+	require.Equal(f, m, parsed)
+	f.Add(valid)
+	f.Add(valid[:len(valid)-1])
+	f.Add(append(m.Sign(owner), 0))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if _, err := ParseMove(b); err == nil {
+			require.Equal(t, valid, b)
+		}
+	})
+}
