@@ -70,17 +70,14 @@ type Log struct {
 //
 // A client's calls for the same log share one queue of entries, so a service may call Open for each request.
 func Open(ctx context.Context, group *client.Group, name string, o *Options) (*Log, error) {
-	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
-		return nil, errors.New("history: the name of a log must be 1 to 255 bytes of UTF-8")
-	}
 	kind := logs.KindFeed
 	if o != nil && o.Document {
 		kind = logs.KindDocument
 	}
-	id := logID(roster.Address(group.Owner(), group.ID()), kind, name)
-	l := &Log{id: id, name: name, group: group, parts: extension.PartsOf(group), limits: defaultLimits}
-	l.sharedID = extension.HoldLog(id)
-	l.entryOpener = extension.NewOpener(l.openPushed)
+	l, err := newLog(group, name, kind)
+	if err != nil {
+		return nil, err
+	}
 
 	if !l.parts.IsOffline() || !l.parts.Rosters.IsHosted(group.Owner(), group.ID()) {
 		err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
@@ -94,6 +91,18 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 		}
 	}
 	return openLogsOf(l.parts).share(l), nil
+}
+
+// newLog returns a Log that has no writer yet; see openLogs.share.
+func newLog(group *client.Group, name string, kind logs.Kind) (*Log, error) {
+	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) {
+		return nil, errors.New("history: the name of a log must be 1 to 255 bytes of UTF-8")
+	}
+	id := logID(roster.Address(group.Owner(), group.ID()), kind, name)
+	l := &Log{id: id, name: name, group: group, parts: extension.PartsOf(group), limits: defaultLimits}
+	l.sharedID = extension.HoldLog(id)
+	l.entryOpener = extension.NewOpener(l.openPushed)
+	return l, nil
 }
 
 func logID(address logs.Group, kind logs.Kind, name string) logs.ID {
