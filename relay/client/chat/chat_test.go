@@ -1,13 +1,18 @@
 package chat_test
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/files"
@@ -93,4 +98,32 @@ func TestResumingInsideAnEntryMissesNothing(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"b", "b", "d"}, resumed)
+}
+
+func TestAnInterruptedDeletionLosesNoToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isBusy atomic.Bool
+		var config node.Config
+		config.Policy.Publish = func(_ context.Context, info relay.SendInfo) error {
+			if info.To.Realm == relay.RealmFile && isBusy.Load() {
+				return &relay.Refusal{Code: relay.CodeOverloaded}
+			}
+			return nil
+		}
+		team := newTeam(t, config)
+		ann := team.members["ann"]
+		require.NoError(t, team.attach(t.Context(), ann, step{Files: []string{"secret"}, Label: "regret"}))
+
+		isBusy.Store(true)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := ann.delete(ctx, team.ids["regret"])
+		require.Error(t, err)
+		isBusy.Store(false)
+		_, err = ann.delete(t.Context(), team.ids["regret"])
+		require.NoError(t, err)
+		stored, err := team.storedFiles(t.Context(), ann)
+		require.NoError(t, err)
+		require.Empty(t, stored)
+	})
 }
