@@ -52,7 +52,7 @@ func groupCommand() *cli.Command {
 			Description: "Whoever has the link can give it to sotto group join, or open it in a browser if the relay\n" +
 				"runs with --demo. Removing any member ends all earlier links.\n\n" +
 				"A user who is added by KEY joins with their next group command if you are among their contacts,\n" +
-				"and is asked otherwise. For a user of another relay, prefer a link, which names the group's relay.",
+				"and is asked otherwise. A user of another relay needs the command that this one prints, or a link.",
 			Flags: []cli.Flag{
 				cli.Int("uses", 1, "admit up to this `NUMBER` of people, at most 1000"),
 				cli.Duration("expire", defaultLinkLifetime, "end the link after this `TIME`, at most 365 days").NoEnv(), // SOTTO_EXPIRE belongs to share
@@ -128,6 +128,9 @@ func asFlag() cli.Flag {
 	return cli.String("as", "", "your `NAME` in the group, which is remembered (default: none)")
 }
 
+// oneRelayFlags name a relay or have credentials, which no other relay may get.
+var oneRelayFlags = []string{"relay", "token", "header", "relay-key"}
+
 // groupAction reads what the commands for groups share, and has parse read the rest. A negative most means any number
 // of arguments.
 func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work, error)) cli.Action {
@@ -141,8 +144,11 @@ func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work
 			Account: func(relay string, key crypto.PublicKey) (*account.Account, error) {
 				return parseGroupAccount(cmd, relay, key)
 			},
+			OtherAccount: func(relay string, key crypto.PublicKey) (*account.Account, error) {
+				return parseOtherAccount(cmd, relay, key)
+			},
 			Console: cmd.Console, Book: book(cmd), JSON: cmd.Bool("json"),
-			IsForOneRelay: slices.ContainsFunc([]string{"relay", "token", "header", "relay-key"}, cmd.Given),
+			IsForOneRelay: slices.ContainsFunc(oneRelayFlags, cmd.Given),
 		}
 		if strings.HasPrefix(cmd.ArgsUsage, "GROUP") {
 			if o.Group, err = group.ParseGroup(cmd.Args().First()); err != nil {
@@ -176,6 +182,38 @@ func parseGroupAccount(cmd *cli.Context, relay string, key crypto.PublicKey) (*a
 	} else if a, err = parseAccountAt(cmd, relay, true); err == nil && !cmd.Given("relay-key") {
 		a.Source, a.RelayKey, a.KeySource, a.AnyRelayKey = "the group's relay", &key, account.KeyInLink, true
 	}
+	return a, err
+}
+
+// parseOtherAccount implements group.Options.OtherAccount. The relay still gets a token that was saved or exported for it.
+func parseOtherAccount(cmd *cli.Context, relay string, key crypto.PublicKey) (*account.Account, error) {
+	if !slices.ContainsFunc(oneRelayFlags, cmd.Given) {
+		return parseGroupAccount(cmd, relay, key)
+	}
+	a, err := parseAccount(cmd)
+	if err != nil {
+		return nil, err
+	}
+	a.RelayKey = nil
+	if relay != "" {
+		a.RelayKey = &key
+	}
+	relay = cmp.Or(relay, a.Address)
+	saved, _ := settings(cmd)
+	a.Remote, err = account.ParseRemote("the former relay", relay, "")
+	if err == nil && a.IsTLS() {
+		ca := cmd.String("ca")
+		if saved.Describe(a.Remote) {
+			ca = cmp.Or(saved.CA, ca)
+		}
+		a.Remote, err = account.ParseRemote("the former relay", relay, ca)
+	}
+	if err != nil {
+		return nil, err
+	}
+	exported := account.Credential{Text: cmd.FromEnv("token"), FromEnv: true}
+	err = a.SetToken(exported, a.OwnsEnvironment(cmd.FromEnv("relay"), saved.Relay, true))
+	a.UseSavedToken(cmd.Console)
 	return a, err
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -11,7 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// groupAdminCommands returns the commands of sotto group that delete posts, appoint admins and move a group.
+// groupAdminCommands returns the commands of sotto group that delete posts, appoint admins, and rename or move a group.
 func groupAdminCommands() []*cli.Command {
 	const whoIs = "WHO is a contact, an address, or at least the first 8 digits of one."
 	return []*cli.Command{{
@@ -38,11 +39,16 @@ func groupAdminCommands() []*cli.Command {
 			"If a post is deleted but its file cannot be erased, a warning says why, and the exit code is 3.",
 		Action: groupAction(2, -1, parseGroupDelete),
 	}, {
+		Name: "rename", Summary: "give a group another title", ArgsUsage: "GROUP TITLE",
+		Examples:    groupExample("Change the title that members see.", `rename team "Release crew"`),
+		Description: "Only the owner can do that. The name that commands take as GROUP stays, for you and all members.",
+		Action:      groupAction(2, 2, parseGroupRename),
+	}, {
 		Name: "move", Summary: "move a group to another relay, or follow it there", ArgsUsage: "GROUP URL",
 		Examples: groupExample("Use this relay for the group from now on.", "move team wss://relay.example.org"),
-		Description: "The owner runs this, and leaves the new URL at the former relay, where the members' commands\n" +
-			"find it. If that relay is gone, each member and each other device then runs this too. It also repairs\n" +
-			"a group whose relay has a new key. Messages, files and invitation links are not copied.",
+		Description: "The owner runs this. The former relay then refuses posts and names the new one, so the members'\n" +
+			"commands follow. If that relay is gone, each member and each other device runs this too. It also\n" +
+			"repairs a group whose relay has a new key. Messages, files and invitation links are not copied.",
 		Action: groupAction(2, 2, parseGroupMove),
 	}}
 }
@@ -74,6 +80,14 @@ func parseGroupDelete(cmd *cli.Context, o *group.Options) (work, error) {
 		}
 	}
 	return func(ctx context.Context) error { return group.Delete(ctx, o, ids) }, nil
+}
+
+func parseGroupRename(cmd *cli.Context, o *group.Options) (work, error) {
+	title, err := group.ParseTitle(cmd.Args().Get(1))
+	if err != nil {
+		return nil, fmt.Errorf("TITLE: %w", err)
+	}
+	return func(ctx context.Context) error { return group.Rename(ctx, o, title) }, nil
 }
 
 func parseGroupMove(cmd *cli.Context, o *group.Options) (work, error) {

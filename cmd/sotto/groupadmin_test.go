@@ -2,29 +2,21 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
-	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
 // chat connects to a group as a program of the member's own.
@@ -156,144 +148,20 @@ func TestAdmins(t *testing.T) {
 	ann.exits(cli.ExitFailed, "group promote team", ann.address)
 }
 
-func TestMoveGroup(t *testing.T) {
+func TestRenameGroup(t *testing.T) {
 	t.Parallel()
 	home(t)
 	ann, bob, _ := teamOfTwo(t)
 	laptop := ann.otherMachine()
-	laptop.runs("post team -m before")
-	phone, job := bob.otherMachine(), bob.job()
-	live := phone.start("read", "team", "--follow")
-	live.wants(&live.out, "before")
-	former, url := ann.env["SOTTO_RELAY"], runRelay(t).url
-	assert.Contains(t, bob.exits(cli.ExitFailed, "group move team", url).errOut, "its owner must")
-	assert.Equal(t, "team: moved\n", ann.runs("group move team --token not-for-the-former-relay", url).out)
-
-	ann.runs("post team -m after")
-	assert.Contains(t, laptop.pipes("laptop\n", 0, "post team").errOut, "has moved to "+url)
-	assert.Empty(t, laptop.runs("post team -m again").errOut, "the new relay is remembered")
-	job.runs("post team -m job")
-	assert.Contains(t, job.exits(cli.ExitFailed, "post team -m lost --relay", former).errOut, "--relay "+url)
-	want := []string{"before", "This group has moved to the relay " + url, "(gap)", "after", "laptop", "again", "job"}
-	assert.Equal(t, want, bob.newPosts())
-	assert.Equal(t, url, bob.runs("group list --json").field(t, "relay"))
-	live.wants(&live.out, ": job\n")
-
-	ann.runs("group move team", former)
-	laptop.runs("post team -m back")
-	job.runs("post team -m home")
-	assert.Equal(t, []string{"back", "home"}, postsIn(t, ann.runs("read team --last 2 --json").out))
-}
-
-func TestMoveLosesNoAlert(t *testing.T) {
-	t.Parallel()
-	home(t)
-	ann, bob, team := teamOfTwo(t)
-	in, w := io.Pipe()
-	defer w.Close()
-	tail := startWith(t, in, bob.job().env, "post", "team", "--json")
-	fmt.Fprint(w, "handled\nunread\n")
-	tail.wants(&tail.out, `(?s)stored.*stored`)
-	position := bob.reads("--after", "")[0].Resume
-	junk := logOf(bob, team, "forward")
-
-	url := runRelay(t).url
-	ann.runs("group move team", url)
-	require.NoError(t, junk.Append(t.Context(), []byte("in front of the forward")))
-	tail.wants(&tail.errOut, "has moved")
-	fmt.Fprint(w, "later\n")
-	w.Close()
-	tail.exits(0)
-	bob.runs("post team -m reply")
-
-	want := []string{"handled", "unread", "This group has moved to the relay " + url, "(gap)", "later", "reply"}
-	for _, bot := range []*member{bob, bob.job()} {
-		assert.Equal(t, want[1:], postsIn(t, bot.runs("read team --json --after", position).out))
-		assert.Empty(t, bot.reads("--after", bot.reads("--last", "1")[0].Resume))
+	laptop.runs("group list")
+	assert.Contains(t, bob.exits(cli.ExitFailed, "group rename team mine").errOut, "only the group's owner")
+	assert.Equal(t, "team (\"crew\"): renamed\n", ann.runs("group rename team crew").out)
+	for range 2 {
+		laptop.runs("post team -m unaware")
+		bob.runs("read team")
+		assert.Equal(t, "team (\"crew\"): member\n", bob.runs("group list").out)
 	}
-	assert.Equal(t, want, ann.newPosts(), "the owner's own")
-	assert.Empty(t, ann.newPosts())
-}
-
-func TestFormerRelayShowsARemovedMemberAsSuch(t *testing.T) {
-	t.Parallel()
-	home(t)
-	ann, bob, team := teamOfTwo(t)
-	atFormer := logOf(bob, team, "chat")
-	ann.runs("group move team", runRelay(t).url)
-	ann.runs("group remove team", bob.address)
-	require.NoError(t, atFormer.Append(t.Context(), []byte("still here")))
-	assert.Contains(t, ann.runs("read team").out, "[former member]: still here")
-}
-
-func TestPostFindsAForwardOnASlowLink(t *testing.T) {
-	simulate(t, func(t *testing.T, ann, _ *user) {
-		group := ann.succeeds("group", "create", "team", "--json").field(t, "group")
-		id, err := crypto.LoadIdentity(ann.identity)
-		require.NoError(t, err)
-		c, err := client.New(t.Context(), &client.Config{Identity: id, Dial: ann.dial, Relay: &ann.relayKey})
-		require.NoError(t, err)
-		owner, groupID, err := client.ParseGroupName(group)
-		require.NoError(t, err)
-		log, err := history.Open(t.Context(), c.Group(owner, groupID), "forward", nil)
-		require.NoError(t, err)
-		item := `{"version":1,"relay":"wss://new.example","relay_key":"` + ann.address + `"}`
-		require.NoError(t, errors.Join(log.Append(t.Context(), []byte(item)), c.Close()))
-
-		slow := relaytest.Faults{Delay: 1500 * time.Millisecond}
-		ann.net.Set(slow, slow)
-		assert.Contains(t, ann.fails("post", "team", "-m", "lost", "--relay", account.DefaultRelay).errOut, "has moved to")
-	})
-}
-
-func TestMoveBackBesideAListener(t *testing.T) {
-	t.Parallel()
-	home(t)
-	ann, bob, _ := teamOfTwo(t)
-	bob.start("recv", "--follow")
-	ann.runs("group move team", runRelay(t).url)
-	bob.runs("read team")
-	ann.runs("group move team", ann.env["SOTTO_RELAY"])
-	ann.runs("send -m ping --until read", bob.address) // by now the listener knows of the move
-	bob.runs("post team -m back")
-	assert.Equal(t, "back", ann.reads("--last", "1")[0].Text)
-}
-
-func TestOnlyTheOwnerForwardsAGroup(t *testing.T) {
-	testenv.Long(t)
-	t.Parallel()
-	home(t)
-	ann, bob, team := teamOfTwo(t)
-	elsewhere := runRelay(t)
-	item := `{"version":1,"relay":"` + elsewhere.url + `","relay_key":"` + elsewhere.key + `"}`
-	require.NoError(t, logOf(bob, team, "forward").Append(t.Context(), []byte(item)))
-	assert.Empty(t, ann.runs("post team -m here").errOut)
-	require.NoError(t, logOf(ann, team, "forward").Append(t.Context(), []byte(item)))
-	assert.Contains(t, bob.exits(cli.ExitFailed, "post team -m there").errOut, "has moved to "+elsewhere.url)
-}
-
-func TestMoveGroupToARelayWithANewKey(t *testing.T) {
-	t.Parallel()
-	config := home(t)
-	relay := runRelay(t)
-	ann, bob := newMember(t, relay.url), newMember(t, relay.url)
-	created := ann.runs("group create team --json")
-	assert.Contains(t, created.errOut, "forgets the group")
-	ann.runs("group invite team", bob.address)
-	bob.runs("group join", created.field(t, "group"))
-	delete(bob.env, "SOTTO_RELAY")
-	relay.end()
-	assert.Contains(t, ann.exits(cli.ExitFailed, "group members team").errOut, "sotto group move team URL")
-
-	ready := filepath.Join(t.TempDir(), "ready")
-	start(t, "serve", "--listen", relay.url, "--ready", ready)
-	awaitReady(t, ready)
-	assert.Contains(t, ann.exits(cli.ExitFailed, "post team -m lost").errOut, "delete each line")
-	require.NoError(t, os.Remove(filepath.Join(config, "known_relays")))
-	ann.follow(ann.exits(cli.ExitFailed, "post team -m lost").errOut, `group move team \S+`)
-	bob.follow(bob.exits(cli.ExitFailed, "post team -m lost").errOut, `group move GROUP \S+`)
-	bob.runs("post team -m found")
-	assert.Contains(t, ann.runs("read team").out, "found")
+	bob.job().runs("post team -m still")
 }
 
 func TestGroupWarnings(t *testing.T) {

@@ -31,7 +31,7 @@ func readCommand() *cli.Command {
 			"exceeds a limit, the exit code is 3 unless --follow is given.",
 		Flags: clientFlags(
 			cli.Int("last", 0, "start with the last `NUMBER` of messages, at most 10000").DefaultText("the unread ones"),
-			cli.Verbatim("after", "start after the message with this `ID`, or at the beginning if that is empty").NoEnv().Once(),
+			cli.Verbatim("after", "start after this `POSITION` or ID, or at the beginning if it is empty").NoEnv().Once(),
 			cli.Bool("follow", "keep reading and reconnecting until interrupted"),
 			cli.String("dir", "", "save files in `DIR`, created when needed"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB").Rare(),

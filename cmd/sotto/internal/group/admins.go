@@ -11,7 +11,7 @@ import (
 // SetAdmin makes a member an admin, or an ordinary member again.
 func SetAdmin(ctx context.Context, o *Options, member string, isAdmin bool) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		_, err := s.open(ctx)
+		err := s.open(ctx)
 		if err != nil {
 			return err
 		}

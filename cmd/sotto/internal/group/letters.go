@@ -33,7 +33,8 @@ func Attend(a *account.Account, book *account.Book, all bool) {
 		c.AcceptGroup = func(_ context.Context, i client.Invitation) bool {
 			from, group := book.ByKey(i.From), fullName(i.Owner, i.ID)
 			if known, _ := shelf.find(group); c.Store != nil && (from.Name != "" || known != nil) {
-				a.Console.Warnf("%s has added you to a group; sotto group list shows it", from.Short())
+				a.Console.Warnf("%s has added you to a group; sotto group list shows it, with --relay URL if it is at another relay",
+					from.Short())
 				return true
 			}
 			if _, again := reported.LoadOrStore(i.From, true); all && !again {
@@ -55,7 +56,7 @@ func (s *session) configure() {
 			return
 		}
 		attend(c)
-		if s.isMoving { // the new relay cannot have the members' cards yet
+		if s.isForMove { // the new relay cannot have the members' cards yet
 			c.Trace.Card = nil
 		}
 		c.Secondary, c.Standby, c.GroupsOnly = false, true, true
@@ -86,12 +87,8 @@ func (s *session) handleWaiting(ctx context.Context) error {
 // handleMeanwhile calls do while the waiting letters are handled. Those are no reason for do to fail, and strangers can send
 // any number. So it waits for them afterwards only briefly, unless a request to join may be among them.
 func (s *session) handleMeanwhile(ctx context.Context, do func() error) error {
-	var handling sync.WaitGroup
-	defer handling.Wait()
-	ctx, stop := context.WithCancel(ctx)
+	handled, stop := inBackground(ctx, s.handleWaiting)
 	defer stop()
-	handled := make(chan error, 1)
-	handling.Go(func() { handled <- s.handleWaiting(ctx) })
 	err := do()
 	if err != nil {
 		return err

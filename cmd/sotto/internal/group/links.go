@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 )
 
 // answerWait is how long join waits for an answer, unless it is asked to wait for good.
@@ -40,7 +41,7 @@ func (s *session) printLink(l client.LinkStatus) error {
 // Invite makes a link, and prints it.
 func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		if _, err := s.open(ctx); err != nil {
+		if err := s.open(ctx); err != nil {
 			return err
 		}
 		terms.Name = s.record.Title
@@ -80,7 +81,7 @@ func (s *session) checkPass(ctx context.Context) {
 // Links prints the links that the user has made. If revoke is not empty, it ends the link with that ID, and prints only that.
 func Links(ctx context.Context, o *Options, revoke string) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		if _, err := s.open(ctx); err != nil {
+		if err := s.open(ctx); err != nil {
 			return err
 		}
 		links, err := s.group.Links(ctx)
@@ -102,7 +103,7 @@ func Links(ctx context.Context, o *Options, revoke string) error {
 // Decide approves or declines a request to join.
 func Decide(ctx context.Context, o *Options, newcomer string, approve bool) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		if _, err := s.open(ctx); err != nil {
+		if err := s.open(ctx); err != nil {
 			return err
 		}
 		requests, err := s.group.JoinRequests(ctx)
@@ -160,7 +161,8 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 	if err != nil {
 		return err
 	}
-	if s.record, err = s.shelf.add(s.account, link.Owner, link.Group, naming{title: link.Name, as: s.As}); err != nil {
+	s.record, err = s.shelf.add(s.account, link.Owner, link.Group, naming{title: chat.Title{Text: link.Name}, as: s.As})
+	if err != nil {
 		return err
 	}
 	for s.group == nil {
@@ -194,10 +196,10 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 		s.group = s.client.Group(owner, id)
 		brief, cancel := context.WithTimeout(ctx, titleWait)
 		defer cancel()
-		names, err := namesIn(brief, s.group, s.client.Key())
+		names, err := namesIn(brief, s.client, s.group)
 		if err != nil && lacksKey(s.group) && ctx.Err() == nil {
 			return errors.New("you have joined, but the group's key has not arrived; " +
-				"run sotto group list when another member has been online, which completes the join")
+				"run this command again when another member has been online, which completes the join")
 		} else if err != nil && brief.Err() != nil && ctx.Err() == nil {
 			return fmt.Errorf("the relay at %s lists you in no such group; if the group is at another one, ask its owner for the URL and give that with --relay", s.account.Address)
 		} else if err != nil {
@@ -212,9 +214,9 @@ func Accept(ctx context.Context, o *Options, owner crypto.PublicKey, id crypto.G
 
 // arrive completes a join.
 func (s *session) arrive(ctx context.Context) error {
-	log, err := s.open(ctx)
+	err := s.open(ctx)
 	if err == nil && s.record.As != "" {
-		err = s.introduce(ctx, log)
+		err = s.chat.Introduce(ctx)
 	}
 	if err == nil {
 		err = s.shareName(ctx)

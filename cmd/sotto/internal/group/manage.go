@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
-	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
 // A groupResult is the JSON form of a group.
@@ -48,12 +48,13 @@ func Create(ctx context.Context, o *Options, name string) error {
 		if s.group, err = s.client.NewGroup(ctx); err != nil {
 			return err
 		}
-		log, err := history.Open(ctx, s.group, chat.LogName, nil)
-		if s.record = (&record{Title: name, As: s.As}); err == nil {
-			err = s.introduce(ctx, log)
+		s.record = &record{Title: name, As: s.As}
+		err = s.openChat(ctx)
+		if err == nil {
+			err = s.chat.Introduce(ctx)
 		}
 		if err == nil {
-			s.record, err = s.shelf.add(s.account, s.group.Owner(), s.group.ID(), naming{title: name, as: s.As})
+			s.record, err = s.shelf.add(s.account, s.group.Owner(), s.group.ID(), naming{title: s.chat.Title(), as: s.As})
 		}
 		if err != nil {
 			brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -68,6 +69,21 @@ func Create(ctx context.Context, o *Options, name string) error {
 			s.Console.Warnf("the relay runs without --data, so it forgets the group and its messages when it restarts")
 		}
 		return s.printGroup(s.record, "created", "")
+	})
+}
+
+// Rename gives a group another title. Nobody's name for it changes.
+func Rename(ctx context.Context, o *Options, title string) error {
+	return o.runInChat(ctx, func(ctx context.Context, s *session) error {
+		err := s.chat.Rename(ctx, title)
+		if errors.Is(err, client.ErrNotOwner) {
+			return fmt.Errorf("only the group's owner can rename it; sotto group members %s shows who that is", s.name())
+		}
+		if err != nil {
+			return err
+		}
+		s.rememberTitle()
+		return s.printGroup(s.record, "renamed", "")
 	})
 }
 
@@ -110,10 +126,13 @@ func listHere(ctx context.Context, s *session) error {
 	for _, g := range s.client.Groups() { // whose titles cannot be read yet
 		if r, _ := s.shelf.find(g.String()); r == nil && lacksKey(g) {
 			all = append(all, s.unnamed(g.Owner(), g.ID()))
+		} else if r == nil && problem == nil {
+			s.Console.Warnf("you are in a group that may be at another relay; "+
+				"ask %s for its URL, and run sotto group join %v --relay URL", who(s.Book, g.Owner(), ""), g)
 		}
 	}
 	if len(all) == 0 && problem == nil {
-		s.Console.Warnf("you have no groups; make one with sotto group create TITLE")
+		s.Console.Warnf("you have no groups at this relay; make one with sotto group create TITLE, or try another with --relay")
 	}
 	for _, r := range all {
 		if a, err := s.Account(r.Relay, r.RelayKey); err != nil || a.Address != s.account.Address {
@@ -133,6 +152,9 @@ func listHere(ctx context.Context, s *session) error {
 			status = "removed"
 		case errors.Is(g.Err(), client.ErrNoGroupKey):
 			status = "waiting"
+			if join == nil {
+				reason = mayBeElsewhere
+			}
 			if lacksKey(g) {
 				reason = keyIsMissing
 			} else if !s.hasState() { // it has been joined, and the relay does not list the user any more
@@ -151,7 +173,7 @@ func (s *session) fetch(ctx context.Context, g *client.Group) {
 	s.account.Watchdog.Reset()
 	ctx, cancel := s.untilSilent(ctx)
 	defer cancel()
-	_, _ = history.Open(ctx, g, chat.LogName, nil)
+	_, _ = chat.Open(ctx, s.client, g, &chat.Options{Lazy: true})
 }
 
 // lacksKey reports whether the user is in a group with others, one of whom has yet to supply its key.
@@ -212,18 +234,21 @@ func Members(ctx context.Context, o *Options) error {
 
 // memberNames returns the names that members have given in the chat, or none if its key is missing.
 func (s *session) memberNames(ctx context.Context) (map[crypto.PublicKey]string, error) {
+	names := make(map[crypto.PublicKey]string)
 	if lacksKey(s.group) {
-		return make(map[crypto.PublicKey]string), nil
+		return names, nil
 	}
-	log, err := s.open(ctx)
+	err := s.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	page, err := log.Latest(ctx, namesWindow)
+	page, err := s.chat.Latest(ctx, namesWindow)
 	if err != nil {
 		return nil, err
 	}
-	names, _ := namesOf(page, s.group.Owner())
+	for _, u := range page.Updates {
+		names[u.From] = cmp.Or(u.Name, names[u.From])
+	}
 	return names, nil
 }
 
@@ -245,9 +270,9 @@ func (s *session) choose(text, what string, keys []crypto.PublicKey) (crypto.Pub
 // Add adds users by their addresses.
 func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		log, err := s.open(ctx)
+		err := s.open(ctx)
 		if err == nil {
-			err = s.introduce(ctx, log) // from which they learn the title
+			err = s.chat.Introduce(ctx) // from which they learn the title
 		}
 		for _, c := range contacts {
 			if s.account.Watchdog.Reset(); err == nil {
@@ -256,6 +281,10 @@ func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 			if err == nil {
 				err = s.printMember(c.Key, "", "invited")
 			}
+		}
+		if err == nil {
+			s.Console.Warnf("a user of another relay must run sotto group join %s --relay %s",
+				s.record.Group, console.ShellWord(s.account.Address))
 		}
 		return err
 	})
@@ -269,7 +298,7 @@ func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) er
 				"try again when another member has been online, or add --accept-loss")
 		}
 		if !lacksKey(s.group) {
-			if _, err := s.open(ctx); err != nil {
+			if err := s.open(ctx); err != nil {
 				return err
 			}
 		}

@@ -1,89 +1,179 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/chat"
-	"github.com/sotto-relay/sotto/relay/client/history"
 )
+
+const (
+	visitWait = 5 * time.Second // without progress at a former relay, which is often gone
+	maxMoves  = 4               // that one command follows
+)
+
+// A place is a relay at which a group is, or has been.
+type place struct {
+	Relay    string           `json:"relay"`
+	RelayKey crypto.PublicKey `json:"relay_key"`
+}
+
+func (s *session) here() place { return place{s.account.Address, s.account.Status().RelayKey} }
+
+func (s *session) forwards() forward.Feed {
+	return forward.Feed{Client: s.client, Group: s.group, RelayKey: s.account.Status().RelayKey}
+}
+
+func hasMoved(err error) bool { return errors.As(err, new(*client.MovedError)) }
 
 // Move moves a group to the relay of target, if the user owns it. Anybody else only follows it there.
 func Move(ctx context.Context, o *Options, target *account.Account) error {
+	// Opening the chat at the group's present relay brings the members up to date. Otherwise the move would undo removals.
+	present := &Options{
+		Account: o.OtherAccount, OtherAccount: o.OtherAccount,
+		Console: o.Console, Book: o.Book, Group: o.Group, Timeout: o.Timeout, isForMove: true,
+	}
+	patience := o.Timeout
+	err := present.run(ctx, func(ctx context.Context, s *session) error { return s.open(ctx) })
+	if err != nil { // announce tries that relay once more, and its failure is reported
+		patience = visitWait
+	}
 	s, err := o.newSession()
 	if err != nil {
 		return err
 	}
-	s.account, s.isMoving = target, true
-	hasMoved := false
-	err = s.run(ctx, func(ctx context.Context, s *session) error {
-		isOwner := s.group.Owner() == s.client.Key()
-		log, err := s.open(ctx)
-		if errors.Is(err, client.ErrGroupElsewhere) && isOwner {
-			hasMoved = true
-			log, err = s.moveHere(ctx)
+	s.account = target
+	s.isForMove = true
+	return s.runHere(ctx, func(ctx context.Context, s *session) error {
+		before := place{s.record.Relay, s.record.RelayKey}
+		err := s.settle(ctx)
+		if err != nil {
+			return err
 		}
-		if errors.Is(err, client.ErrGroupElsewhere) {
+		switch {
+		case s.group.Owner() != s.client.Key():
+		case before.RelayKey == s.record.RelayKey && !target.IsAt(before.Relay):
+			s.Console.Warnf("this is another address of the same relay, so %s", s.howToFollow())
+			return s.printGroup(s.record, "moved", "only on this device")
+		case before.RelayKey != s.record.RelayKey:
+			s.advise(s.announce(ctx, before, patience))
+		case s.record.Former != nil: // an earlier run may not have got that far
+			s.advise(s.announce(ctx, *s.record.Former, patience))
+		}
+		return cmp.Or(s.printGroup(s.record, "moved", ""), ctx.Err())
+	})
+}
+
+// settle makes sure that the group is at the session's relay, and remembers that.
+func (s *session) settle(ctx context.Context) error {
+	isOwner := s.group.Owner() == s.client.Key()
+	err := s.open(ctx)
+	if errors.Is(err, client.ErrGroupElsewhere) {
+		if !isOwner {
 			return fmt.Errorf("the group is not at %s; its owner must run sotto group move first", s.account.Address)
 		}
+		err = s.group.Move(ctx)
 		if err == nil {
-			err = s.rememberRelay()
+			err = s.forwards().Erase(ctx)
 		}
-		if err == nil && (hasMoved || s.record.As != "") {
-			err = s.introduce(ctx, log)
+		if former := s.record.Former; err == nil && former != nil && former.RelayKey == s.here().RelayKey {
+			err = s.forwards().WriteReturn(ctx, s.record.Relay, s.record.RelayKey)
 		}
-		if err != nil {
-			return err
+		if err == nil {
+			err = s.open(ctx)
 		}
-		return s.printGroup(s.record, "moved", "")
+	}
+	if err == nil {
+		err = s.rememberRelay()
+	}
+	if err == nil && (isOwner || s.record.As != "") {
+		err = s.chat.Introduce(ctx)
+	}
+	return err
+}
+
+// advise says what is left for the owner to do, given the result of announce.
+func (s *session) advise(err error) {
+	s.Console.Warnf("earlier messages, files and invitation links have not moved")
+	s.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v", console.ShellWord(s.record.Relay), s.record.RelayKey)
+	switch {
+	case err == nil:
+		s.Console.Warnf("the former relay now refuses posts and names the new one, so keep it running for a while")
+		return
+	case errors.Is(err, errors.ErrUnsupported):
+		s.Console.Warnf("the former relay is too old to refuse posts; sotto follows the group, but browsers and bots go on posting there")
+	default:
+		s.Console.Warnf("the move is not recorded at the former relay: %v", err)
+		s.Console.Warnf("run this command again if that relay becomes available; otherwise %s", s.howToFollow())
+	}
+	s.Console.Warnf("removals at the former relay may be lost; check these members, and use sotto group remove %s WHO", s.name())
+	for _, key := range s.group.Members() {
+		s.Console.Warnf("%s: %s", who(s.Book, key, ""), roleOf(s.group, key))
+	}
+}
+
+// announce stores the forward and the signed move at the former relay, unless they are there already.
+func (s *session) announce(ctx context.Context, former place, patience time.Duration) error {
+	if s.account.IsAt(former.Relay) {
+		return errors.New("it has been replaced by one with a new key")
+	}
+	return s.visit(ctx, former, patience, func(ctx context.Context, v *session) error {
+		if !hasMoved(v.group.Err()) && !hasMoved(v.forwards().Check(ctx)) {
+			err := v.forwards().Write(ctx, s.record.Relay, s.record.RelayKey)
+			if err == nil {
+				_, err = v.chat.Post(ctx, forward.Line+s.record.Relay)
+			}
+			if err != nil { // the signed move needs no room in a log
+				s.Console.Warnf("earlier releases of sotto may not find the new relay: %s", withoutPackage(err))
+			}
+		}
+		removed, err := s.group.AnnounceMove(ctx, v.client, s.record.Relay)
+		for _, key := range removed {
+			s.Console.Warnf("removed %s, as was done at the former relay", who(s.Book, key, ""))
+		}
+		return err
 	})
-	if err != nil || !hasMoved {
+}
+
+func (s *session) howToFollow() string {
+	return fmt.Sprintf("members and your other devices must run sotto group move %s %s",
+		s.record.Group, console.ShellWord(s.record.Relay))
+}
+
+// visit calls do in another session, which has opened the chat at a relay that the group has left. Its client does without the
+// state directory, which may already know of the move.
+func (s *session) visit(ctx context.Context, at place, timeout time.Duration, do func(context.Context, *session) error) error {
+	accountAt := s.OtherAccount
+	if s.account.IsAt(at.Relay) {
+		accountAt = s.Account
+	}
+	a, err := accountAt(at.Relay, at.RelayKey)
+	if err != nil {
 		return err
 	}
-	o.Console.Warnf("earlier messages, files and invitation links have not moved")
-	err = s.leaveWord(ctx)
-	if err != nil {
-		o.Console.Warnf("the new URL was not left at a former relay: %v", err)
-		o.Console.Warnf("members and your other devices must run sotto group move %s %s",
-			s.record.Group, console.ShellWord(target.Address))
-	} else {
-		o.Console.Warnf("members and jobs find the new URL at %s, so keep that running for a while; "+
-			"browsers and earlier releases of sotto do not follow, and go on posting there", s.record.Former.Relay)
-	}
-	o.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v", console.ShellWord(target.Address), s.record.RelayKey)
-	return nil
-}
-
-func (s *session) moveHere(ctx context.Context) (*history.Log, error) {
-	err := s.group.Move(ctx)
-	if err == nil {
-		err = eraseForward(ctx, s.group)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return s.open(ctx)
-}
-
-// leaveWord names the session's relay at the group's former one, for programs and in the chat.
-func (s *session) leaveWord(ctx context.Context) error {
-	if s.record.Former == nil {
-		return errors.New("this device has no earlier URL for the group")
-	}
-	return s.visit(ctx, *s.record.Former, func(ctx context.Context, v *session) error {
-		err := (&forward{forwardVersion, place{s.record.Relay, s.record.RelayKey}}).leaveIn(ctx, v.group)
-		if err != nil {
+	a.RelayKey, a.NoState, a.NoNewRelays = &at.RelayKey, true, true
+	a.Watchdog.IsPaused = s.isPrinting.Load
+	v := &session{Options: s.Options, shelf: s.shelf, record: s.record, account: a}
+	s.account.Watchdog.Allow(math.MaxInt64) // the other session has its own
+	defer s.account.Watchdog.Reset()
+	return a.RunWithTimeout(ctx, min(s.Timeout, timeout), false, func(ctx context.Context, c *client.Client) error {
+		v.client, v.group = c, c.Group(s.record.owner, s.record.id)
+		err := v.openChat(ctx)
+		if err == nil {
+			err = do(ctx, v)
+		}
+		if errors.Is(err, errors.ErrUnsupported) {
 			return err
 		}
-		log, err := history.Open(ctx, v.group, chat.LogName, nil)
-		if err != nil {
-			return err
-		}
-		return log.Append(ctx, v.encode(movedText+s.record.Relay, nil))
+		return v.explain(ctx, err)
 	})
 }
 
@@ -109,7 +199,7 @@ func (s *session) explainElsewhere() error {
 // withMoveHint adds advice to an error, if the relay in the group's record has not been reached.
 func (s *session) withMoveHint(err error) error {
 	status := s.account.Status()
-	if err == nil || s.record == nil || s.isMoving || status.Logins > 0 || status.Lost == nil ||
+	if err == nil || s.record == nil || s.isForMove || status.Logins > 0 || status.Lost == nil ||
 		account.IsRefusedLogin(err) || errors.Is(err, console.ErrInterrupted) || !s.account.IsAt(s.record.Relay) {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 )
 
 // This file finds the group that a command names. A name is kept on the shelf of the machine on which the user has joined the
@@ -22,6 +23,7 @@ const (
 	titleWait     = 5 * time.Second // for the title of a group that is new here
 	silentTraffic = 1 << 10         // bytes that heartbeats may move in that time
 	lookupsAtOnce = 16
+	namesWindow   = 200 // the latest messages, in which names and the title are looked for
 )
 
 // findAlias looks for Options.Group among the aliases, unless the shelf has it and is right.
@@ -45,9 +47,15 @@ func (s *session) findAlias(ctx context.Context) error {
 	}
 	g := accepted[0].Group
 	s.record, err = s.shelf.find(g.String())
-	if s.record == nil && err == nil {
-		s.record, err = s.shelf.add(s.account, g.Owner(), g.ID(), *s.lookUpNames(ctx, accepted[0]))
+	if s.record != nil || err != nil {
+		return err
 	}
+	names := s.lookUpNames(ctx, accepted[0])
+	if errors.Is(g.Err(), client.ErrNoGroupKey) && !lacksKey(g) { // a record would claim that the group is at this relay
+		s.record = s.unnamed(g.Owner(), g.ID())
+		return nil
+	}
+	s.record, err = s.shelf.add(s.account, g.Owner(), g.ID(), *names)
 	return err
 }
 
@@ -124,13 +132,14 @@ func (o *Options) noGroup() error {
 func (s *session) notFound() error {
 	switch {
 	case s.hasState():
-		return s.noGroup()
+		return fmt.Errorf("%w; %s", s.noGroup(), mayBeElsewhere)
 	case s.lacksAliases:
 		return fmt.Errorf("the relay at %s is too old to keep the names of your groups; upgrade it, "+
 			"or give the group's OWNER/ID, which sotto group list --json shows where you have joined it", s.account.Address)
 	}
 	return fmt.Errorf("the relay at %s has no group of yours with the name %q; "+
-		"run sotto group list where you have joined it, which shows its name and stores that at the relay", s.account.Address, s.Group)
+		"run sotto group list where you have joined it, which shows its name and stores that at the relay; %s",
+		s.account.Address, s.Group, mayBeElsewhere)
 }
 
 // recordNewGroups names the groups that the identity has joined by an invitation, or has on another machine.
@@ -191,12 +200,45 @@ func (s *session) lookUpNames(ctx context.Context, a client.AcceptedGroup) *nami
 	defer s.account.Watchdog.Reset()
 	ctx, cancel := s.untilSilent(ctx)
 	defer cancel()
-	n, err := namesIn(ctx, a.Group, s.client.Key())
+	n, err := namesIn(ctx, s.client, a.Group)
 	if err != nil && a.Alias == "" {
 		return nil
 	}
 	n.alias = a.Alias
 	return &n
+}
+
+// namesIn returns a group's title, and the name with which the user has last introduced itself there. The names on its
+// other posts may be those of jobs.
+func namesIn(ctx context.Context, c *client.Client, g *client.Group) (naming, error) {
+	room, err := chat.Open(ctx, c, g, &chat.Options{Lazy: true})
+	if err != nil {
+		return naming{}, err
+	}
+	page, err := room.Latest(ctx, namesWindow)
+	if err != nil {
+		return naming{}, err
+	}
+	n := naming{title: room.Title()}
+	for _, u := range page.Updates {
+		if u.From == c.Key() && len(u.Messages) == 0 {
+			n.as = cmp.Or(u.Name, n.as)
+		}
+	}
+	return n, nil
+}
+
+// rememberTitle stores the title that the chat has come across. Another command may have changed the record meanwhile.
+func (s *session) rememberTitle() {
+	if s.chat == nil || s.chat.Title() == s.record.title() {
+		return
+	}
+	s.record.setTitle(s.chat.Title())
+	stored, _ := s.shelf.find(s.record.Group)
+	if stored != nil && stored.TitleSerial <= s.record.TitleSerial {
+		stored.setTitle(s.chat.Title())
+		_ = s.shelf.save(stored) // the owner's later messages repeat the title
+	}
 }
 
 // untilSilent returns a context that ends when the connection has moved next to nothing for titleWait. On a slow link, an
@@ -215,7 +257,7 @@ func (s *session) untilSilent(ctx context.Context) (context.Context, context.Can
 	return ctx, cancel
 }
 
-// storeAliases gives the relay the names of the groups that have no alias yet. The next command repeats what fails.
+// storeAliases gives the relay the names of its groups that have no alias yet. The next command repeats what fails.
 func (s *session) storeAliases(ctx context.Context) {
 	if !s.hasState() {
 		return
@@ -226,7 +268,7 @@ func (s *session) storeAliases(ctx context.Context) {
 			continue
 		}
 		r, err := readRecord(s.shelf.path(a.Group.String(), ".json"))
-		if err != nil {
+		if err != nil || r.RelayKey != s.account.Status().RelayKey {
 			continue
 		}
 		_, err = s.storeAlias(ctx, a.Group, r.Name)

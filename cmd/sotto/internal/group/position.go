@@ -5,6 +5,7 @@ import (
 	"errors"
 	"regexp"
 
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
@@ -30,11 +31,11 @@ func ParsePosition(text string) (*Position, error) {
 	return p, nil
 }
 
-func (p *Position) cursorIn(ctx context.Context, log *history.Log) (history.Cursor, error) {
+func (p *Position) cursorIn(ctx context.Context, room *chat.Chat) (history.Cursor, error) {
 	if p.id == "" {
 		return p.cursor, nil
 	}
-	return log.After(ctx, p.id)
+	return room.After(ctx, p.id)
 }
 
 // resumeAt returns the text that ParsePosition reads as c.

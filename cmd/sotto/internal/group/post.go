@@ -119,9 +119,9 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 	defer abandon(nil)
 	lines := queueLines(ctx, output.NewReader(p.inputs.stdin(ctx)), abandon)
 	err := p.run(ctx, func(ctx context.Context) error {
-		moved, stop := p.awaitForward(ctx)
+		watched, stop := inBackground(ctx, p.forwards().Await)
 		defer stop()
-		for {
+		for p.moved == nil {
 			if len(lines.slots) == 0 && len(p.inFlight) > 0 {
 				err := p.confirmOldest(ctx)
 				if err != nil {
@@ -138,12 +138,15 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 				if err != nil {
 					return err
 				}
-			case f := <-moved:
-				return cmp.Or(p.confirmAll(ctx), error(f))
+			case err := <-watched:
+				if hasMoved(err) {
+					p.moved = err
+				}
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
+		return cmp.Or(p.confirmAll(ctx), p.moved)
 	})
 	if cause := context.Cause(ctx); cause != nil && cause != context.Canceled {
 		return cause

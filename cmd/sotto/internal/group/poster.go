@@ -35,22 +35,47 @@ const (
 type poster struct {
 	*session
 	inputs    *inputs
-	log       *history.Log
-	inFlight  []*history.Pending // the oldest first
+	inFlight  []queued // the oldest first
+	moved     error    // the relay has refused a message, because the group has left it
+	refused   []string // the texts that are to be posted at the new relay
 	stored    int
 	omissions int
 	omission  error // says what has not been posted
 }
 
+// A queued message waits for the relay's confirmation.
+type queued struct {
+	*history.Pending
+	text string
+	file *chat.File
+}
+
+// errMovedFile is not followed to the new relay, because the file's content may not be available a second time.
+var errMovedFile = errors.New("the group moved to another relay while a file was being posted; post the rest again")
+
 // run calls post when the chat is open, and waits until the relay has stored what that has posted, also after an error.
+// If the group moves, it posts the refused texts at the new relay, and calls post again unless that has succeeded.
 func (p *poster) run(ctx context.Context, post func(context.Context) error) error {
-	return p.session.run(ctx, func(ctx context.Context, s *session) (err error) {
-		p.log, err = s.open(ctx)
+	isDone := false
+	return p.session.run(ctx, func(ctx context.Context, s *session) error {
+		err := s.open(ctx)
 		if err != nil {
 			return err
 		}
-		err = post(ctx)
-		return cmp.Or(err, p.confirmAll(ctx))
+		refused := p.refused
+		p.refused, p.moved = nil, nil
+		for _, text := range refused {
+			err = p.post(ctx, text, nil)
+			if err != nil {
+				return err
+			}
+		}
+		if !isDone {
+			err = post(ctx)
+			isDone = err == nil
+		}
+		confirmErr := p.confirmAll(ctx)
+		return cmp.Or(err, confirmErr, p.moved)
 	})
 }
 
@@ -64,17 +89,17 @@ func (p *poster) omit(why error) {
 	p.omissions++
 }
 
-// post queues an item.
-func (p *poster) post(ctx context.Context, item []byte) error {
+// post queues a message.
+func (p *poster) post(ctx context.Context, text string, file *chat.File) error {
 	if len(p.inFlight) == maxInFlight {
 		err := p.confirmOldest(ctx)
 		if err != nil {
 			return err
 		}
 	}
-	entry, err := p.log.Post(ctx, item)
+	entry, err := p.chat.Queue(ctx, text, file)
 	if err == nil {
-		p.inFlight = append(p.inFlight, entry)
+		p.inFlight = append(p.inFlight, queued{entry, text, file})
 	}
 	return err
 }
@@ -83,10 +108,18 @@ func (p *poster) post(ctx context.Context, item []byte) error {
 func (p *poster) confirmOldest(ctx context.Context) error {
 	entry := p.inFlight[0]
 	err := entry.Wait(ctx)
-	if err != nil {
+	switch {
+	case hasMoved(err) && entry.file != nil:
+		return errMovedFile
+	case err != nil && !hasMoved(err):
 		return err
 	}
 	p.inFlight = p.inFlight[1:]
+	if err != nil {
+		p.moved = err
+		p.refused = append(p.refused, entry.text)
+		return nil
+	}
 	p.stored++
 	p.account.Watchdog.Reset()
 	if !p.JSON {
@@ -108,9 +141,9 @@ func (p *poster) postText(ctx context.Context, t text) error {
 		return nil
 	}
 	if t.rest == nil && len(t.start) <= chat.MaxSize {
-		item := p.encode(t.start, nil)
-		if len(item) <= chat.MaxSize {
-			return p.post(ctx, item)
+		err := p.post(ctx, t.start, nil)
+		if !errors.Is(err, client.ErrTooLarge) {
+			return err
 		}
 	}
 	content := io.MultiReader(strings.NewReader(t.start), cmp.Or(t.rest, io.Reader(strings.NewReader("\n"))))
@@ -139,7 +172,7 @@ func (p *poster) postParts(ctx context.Context, text string) (err error) {
 	for text != "" && err == nil {
 		var part string
 		part, text = cutText(text, partBytes)
-		err = p.post(ctx, p.encode(part, nil))
+		err = p.post(ctx, part, nil)
 	}
 	return err
 }
@@ -190,13 +223,14 @@ func (p *poster) attach(ctx context.Context, text string, o *files.Options, cont
 	if err != nil {
 		return err
 	}
-	ref, err := files.Put(ctx, p.client, content, o)
-	if errors.Is(err, files.ErrUnsupported) || errors.As(err, new(*client.RefusedError)) {
+	file, err := p.chat.Upload(ctx, content, o)
+	switch {
+	case hasMoved(err):
+		return errMovedFile
+	case errors.Is(err, files.ErrUnsupported), errors.As(err, new(*client.RefusedError)):
 		return &fileRefusal{err}
-	}
-	if err != nil {
+	case err != nil:
 		return err
 	}
-	file := &chat.File{Ref: ref.String(), Name: o.Name, Size: ref.Size(), Type: o.Type, Erase: chat.HideToken(p.group, ref)}
-	return p.post(ctx, p.encode(text, file))
+	return p.post(ctx, text, file)
 }

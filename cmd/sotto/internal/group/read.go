@@ -14,7 +14,6 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	disk "github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/input"
@@ -48,24 +47,27 @@ type reader struct {
 	keeps    bool      // the position is remembered
 	unsaved  int       // entries since it was last written
 	missed   int       // files that could not be saved
+	leftRead int       // how many relays of session.left have been read to the end
 
 	notedExpiry bool
 }
 
-// A line is the JSON form of a message, a file, a deletion or a gap.
+// A line is the JSON form of a message, a file, a deletion, a gap or a position.
 type line struct {
 	Type    string     `json:"type"`
 	ID      string     `json:"id,omitempty"`
 	From    string     `json:"from,omitempty"`
 	Contact string     `json:"contact,omitempty"`
 	Name    string     `json:"name,omitempty"`
+	Own     bool       `json:"own,omitempty"`
 	Former  bool       `json:"former,omitempty"`
 	Time    time.Time  `json:"time,omitzero"`
 	Text    string     `json:"text,omitempty"`
 	File    *chat.File `json:"file,omitempty"`
 	Path    string     `json:"path,omitempty"`
 	Error   string     `json:"error,omitempty"`
-	Resume  string     `json:"resume"` // for --after, to go on after this line
+
+	Resume history.Cursor `json:"resume"` // for --after, to go on after this line
 }
 
 // Read prints a group's messages.
@@ -78,15 +80,18 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	r := &reader{session: s, folder: o.Files}
 	hasStarted := false // if the group moves, the function below runs again, and goes on from the position
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
-		log, err := s.open(ctx)
+		err := s.open(ctx)
 		if err == nil && !hasStarted {
 			hasStarted = true
-			err = r.start(ctx, log, o)
+			err = r.start(ctx, o)
+		}
+		if err == nil && o.Last == 0 && o.JSON && !o.Follow {
+			err = r.print(line{Type: "position", Resume: r.position}, "")
 		}
 		if err != nil || o.Last >= 0 && !o.Follow {
 			return err
 		}
-		return r.readOn(ctx, log, o.Follow)
+		return r.readOn(ctx, o.Follow, r.formerRelays(ctx))
 	})
 	if err = cmp.Or(err, r.savePosition()); err == nil && r.missed > 0 && !o.Follow {
 		return fmt.Errorf("%w: files that were not saved: %d; --last reads them again", console.ErrIncomplete, r.missed)
@@ -94,94 +99,54 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	return err
 }
 
-// readOn prints the entries after the position.
-func (r *reader) readOn(ctx context.Context, log *history.Log, follows bool) error {
-	isFirst, mayHaveMoved := true, false
-	for e, err := range log.Read(ctx, r.position) {
-		if err == nil && isFirst && (e.Gap || resumeAt(r.position) == "") {
-			err = r.readFormer(ctx)
+// readOn prints the updates after the position. If that is not at this relay, it begins at the former ones.
+func (r *reader) readOn(ctx context.Context, follows bool, former []place) error {
+	mayHaveMoved, hasPosition := false, resumeAt(r.position) != ""
+	for u, err := range r.chat.Updates(ctx, r.position) {
+		if err == nil && len(former) > 0 && (u.Gap || !hasPosition) {
+			break
 		}
-		isFirst, r.after = false, nil
-		if err == nil && e.Expired && !e.Gap {
+		former, r.after = nil, nil
+		if err == nil && u.Expired && !u.Gap {
 			r.noteExpiry(ctx)
 		}
 		if err == nil {
-			err = r.show(ctx, e, 0)
+			err = r.show(ctx, u)
+		}
+		if url := announcedURL(u, r.group.Owner()); err == nil && url != "" {
+			mayHaveMoved = true
+			err = r.readAbsence(ctx, url)
 		}
 		if err != nil {
 			return err
 		}
-		r.position, r.unsaved = e.Cursor(), r.unsaved+1
-		mayHaveMoved = mayHaveMoved || e.From == r.group.Owner() && slices.ContainsFunc(e.Items, announcesMove)
-		if e.CaughtUp || r.unsaved >= saveEvery {
+		if u.CaughtUp || r.unsaved >= saveEvery {
+			r.rememberTitle()
 			err = r.savePosition()
 		}
-		if err == nil && e.CaughtUp && mayHaveMoved {
-			mayHaveMoved, err = false, r.checkForward(ctx)
+		if err == nil && u.CaughtUp && mayHaveMoved {
+			mayHaveMoved, err = false, r.openUnlessMoved(ctx)
 		}
-		if err != nil || e.CaughtUp && !follows {
+		if err != nil || u.CaughtUp && !follows {
 			return err
 		}
 	}
-	return nil
-}
-
-// readFormer prints the unread entries at the relay that the group has left, if there is one. It prints nothing if the position
-// belongs to another relay.
-func (r *reader) readFormer(ctx context.Context) error {
-	former := cmp.Or(r.left, r.record.Former)
-	if former == nil {
-		return nil
+	err := r.readAt(ctx, former, hasPosition)
+	if err != nil {
+		return err
 	}
-	var printErr error
-	err := r.visit(ctx, *former, func(ctx context.Context, v *session) error {
-		there := &reader{session: v, folder: r.folder, position: r.position}
-		defer func() { r.missed += there.missed }()
-		log, err := history.Open(ctx, v.group, chat.LogName, nil)
-		if err == nil && r.after != nil {
-			there.position, err = r.after.cursorIn(ctx, log)
-		}
-		if err != nil {
-			return err
-		}
-		needsAnchor := resumeAt(there.position) != ""
-		for e, err := range log.Read(ctx, there.position) {
-			if err != nil || needsAnchor && e.Gap {
-				return err
-			}
-			e.Former = e.Former || !r.isMember(e.From) // the former relay learns of no later removal
-			printErr = there.show(ctx, e, 0)
-			if printErr != nil {
-				return printErr
-			}
-			needsAnchor, there.position, r.position = false, e.Cursor(), e.Cursor()
-			r.unsaved++
-			if e.CaughtUp {
-				break
-			}
-		}
-		return nil
-	})
-	if err != nil && printErr == nil && ctx.Err() == nil {
-		r.Console.Warnf("any unread messages at the group's former relay are skipped: %v", err)
-		return nil
-	}
-	return err
-}
-
-func (r *reader) isMember(key crypto.PublicKey) bool {
-	return key == r.group.Owner() || slices.Contains(r.group.Members(), key)
+	return r.readOn(ctx, follows, nil)
 }
 
 // start finds the position, and prints the last messages before it if they are asked for. Any other start than the
 // remembered position leaves that alone, because it passes over unread messages.
-func (r *reader) start(ctx context.Context, log *history.Log, o *ReadOptions) (err error) {
+func (r *reader) start(ctx context.Context, o *ReadOptions) (err error) {
 	switch {
 	case o.Last >= 0:
-		return r.showLast(ctx, log, o.Last)
+		return r.showLast(ctx, o.Last)
 	case o.After != nil:
 		r.after = o.After
-		r.position, err = o.After.cursorIn(ctx, log)
+		r.position, err = o.After.cursorIn(ctx, r.chat)
 		if errors.Is(err, history.ErrNotFound) {
 			return fmt.Errorf("--after: %s has never had a message with this id; "+
 				"check the group, and copy the id from sotto read --json", r.name())
@@ -214,33 +179,26 @@ func (r *reader) savePosition() error {
 	return r.shelf.write(r.record, positionSuffix, text)
 }
 
-// showLast prints the last n messages. An entry may hold none, or several.
-func (r *reader) showLast(ctx context.Context, log *history.Log, n int) error {
-	latest, err := log.Latest(ctx, n)
-	var entries []*history.Entry // the newest first
-	for page := latest; err == nil; page, err = page.Earlier(ctx, max(n, 50)) {
-		for _, e := range slices.Backward(page.Entries) {
-			if n > 0 {
-				entries, n = append(entries, e), n-len(spoken(e))
-			}
-		}
-		if page.Expired && n > 0 {
-			r.noteExpiry(ctx)
-		}
-		if r.account.Watchdog.Reset(); n <= 0 || !page.More {
-			break
+// showLast prints the last n messages.
+func (r *reader) showLast(ctx context.Context, n int) error {
+	page, err := r.chat.Latest(ctx, n)
+	if err != nil {
+		return err
+	}
+	excess := len(page.Messages()) - n
+	if excess > 0 {
+		page.Updates[0].Messages = page.Updates[0].Messages[excess:]
+	} else if excess < 0 && page.Expired {
+		r.noteExpiry(ctx)
+	}
+	for _, u := range page.Updates {
+		err = r.show(ctx, u)
+		if err != nil {
+			return err
 		}
 	}
-	for _, e := range slices.Backward(entries) {
-		if err == nil {
-			err, n = r.show(ctx, e, max(-n, 0)), 0
-			r.position = e.Cursor()
-		}
-	}
-	if err == nil {
-		r.position = latest.Cursor()
-	}
-	return err
+	r.position = page.Cursor()
+	return nil
 }
 
 // noteExpiry tells the user once that the chat does not go back to the group's start.
@@ -257,39 +215,40 @@ func (r *reader) noteExpiry(ctx context.Context) {
 	r.Console.Warnf("any earlier messages in %s have expired or were lost; the relay keeps them for %s", r.name(), lifetime)
 }
 
-// spoken returns the messages of an entry that are not introductions.
-func spoken(e *history.Entry) []chat.Message {
-	return slices.DeleteFunc(chat.MessagesOf(e), chat.Message.IsIntroduction)
-}
-
-// show prints the entry that follows the position, except for its first skip messages. A reader that resumes at any but the
-// entry's last line gets all of the entry again.
-func (r *reader) show(ctx context.Context, e *history.Entry, skip int) (err error) {
+// show prints the update that follows the position, and moves that past it. A reader that resumes at any but the update's
+// last line gets all of it again.
+func (r *reader) show(ctx context.Context, u chat.Update) (err error) {
 	defer r.account.Watchdog.Reset()
-	if e.Gap {
-		err = r.print(line{Type: "gap", Resume: resumeAt(r.position)},
+	if u.Gap {
+		err = r.print(line{Type: "gap", Resume: r.position},
 			"gap: messages may be missing here, because they have expired, the relay has lost them, or the group has moved")
 	}
-	base := line{From: e.From.String(), Contact: r.Book.ByKey(e.From).Name, Former: e.Former, Time: console.JSONTime(e.Time)}
-	if l := base; err == nil && e.Deleted != "" {
-		l.Type, l.ID, l.Resume = "deleted", e.Deleted, resumeAt(e.Cursor())
-		err = r.printLine(e, l, " has deleted an earlier message")
+	base := line{
+		ID: u.ID, From: u.From.String(), Contact: r.Book.ByKey(u.From).Name, Former: u.Former,
+		Own: u.From == r.account.Key, Time: console.JSONTime(u.Time), Resume: u.Cursor,
 	}
-	messages := spoken(e)[skip:]
-	for i, m := range messages {
+	if l := base; err == nil && u.Deleted != "" {
+		l.Type, l.ID = "deleted", u.Deleted
+		err = r.printLine(u, l, " has deleted an earlier message")
+	}
+	for i, m := range u.Messages {
 		l := base
-		l.ID, l.Name, l.Resume = e.ID, m.Name, e.ID
-		if i < len(messages)-1 {
-			l.Resume = resumeAt(r.position)
+		l.Name = m.Name
+		if i < len(u.Messages)-1 {
+			l.Resume = r.position
 		}
 		if err == nil {
-			err = r.showMessage(ctx, e, l, m)
+			err = r.showMessage(ctx, u, l, m)
 		}
+	}
+	if err == nil {
+		r.position = u.Cursor
+		r.unsaved++
 	}
 	return err
 }
 
-func (r *reader) showMessage(ctx context.Context, e *history.Entry, l line, m chat.Message) (err error) {
+func (r *reader) showMessage(ctx context.Context, u chat.Update, l line, m chat.Message) (err error) {
 	l.Type, l.Text = "text", m.Text
 	var shown string
 	if m.File != nil {
@@ -304,20 +263,20 @@ func (r *reader) showMessage(ctx context.Context, e *history.Entry, l line, m ch
 	if l.Text != "" {
 		shown += ": " + console.Indented(emptyLines.ReplaceAllString(l.Text, "\n\n"))
 	}
-	return r.printLine(e, l, shown)
+	return r.printLine(u, l, shown)
 }
 
-func (r *reader) printLine(e *history.Entry, l line, text string) error {
+func (r *reader) printLine(u chat.Update, l line, text string) error {
 	if r.JSON {
 		return r.print(l, "")
 	}
-	from := console.Printable(who(r.Book, e.From, l.Name))
+	from := console.Printable(who(r.Book, u.From, l.Name))
 	if l.Former {
 		from += " [former member]"
 	}
 	r.isPrinting.Store(true)
 	defer r.isPrinting.Store(false)
-	_, err := fmt.Fprintf(r.Console.Stdout, "%s %s%s\n", e.Time.Local().Format(minuteLayout), from, text)
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s %s%s\n", u.Time.Local().Format(minuteLayout), from, text)
 	return err
 }
 

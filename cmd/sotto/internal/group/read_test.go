@@ -17,8 +17,8 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/files"
-	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
 func TestNoTimeStopsAReader(t *testing.T) {
@@ -28,7 +28,8 @@ func TestNoTimeStopsAReader(t *testing.T) {
 			var out strings.Builder
 			o := &Options{Console: console.New(nil, &out, nil), JSON: json}
 			r := &reader{session: &session{Options: o, account: new(account.Account)}}
-			require.NoError(t, r.show(t.Context(), &history.Entry{Time: time.UnixMilli(millis), Items: [][]byte{[]byte("hello")}}, 0))
+			update := chat.Update{Time: time.UnixMilli(millis), Messages: []chat.Message{{Text: "hello"}}}
+			require.NoError(t, r.show(t.Context(), update))
 			assert.Contains(t, out.String(), "hello")
 			assert.Equal(t, json && millis == now, strings.Contains(out.String(), `"time"`))
 		}

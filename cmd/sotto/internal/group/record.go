@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 )
 
 const recordVersion = 1
@@ -33,8 +34,21 @@ type record struct {
 	RelayKey crypto.PublicKey `json:"relay_key"`
 	Former   *place           `json:"former,omitempty"` // the relay before the latest move
 
+	TitleSerial int64 `json:"title_serial,omitempty"`
+	Secondhand  bool  `json:"secondhand,omitempty"` // the title is not the owner's word
+
 	owner crypto.PublicKey
 	id    crypto.GroupID
+}
+
+func (r *record) title() chat.Title {
+	return chat.Title{Text: r.Title, Serial: r.TitleSerial, ByOwner: r.Title != "" && !r.Secondhand}
+}
+
+func (r *record) setTitle(t chat.Title) {
+	r.Title = t.Text
+	r.TitleSerial = t.Serial
+	r.Secondhand = !t.ByOwner
 }
 
 func fullName(owner crypto.PublicKey, id crypto.GroupID) string {
@@ -115,19 +129,21 @@ func errSameName(name string) error {
 // A naming has what is known of a group's names. Each may be empty.
 type naming struct {
 	alias string // that the user has given it on another machine
-	title string
+	title chat.Title
 	as    string // the user's name in the group
 }
 
 // add stores the record of a group at the relay of a. If there is one already, it keeps its names.
 func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming) (*record, error) {
 	r := &record{
-		Version: recordVersion, Group: fullName(owner, id), Title: n.title, As: n.as,
+		Version: recordVersion, Group: fullName(owner, id), As: n.as,
 		Relay: a.Address, RelayKey: a.Status().RelayKey, owner: owner, id: id,
 	}
+	r.setTitle(n.title)
 	all, _ := s.all()
 	if i := slices.IndexFunc(all, func(o *record) bool { return o.Group == r.Group }); i >= 0 {
-		r.Name, r.Title, r.As = all[i].Name, cmp.Or(all[i].Title, n.title), cmp.Or(n.as, all[i].As)
+		r.Name, r.As = all[i].Name, cmp.Or(n.as, all[i].As)
+		r.setTitle(cmp.Or(all[i].title(), n.title))
 		r.Former = all[i].Former
 		if all[i].RelayKey != r.RelayKey && all[i].Relay != r.Relay {
 			r.Former = &place{all[i].Relay, all[i].RelayKey}

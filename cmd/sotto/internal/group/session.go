@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,16 +20,20 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
-	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
 const keyIsMissing = "the group's key has not arrived; try again while another member is online, " +
 	"or have the relay, the owner and the admins upgrade sotto, after which the identity is enough"
 
+const mayBeElsewhere = "the group may be at another relay, whose URL you can give with --relay"
+
 // Options holds the arguments that all commands of this package have.
 type Options struct {
 	// Account returns a new account at a group's relay or, if relay is empty, at the user's own.
 	Account func(relay string, key crypto.PublicKey) (*account.Account, error)
+
+	// OtherAccount is like Account, but ignores the relay and the credentials of the command line.
+	OtherAccount func(relay string, key crypto.PublicKey) (*account.Account, error)
 
 	Console *console.Console
 	Book    *account.Book
@@ -39,6 +44,7 @@ type Options struct {
 
 	IsForOneRelay bool // the command line names a relay or has credentials, which no other relay may get
 
+	isForMove  bool        // the command is sotto group move
 	isPrinting atomic.Bool // a slow reader of the output does not count against --timeout
 }
 
@@ -51,19 +57,19 @@ type session struct {
 	record   *record // of Options.Group
 
 	isEndless bool // it runs until it is interrupted
-	isMoving  bool // its relay is the one that the group is to have
 	isListing bool // it reports strangers' invitations
 
 	takesUnnamed bool // Options.Group may be the OWNER/ID of a group without a record
 	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
 	mayLackState bool // it also works where nothing can be written
 
-	left    *place                 // from which the command has followed the group; may be nil
+	left    []place                // from which the command has followed the group, in order
 	prepare func(*account.Account) // if not nil, it is called before each login
 
 	account *account.Account
 	client  *client.Client
 	group   *client.Group // of record
+	chat    *chat.Chat    // of group, once it is open
 
 	lacksAliases bool // the relay is of an earlier release
 }
@@ -110,23 +116,29 @@ func (s *session) findAccount() (err error) {
 	if err == nil && s.record != nil && s.account.KeySource == account.KeyInLink {
 		s.account.KeySource = account.KeyOfGroup
 	}
+	if err == nil && len(s.left) > 0 {
+		s.account.RelayKey = &s.relayKey
+	}
 	return err
 }
 
 // run logs in, and calls do. If the group turns out to have moved, it does so again at the new relay.
 func (s *session) run(ctx context.Context, do func(context.Context, *session) error) error {
-	for followed := 0; ; followed++ {
+	for {
 		err := s.runHere(ctx, do)
-		if followed > 0 && account.IsRefusedLogin(err) {
+		if len(s.left) > 0 && account.IsRefusedLogin(err) {
 			return fmt.Errorf("%w; with --token, also give --relay %s", err, console.ShellWord(s.relay))
 		}
-		f, hasMoved := errors.AsType[*forward](err)
-		if !hasMoved || s.IsForOneRelay || followed == maxForwards {
+		moved, ok := errors.AsType[*client.MovedError](err)
+		if !ok {
 			return err
 		}
-		s.Console.Warnf("the group has moved to %s", f.Relay)
-		s.left = &place{s.account.Address, s.account.Status().RelayKey}
-		s.relay, s.relayKey, s.account = f.Relay, f.RelayKey, nil
+		if s.IsForOneRelay || len(s.left) == maxMoves {
+			return fmt.Errorf("the group has moved to %s; use that relay, with --relay %[1]s", console.ShellWord(moved.URL))
+		}
+		s.Console.Warnf("the group has moved to %s", moved.URL)
+		s.left = append(s.left, s.here())
+		s.relay, s.relayKey, s.account = moved.URL, moved.RelayKey, nil
 	}
 }
 
@@ -166,6 +178,7 @@ func (s *session) work(ctx context.Context, do func(context.Context, *session) e
 			err = do(ctx, s)
 		}
 		if err == nil {
+			s.rememberTitle()
 			s.storeAliases(ctx)
 		}
 		return err
@@ -186,32 +199,71 @@ func (s *session) work(ctx context.Context, do func(context.Context, *session) e
 	return err
 }
 
-// open returns the group's chat, after comparing its members with the relay's list.
-func (s *session) open(ctx context.Context) (*history.Log, error) {
-	if join, err := s.pendingJoin(ctx, s.record); err != nil {
-		return nil, err
-	} else if join != nil {
-		return nil, cmp.Or(join.Err, fmt.Errorf("your request to join %s has no answer yet; the link's maker must come online, or approve it", s.name()))
-	}
-	if errors.Is(s.group.Err(), client.ErrRemoved) {
-		return nil, client.ErrRemoved
-	}
-	if s.record.Version == 0 && lacksKey(s.group) {
-		return nil, errors.New(keyIsMissing)
-	}
-	log, err := history.Open(ctx, s.group, chat.LogName, nil)
+// open opens the group's chat, after comparing its members with the relay's list. It fails if the group has left that relay.
+func (s *session) open(ctx context.Context) error {
+	join, err := s.pendingJoin(ctx, s.record)
 	switch {
-	case s.isMoving:
-	case err == nil:
-		err = s.checkForward(ctx)
-	case errors.Is(err, client.ErrGroupElsewhere):
-		err = s.findForward(ctx)
+	case err != nil:
+		return err
+	case join != nil:
+		waiting := fmt.Errorf("your request to join %s has no answer yet; the link's maker must come online, or approve it", s.name())
+		return cmp.Or(join.Err, waiting)
+	case errors.Is(s.group.Err(), client.ErrRemoved):
+		return client.ErrRemoved
+	case s.record.Version == 0 && lacksKey(s.group):
+		return errors.New(keyIsMissing)
 	}
+	err = s.openUnlessMoved(ctx)
+	if errors.Is(err, client.ErrGroupElsewhere) && !hasMoved(err) && !s.isForMove {
+		// The client knows that the group has left, and so cannot read the forward itself.
+		found := s.visit(ctx, s.here(), visitWait, func(ctx context.Context, v *session) error { return v.openUnlessMoved(ctx) })
+		if hasMoved(found) {
+			return found
+		}
+	}
+	s.account.Watchdog.Reset()
 	status := s.account.Status()
 	if err == nil && status.Lost == nil && status.RelayKey != s.record.RelayKey { // the group has moved here
 		err = s.rememberRelay()
 	}
-	return log, err
+	return err
+}
+
+// openUnlessMoved looks for a forward beside opening the chat, so that this costs no further round trip.
+func (s *session) openUnlessMoved(ctx context.Context) error {
+	forwarded, stop := inBackground(ctx, s.forwards().Check)
+	defer stop()
+	err := s.openChat(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.group.Err(); hasMoved(err) {
+		return err
+	}
+	err = <-forwarded
+	if err == nil || hasMoved(err) || ctx.Err() != nil {
+		return err
+	}
+	// A member may have caused the error, and must not be able to stop the command.
+	s.Console.Warnf("could not find out whether the group has moved: %s", withoutPackage(err))
+	return nil
+}
+
+func (s *session) openChat(ctx context.Context) (err error) {
+	s.chat, err = chat.Open(ctx, s.client, s.group, &chat.Options{Name: s.record.As, KnownTitle: s.record.title(), Lazy: true})
+	return err
+}
+
+// inBackground calls do on another goroutine. stop cancels it, and waits until it has returned.
+func inBackground(ctx context.Context, do func(context.Context) error) (result <-chan error, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan error, 1)
+	var running sync.WaitGroup
+	running.Go(func() { done <- do(ctx) })
+	return done, func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 func (s *session) pendingJoin(ctx context.Context, r *record) (*client.PendingJoin, error) {
@@ -229,7 +281,7 @@ func (s *session) name() string { return console.ShellWord(s.record.Name) }
 // explain says what err means for the user. The client's errors name remedies for programmers.
 func (s *session) explain(ctx context.Context, err error) error {
 	switch {
-	case err == nil, errors.Is(err, console.ErrIncomplete), errors.As(err, new(*forward)):
+	case err == nil, errors.Is(err, console.ErrIncomplete), hasMoved(err):
 		return err
 	case errors.Is(err, client.ErrRemoved):
 		return errors.New("you are no longer a member of this group, because you were removed or have left it on another device; " +
@@ -241,8 +293,8 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrNotOwner):
 		return errors.New("only the group's owner and admins can do that; sotto group members shows who they are")
 	case errors.Is(err, client.ErrNoGroupKey):
-		return errors.New("the relay does not list you in this group, as after a removal, or its key has not arrived; " +
-			"try again when the owner has been online, or ask for a new invitation")
+		return fmt.Errorf("the relay at %s does not list you in this group; %s; "+
+			"otherwise try again when the owner has been online, or ask for a new invitation", s.account.Address, mayBeElsewhere)
 	}
 	err = s.account.Explain(ctx, err)
 	if text := withoutPackage(err); text != err.Error() {
@@ -257,7 +309,7 @@ var libraryAdvice = regexp.MustCompile(`,? or (set )?(node|brep|relay)\.[A-Z][^"
 // withoutPackage returns the text of err without what only programmers need.
 func withoutPackage(err error) string {
 	text := libraryAdvice.ReplaceAllString(err.Error(), "")
-	for _, prefix := range []string{"client: ", "history: ", "files: "} {
+	for _, prefix := range []string{"client: ", "history: ", "files: ", "chat: "} {
 		text = strings.TrimPrefix(text, prefix)
 	}
 	return text

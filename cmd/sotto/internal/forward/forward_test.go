@@ -1,4 +1,4 @@
-package group
+package forward
 
 import (
 	"testing"
@@ -12,9 +12,9 @@ func FuzzParseForward(f *testing.F) {
 	f.Add([]byte(`{"version":1,"relay":"wss://relay.example.org","relay_key":"` + testenv.NumberedIdentity(1).String() + `"}`))
 	f.Add([]byte(`{"version":2,"relay":"a"}`))
 	f.Fuzz(func(t *testing.T, item []byte) {
-		if parsed := parseForward(item); parsed != nil {
-			require.Equal(t, forwardVersion, parsed.Version)
-			require.NotEmpty(t, parsed.Relay)
+		if parsed := parse(item); parsed != nil {
+			require.Equal(t, version, parsed.Version)
+			require.NotEmpty(t, parsed.Relay+parsed.Returned)
 		}
 	})
 }

@@ -1,0 +1,161 @@
+// Package forward reads and writes the feed in which an owner names a group's new relay (spec chat.md, "After a move").
+// It serves the owners, members and relays of releases that know no signed moves, and readers who have missed a move and
+// the move back.
+package forward
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/history"
+)
+
+// Line begins the owner's message in the chat that goes with a forward. The new URL follows.
+const Line = "This group has moved to the relay "
+
+const (
+	logName = "forward"
+	version = 1
+	window  = 12 // the latest entries, which cost up to 4 KiB each
+)
+
+type forward struct {
+	Version  int              `json:"version"`
+	Relay    string           `json:"relay"`
+	RelayKey crypto.PublicKey `json:"relay_key"`
+	Signed   bool             `json:"signed,omitempty"` // a signed move goes with it
+
+	// Returned takes the place of Relay when the group has come back from there.
+	Returned string `json:"returned_from,omitempty"`
+}
+
+// parse returns nil unless item is a forward.
+func parse(item []byte) *forward {
+	f := new(forward)
+	if json.Unmarshal(item, f) != nil || f.Version != version || (f.Relay == "") == (f.Returned == "") {
+		return nil
+	}
+	return f
+}
+
+// A Feed holds a group's forwards at one relay.
+type Feed struct {
+	Client   *client.Client
+	Group    *client.Group
+	RelayKey crypto.PublicKey
+}
+
+// Check returns a *client.MovedError if one of the latest entries is a forward.
+func (f Feed) Check(ctx context.Context) error { return f.checkLast(ctx, window) }
+
+func (f Feed) checkLast(ctx context.Context, n int) error {
+	for e, err := range history.Peek(ctx, f.Group, logName, n) {
+		if refusal, ok := errors.AsType[*client.RefusedError](err); ok && refusal.Code == frame.CodeDenied {
+			return nil // the login may only write
+		}
+		if err == nil {
+			err = f.checkEntry(ctx, e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkEntry returns a *client.MovedError for the owner's forward to another relay. It leaves the decision to a signed move
+// where it can, because only that is lifted by every way of moving back.
+func (f Feed) checkEntry(ctx context.Context, e *history.Entry) error {
+	to := f.ownersItem(e)
+	if to == nil || to.Relay == "" || to.RelayKey == f.RelayKey || to.Signed && f.relayKeepsMoves(ctx) {
+		return nil
+	}
+	return &client.MovedError{URL: to.Relay, RelayKey: to.RelayKey}
+}
+
+func (f Feed) ownersItem(e *history.Entry) *forward {
+	if e.From != f.Group.Owner() || len(e.Items) == 0 {
+		return nil
+	}
+	return parse(e.Items[0])
+}
+
+// ReturnedFrom returns the relay from which the group has come back to this one. The URL is empty if there is none.
+func (f Feed) ReturnedFrom(ctx context.Context) (url string, relayKey crypto.PublicKey, _ error) {
+	for e, err := range history.Peek(ctx, f.Group, logName, window) {
+		if err != nil {
+			return "", relayKey, err
+		}
+		if item := f.ownersItem(e); item != nil {
+			return item.Returned, item.RelayKey, nil
+		}
+	}
+	return "", relayKey, nil
+}
+
+func (f Feed) relayKeepsMoves(ctx context.Context) bool {
+	said, err := f.Client.Capabilities(ctx)
+	return err == nil && slices.Contains(said.Features, logs.MovesFeature)
+}
+
+// Await returns a *client.MovedError when a forward or a signed move is stored, or else the error that keeps it from watching.
+func (f Feed) Await(ctx context.Context) error {
+	log, err := history.Open(ctx, f.Group, logName, nil)
+	if err != nil {
+		return err
+	}
+	end, err := log.Latest(ctx, 0)
+	if err == nil && end.More {
+		err = f.checkLast(ctx, 1) // it may have come since Check
+	}
+	if err != nil {
+		return err
+	}
+	for e, err := range log.Read(ctx, end.Cursor()) {
+		if err == nil {
+			err = f.checkEntry(ctx, e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Write stores a forward to another relay. The caller then stores the signed move, if this relay keeps those.
+func (f Feed) Write(ctx context.Context, url string, relayKey crypto.PublicKey) error {
+	return f.write(ctx, forward{Version: version, Relay: url, RelayKey: relayKey, Signed: f.relayKeepsMoves(ctx)})
+}
+
+// WriteReturn stores the result of ReturnedFrom.
+func (f Feed) WriteReturn(ctx context.Context, url string, relayKey crypto.PublicKey) error {
+	return f.write(ctx, forward{Version: version, Returned: url, RelayKey: relayKey})
+}
+
+func (f Feed) write(ctx context.Context, to forward) error {
+	log, err := history.Open(ctx, f.Group, logName, nil)
+	if err != nil {
+		return err
+	}
+	item, _ := json.Marshal(to) // it cannot fail
+	entry, err := log.PostQuiet(ctx, item)
+	if err != nil {
+		return err
+	}
+	return entry.Wait(ctx)
+}
+
+// Erase removes what an earlier move away from this relay has left.
+func (f Feed) Erase(ctx context.Context) error {
+	log, err := history.Open(ctx, f.Group, logName, nil)
+	if err != nil {
+		return err
+	}
+	return log.Erase(ctx)
+}
