@@ -745,9 +745,11 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Switches to another relay and stores the choice. Rejects with `malformed` if the URL is not
-   * in `servers`.
+   * in `servers`. A `key`, such as that of a `MovedError`, is required of the relay from then on. If the client knows another
+   * for that URL, it rejects with `key-mismatch`, and stays where it is.
    */
-  async selectServer(url: string): Promise<void> {
+  async selectServer(url: string, key?: Key): Promise<void> {
+    if (key !== undefined) await this.known.expect(url, readKey(key));
     const before = this.known.selected.url;
     await this.known.select(url);
     if (this.known.selected.url !== before) this.connection.reconnect();

@@ -5,7 +5,7 @@ import { malformed, SottoError } from './errors.js';
 import { isLoopback, readKey, readURL } from './input.js';
 import type { Storage } from './storage.js';
 import { exclusively } from './tabs.js';
-import { addressOf, spellingOf } from './trust.js';
+import { addressOf, rememberKey, spellingOf } from './trust.js';
 import type { ServerInfo } from './wire/nodeinfo.js';
 
 /** How long a change waits for another tab, in ms. Every login makes one, and messages wait behind it. */
@@ -70,9 +70,18 @@ export class Servers {
   async select(url: string): Promise<void> {
     await this.change(() => {
       const s = this.find(url);
-      if (s === undefined) throw malformed('the relay is not in the list of servers; call addServer first');
+      if (s === undefined) throw notListed();
       this.current = s;
     });
+  }
+
+  /** Makes a key the one that a listed relay must have, unless it is known to have another. */
+  async expect(url: string, key: Key): Promise<void> {
+    await this.load();
+    const server = this.find(url);
+    if (server === undefined) throw notListed();
+    if (server.discovered || server.key === undefined) return rememberKey(this.storage, server.url, key);
+    if (server.key !== key) throw new SottoError('key-mismatch', `the relay's pinned key is ${server.key}, not ${key}`);
   }
 
   /** Adds a relay, or replaces an entry that `remove` could remove. */
@@ -143,6 +152,10 @@ export class Servers {
       if (JSON.stringify([this.all, this.current]) !== before) this.onChange();
     }, lockPatience);
   }
+}
+
+function notListed(): SottoError {
+  return malformed('the relay is not in the list of servers; call addServer first');
 }
 
 function isWebSocketURL(url: string): boolean {

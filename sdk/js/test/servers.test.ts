@@ -61,3 +61,15 @@ test('a disconnected client stays offline, and continues after connect', async (
   await ann.connect();
   ann.disconnect(); // closing must end the wait
 });
+
+test('selecting a relay with a key pins it, and replaces no other', async (t) => {
+  const relay = await startRelay();
+  t.after(() => relay.stop());
+  const [identity, { key }] = await Promise.all([Identity.generate(), Identity.generate()]);
+  const pinned = { url: `${relay.url}/pinned`, key };
+  const client = new Client({ url: [pinned, { url: relay.url }], identity, storage: new MemoryStorage(), WebSocket });
+  t.after(() => client.close());
+  await client.selectServer(relay.url, key);
+  for (const url of [relay.url, pinned.url]) await assert.rejects(client.selectServer(url, identity.key), { code: 'key-mismatch' });
+  await assert.rejects(client.connect(), { code: 'key-mismatch' });
+});
