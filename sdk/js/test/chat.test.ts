@@ -49,9 +49,14 @@ test('the owner deletes a member’s file', async () => {
   const m = (await anns.read().next()).value!;
   assert.deepEqual([m.id, m.from, m.name, m.title, m.text, m.file!.name], [id, bot.key, 'Bot', 'Team', '', 'a.txt']);
   assert.equal(await (await (await openFile(ann, m.file!.ref)).blob()).text(), 'content');
-  assert.equal(await anns.delete({ ...m, file: { ...m.file!, erase: undefined } }), false);
   assert.equal(await anns.delete(m), true);
   await assert.rejects(openFile(ann, m.file!.ref), { code: 'not-found' });
+
+  const { file } = await bots.upload(new File(['content'], 'b.txt'));
+  const pending = await bots.queue('without a token', { ...file, erase: undefined });
+  await pending.stored;
+  const literal: Message = { id: pending.id, from: bot.key, time: new Date(), name: '', title: '', text: '', file: undefined };
+  assert.equal(await anns.delete(literal), false);
 });
 
 test('a reader that resumes inside an entry misses nothing', async () => {

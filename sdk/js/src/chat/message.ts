@@ -6,6 +6,7 @@ import { SottoError } from '../errors.js';
 import { parseRef } from '../files/ref.js';
 import type { Entry } from '../history/index.js';
 import { parseItem } from './item.js';
+import { noTitle, type Title } from './title.js';
 import { mostHiddenCharacters } from './token.js';
 
 /** How many items of an entry readers take, and how many bytes of each. */
@@ -36,9 +37,13 @@ export interface Message {
   from: Key;
   /** By the author's clock. */
   time: Date;
+  /** The author is no longer a member, so a bot should not obey it. */
+  former?: boolean;
+  /** Messages may be missing before this one, because they have expired, were lost, or are at another relay. */
+  gap?: boolean;
   /** What the author calls itself. It is undefined for an item in another format, which becomes a text. */
   name: string | undefined;
-  /** What the author calls the group, or empty. */
+  /** What the author calls the group, which may be empty or outdated; see the chat's `title`. */
   title: string;
   /** Plain text, which may be empty if there is a file. */
   text: string;
@@ -49,8 +54,13 @@ export interface Message {
 export function encodeMessage(
   { name = '', title = '', text, file }: Partial<Pick<Message, 'name' | 'title' | 'text' | 'file'>>,
 ): string {
-  const placeholder = file && `[File: ${file.name}]`; // for readers that know no files
-  const item = JSON.stringify({ name, title, text: text || placeholder, file });
+  return encodeItem(name, { ...noTitle, text: title }, text, file);
+}
+
+export function encodeItem(name: string, title: Title, text?: string, file?: ChatFile): string {
+  const item = JSON.stringify({
+    name, title: title.text, title_serial: title.serial || undefined, text: text || (file && placeholderOf(file)), file,
+  });
   if (utf8(item).length > maxSize) {
     throw new SottoError('too-large', `a chat message may have ${maxSize} bytes; post a longer text as a file`);
   }
@@ -58,14 +68,25 @@ export function encodeMessage(
 }
 
 /** Returns the messages of an entry, including introductions. */
-export function messagesOf({ id, from, time, items }: Entry): Message[] {
-  return items.slice(0, maxItems).map((item) => {
-    const fields = parseItem(new TextDecoder().decode(item.subarray(0, maxSize)));
-    const file = readFile(fields.file);
-    const text = textOf(fields.text);
-    const isPlaceholder = file !== undefined && text.startsWith('[File: ') && text.endsWith(']');
-    return { id, from, time, name: fields.name as string | undefined, title: textOf(fields.title), text: isPlaceholder ? '' : text, file };
-  });
+export function messagesOf(entry: Entry): Message[] {
+  return itemsOf(entry).map((fields, i) => messageOf(entry, fields, i === 0));
+}
+
+/** Returns the fields of the items that readers take. */
+export function itemsOf({ items }: Entry): Record<string, unknown>[] {
+  return items.slice(0, maxItems).map((item) => parseItem(new TextDecoder().decode(item.subarray(0, maxSize))));
+}
+
+export function messageOf({ id, from, time, former, gap }: Entry, fields: Record<string, unknown>, isFirst: boolean): Message {
+  const name = fields.name as string | undefined;
+  const file = readFile(fields.file);
+  const text = file !== undefined && fields.text === placeholderOf(file) ? '' : textOf(fields.text);
+  return { id, from, time, former, gap: gap && isFirst, name, title: textOf(fields.title), text, file };
+}
+
+/** Returns the text of an item that has only a file, for readers that know no files. */
+function placeholderOf(file: ChatFile): string {
+  return `[File: ${file.name}]`;
 }
 
 function textOf(value: unknown): string {

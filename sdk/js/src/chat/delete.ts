@@ -1,0 +1,109 @@
+// Deletes messages with their files (spec chat.md, "Deleting").
+
+import { fromHex } from '../bytes.js';
+import type { Client } from '../client.js';
+import type { Key } from '../crypto/identity.js';
+import { asError, SottoError } from '../errors.js';
+import { eraseFile, openFile } from '../files/index.js';
+import { decodeRef, FileRef } from '../files/ref.js';
+import type { Group } from '../groups/group.js';
+import type { Log } from '../history/index.js';
+import { type ChatFile, type Message, messagesOf } from './message.js';
+import { findToken } from './token.js';
+
+/** What has become of the files of a deleted entry. */
+export interface Deletion {
+  id: string;
+  /** How many files are gone. */
+  erased: number;
+  /** The files that this client cannot erase. They stay at their relay until they expire. */
+  kept: { file: ChatFile; reason: string }[];
+}
+
+/** What is known about a message that is to be deleted. */
+type Target = Pick<Message, 'id'> & Partial<Pick<Message, 'from' | 'file'>>;
+
+/** The state of one call that deletes messages. */
+export class Deleter {
+  constructor(
+    private readonly client: Client,
+    private readonly group: Group,
+    private readonly log: Log,
+    private readonly signal: AbortSignal | undefined,
+  ) {}
+
+  async deleteAll(targets: Target[]): Promise<Deletion[]> {
+    const entries: Target[][] = [];
+    for (const target of targets) {
+      const entry = await this.entryOf(target);
+      if (!this.mayDelete(entry[0]!.from)) {
+        throw new SottoError('denied', `only its author, the owner and the admins may delete the message ${target.id}`);
+      }
+      entries.push(entry);
+    }
+    const deleted: Deletion[] = [];
+    for (const entry of entries) deleted.push(await this.deleteEntry(entry));
+    return deleted;
+  }
+
+  /** Returns all messages of a target's entry, or only the target if the relay does not have the entry. */
+  private async entryOf(target: Target): Promise<Target[]> {
+    const { log, signal } = this;
+    try {
+      const page = await log.upTo(await log.after(target.id, signal), 1, signal);
+      const entry = page.entries.find(({ id }) => id === target.id);
+      return entry === undefined ? [target] : messagesOf(entry);
+    } catch (err) {
+      if (asError(err).code !== 'not-found') throw err;
+      return [target];
+    }
+  }
+
+  /** If the author is unknown, the log decides later. */
+  private mayDelete(author: Key | undefined): boolean {
+    return author === undefined || [author, this.group.owner, ...this.group.admins].includes(this.client.key);
+  }
+
+  /** Erases the files of an entry, and then deletes it. In the other order, an interruption would lose their tokens. */
+  private async deleteEntry(entry: Target[]): Promise<Deletion> {
+    const deletion: Deletion = { id: entry[0]!.id, erased: 0, kept: [] };
+    for (const { from, file } of entry) {
+      if (file === undefined) continue;
+      const reason = await this.erase(from!, file);
+      if (reason === undefined) deletion.erased++;
+      else deletion.kept.push({ file, reason });
+    }
+    await this.log.delete(deletion.id, this.signal);
+    return deletion;
+  }
+
+  /** Erases a file, or returns why it never can. A rejection means that it may work another time. */
+  private async erase(author: Key, file: ChatFile): Promise<string | undefined> {
+    const { client, signal } = this;
+    const token = await findToken(client, author, file);
+    if (token === undefined) return this.whyNoToken(file);
+    try {
+      // With a bare token, a file at another relay would seem to be gone.
+      await eraseFile(client, new FileRef({ ...decodeRef(file.ref), token: fromHex(token, 16) }), { signal });
+      return undefined;
+    } catch (err) {
+      const { code, message } = asError(err);
+      if (code === 'not-found') return undefined;
+      if (code === 'not-here') return "it is not at the group's relay";
+      if (code === 'denied' || code === 'unsupported-version') return `the relay does not erase it: ${message}`;
+      throw err;
+    }
+  }
+
+  /** Returns undefined if the file is gone anyway. */
+  private async whyNoToken(file: ChatFile): Promise<string | undefined> {
+    try {
+      const { stream } = await openFile(this.client, file.ref, { signal: this.signal });
+      await stream.cancel();
+    } catch (err) {
+      if (asError(err).code === 'not-found') return undefined;
+    }
+    if (!file.erase) return 'the program that posted it has left no way to erase it';
+    return 'only its uploader, and those who were admins when it was posted, can erase it';
+  }
+}
