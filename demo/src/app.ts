@@ -2,7 +2,10 @@
 
 import { Channels } from '../../sdk/js/src/channel/index.js';
 import { followAttention } from '../../sdk/js/src/devices/index.js';
-import { Client, IndexedDBStorage, type Key, loadOrCreateIdentity, type Identity, type Pairing, type RelayInfo, replaceIdentity } from '../../sdk/js/src/index.js';
+import {
+  Client, type Identity, IndexedDBStorage, type Key, loadOrCreateIdentity, MemoryStorage, type Pairing, type RelayInfo,
+  replaceIdentity,
+} from '../../sdk/js/src/index.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
@@ -74,6 +77,10 @@ export class App {
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
     this.groups = new Groups({
       storage, identity, self: key, client: () => this.client, settled: () => this.settled(),
+      visit: (relay) => new Client({
+        url: allowed.read(relay.url), relay: relay.key, identity, storage: new MemoryStorage(), secondary: true,
+        token: (url) => this.tokens.get(url),
+      }),
       isContact: (who) => this.book.get(who)?.known === true,
       onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
     });
@@ -195,12 +202,12 @@ export class App {
     return true;
   }
 
-  /** Adds a relay to the list if it is new, and connects to it. */
-  async useRelay(url: string): Promise<void> {
+  /** Adds a relay to the list if it is new, and connects to it. With a key, the relay must have that one. */
+  async useRelay(url: string, key?: Key): Promise<void> {
     const objection = this.allowed.objection(url);
     if (objection !== undefined) throw new Error(objection);
     if (!this.client.servers.some((s) => sameRelay(s.url, url))) await this.client.addServer(url);
-    await this.client.selectServer(url);
+    await this.client.selectServer(url, key);
     if (this.relay?.url !== this.url) this.relay = undefined;
     this.connect();
   }

@@ -1,12 +1,12 @@
-// The conversation of one group, in the format of the SDK's chat package.
+// The conversation of one group, as this browser shows and stores it. The SDK's chat package has the rules.
 
-import { chatLog, encodeMessage, findToken, hideToken, messagesOf } from '../../sdk/js/src/chat/index.js';
-import { type Entry, type Log, openLog, type Page } from '../../sdk/js/src/history/index.js';
-import type { Client, Group, Identity, Key, SottoError, Storage } from '../../sdk/js/src/index.js';
+import { type Chat, type ChatPage, openChat, type Update } from '../../sdk/js/src/chat/index.js';
+import { type Client, type Group, type Identity, type Key, MovedError, type SottoError, type Storage } from '../../sdk/js/src/index.js';
 import { attachmentOf, GroupFiles } from './groupfiles.js';
-import { type GroupRecord, type Line, textOfFile } from './grouprecord.js';
+import { type GroupRecord, knownTitleOf, type Line, textOfFile } from './grouprecord.js';
 import type { Note } from './note.js';
 import { Outgoing } from './outgoing.js';
+import type { RelayAddress } from './relays.js';
 import { serial } from './serial.js';
 import { cutName, messageOf } from './text.js';
 
@@ -20,6 +20,8 @@ export interface GroupsOptions {
   identity: Identity;
   self: Key;
   client(): Client;
+  /** Returns a further client of the user, for a short task at another relay. It throws if the page may not connect there. */
+  visit(relay: RelayAddress): Client;
   /** Waits for the outcome of the first attempt to connect. */
   settled(): Promise<void>;
   isContact(key: Key): boolean;
@@ -32,6 +34,8 @@ export interface GroupHost {
   readonly options: GroupsOptions;
   /** What the user is called in groups. */
   readonly name: string;
+  /** The selected relay, once the client has connected to it. */
+  readonly relay: RelayAddress | undefined;
   /** The identity has come to this browser a short while ago. */
   readonly isRestoring: boolean;
   place(what: 'groupfile', id: string): string;
@@ -44,7 +48,8 @@ export interface GroupHost {
 /** Says why a group's log cannot be used, or its members cannot be changed. */
 export function explain(err: unknown): string {
   const { code, detail } = err as Partial<SottoError>;
-  if (code === 'not-here') return 'This group is at another relay. Select that one under “Relay”. If it is gone, the group’s owner can move the group here.';
+  if (err instanceof MovedError) return `This group has moved to the relay ${err.url}.`;
+  if (code === 'not-here') return 'This group is at another relay.';
   if (detail === 'loses-history') {
     return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
   }
@@ -74,15 +79,18 @@ export class GroupChat {
   waiting = false;
   /** The user is leaving, and needs no notice of the removal. */
   leaving = false;
-  private elsewhere = false; // the problem is that the group is at another relay
+  /** The problem is that the group is at another relay. */
+  isElsewhere = false;
+  /** The user is moving the group here. Nothing is posted until its members are settled. */
+  moving = false;
   private reading: AbortController | undefined;
-  private log: Log | undefined; // set once the reader has caught up
-  private entry: Entry | undefined; // the latest that was read
-  private page: Page | undefined; // the earliest that was read, while the lines reach back to it
+  private chat: Chat | undefined; // set once the reader has caught up
+  private update: Update | undefined; // the latest that was read
+  private page: ChatPage | undefined; // the earliest that was read, while the lines reach back to it
   private paging = false;
   private spare = 0; // so many lines beyond the limits are shown, but not stored
   private readonly deleted = new Set<string>(); // for pages that are on their way
-  private told: string | undefined; // the name that was last appended
+  private told: string | undefined; // the name that was last introduced
   private note: Promise<Note> | undefined;
 
   /** Shows and stores the record. */
@@ -100,10 +108,7 @@ export class GroupChat {
     const { storage, client, onChange } = groups.options;
     this.owner = id.split('/')[0]!;
     this.files = new GroupFiles(storage, groups.place('groupfile', `${id}/`), client, onChange);
-    this.outgoing = new Outgoing(record, this.files, {
-      log: () => this.log, encode: (line) => this.encode(line), explain, changed: this.changed,
-      hideToken: (upload) => hideToken(client(), this.group!, upload),
-    });
+    this.outgoing = new Outgoing(record, this.files, { chat: () => this.chat, explain, changed: this.changed });
   }
 
   get title(): string {
@@ -120,47 +125,71 @@ export class GroupChat {
     return !this.record.removed && (this.owner === this.self || this.group?.admins.includes(this.self) === true);
   }
 
-  /** What `files` calls the files of all lines. */
+  /** What `files` calls the files of all lines. An unsent line keeps its original, which a move may make it upload again. */
   get fileIDs(): Set<string> {
-    return new Set([...this.record.lines, ...this.record.unsent].flatMap((line) => (line.file ? [line.file.ref || line.id] : [])));
+    const { lines, unsent } = this.record;
+    const refs = [...lines, ...unsent].flatMap((line) => line.file?.ref || []);
+    return new Set([...refs, ...unsent.filter((line) => line.file).map((line) => line.id)]);
   }
 
-  get canMove(): boolean {
-    return this.problem !== '' && this.elsewhere && this.owner === this.self;
+  /** The relay that has the group instead of the selected one, if that is known. */
+  get otherRelay(): RelayAddress | undefined {
+    const here = this.groups.relay;
+    const known = [this.record.movedTo, this.record.relay];
+    // If a relay's address now has another key, that relay is gone.
+    return known.find((there) => there !== undefined && there.key !== here?.key && there.url !== here?.url);
+  }
+
+  /** The first lines are from a relay that the group has left, so this one does not have those before them. */
+  get beginsElsewhere(): boolean {
+    const move = this.record.lines.find((line) => line.formerRelay !== undefined);
+    return move !== undefined && move.formerRelay !== this.record.relay?.key;
   }
 
   /** The log has been read to its end, and is being followed. */
   get isCurrent(): boolean {
-    return this.log !== undefined;
+    return this.chat !== undefined;
   }
 
   private get cursor(): string {
-    return this.entry?.cursor ?? this.record.cursor;
+    return this.update?.cursor ?? this.record.cursor;
   }
 
   private get self(): Key {
     return this.groups.options.self;
   }
 
-  /** Reads the group's log, unless it already does. */
+  /** Reads the group's chat, unless it already does or the client has yet to connect. */
   follow(group: Group): void {
-    if (group === this.group && this.reading !== undefined) return;
+    if (this.moving || (group === this.group && this.reading !== undefined)) return;
     this.stop();
-    [this.group, this.problem, this.pageProblem, this.reading, this.waiting] = [group, '', '', new AbortController(), false];
+    this.group = group;
+    this.waiting = false;
+    this.changed();
+    const { relay } = this.groups;
+    if (relay === undefined) return;
+    this.reading = new AbortController();
     const { signal } = this.reading;
-    this.read(group, signal).catch((err: unknown) => {
-      if (signal.aborted) return;
-      if ((err as { code?: string }).code === 'not-in-room') return this.removed();
-      this.stop();
-      [this.problem, this.elsewhere] = [explain(err), (err as { code?: string }).code === 'not-here'];
-      this.changed();
+    this.read(group, relay, signal).catch((err: unknown) => {
+      if (!signal.aborted) this.fail(err);
     });
+  }
+
+  private fail(err: unknown): void {
+    const { code } = err as Partial<SottoError>;
+    if (code === 'not-in-room') return this.removed();
+    this.stop();
+    this.problem = explain(err);
+    this.isElsewhere = code === 'not-here';
+    if (err instanceof MovedError) this.record.movedTo = { url: err.url, key: err.relayKey };
     this.changed();
   }
 
   stop(): void {
     this.reading?.abort();
-    this.reading = this.log = this.page = this.told = undefined;
+    this.reading = this.chat = this.page = this.told = undefined;
+    this.problem = this.pageProblem = '';
+    this.isElsewhere = false;
     this.note?.then((note) => note.disconnect(), () => undefined);
   }
 
@@ -171,7 +200,7 @@ export class GroupChat {
     this.changed();
   }
 
-  /** Notes that the user has asked to join, under a title that the owner's replaces. */
+  /** Notes that the user has asked to join, and shows the link's title until the chat has one. */
   joinedByLink(title: string): void {
     Object.assign(this.record, { opened: true, byLink: true }, this.record.title === '' && { title, secondhand: true });
     this.updateName();
@@ -188,8 +217,8 @@ export class GroupChat {
 
   /** Adds some messages before the first line, once the reader has caught up. */
   async loadEarlier(): Promise<void> {
-    const { record, log } = this;
-    if (log === undefined || this.paging || !record.shortened) return;
+    const { record, chat } = this;
+    if (chat === undefined || this.paging || !record.shortened || this.beginsElsewhere) return;
     const { signal } = this.reading!;
     [this.paging, this.pageProblem, this.spare] = [true, '', record.lines.length];
     this.groups.options.onChange();
@@ -197,7 +226,8 @@ export class GroupChat {
       for (let added = 0; added === 0 && record.shortened;) {
         const [first] = record.lines;
         // Without a page to continue from, this passes over the entries of the lines.
-        const page = await (this.page?.earlier(pageSize, signal) ?? log.upTo(this.cursor, pageSize, signal));
+        const page = await (this.page?.earlier(pageSize, signal) ?? chat.upTo(this.cursor, pageSize, signal));
+        this.keepTitle(chat);
         if (record.lines[0] === first) added = this.prepend(page); // otherwise it may not adjoin them
       }
     } catch (err) {
@@ -216,22 +246,31 @@ export class GroupChat {
     return line.entry !== undefined && !this.record.removed && (line.from === this.self || this.isAdmin);
   }
 
-  /** Deletes the entry of a line for everybody, and erases its files. The line goes when the log says so. */
+  /** Deletes the entry of a line for everybody, and erases its files. */
   async delete(line: Line): Promise<void> {
-    const client = await this.groups.connectedClient();
-    const { alert } = this.groups.options;
-    const isOwnUpload = Object.hasOwn(this.record.uploads ?? {}, line.entry!); // which is erased whoever deletes it
-    const withFiles = this.record.lines.filter((other) => other.entry === line.entry && other.file !== undefined && !isOwnUpload);
-    const tokens = await Promise.all(withFiles.map(({ from, file, erase }) => findToken(client, from, { ref: file!.ref, erase })));
-    await (this.log ?? (await openLog(client, this.group!, chatLog))).delete(line.entry!);
-    for (const token of tokens) this.outgoing.giveUp(token);
-    if (tokens.includes(undefined)) {
-      alert('The message is deleted, but you cannot erase its file. That may stay at the relay until it expires.');
+    const { lines, relay, uploads = {} } = this.record;
+    const move = lines.slice(lines.indexOf(line)).find((later) => later.formerRelay !== undefined);
+    if (move !== undefined && move.formerRelay !== relay?.key) {
+      throw new Error('This message is at a relay that the group has left, and cannot be deleted from here.');
     }
+    const id = line.entry!;
+    const isOwnUpload = Object.hasOwn(uploads, id); // which this browser can erase even if the message has no token
+    const chat = await this.connectedChat();
+    const isErased = await chat.delete({ id, from: line.from, file: line.file && { ...line.file, erase: line.erase } });
+    this.remove(id);
+    this.changed();
+    if (isErased || isOwnUpload) return;
+    this.groups.options.alert('The message is deleted, but you cannot erase its file. That may stay at the relay until it expires.');
+  }
+
+  async rename(title: string): Promise<void> {
+    const chat = await this.connectedChat();
+    await chat.rename(title);
   }
 
   /** Tells the group the user's name, if it has another. Reading an entry never causes this, so devices cannot take turns. */
   updateName(): void {
+    if (this.chat !== undefined) this.chat.name = this.groups.name;
     const known = this.record.names[this.self];
     // The device that has created the group must write first. If it found the name there, it would never tell the title.
     if (this.owner === this.self && this.record.title === '' && known === undefined) return;
@@ -242,7 +281,8 @@ export class GroupChat {
 
   /** Appends an entry without a message. After a failure, the next entry makes up for it. */
   introduce(): void {
-    this.log?.append(this.encode(), { quiet: true }).catch(() => undefined);
+    this.told = this.chat?.name;
+    this.chat?.introduce().catch(() => undefined);
   }
 
   /** Returns the group's note, which stays in step from then on. Yjs is loaded with the first one. */
@@ -258,49 +298,73 @@ export class GroupChat {
       onChange: this.groups.options.onChange,
     }));
     const note = await this.note;
-    if (this.log !== undefined) note.connect(this.groups.options.client(), this.group!, noteLog);
+    if (this.chat !== undefined) note.connect(this.groups.options.client(), this.group!, noteLog);
     return note;
   }
 
-  private encode(line?: Line): string {
-    this.told = this.groups.name;
-    const file = line?.file && { ...line.file, erase: line.erase };
-    return encodeMessage({ name: this.told, title: this.record.title, text: line?.text ?? '', file });
+  private open(group: Group, signal?: AbortSignal): Promise<Chat> {
+    const { options, name } = this.groups;
+    return openChat(options.client(), group, { name, knownTitle: knownTitleOf(this.record), lazy: true, signal });
   }
 
-  private async read(group: Group, signal: AbortSignal): Promise<void> {
+  private async connectedChat(): Promise<Chat> {
+    await this.groups.connectedClient();
+    return this.chat ?? this.open(this.group!);
+  }
+
+  private async read(group: Group, relay: RelayAddress, signal: AbortSignal): Promise<void> {
     const { record } = this;
-    const log = await openLog(this.groups.options.client(), group, chatLog, { signal });
+    const chat = await this.open(group, signal);
+    signal.throwIfAborted();
     record.removed = false;
-    if (record.version === 1) await this.upgrade(log, signal);
-    if (this.cursor === '') {
-      const page = await log.latest(pageSize, signal);
-      [this.page, this.entry, record.cursor, record.shortened] = [page, undefined, page.cursor, page.more];
-      record.expired = page.expired;
-      for (const entry of page.entries) this.take(entry);
-      // On a new device, a group keeps its place in the list.
-      if (this.groups.isRestoring && page.entries.length > 0) record.last = this.latestActivity(page);
-      this.changed();
-    }
-    for await (const entry of log.read(this.cursor, signal)) {
-      this.entry = entry;
-      this.take(entry);
-      if (entry.caughtUp && this.log === undefined) this.caughtUp(log);
+    this.arriveAt(relay);
+    if (record.version === 1) await this.upgrade(chat, signal);
+    if (this.cursor === '') this.begin(await chat.latest(pageSize, signal), chat);
+    for await (const update of chat.updates(this.cursor, signal)) {
+      this.update = update;
+      this.take(update);
+      this.keepTitle(chat);
+      if (update.caughtUp && this.chat === undefined) this.caughtUp(chat);
       this.changed();
     }
   }
 
-  private latestActivity({ entries }: Page): number {
-    const latest = this.record.unsent.at(-1) ?? this.record.lines.at(-1);
-    return latest?.at ?? Math.min(entries.at(-1)!.time.getTime(), Date.now());
+  /** Notes where the chat is read, and marks a move among the lines. */
+  private arriveAt(relay: RelayAddress): void {
+    const { record } = this;
+    const former = record.relay;
+    record.relay = relay;
+    record.movedTo = undefined;
+    if (former !== undefined && former.key !== relay.key) record.lines.push({ ...newGap(), formerRelay: former.key });
+  }
+
+  /** Takes the latest page of a chat that this browser has never read. */
+  private begin(page: ChatPage, chat: Chat): void {
+    const { record } = this;
+    this.page = page;
+    this.update = undefined;
+    Object.assign(record, { cursor: page.cursor, shortened: page.more, expired: page.expired });
+    for (const update of page.updates) this.take(update);
+    this.keepTitle(chat);
+    // On a new device, a group keeps its place in the list.
+    if (this.groups.isRestoring && page.updates.length > 0) {
+      const latest = record.unsent.at(-1) ?? record.lines.at(-1);
+      record.last = latest?.at ?? Math.min(page.updates.at(-1)!.time.getTime(), Date.now());
+    }
+    this.changed();
+  }
+
+  private keepTitle({ title }: Chat): void {
+    if (title.text === '' || title === this.record.knownTitle) return;
+    Object.assign(this.record, { knownTitle: title, title: cutName(title.text), secondhand: !title.byOwner });
   }
 
   /** Finds the entries of a version 1 record's lines, so that pages and deletions recognize them. */
-  private async upgrade(log: Log, signal: AbortSignal): Promise<void> {
+  private async upgrade(chat: Chat, signal: AbortSignal): Promise<void> {
     const { lines, cursor } = this.record;
     const n = lines.length + pageSize;
-    for (let page = await log.upTo(cursor, n, signal); ; page = await page.earlier(n, signal)) {
-      const found = page.entries.toReversed().flatMap((entry) => this.linesOf(entry, false).reverse());
+    for (let page = await chat.upTo(cursor, n, signal); ; page = await page.earlier(n, signal)) {
+      const found = page.updates.toReversed().flatMap((update) => this.linesOf(update, false).reverse());
       for (const line of found) {
         const stored = lines.findLast((l) => mayBe(l, line));
         if (stored !== undefined) stored.entry = line.entry;
@@ -311,12 +375,12 @@ export class GroupChat {
   }
 
   /** Sends what has waited. Whatever an earlier visit did get stored has been read by now. */
-  private caughtUp(log: Log): void {
-    this.log = log;
+  private caughtUp(chat: Chat): void {
+    this.chat = chat;
     this.askLifetime().catch(() => undefined); // it is then not shown
     this.groups.recallName(this.record.names[this.self]);
-    this.outgoing.flush();
     this.updateName();
+    this.outgoing.flush();
     if (this.note !== undefined || this.record.noteUnsent) this.openNote().catch(() => undefined); // its view shows the error
   }
 
@@ -327,36 +391,36 @@ export class GroupChat {
     options.onChange();
   }
 
-  /** Applies the entry that follows the lines. */
-  private take(entry: Entry): void {
+  /** Applies the update that follows the lines. */
+  private take(update: Update): void {
     const { record } = this;
-    if (entry.expired && record.lines.length === 0) record.expired = true;
-    if (entry.gap) this.page = undefined; // the log may have been replaced
-    if (entry.gap && record.lines.at(-1)?.from !== '') record.lines.push(newGap());
-    if (entry.deleted !== '') this.remove(entry.deleted);
-    if (record.lines.some((line) => line.entry === entry.id)) return;
-    for (const line of this.linesOf(entry, true)) {
-      // The page may have closed before it stored the id from `post`.
+    if (update.expired && record.lines.length === 0) record.expired = true;
+    if (update.gap) this.page = undefined; // the log may have been replaced
+    if (update.gap && record.lines.at(-1)?.from !== '') record.lines.push(newGap());
+    if (update.deleted !== '') this.remove(update.deleted);
+    if (record.lines.some((line) => line.entry === update.id)) return;
+    for (const line of this.linesOf(update, true)) {
+      // The page may have closed before it stored the id from `queue`.
       const sent = record.unsent.find((l) => l.entry === line.entry) ?? record.unsent.find((l) => mayBe(l, line));
       record.lines.push({ ...line, id: sent?.id ?? line.id });
       record.last = Math.max(record.last, line.at);
       if (line.from !== this.self) record.unread++;
-      if (sent !== undefined) this.outgoing.arrived(sent, entry.id);
+      if (sent !== undefined) this.outgoing.arrived(sent, update.id);
     }
     if (record.lines.length > 2 * most.lines + this.spare) this.shorten();
   }
 
   /** Adds what a page has before the first line, and returns the number of new lines. */
-  private prepend(page: Page): number {
+  private prepend(page: ChatPage): number {
     const { record } = this;
     const known = new Set(record.lines.map((line) => line.entry));
-    const overlap = page.entries.findIndex((entry) => known.has(entry.id));
+    const overlap = page.updates.findIndex((update) => known.has(update.id));
     const before = record.lines.length;
     const markGap = () => record.lines[0]?.from === '' || record.lines.unshift(newGap());
-    if (page.entries[overlap]?.gap && (!page.more || page.entries[overlap].id === record.lines[0]!.entry)) markGap();
-    for (const entry of page.entries.slice(0, overlap < 0 ? undefined : overlap).reverse()) {
-      if (!this.deleted.has(entry.id)) record.lines.unshift(...this.linesOf(entry, false));
-      if (entry.gap) markGap();
+    if (page.updates[overlap]?.gap && (!page.more || page.updates[overlap].id === record.lines[0]!.entry)) markGap();
+    for (const update of page.updates.slice(0, overlap < 0 ? undefined : overlap).reverse()) {
+      if (!this.deleted.has(update.id)) record.lines.unshift(...this.linesOf(update, false));
+      if (update.gap) markGap();
     }
     [this.page, record.shortened] = [page, page.more];
     record.expired = page.expired;
@@ -373,18 +437,14 @@ export class GroupChat {
     this.outgoing.deleted(id);
   }
 
-  /** Returns the messages of an entry, and notes its names. Only the latest entry replaces names that are known. */
-  private linesOf(entry: Entry, isLatest: boolean): Line[] {
-    const { record } = this;
-    return messagesOf(entry).flatMap(({ id, from, time, name, title, text, file }) => {
-      if (name !== undefined && (isLatest || record.names[from] === undefined)) record.names[from] = cutName(name);
-      if (title !== '' && (record.title === '' || (from === this.owner && (isLatest || record.secondhand)))) {
-        [record.title, record.secondhand] = [cutName(title), from !== this.owner];
-      }
-      if (text === '' && file === undefined) return [];
+  /** Returns the lines of an update, and notes its author's name. Only the latest update replaces a name that is known. */
+  private linesOf({ id, from, time, former, name, messages }: Update, isLatest: boolean): Line[] {
+    const { names } = this.record;
+    if (name !== undefined && (isLatest || names[from] === undefined)) names[from] = cutName(name);
+    return messages.map(({ text, file }) => {
       const attachment = file && attachmentOf(file);
       return {
-        id: crypto.randomUUID(), entry: id, from, file: attachment, erase: file?.erase,
+        id: crypto.randomUUID(), entry: id, from, former, file: attachment, erase: file?.erase,
         at: time.getTime() < Date.now() ? time.getTime() : Date.now(),
         text: text || textOfFile(attachment!.name),
       };

@@ -1,11 +1,11 @@
 // The files of one group. The relay stores them; the browser keeps photos, and whatever is not uploaded yet.
 
-import type { ChatFile } from '../../sdk/js/src/chat/index.js';
-import { eraseFile, openFile, putFile, Spool, type StoredFile } from '../../sdk/js/src/files/index.js';
+import type { Chat, ChatFile } from '../../sdk/js/src/chat/index.js';
+import { eraseFile, openFile, Spool, type StoredFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Storage } from '../../sdk/js/src/index.js';
 import { isStoredFile, mostFileBytes } from './book.js';
 import { seemsPhoto } from './photos.js';
-import { messageOf, plainName, size } from './text.js';
+import { keptFileName, messageOf, size } from './text.js';
 
 export interface Attachment {
   /** Empty until the file is uploaded. */
@@ -63,16 +63,16 @@ export class GroupFiles {
     await this.storage.set(this.prefix + id, { version: 1, blob }).catch(() => undefined);
   }
 
-  /** Uploads the file of a line, and returns its reference with the token that erases it. */
-  async upload(id: string, file: Attachment): Promise<string> {
+  /** Uploads the file of a line, and returns the fields that the line gets for it. */
+  async upload(chat: Chat, id: string, file: Attachment): Promise<{ upload: string; erase: string | undefined }> {
     const state = this.state(id);
     const { blob, stop: { signal } } = state;
     if (blob === undefined) throw new Error('the browser has not kept this file; discard it, and pick it again');
     try {
-      const ref = await putFile(this.client(), blob, { name: file.name, type: file.type, signal, onProgress: this.reporter(state) });
-      file.ref = String(ref);
+      const stored = await chat.upload(blob, { name: file.name, type: file.type, signal, onProgress: this.reporter(state) });
+      file.ref = stored.file.ref;
       if (seemsPhoto(file)) void this.keep(file.ref, blob);
-      return ref.toStringWithToken();
+      return { upload: stored.ref.toStringWithToken(), erase: stored.file.erase };
     } finally {
       state.done = undefined;
     }
@@ -128,7 +128,7 @@ async function collect(file: StoredFile, unwanted: AbortSignal): Promise<Blob> {
 
 /** Returns what the browser keeps of a message's file. */
 export function attachmentOf(file: ChatFile): Attachment {
-  return { ref: file.ref, name: plainName(file.name).slice(0, 255) || 'file', size: file.size, type: file.type.slice(0, 255) };
+  return { ref: file.ref, name: keptFileName(file.name), size: file.size, type: file.type.slice(0, 255) };
 }
 
 function isLost(err: unknown): boolean {

@@ -1,17 +1,22 @@
 // What the browser stores of a group.
 
+import type { Title } from '../../sdk/js/src/chat/index.js';
 import type { Key } from '../../sdk/js/src/index.js';
 import type { Attachment } from './groupfiles.js';
-
-export { chatLog, parseItem } from '../../sdk/js/src/chat/index.js';
+import type { RelayAddress } from './relays.js';
+import { keptFileName } from './text.js';
 
 export interface Line {
   /** Names the line in this browser. */
   id: string;
   /** The id of its entry in the log, once that is known. */
   entry?: string | undefined;
-  /** Empty for a line that marks a gap. */
+  /** Empty for a line that marks a gap or a move. */
   from: Key;
+  /** Its author was no longer a member when it was read. */
+  former?: boolean | undefined;
+  /** For a line that marks a move, the key of the relay that has the lines before it. */
+  formerRelay?: Key;
   at: number; // ms since 1970
   text: string;
   file?: Attachment | undefined;
@@ -26,14 +31,21 @@ export interface Line {
 export interface GroupRecord {
   /** In version 1, lines have no `entry`. */
   version: 1 | 2;
+  /** As it is shown. */
   title: string;
-  /** The title is another member's word, which the owner's replaces. */
+  /** The title as the chat knows it. Records of earlier releases have only `title` and `secondhand`. */
+  knownTitle?: Title;
+  /** The title is another member's word. */
   secondhand?: boolean;
   names: Record<Key, string>;
   lines: Line[];
   /** The user's messages that have not come back from the log. */
   unsent: Line[];
   cursor: string;
+  /** Where the chat was last read. */
+  relay?: RelayAddress;
+  /** Where that relay has said that the group has gone. */
+  movedTo?: RelayAddress | undefined;
   unread: number;
   last: number; // the latest activity, ms since 1970
   /** The log may have messages before the first line. */
@@ -63,6 +75,10 @@ export function isGroupRecord(value: unknown): value is GroupRecord {
   return (r?.version === 1 || r?.version === 2) && Array.isArray(r.lines) && Array.isArray(r.unsent);
 }
 
+export function knownTitleOf({ knownTitle, title, secondhand }: GroupRecord): Title {
+  return knownTitle ?? { text: title, serial: 0, byOwner: !secondhand };
+}
+
 /** Returns the text of a line that has only a file. */
 export function textOfFile(name: string): string {
   return `[File: ${name}]`;
@@ -70,5 +86,7 @@ export function textOfFile(name: string): string {
 
 /** Reports whether a line's text only stands in for its file. */
 export function hasOnlyFile({ file, text }: Line): boolean {
-  return file !== undefined && text.startsWith('[File: ') && text.endsWith(']');
+  const name = /^\[File: (.*)\]$/s.exec(text)?.[1];
+  // Earlier releases stored the writer's text, which has the name before it was cleaned.
+  return file !== undefined && name !== undefined && (name === file.name || keptFileName(name) === file.name);
 }

@@ -1,18 +1,24 @@
 // The user's groups: which there are, how they begin and end, and where they are stored.
 
+import { openChat } from '../../sdk/js/src/chat/index.js';
 import { openLog } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key } from '../../sdk/js/src/index.js';
 import { mostGroups } from './acceptance.js';
 import { explain, GroupChat, type GroupHost, type GroupsOptions, noteLog } from './groupchat.js';
-import { chatLog, type GroupRecord, isGroupRecord, newRecord } from './grouprecord.js';
+import { type GroupRecord, isGroupRecord, newRecord } from './grouprecord.js';
+import type { RelayAddress } from './relays.js';
 import { cutName, messageOf } from './text.js';
 
 const restoringTime = 24 * 3600 * 1000;
+
+/** How long a group's former relay has to take the news of a move, in ms. */
+const announcingTime = 15_000;
 
 export const restoredPlace = (self: Key): string => `demo/restored-v1/${self}`;
 
 export class Groups implements GroupHost {
   name = '';
+  relay: RelayAddress | undefined;
   /** The groups whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<string>();
   /** These are told of the user's choices, for the other devices. */
@@ -43,7 +49,16 @@ export class Groups implements GroupHost {
 
   /** Follows the groups of a new client. */
   listen(client: Client): void {
-    client.on('connected', () => {
+    this.relay = undefined;
+    client.on('serversChanged', () => {
+      if (this.relay === undefined || this.relay.url === client.server.url) return;
+      // The readers would otherwise continue at the other relay, and their records would not say so.
+      this.relay = undefined;
+      for (const chat of this.chats.values()) chat.stop();
+      this.options.onChange();
+    });
+    client.on('connected', ({ url, key = '' }) => {
+      this.relay = { url, key };
       for (const group of client.groups) {
         const mayBeUnfinished = this.creating > 0 && group.owner === client.key && !this.chats.has(group.name);
         if (!mayBeUnfinished) this.follow(group);
@@ -101,9 +116,36 @@ export class Groups implements GroupHost {
     chat.introduce(); // so that the newcomer has the title from the owner
   }
 
+  /** Moves a group to the selected relay, and tells the former one if that is known. */
   async move(chat: GroupChat): Promise<void> {
-    await (await this.connectedClient()).moveGroup(chat.group!);
-    chat.follow(chat.group!);
+    const client = await this.connectedClient();
+    const former = chat.otherRelay;
+    chat.moving = true;
+    this.options.onChange();
+    try {
+      await client.moveGroup(chat.group!);
+      if (former !== undefined) await this.announceMove(client, chat, former);
+    } finally {
+      chat.moving = false;
+      chat.follow(chat.group!);
+    }
+  }
+
+  /** A failure is an alert, since the group has moved all the same. */
+  private async announceMove(client: Client, chat: GroupChat, former: RelayAddress): Promise<void> {
+    let visitor: Client | undefined;
+    const timer = setTimeout(() => void visitor?.close(), announcingTime);
+    try {
+      visitor = this.options.visit(former);
+      await visitor.connect();
+      await client.announceMove(chat.group!, visitor, client.server.url.split('?')[0]!);
+    } catch {
+      this.options.alert(`The group “${chat.title}” is here now, but its former relay ${former.url} could not be told. ` +
+        'Check its members, and ask them to select this relay.');
+    } finally {
+      clearTimeout(timer);
+      await visitor?.close();
+    }
   }
 
   async expel(chat: GroupChat, key: Key): Promise<void> {
@@ -217,7 +259,7 @@ export class Groups implements GroupHost {
 
 async function createHosted(client: Client): Promise<Group> {
   const group = await client.createGroup();
-  await openLog(client, group, chatLog).catch(async (err: unknown) => {
+  await openChat(client, group, { lazy: true }).catch(async (err: unknown) => {
     await client.leaveGroup(group);
     throw new Error(explain(err));
   });
@@ -228,6 +270,6 @@ async function createHosted(client: Client): Promise<Group> {
 async function dissolve(client: Client, group: Group, hasKey: boolean): Promise<void> {
   for (const key of group.members) await client.expel(group, key, { acceptLoss: true }); // the history ends anyway
   if (!hasKey) return;
-  await (await openLog(client, group, chatLog)).erase();
+  await (await openChat(client, group, { lazy: true })).erase();
   await (await openLog(client, group, noteLog, { document: true })).erase();
 }

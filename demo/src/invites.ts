@@ -48,10 +48,7 @@ export class Invites {
   /** Asks to join, and reports whether the request waits for an answer. */
   async join(link: Link, signal: AbortSignal): Promise<boolean> {
     this.groups.checkRoom();
-    await this.links.join(link, { name: this.groups.name.toWellFormed(), signal }).catch((err: unknown) => {
-      if ((err as { code?: string }).code !== 'not-here') throw err;
-      throw new Error(`This invitation is for another relay, ${link.relay || link.relayKey}. Select that one under “Relay”, or open the link on its own page.`);
-    });
+    await this.links.join(link, { name: this.groups.name.toWellFormed(), signal });
     return (await this.links.pending()).some((request) => request.link.group === link.group);
   }
 }

@@ -1,12 +1,12 @@
 // The page's part of notifications: the service worker, the subscription, and those that a hidden page shows itself.
 
+import { chatLog } from '../../sdk/js/src/chat/index.js';
 import type { Client } from '../../sdk/js/src/index.js';
 import {
   disablePush, enablePush, notify, onNotificationClick, type PushNotification, type PushOptions, type PushState, pushState, resumePush, updatePush,
 } from '../../sdk/js/src/push/index.js';
 import type { App } from './app.js';
 import { Dismissal } from './dismissal.js';
-import { chatLog } from './grouprecord.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
 import { serial } from './serial.js';
 import { messageOf } from './text.js';

@@ -1,8 +1,8 @@
 // The user's messages and files on their way to a group, and the erasing of those files.
 
+import type { Chat } from '../../sdk/js/src/chat/index.js';
 import { parseRef } from '../../sdk/js/src/files/index.js';
-import type { Log } from '../../sdk/js/src/history/index.js';
-import type { Key } from '../../sdk/js/src/index.js';
+import type { Key, SottoError } from '../../sdk/js/src/index.js';
 import { mostFileBytes } from './book.js';
 import type { GroupFiles } from './groupfiles.js';
 import { type GroupRecord, type Line, textOfFile } from './grouprecord.js';
@@ -13,16 +13,15 @@ import { plainName, size } from './text.js';
 const mostUnsent = 100;
 
 export interface OutgoingHost {
-  /** Returns the log once the reader has caught up. */
-  log(): Log | undefined;
-  encode(line: Line): string;
-  hideToken(refWithToken: string): Promise<string>;
+  /** Returns the chat once the reader has caught up. */
+  chat(): Chat | undefined;
   explain(err: unknown): string;
   changed(): void;
 }
 
 export class Outgoing {
   private readonly sending = new Set<Line>();
+  private refusing: Chat | undefined; // it is at a relay that does not have the group, so lines wait for the next one
 
   private readonly erase = serial(async () => {
     const { record } = this;
@@ -55,10 +54,12 @@ export class Outgoing {
   /** Sends what waits, in order, if the reader has caught up. Only the upload of a large file lets later lines pass. */
   flush(): void {
     this.host.changed();
-    if (this.host.log() === undefined) return;
+    const chat = this.host.chat();
+    if (chat === undefined) return;
     this.erase();
+    if (chat === this.refusing) return;
     for (const line of this.record.unsent.filter((l) => l.error === undefined)) {
-      if (!this.sending.has(line)) void this.send(line);
+      if (!this.sending.has(line)) void this.send(chat, line);
       if (line.file?.ref === '' && line.file.size <= mostPhotoBytes) return;
     }
   }
@@ -92,25 +93,35 @@ export class Outgoing {
     this.giveUp(upload);
   }
 
-  private async send(line: Line): Promise<void> {
+  private async send(chat: Chat, line: Line): Promise<void> {
     this.sending.add(line);
     delete line.entry;
     try {
+      this.dropStrandedUpload(line);
       if (line.file?.ref === '') {
-        line.upload = await this.files.upload(line.id, line.file);
-        line.erase = await this.host.hideToken(line.upload);
+        Object.assign(line, await this.files.upload(chat, line.id, line.file));
         this.sending.delete(line);
         return this.record.unsent.includes(line) ? this.flush() : this.giveUp(line.upload);
       }
-      const { id, stored } = await this.host.log()!.post(this.host.encode(line));
+      const { id, stored } = await chat.queue(line.text, line.file && { ...line.file, erase: line.erase });
       line.entry = id;
       this.host.changed();
       await stored;
     } catch (err) {
       this.sending.delete(line);
-      line.error = this.host.explain(err);
+      if ((err as Partial<SottoError>).code === 'not-here') this.refusing = chat;
+      else line.error = this.host.explain(err);
       this.flush();
     }
+  }
+
+  /** Has a file uploaded again if the group has moved before it was posted, because members could not fetch it. */
+  private dropStrandedUpload(line: Line): void {
+    const { record } = this;
+    if (!line.file?.ref || parseRef(line.file.ref).relay === record.relay?.key) return;
+    if (line.upload !== undefined) record.toErase = [...(record.toErase ?? []), line.upload];
+    line.file.ref = '';
+    delete line.upload;
   }
 
   private remove(line: Line): void {
@@ -118,8 +129,8 @@ export class Outgoing {
     this.sending.delete(line);
   }
 
-  /** Erases a file, given its token or a reference with that, as soon as the relay can be reached. */
-  giveUp(upload: string | undefined): void {
+  /** Erases a file, given a reference with its token, as soon as the relay can be reached. */
+  private giveUp(upload: string | undefined): void {
     if (upload !== undefined) this.record.toErase = [...(this.record.toErase ?? []), upload];
     this.flush();
   }

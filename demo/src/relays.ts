@@ -1,6 +1,11 @@
 // The relays that the page's Content-Security-Policy lets it use.
 
-import { normalizeRelayURL, parseRelayURL } from '../../sdk/js/src/index.js';
+import { type Key, normalizeRelayURL, parseRelayURL } from '../../sdk/js/src/index.js';
+
+export interface RelayAddress {
+  url: string;
+  key: Key;
+}
 
 /** Returns the URL of the relay that serves a file of the demo. It is right behind a proxy with a path too. */
 export function relayBeside(file: string): string {
@@ -25,25 +30,26 @@ function withoutAliases(address: string): string {
   return url.href;
 }
 
-export class AllowedRelays {
-  /** The relay that served the page, followed by those that its operator has named. */
-  readonly urls: string[];
+/** Returns the relay that served the page, followed by those that its operator has named. */
+export async function loadRelayURLs(home: string): Promise<string[]> {
+  // A copy of the page on a plain web server has no such list.
+  const others = await fetch('relays.json').then((r) => r.json() as Promise<string[]>).catch(() => []);
+  const all = [home, ...others.filter((url) => URL.canParse(url))];
+  return all.filter((url, i) => all.findIndex((other) => sameRelay(other, url)) === i);
+}
 
-  private constructor(readonly home: string, others: string[]) {
-    this.urls = [home, ...others].filter((url, i, all) => all.findIndex((other) => sameRelay(other, url)) === i);
-  }
+export class AllowedRelays {
+  private constructor(readonly home: string, readonly urls: string[]) {}
 
   static async load(home: string): Promise<AllowedRelays> {
-    // A copy of the page on a plain web server has no such list.
-    const others = await fetch('relays.json').then((r) => r.json() as Promise<string[]>).catch(() => []);
-    return new AllowedRelays(home, others.filter((url) => URL.canParse(url)));
+    return new AllowedRelays(home, await loadRelayURLs(home));
   }
 
   /** Explains why the page cannot use a relay, or returns undefined if it can. */
   objection(url: string): string | undefined {
     if (this.atOriginOf(url) !== undefined) return undefined;
     return `This page is not allowed to connect to ${new URL(url).origin}. Ask its operator to run sotto serve with ` +
-      `--demo-relay ${normalizeRelayURL(url)}, or open that relay’s own page.`;
+      `--demo-relay ${normalizeRelayURL(url)}.`;
   }
 
   /** Reads the address of a relay or of its demo page. It throws unless the relay is allowed. */

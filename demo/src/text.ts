@@ -67,6 +67,11 @@ export function plainName(name: string): string {
   return name.replace(/\p{Bidi_Control}/gu, '');
 }
 
+/** Returns the name that the browser keeps for another member's file. */
+export function keptFileName(name: string): string {
+  return plainName(name).slice(0, 255) || 'file';
+}
+
 export function messageOf(err: unknown): string {
   const message = err instanceof Error ? err.message : String(err);
   return message.replace(/; set the option token .*/, ''); // the SDK's advice is for programmers

@@ -1,5 +1,6 @@
 // The service worker: it serves the page's own files while the relay does not, and shows pushes.
 
+import { chatLog, parseItem, titleAfter } from '../../sdk/js/src/chat/index.js';
 import { IndexedDBStorage, type Key, loadIdentity } from '../../sdk/js/src/index.js';
 import {
   connectWhenNeeded, handlePush, type PushHint, type PushMessage, type PushNotification,
@@ -7,9 +8,9 @@ import {
 import { mostGroups } from './acceptance.js';
 import type { Contact } from './book.js';
 import { decodeItem } from './copyformat.js';
-import { chatLog, type GroupRecord, newRecord, parseItem } from './grouprecord.js';
+import { type GroupRecord, knownTitleOf, newRecord } from './grouprecord.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
-import { AllowedRelays, relayBeside } from './relays.js';
+import { loadRelayURLs, relayBeside } from './relays.js';
 import { cutName, shortKey } from './text.js';
 import { Tokens } from './tokens.js';
 
@@ -78,9 +79,11 @@ async function describe(m: PushMessage): Promise<PushNotification> {
   if (m.kind === 'entry' && m.log !== chatLog) return fromOtherDevice(m.items[0]!);
   const record = (await read<GroupRecord>('group', m.group)) ?? newRecord(''); // the page may not have seen the group yet
   if (m.kind === 'joinRequest') return requestNotice(m.group, record, m.name);
-  const { name, title, text } = parseItem(new TextDecoder().decode(m.items.at(-1)));
+  const fields = parseItem(new TextDecoder().decode(m.items.at(-1)));
+  const { name, text } = fields;
   if (typeof name === 'string') record.names[m.from] = cutName(name);
-  if (typeof title === 'string') record.title ||= cutName(title);
+  const isByOwner = m.group.startsWith(m.from);
+  record.title = cutName(titleAfter(knownTitleOf(record), fields, isByOwner).text);
   return groupNotice(m.group, record, m.from, typeof text === 'string' ? text : 'is in the group');
 }
 
@@ -114,7 +117,7 @@ handlePush({
   show: async (m) => withCount(await describe(m), m.count),
   fallback: async (hint) => withCount(await guess(hint), hint.count),
   connect: connectWhenNeeded({
-    url: async () => (await AllowedRelays.load(relayBeside(scope))).urls.map((url) => ({ url })),
+    url: async () => (await loadRelayURLs(relayBeside(scope))).map((url) => ({ url })),
     token: (relay) => new Tokens(storage).get(relay),
     logs: async (group) => ((await read<GroupRecord>('group', group))?.muted ? [] : [chatLog]),
     acceptGroup,

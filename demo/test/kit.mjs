@@ -241,7 +241,7 @@ export class Person {
 
 /** Returns the SDK with its optional packages, for clients that are not the page. */
 export async function loadSDK() {
-  const contents = `${['', 'history/', 'files/', 'yjs/'].map((dir) => `export * from './src/${dir}index.ts';`).join('')} export { Doc } from 'yjs';`;
+  const contents = `${['', 'chat/', 'history/', 'files/', 'yjs/'].map((dir) => `export * from './src/${dir}index.ts';`).join('')} export { Doc } from 'yjs';`;
   const outfile = join(scratch(), 'sdk.mjs');
   await build({ stdin: { contents, resolveDir: join(root, 'sdk/js') }, bundle: true, format: 'esm', outfile });
   return import(pathToFileURL(outfile));

@@ -117,6 +117,11 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await (await sdk.openLog(carol, group, 'chat')).append('a group that was joined later');
     await until(() => bob.pushes().length > 3);
     assert.deepEqual(bob.pushes().slice(3).map((p) => JSON.parse(p.plaintext).notification.data).map((d) => [d.from, d.count]), [[carol.key, 1]]);
+
+    const renamed = await sdk.openChat(carol, group, { name: 'Carol', title: 'Renamed' });
+    await renamed.post('with a new title');
+    await until(() => bob.pushes().length > 4);
+    assert.ok((await receive(bob.pushes().at(-1))).some(([title]) => title === 'Group: Renamed'));
     assert.deepEqual([service.errors, bob.faults], [[], []]);
   });
 

@@ -11,7 +11,7 @@ export class AccessForm {
   private readonly token = h('input', { id: 'access-token', type: 'password', required: true, autocomplete: 'off' });
   private readonly entry = h('div', { class: 'stack' },
     h('label', { for: 'access-token' }, 'Access token'), this.token, h('button', { class: 'primary' }, 'Connect'));
-  private readonly linking = h('p', { class: 'muted small' }, 'If you use this relay on another device, ',
+  private readonly linking = h('p', { class: 'muted small' }, 'If you use this page on another device, ',
     h('a', { href: '#/me/link' }, 'link this one to it'), '.');
 
   constructor(private readonly app: App) {

@@ -5,12 +5,13 @@ import { announce, button, h, unreadMark } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { type Icon, icon } from '../icons.js';
-import { messageOf, shortKey } from '../text.js';
+import { cutName, messageOf, shortKey } from '../text.js';
 import { backLink, groupAvatar } from './contact.js';
 import { MembersView } from './members.js';
 import { type Actions, menuButton } from './menu.js';
 import { MessagesView } from './messages.js';
 import type { NoteView } from './note.js';
+import { ElsewhereBanner } from './otherrelay.js';
 
 export class GroupView {
   readonly element: HTMLElement;
@@ -20,10 +21,10 @@ export class GroupView {
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;
   private readonly notice = h('span', { role: 'status' });
   private readonly retry = button('Try again', () => this.chat.follow(this.chat.group!), { class: 'quiet' });
-  private readonly mover = button('Move it here', () => this.attempt(this.app.groups.move(this.chat)), { class: 'quiet' });
-  private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry, ' ', this.mover);
+  private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry);
   private readonly problem = h('p', { class: 'banner problem', role: 'alert' });
   private readonly place = h('div', { class: 'pane' });
+  private readonly elsewhere: ElsewhereBanner;
   private readonly messages: MessagesView;
   private readonly members: MembersView;
   private note: NoteView | undefined;
@@ -35,13 +36,14 @@ export class GroupView {
     this.tabs = {
       chat: tab('', 'chats', 'Chat'), note: tab('/note', 'paper', 'Note'), members: tab('/members', 'people', 'Members'),
     };
+    this.elsewhere = new ElsewhereBanner(app, chat, () => this.attempt(app.groups.move(chat)));
     this.messages = new MessagesView(app, drafts, chat);
     this.members = new MembersView(app, chat);
     this.element = h('section', { class: 'talk', 'aria-label': 'Group' },
       h('div', { class: 'talk-head' },
         this.back, groupAvatar(chat.id), h('div', { class: 'grow' }, this.title, this.subtitle),
         ...Object.values(this.tabs), menuButton('Group options', () => this.menu())),
-      this.banner, this.problem, this.place,
+      this.banner, this.elsewhere.element, this.problem, this.place,
     );
   }
 
@@ -87,15 +89,22 @@ export class GroupView {
     this.banner.hidden = notice === '';
     this.banner.classList.toggle('bad', removed || chat.problem !== '');
     this.retry.hidden = chat.problem === '';
-    this.mover.hidden = !chat.canMove;
+    this.elsewhere.draw();
   }
 
   private menu(): Actions {
     const { muted, removed } = this.chat.record;
     return {
+      ...(this.chat.owner === this.app.key && !removed && { Rename: () => this.rename() }),
       [muted ? 'Unmute' : 'Mute']: () => this.attempt(this.app.groups.mute(this.chat, !muted)),
       [removed ? 'Delete' : 'Leave']: () => this.leave(),
     };
+  }
+
+  private rename(): void {
+    const { title } = this.chat.record;
+    const chosen = cutName(prompt('What should this group be called? All members will see the new name.', title) ?? '');
+    if (chosen !== '' && chosen !== title) this.attempt(this.chat.rename(chosen));
   }
 
   private describe(): string {
@@ -106,6 +115,7 @@ export class GroupView {
       return 'This browser lacks the group’s key, which the relay does not know. ' + (chat.members.length > 1
         ? 'The name and the messages appear once another member has been online.' : 'Only another member could give it back, and this group has none.');
     }
+    if (chat.isElsewhere) return ''; // which has its own banner
     const isStrange = chat.owner !== app.key && !byLink && !app.book.get(chat.owner)?.known && !lines.some((line) => line.from === app.key);
     return chat.problem || (isStrange ? `The owner of this group, ${shortKey(chat.owner)}, is not one of your contacts.` : '');
   }
@@ -125,6 +135,7 @@ export class GroupView {
   }
 
   private attempt(change: Promise<void>): void {
+    this.problem.textContent = '';
     change.catch((err: unknown) => (this.problem.textContent = explain(err)));
   }
 

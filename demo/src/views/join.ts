@@ -5,6 +5,7 @@ import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey } from '../text.js';
 import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
+import { offerRelay } from './otherrelay.js';
 
 const place = 'sotto-demo/join';
 
@@ -22,6 +23,7 @@ export class JoinView {
   private readonly question = h('div', { class: 'stack' });
   private readonly list = h('div', { class: 'stack', role: 'status' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly elsewhere = h('div', { class: 'stack small', role: 'status', hidden: true });
   private readonly status = h('p', { class: 'muted small', role: 'status' });
   private readonly welcome = welcomeCard((text) => {
     holdLink(text);
@@ -42,9 +44,11 @@ export class JoinView {
     if (text !== this.shown) {
       this.joining?.abort();
       [this.shown, this.link, this.joining, this.problem.textContent] = [text, undefined, undefined, ''];
+      this.elsewhere.hidden = true;
       this.question.replaceChildren(...(text === null ? [] : [this.ask(text)]));
     }
     this.question.hidden = this.link !== undefined && this.app.refusesInvitation; // the form for a token says why
+    if (this.app.relay?.key === this.link?.relayKey) this.elsewhere.hidden = true;
     const hasAgreed = sessionStorage.getItem(agreedPlace) !== null;
     const status = hasAgreed ? 'Your request will be sent once the relay answers. Keep this page open until then.' : '';
     if (this.status.textContent !== status) this.status.textContent = status;
@@ -90,7 +94,7 @@ export class JoinView {
       h('h2', {}, `Join ${titleOf(link)}?`),
       h('p', { class: 'muted small' }, `The link says that it is from ${maker?.known ? `your contact ${maker.name || shortKey(link.maker)}` : 'somebody who is not a contact'}. ` +
         'Anybody can make one with any name. The members will see your name and key.'),
-      h('label', { for: 'join-as' }, 'Your name'), name, problem, this.status,
+      h('label', { for: 'join-as' }, 'Your name'), name, problem, this.elsewhere, this.status,
       h('p', { class: 'actions' }, h('button', { class: 'primary' }, 'Join'), button('Not now', () => this.forget(), { class: 'quiet' })));
     // Whoever has chats here already would get a second identity on the Home Screen.
     if (!isInSafari() || !this.isPageEmpty() || sessionStorage.getItem(agreedPlace) !== null) return form;
@@ -115,9 +119,17 @@ export class JoinView {
     } catch (err) {
       if (signal.aborted) return;
       sessionStorage.removeItem(agreedPlace);
-      [this.joining, this.problem.textContent] = [undefined, sentenceOf(err)];
+      this.joining = undefined;
+      if ((err as { code?: string }).code === 'not-here') this.offerRelayOf(link);
+      else this.problem.textContent = sentenceOf(err);
       this.draw();
     }
+  }
+
+  private offerRelayOf({ relay: url, relayKey: key }: Link): void {
+    const text = `This invitation is for another relay, ${url || `whose key is ${key}`}. Select that one, and then join.`;
+    this.elsewhere.replaceChildren(h('p', {}, text), ...offerRelay(this.app, { url, key }));
+    this.elsewhere.hidden = false;
   }
 
   private isMember(link: Link): boolean {

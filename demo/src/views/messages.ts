@@ -23,6 +23,8 @@ interface Surroundings {
   sight: IntersectionObserver;
   /** Returns a member's name, and whether it could be mistaken for another. */
   nameOf(key: Key): { name: string; withKey: boolean };
+  /** Reports whether a line's author has left the group or was removed, even after the line was read. */
+  isFormer(line: Line): boolean;
   attempt(action: () => unknown): unknown;
 }
 
@@ -36,6 +38,7 @@ export class MessagesView {
   /** The results of `nameOf` since the view was last drawn. */
   private readonly names = new Map<Key, { name: string; withKey: boolean }>();
   private readonly rows = new WeakMap<Element, Row>();
+  private members = new Set<Key>(); // empty while they are not known
 
   constructor(app: App, drafts: Drafts, private readonly chat: GroupChat) {
     this.namesakes = namesakes(app, chat);
@@ -47,7 +50,7 @@ export class MessagesView {
       unread: () => lastOf(chat.record.lines.filter(({ from }) => from !== '' && from !== app.key), chat.record.unread),
       authorOf: (line) => line.from,
       newRow: (line) => {
-        if (line.from === '') return gapRow();
+        if (line.from === '') return gapRow(line);
         const row = new Row(surroundings, line);
         this.rows.set(row.element, row);
         return row;
@@ -60,6 +63,7 @@ export class MessagesView {
       chat,
       sight: new IntersectionObserver((changes) => this.fetchPhotos(changes), { root: scroll, rootMargin: '200px' }),
       nameOf: (key) => this.nameOf(key),
+      isFormer: (line) => (this.members.has(app.key) ? !this.members.has(line.from) : line.former === true),
       attempt: (action) => this.composer.attempt(action),
     };
     this.element = h('div', { class: 'pane' }, scroll, position.element);
@@ -91,6 +95,7 @@ export class MessagesView {
     this.composer.element.hidden = this.chat.record.removed === true && this.composer.isEmpty;
     this.composer.draw();
     this.names.clear();
+    this.members = new Set(this.chat.members);
     this.timeline.draw();
   }
 
@@ -126,14 +131,17 @@ export class MessagesView {
     if (!record.shortened && record.lines[0]?.from === '') return ''; // the row of that gap says it
     if (!record.shortened && record.expired) return 'Any earlier messages have expired, or the relay has lost them.';
     if (!record.shortened && (isCurrent || record.cursor !== '')) return 'This is the start of the history.';
+    if (this.chat.beginsElsewhere) return 'Earlier messages are at a relay that the group has left.';
     if (record.removed || problem !== '') return 'Earlier messages cannot be loaded.';
     if (!isCurrent) return 'Waiting for the relay…';
     return pageProblem === '' ? 'Loading earlier messages…' : `Earlier messages could not be loaded: ${pageProblem}`;
   }
 }
 
-function gapRow(): { element: HTMLElement; draw(): void; close(): void } {
-  const text = 'Some messages may be missing here: they have expired, or the relay has lost them.';
+function gapRow(line: Line): { element: HTMLElement; draw(): void; close(): void } {
+  const text = line.formerRelay === undefined
+    ? 'Some messages may be missing here: they have expired, or the relay has lost them.'
+    : 'The group moved to another relay. Any messages that you had not received stayed behind.';
   return { element: h('li', { class: 'note small muted' }, text), draw: () => undefined, close: () => undefined };
 }
 
@@ -170,15 +178,14 @@ class Row {
     const { chat } = this;
     this.line = line;
     const { isStored } = this;
-    const { name, withKey } = this.view.nameOf(line.from);
-    if (`${withKey}${name}` !== this.name) this.who.replaceChildren(author(line.from, name, this.mine, withKey));
-    this.name = `${withKey}${name}`;
+    this.drawAuthor();
     const error = isStored ? undefined : chat.record.removed ? 'you are no longer a member' : line.error;
     const actions: Record<string, () => void> = {};
     if (error !== undefined && !chat.record.removed) {
       Object.assign(actions, { 'Send again': () => chat.outgoing.retry(line), Discard: () => chat.outgoing.discard(line) });
     }
-    const state = isStored ? (this.sent ??= clock(line.at)) : error === undefined ? 'waiting for the relay…' : `not sent: ${error}`;
+    const waiting = chat.isElsewhere ? 'will be sent at the group’s relay' : 'waiting for the relay…';
+    const state = isStored ? (this.sent ??= clock(line.at)) : error === undefined ? waiting : `not sent: ${error}`;
     const text = line.file === undefined ? state : this.drawFile(state, actions);
     if (this.state.textContent !== text) this.state.textContent = text;
     this.state.classList.toggle('bad', error !== undefined);
@@ -186,6 +193,17 @@ class Row {
     if (Object.keys(actions).join() === this.labels) return;
     this.labels = Object.keys(actions).join();
     this.actions.replaceChildren(...Object.entries(actions).map(([label, click]) => button(label, click, { class: 'quiet' })));
+  }
+
+  private drawAuthor(): void {
+    const { line, view } = this;
+    const { name, withKey } = view.nameOf(line.from);
+    const isFormer = view.isFormer(line);
+    const drawn = `${isFormer} ${withKey} ${name}`;
+    if (drawn === this.name) return;
+    this.name = drawn;
+    this.who.replaceChildren(author(line.from, name, this.mine, withKey));
+    if (isFormer) this.who.append(h('span', { class: 'muted small' }, ' · no longer a member'));
   }
 
   private get isStored(): boolean {
