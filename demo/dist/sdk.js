@@ -1,1 +1,1 @@
-import{a as r,d as o,u as t}from"./chunk-IEMG5WMN.js";import"./chunk-UJ2QRZSA.js";import"./chunk-4NO5442R.js";import{Ua as e}from"./chunk-MYEYAD5J.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{a as r,d as o}from"./chunk-NVN6KIIR.js";import{F as t}from"./chunk-AN33MFMU.js";import{Va as e}from"./chunk-YS2FT4NZ.js";export{r as CallError,o as Channels,t as Client,e as Identity};
