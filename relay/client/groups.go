@@ -251,6 +251,7 @@ func (g *Group) Share(ctx context.Context) error { return g.change(ctx, groups.S
 // or has lost its identity. Only the owner may call it. Members follow when they connect there. Logs are not
 // copied, and admins' changes that the owner has not heard of are lost. It returns errors as Add does.
 //
+// The Client must know the group, so give it the Config.Store that was used at the former relay.
 // If the former relay is still running, call [Group.AnnounceMove] next. At a relay that holds such a move, Move lifts it.
 func (g *Group) Move(ctx context.Context) error { return g.change(ctx, groups.Move) }
 

@@ -27,7 +27,8 @@ func (s *scenario) moveAndReturn() {
 	})
 	defer other.Close()
 	there := get(s.world, "log in there", func(ctx context.Context) (*client.Client, error) {
-		return client.New(ctx, &client.Config{Identity: owner.identity, Dial: other.Dialer("brep"), Store: owner.store, Logger: s.log})
+		config := &client.Config{Identity: owner.identity, Dial: other.Dialer("brep"), Store: owner.store, Logger: s.log}
+		return client.New(ctx, config)
 	})
 	defer there.Close()
 	moved := there.Group(group.Owner(), group.ID())

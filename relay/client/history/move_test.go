@@ -181,7 +181,9 @@ func TestAnnounceMoveRepeatsRemovals(t *testing.T) {
 			if isOlder {
 				want = errors.ErrUnsupported
 				r.former.Close()
-				r.former.connect(rewriting(func(f *frame.Brep) { f.Payload = bytes.Replace(f.Payload, []byte(`,"moves"`), nil, 1) }))
+				r.former.connect(rewriting(func(f *frame.Brep) {
+					f.Payload = bytes.Replace(f.Payload, []byte(`,"moves"`), nil, 1)
+				}))
 			}
 			removed, err := r.tryAnnounce(newURL)
 			require.ErrorIs(w, err, want)
@@ -249,7 +251,9 @@ func TestFalseMoveIsNotFollowed(t *testing.T) {
 	for name, c := range cases {
 		inWorld(t, nil, func(w *world) {
 			w.bob.open(nil)
-			m := roster.Move{Owner: w.ann.key(), Group: w.id, From: w.dialect.Identity.Public(), To: w.bob.key(), Serial: 9, URL: newURL}
+			m := roster.Move{
+				Owner: w.ann.key(), Group: w.id, From: w.dialect.Identity.Public(), To: w.bob.key(), Serial: 9, URL: newURL,
+			}
 			c.edit(&m)
 			signer := w.ann.identity
 			if name == "forged" {

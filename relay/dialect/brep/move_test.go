@@ -142,7 +142,8 @@ func TestMoveLivesAsLongAsItsRoster(t *testing.T) {
 
 		r.host().move(nil)
 		group := feed.Group()
-		_, err := admin.New(admin.Config{Server: r.server, Identity: r.Identity}).EraseLog(t.Context(), hex.EncodeToString(group[:]))
+		operator := admin.New(admin.Config{Server: r.server, Identity: r.Identity})
+		_, err := operator.EraseLog(t.Context(), hex.EncodeToString(group[:]))
 		require.NoError(t, err)
 		require.Zero(t, stored())
 	})
@@ -154,7 +155,8 @@ func TestMoveOutlastsARosterOfAnEarlierRelease(t *testing.T) {
 		owner := newRig(t, withLogs(store, nil)).host()
 		owner.move(nil)
 		changed := owner.rosterFrame(signRoster(groupAdmin, firstRoster, nil), false)
-		e := &inbox.Entry{To: storedAt(rosterLog), Data: changed.Append(nil), Stored: time.Now(), Expires: time.Now().Add(time.Hour)}
+		e := &inbox.Entry{To: storedAt(rosterLog), Data: changed.Append(nil), Stored: time.Now()}
+		e.Expires = e.Stored.Add(time.Hour)
 		store.Put(t.Context(), e, inbox.Quota{}, func(r inbox.Result) { require.NoError(t, r.Err) })
 		member := newRig(t, withLogs(store, nil)).logPeer(groupMember)
 		member.refusedForMove(member.entry(feed, "late"))
@@ -188,7 +190,8 @@ func TestAppendThatRacesAMoveIsRefusedOrRead(t *testing.T) {
 		code      frame.Code
 		read      string
 	}{
-		{false, time.Millisecond, frame.CodeDenied, "first"},
+		{false, 900 * time.Millisecond, 0, "first racing"},
+		{false, 1100 * time.Millisecond, frame.CodeDenied, "first"},
 		{true, 900 * time.Millisecond, 0, "first racing"},
 		{true, 1100 * time.Millisecond, frame.CodeDenied, "first"},
 	} {

@@ -98,7 +98,8 @@ test('a forged or outdated move is not followed', async (t) => {
   for (const [move, code] of cases) {
     w.bob.tamper = (encoded) => {
       const f = decodeFrame(new Uint8Array(encoded));
-      const payload = Buffer.from(Buffer.from(f.payload).toString('latin1').replace('"move":""', `"move":"${hex(move)}"`), 'latin1');
+      const text = Buffer.from(f.payload).toString('latin1');
+      const payload = Buffer.from(text.replace('"move":""', `"move":"${hex(move)}"`), 'latin1');
       if (f.type === Type.logReply) payload[0]! |= 32;
       return Buffer.from(encodeFrame({ ...f, payload }));
     };
@@ -118,7 +119,9 @@ test('a move that is changed or cut short anywhere is refused', async () => {
     await assert.rejects(decodeMove(encoded.slice(0, i)), { name: 'SottoError' });
     await assert.rejects(decodeMove(encoded.map((b, at) => (at === i ? b ^ 1 : b))), { name: 'SottoError' });
   }
-  for (const url of ['', 'wss://a\n', 'a'.repeat(513)]) await assert.rejects(signMove(owner, { ...move, url }), { code: 'malformed' });
+  for (const url of ['', 'wss://a\n', 'a'.repeat(513)]) {
+    await assert.rejects(signMove(owner, { ...move, url }), { code: 'malformed' });
+  }
 });
 
 test('a document reports a move once, and keeps its unsent edits', async (t) => {

@@ -17,8 +17,8 @@ import (
 var (
 	errNoMoves = fmt.Errorf("client: the former relay is too old to keep a move, so members can still post there; "+
 		"tell them the new address (%w)", errors.ErrUnsupported)
-	errSuperseded = errors.New("client: the move is outdated, because the owner has since signed a later roster at the former relay; " +
-		"connect there to get that, and move the group again")
+	errSuperseded = errors.New("client: the move is outdated, because the owner has since signed a later roster " +
+		"at the former relay; connect there to get that, and move the group again")
 )
 
 // fetchMove returns the relay's move of a group, or nil if that has just been lifted.
@@ -88,7 +88,9 @@ func (a *announcement) run(ctx context.Context, link *exchange.Link) error {
 			return groups.ErrNotHosted
 		}
 		ours := v.Roster
-		m := &roster.Move{Owner: a.name.Owner, Group: a.name.ID, From: link.Relay, To: ours.Relay, Serial: ours.Admins.Serial, URL: a.url}
+		m := &roster.Move{
+			Owner: a.name.Owner, Group: a.name.ID, From: link.Relay, To: ours.Relay, Serial: ours.Admins.Serial, URL: a.url,
+		}
 		if err := m.Check(); err != nil {
 			return fmt.Errorf("client: %w", err)
 		}

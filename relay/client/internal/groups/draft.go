@@ -87,7 +87,8 @@ func draft(s *State, self crypto.PublicKey, id crypto.GroupID, c change, env Env
 		return Sign{}, ErrAdminUnlisted
 	case s.Roster != nil && isSameList && !c.move && serial <= math.MaxUint32 && s.SignedAdmins <= old.Admins.Serial:
 	case self == s.Owner:
-		d.Draft.Admins = roster.Admins{Owner: self, Group: id, Serial: max(old.Admins.Serial, s.SignedAdmins, c.above) + 1, Keys: admins}
+		highest := max(old.Admins.Serial, s.SignedAdmins, c.above)
+		d.Draft.Admins = roster.Admins{Owner: self, Group: id, Serial: highest + 1, Keys: admins}
 		if serial > math.MaxUint32 {
 			d.Draft.Serial = restartSerial
 		}

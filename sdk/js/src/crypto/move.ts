@@ -22,7 +22,9 @@ export interface Move {
 
 function checkMove({ from, to, url }: Move): void {
   if (to === from || isZero(keyBytes(to))) throw malformed('a move must lead to a relay with another key');
-  if (!/^[!-~]{1,512}$/.test(url)) throw malformed('the URL of a move must have 1 to 512 printable ASCII characters, and no spaces');
+  if (!/^[!-~]{1,512}$/.test(url)) {
+    throw malformed('the URL of a move must have 1 to 512 printable ASCII characters, and no spaces');
+  }
 }
 
 export async function signMove(owner: Identity, m: Move): Promise<Bytes> {
@@ -37,11 +39,14 @@ export async function signMove(owner: Identity, m: Move): Promise<Bytes> {
 /** Decodes and verifies a move. */
 export async function decodeMove(b: Bytes): Promise<Move> {
   const urlLength = b.length - urlOffset - signatureSize;
-  if (b.length > 0 && b[0] !== 1) throw new SottoError('unsupported-version', 'unsupported version of a move; upgrade the client');
+  if (b.length > 0 && b[0] !== 1) {
+    throw new SottoError('unsupported-version', 'unsupported version of a move; upgrade the client');
+  }
   if (urlLength < 0 || view(b).getUint16(urlOffset - 2) !== urlLength) throw malformed('the move has a wrong length');
   const field = (at: number, size: number) => hex(b.subarray(at, at + size));
   const url = new TextDecoder('utf-8', { ignoreBOM: true }).decode(b.subarray(urlOffset, -signatureSize));
-  const m = { owner: field(1, 32), group: field(33, 16), from: field(49, 32), to: field(81, 32), serial: view(b).getUint32(113), url };
+  const serial = view(b).getUint32(113);
+  const m = { owner: field(1, 32), group: field(33, 16), from: field(49, 32), to: field(81, 32), serial, url };
   checkMove(m);
   await verify(keyBytes(m.owner), concat(label, b.subarray(0, -signatureSize)), b.subarray(-signatureSize));
   return m;

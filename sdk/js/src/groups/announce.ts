@@ -15,7 +15,9 @@ import type { Fetch } from './machine/events.js';
 const wholeRoster: Fetch = { type: 'fetch', whole: true, joined: false, candidates: [], adding: [], invitation: false };
 
 /** See Client.announceMove. */
-export async function announceMove(here: Groups, former: Groups, group: Group, url: string, signal?: AbortSignal): Promise<Key[]> {
+export async function announceMove(
+  here: Groups, former: Groups, group: Group, url: string, signal?: AbortSignal,
+): Promise<Key[]> {
   if (group.owner !== here.options.identity.key || group.owner !== former.options.identity.key) throw groupError('notOwner');
   await here.options.retry(() => here.change(group, 'compare'), signal);
   if (group.moved !== undefined) throw group.moved;
@@ -41,10 +43,12 @@ function rosterOf({ state }: Group): SignedRoster {
 }
 
 /** Tries to store the move, and then fetches the former relay's roster, which is final unless there was a refusal. */
-async function store(former: Groups, link: LogLink, group: Group, url: string): Promise<{ theirs?: SignedRoster; refusal?: SottoError }> {
+async function store(
+  former: Groups, link: LogLink, group: Group, url: string,
+): Promise<{ theirs?: SignedRoster; refusal?: SottoError }> {
   const { identity, ask } = former.options;
   const { relay, admins: { serial } } = rosterOf(group);
-  const tooOld = () => unsupported('the former relay cannot keep a move, so tell the members the new address', link.whyNot('moves'));
+  const tooOld = () => unsupported('the former relay cannot keep a move; tell members the new address', link.whyNot('moves'));
   if (link.relay === undefined) throw tooOld();
   const move = hex(await signMove(identity, { owner: group.owner, group: group.id, from: link.relay, to: relay!, serial, url }));
   const refusal = link.offers('moves') ? await ask('put_move', { move }, link.signal).then(() => undefined, asError) : tooOld();
@@ -53,8 +57,8 @@ async function store(former: Groups, link: LogLink, group: Group, url: string): 
   const { roster: theirs, err } = await former.rosters.fetch(link, await groupAddress(group.owner, group.id), wholeRoster);
   if (err !== undefined) throw err;
   if (theirs !== undefined && theirs.admins.serial > serial) {
-    throw new SottoError('expired', 'the move is outdated, because the owner has since signed a later roster at the former relay; ' +
-      'connect there to get that, and move the group again');
+    throw new SottoError('expired', 'the move is outdated, because the owner has since signed a later roster ' +
+      'at the former relay; connect there to get that, and move the group again');
   }
   return { theirs, refusal };
 }

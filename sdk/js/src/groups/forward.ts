@@ -19,7 +19,9 @@ export async function fetchMove(ask: AskRelay, link: LogLink, address: Bytes): P
     const encoded = typeof move === 'string' ? fromHex(move, move.length >> 1) : undefined;
     if (encoded === undefined) throw malformed('it is not hexadecimal');
     const m = await decodeMove(encoded);
-    if (m.from !== link.relay || !equal(await groupAddress(m.owner, m.group), address)) throw malformed('it is for another group or relay');
+    if (m.from !== link.relay || !equal(await groupAddress(m.owner, m.group), address)) {
+      throw malformed('it is for another group or relay');
+    }
     return { serial: m.serial, err: new MovedError(m.url, m.to) };
   } catch (err) {
     throw malformed(`the relay presents an invalid move of the group, which was not followed (${asError(err).message})`);

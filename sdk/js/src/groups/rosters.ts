@@ -76,7 +76,8 @@ export class Rosters {
   async submit(link: LogLink, { roster, repair, basis }: Submit): Promise<Event> {
     const payload = concat(Uint8Array.of(repair ? 1 : 0), roster.encoded, roster.keyBlock);
     const header = basis ? { flags: basedFlag, id: concat(u32(basis), random(12)) } : { id: newID() };
-    const errorIn = (reply: LogReply) => (reply.error && reply.moved ? groupError('outrun') : reply.error); // a comparison fetches the move
+    // After `outrun`, the next comparison fetches the move.
+    const errorIn = (reply: LogReply) => (reply.error && reply.moved ? groupError('outrun') : reply.error);
     const err = await link.call(newFrame(Type.roster, { ...header, payload })).then(errorIn, errorFor);
     return { type: 'submitted', err: err?.code === 'expired' || err?.code === 'not-in-room' ? groupError('outrun') : err };
   }

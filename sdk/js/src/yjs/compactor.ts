@@ -112,7 +112,9 @@ export class Compactor {
     if (err.code === 'disconnected') return this.checkSoon();
     [replica.needsSnapshot, this.notBelow] = [false, 1.25 * replica.bytes];
     // A member that may only read is not expected to make snapshots.
-    if (!this.signal.aborted && !['denied', 'closed', 'not-here', 'not-in-room'].includes(err.code)) this.host.onError(lacksRoom(err) ? noRoom(err, 'compact') : err);
+    if (!this.signal.aborted && !['denied', 'closed', 'not-here', 'not-in-room'].includes(err.code)) {
+      this.host.onError(lacksRoom(err) ? noRoom(err, 'compact') : err);
+    }
   }
 
   /** Makes a snapshot whether or not one is due. It includes an unsent update if that restores lost content, and otherwise its deletions. */

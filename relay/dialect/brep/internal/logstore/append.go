@@ -124,6 +124,7 @@ func (p *pendingAppend) begin() error {
 	}
 	p.session.appending.Acquire(p.cost)
 	k.acquire(p.group.address) // a group that has left the cache would miss a move
+	p.group.committing.Add(1)
 	return nil
 }
 
@@ -182,6 +183,7 @@ func (a *appender) run() {
 			if p.notify != nil && p.isNew() {
 				p.notify(p.result.Seq, p.group.members)
 			}
+			p.group.committing.Add(-1)
 			p.session.keeper.release(p.group)
 			p.session.appending.Release(p.cost)
 			a.pending.Release(p.cost)

@@ -36,6 +36,8 @@ type group struct {
 	cataloged      atomic.Bool                  // see Session.catalogUsed
 	renewAfter     atomic.Int64                 // Unix time; see renew
 	foundUnmoved   atomic.Pointer[time.Time]    // when the last load began that found no move; see moveLease
+	moveReported   atomic.Bool                  // a read of this node may have reported the move
+	committing     atomic.Int32                 // appends that have begun and are not answered
 }
 
 // A storedRoster is a roster without its encoding and key block.
@@ -106,6 +108,7 @@ func (g *group) current(ctx context.Context) (*storedRoster, error) {
 			}
 			if g.move() == nil {
 				g.foundUnmoved.Store(&began)
+				g.moveReported.Store(false)
 			}
 			g.keeper.index.put(g.address, g.roster.Load())
 			g.loaded.Store(doubts)
@@ -230,9 +233,6 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority
 	s, isRoster := g.keeper.store, e.To == addressOf(g.address.Roster())
 	if isRoster {
 		defer g.doubts.Add(1)
-	}
-	if isRoster && e.Flags&flagNoMove == 0 {
-		g.doubts.Add(1) // appends wait for a move, or they would be stored and then refused
 	}
 	seq, err := s.put(ctx, e, inbox.Quota{})
 	isMove := e.To == addressOf(g.address.Move())

@@ -23,7 +23,11 @@ const flagNoMove = 1
 
 // moveLease is how long a node of a cluster may confirm appends after it has found that a group has no move. Readers are
 // told of a move that much later, so they get every confirmed entry first, and appends need no second look at the store.
-const moveLease = time.Second
+// A single relay knows its appends, so its readers wait only while there are any, and look again after commitPause.
+const (
+	moveLease   = time.Second
+	commitPause = 20 * time.Millisecond
+)
 
 var (
 	errMoveSender = &relay.Refusal{Code: relay.CodeDenied, Reason: "only the group's owner may store a move"}
@@ -35,7 +39,7 @@ var (
 type storedMove struct {
 	*roster.Move
 	encoded []byte
-	settled time.Time // from then on, no node confirms a new entry
+	settled time.Time // when its moveLease ends
 }
 
 // A movedError is the refusal of a write to a group that has moved.
@@ -60,10 +64,7 @@ func (g *group) loadMove(ctx context.Context, r *storedRoster) error {
 	if m.IsLiftedBy(&r.Roster) {
 		return nil
 	}
-	r.move = &storedMove{Move: m, encoded: e.Data, settled: time.Now()}
-	if g.keeper.Clustered {
-		r.move.settled = r.move.settled.Add(moveLease)
-	}
+	r.move = &storedMove{Move: m, encoded: e.Data, settled: time.Now().Add(moveLease)}
 	if e.Expires.Before(r.expires) { // an earlier release has renewed only the roster
 		r.expires = e.Expires
 	}
@@ -207,7 +208,7 @@ func refuseOvertaken(batch []*pendingAppend) {
 // mayConfirm reports whether it is certain, without asking the store, that no reader has been told of a move yet.
 func (g *group) mayConfirm() bool {
 	if !g.keeper.Clustered {
-		return g.move() == nil
+		return !g.moveReported.Load()
 	}
 	checked := g.foundUnmoved.Load()
 	return checked != nil && time.Since(*checked) < moveLease
@@ -215,13 +216,18 @@ func (g *group) mayConfirm() bool {
 
 // moveToReport returns the move of which the read has to be told when it next reaches the end of the stored log, or nil.
 func (r *read) moveToReport() *storedMove {
-	m := r.tail.group.move()
+	g := r.tail.group
+	m := g.move()
 	if m == nil || m == r.move {
 		return nil
 	}
-	if wait := time.Until(m.settled); wait > 0 {
+	if wait := time.Until(m.settled); wait > 0 && (g.keeper.Clustered || g.committing.Load() > 0) {
+		if !g.keeper.Clustered {
+			wait = commitPause
+		}
 		time.AfterFunc(wait, func() { r.session.schedule(r) })
 		return nil
 	}
+	g.moveReported.Store(true) // before the store is read, so an append that finds it unset is in that page
 	return m
 }

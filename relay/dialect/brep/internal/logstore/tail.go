@@ -206,7 +206,8 @@ func (t *tail) pageAfter(after logs.Anchor, credit int) (p page, ok bool) {
 func (t *tail) deliver(roster *storedRoster, f *sendq.Flusher) {
 	t.unchecked.Store(true)
 	// A turn also renews the roster, reports a move, and looks after a document's snapshot.
-	needTurns := roster == nil || roster.move != nil || t.group.keeper.needsRenewal(roster.expires) || t.log.Kind() != logs.KindFeed
+	needTurns := roster == nil || roster.move != nil || t.group.keeper.needsRenewal(roster.expires) ||
+		t.log.Kind() != logs.KindFeed
 	allServed := true
 	for r := t.reads; r != nil; r = r.next {
 		served := !needTurns && r.sendNow(roster.ID, f)

@@ -192,7 +192,8 @@ function mayPresent(m: Core): boolean {
 /** Has the result of a change signed. */
 function start(m: Core, c: QueuedCall, change: Change): void {
   const s = c.op === 'create' ? newState(m.owner) : m.state!;
-  const sign = draft(s, m.self, { ...change, isAutomatic: c.op === 'repair' || isLetter(c), above: m.sync.forward?.serial }, m.env);
+  const isAutomatic = c.op === 'repair' || isLetter(c);
+  const sign = draft(s, m.self, { ...change, isAutomatic, above: m.sync.forward?.serial }, m.env);
   if (sign instanceof SottoError) return finish(m, c, sign);
   if (change.hosted && m.owns() && sign.draft.admins.serial > s.signedAdmins) m.edit().signedAdmins = sign.draft.admins.serial;
   if (change.hosted && sign.key === undefined) m.edit().signedEpoch = sign.draft.epoch;
