@@ -7,7 +7,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -51,11 +50,10 @@ func answer(ctx context.Context, id *crypto.Identity, url string) error {
 	defer c.Close()
 	return c.Handle(ctx, func(ctx context.Context, l *client.Letter) error {
 		_, err := c.Send(ctx, l.From, client.Text(l.Text()+" to you"))
-		if refused := new(client.RefusedError); errors.As(err, &refused) { // one full inbox must not end the service
+		if err != nil { // a sender's full inbox, bad card or huge letter must not end the service
 			slog.Warn("dropping an answer", "to", l.From, "err", err)
-			return nil
 		}
-		return err
+		return ctx.Err()
 	})
 }
 

@@ -140,7 +140,10 @@ func startEcho(dial transport.Dialer, id *crypto.Identity) (stop func()) {
 	running.Go(func() {
 		_ = c.Handle(ctx, func(ctx context.Context, l *client.Letter) error {
 			_, err := c.Send(ctx, l.From, client.Text("you said: "+l.Text()))
-			return err
+			if err != nil && c.Err() == nil { // returning it would let one sender end the service
+				log.Print("cannot answer: ", err)
+			}
+			return nil
 		})
 	})
 	return func() {

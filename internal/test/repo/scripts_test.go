@@ -80,8 +80,19 @@ func TestScriptExamples(t *testing.T) {
 	})
 	t.Run("bot", func(t *testing.T) {
 		bot := "bash -c " + shellWord(snippet(t, "docs/scripts.md", "bash")) + " || echo died\n"
-		script := "seq 3 | sotto post team --quiet\n" +
-			"program handle 'jq -r .text | grep -v 2'\n" + bot + "program handle 'jq -r .text'\n" + bot + bot
-		assert.Equal(t, "1\ndied\n2\n3\n", run(t, script))
+		script := `member() { env XDG_CONFIG_HOME="$PWD/$1" sotto "${@:2}" 2>/dev/null; }
+group=$(sotto group list --json | jq -r .group)
+for name in bob eve; do
+	member $name id --json | jq -r .address >$name.key
+	sotto group invite team "$(cat $name.key)" >/dev/null
+	member $name group join "$group" >/dev/null
+done
+program handle 'text=$(jq -r .text); echo "$text"; [ "$text" != 2 ] && sotto post team --quiet -m answer'
+member bob post team --quiet -m before
+` + bot + `member eve post team --quiet -m removed
+sotto group remove team "$(cat eve.key)" >/dev/null
+seq 3 | member bob post team --quiet
+` + bot + bot
+		assert.Equal(t, "1\n2\n3\n", run(t, script))
 	})
 }

@@ -61,27 +61,43 @@ func Example() {
 
 // pingBot answers in the group of an invitation link, and in chats between two.
 func pingBot(ctx context.Context, bot *client.Client, invitation string) error {
-	go bot.Handle(ctx, func(ctx context.Context, letter *client.Letter) (err error) {
-		if letter.Text() == "ping" {
-			_, err = bot.Send(ctx, letter.From, client.Text("pong"))
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	go bot.Handle(ctx, func(ctx context.Context, letter *client.Letter) error {
+		if letter.Text() != "ping" {
+			return nil
 		}
-		return err
-	})
+		if _, err := bot.Send(ctx, letter.From, client.Text("pong")); err != nil {
+			log.Print("cannot answer: ", err)
+		}
+		return nil // an error would end Handle, and the letter would come again
+	}, client.Concurrently(16))
 
 	link, err := client.ParseLink(invitation)
-	check(err)
+	if err != nil {
+		return err
+	}
 	request, err := bot.JoinGroup(ctx, link, "Bot")
-	check(err)
+	if err != nil {
+		return err
+	}
 	group, err := request.Wait(ctx) // until the link's maker is online
-	check(err)
+	if err != nil {
+		return err
+	}
 	room, err := chat.Open(ctx, bot, group, &chat.Options{Name: "Bot"})
-	check(err)
-	for m, err := range room.Read(ctx, room.End()) { // m has From, Name, Text and File
-		if err == nil && m.Text == "ping" {
-			_, err = room.Post(ctx, "pong, "+m.Name)
-		}
+	if err != nil {
+		return err
+	}
+	for m, err := range room.Read(ctx, room.End()) {
 		if err != nil {
 			return err
+		}
+		if m.From == bot.Key() || m.Former || m.Text != "ping" {
+			continue
+		}
+		if _, err := room.Post(ctx, "pong, "+m.Name); err != nil {
+			log.Print("cannot answer: ", err)
 		}
 	}
 	return nil
