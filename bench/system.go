@@ -114,9 +114,13 @@ func describeRun(ctx context.Context, g *rig) string {
 	if model := field(info, "model name", ":"); model != "" {
 		cores += " (" + model + ")"
 	}
+	version := g.sotto
+	if version == "" {
+		version = lastWord("git", "describe", "--always", "--dirty")
+	}
 	return fmt.Sprintf("Measured on %s, %s/%s, with %s, sotto %s, nats-server %s and nats.go v%s.\n"+
 		"Rounds: %d of %v each, and %d for memory. Connections for logins and memory: %s.",
-		cores, runtime.GOOS, runtime.GOARCH, runtime.Version(), lastWord("git", "describe", "--always", "--dirty"),
+		cores, runtime.GOOS, runtime.GOARCH, runtime.Version(), version,
 		lastWord(programPath(g.programs, "nats-server"), "--version"), nats.Version,
 		g.rounds, g.duration, g.roundsOf(memoryTable), withCommas(g.connections))
 }
