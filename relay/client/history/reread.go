@@ -10,6 +10,7 @@ import (
 type reread struct {
 	seq     uint64     // that of the lost anchor
 	leading bool       // this is a feed, and no entry has been new yet
+	hasOld  bool       // an entry has been dropped
 	read    []position // those of a partial cursor, the latest first, unless they are dated in the future
 }
 
@@ -23,19 +24,35 @@ func newReread(from Cursor, isFeed bool, now time.Time) reread {
 }
 
 // covers reports whether a record comes before the place that the reader had reached.
-func (r reread) covers(e *record, v verdict, isKnownRun bool) bool {
+func (r reread) covers(e *record, v verdict, p progress) bool {
 	// The seq of another relay's anchor says nothing, so the first entries may be old whatever their seq.
 	isBeforeAnchor := e.anchor.Seq <= r.seq
+	last, _ := p.last(e.stamp.run)
+	previous, _ := p.last(e.stamp.previous.run)
+	followsKnown := last != 0 || previous != 0 && previous <= e.stamp.previous.number
 	switch {
 	case !isBeforeAnchor && !r.leading:
 		return false
 	case v == suspect:
 		return true
-	case isKnownRun || len(r.read) == 0:
+	case followsKnown || len(r.read) == 0:
 		return false
 	}
-	// Clocks differ, so the author's own last entry is the best one to compare with.
-	own := slices.IndexFunc(r.read, func(p position) bool { return p.author == e.stamp.author })
-	last := r.read[max(own, 0)].time
-	return e.stamp.time < last || isBeforeAnchor && e.stamp.time == last
+	// What is left are the entries before the cursor began, which are older than all that it has. The author's own
+	// positions allow for a slow clock.
+	began := r.read[len(r.read)-1].time
+	for _, known := range r.read {
+		if known.author == e.stamp.author {
+			began = min(began, known.time)
+		}
+	}
+	return e.stamp.time < began || isBeforeAnchor && e.stamp.time == began
+}
+
+// noteNew records that an entry is new. A feed that begins with one has no old ones.
+func (r *reread) noteNew() {
+	if r.leading && !r.hasOld {
+		*r = reread{}
+	}
+	r.leading = false
 }

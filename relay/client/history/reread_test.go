@@ -88,14 +88,18 @@ func TestRereadWithWrongClocks(t *testing.T) {
 	}{
 		"a slow clock, earlier":      {by(3, 9, -2*time.Hour), false},
 		"a slow clock, later":        {by(3, 9, -30*time.Minute), true},
+		"between two that were read": {by(2, 9, -time.Second), true},
 		"a corrected clock":          {by(1, 9, 0), true},
 		"an unknown author, earlier": {by(4, 9, -2*time.Minute), false},
 		"an unknown author, later":   {by(4, 9, 0), true},
 	} {
-		read := progress{partial: true, recent: []position{by(1, 1, day), by(2, 2, -time.Minute), by(3, 3, -time.Hour)}}
+		recent := []position{by(1, 1, day), by(2, 4, 0), by(3, 3, -time.Hour), by(2, 2, -time.Minute)}
+		read := progress{partial: true, recent: recent}
 		s := &sequencer{isFeed: true, cursor: Cursor{anchor: logs.Anchor{Seq: 10}, progress: read}}
 		s.loseAnchor()
 		e := s.take(&record{anchor: logs.Anchor{Seq: 5}, stamp: stamp{position: c.entry}, items: [][]byte{nil}})
 		assert.Equal(t, c.isNew, e != nil, name)
+		e = s.take(&record{anchor: logs.Anchor{Seq: 6}, stamp: stamp{position: by(5, 10, -day)}, items: [][]byte{nil}})
+		assert.Equal(t, c.isNew, e != nil, "times do not count in a log that begins with a new entry")
 	}
 }

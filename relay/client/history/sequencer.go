@@ -67,16 +67,16 @@ func (s *sequencer) take(r *record) *Entry {
 		s.reread = reread{}
 	}
 	v := s.judge(r.stamp)
-	last, _ := c.last(r.stamp.run)
-	if s.reread.covers(r, v, last != 0) {
+	if s.reread.covers(r, v, c.progress) {
 		s.gap = s.gap || s.reread.leading // a wrong clock can make a new entry look old
-		return nil
+		v = repeated
 	}
 	if v == suspect && isAnchor { // a snapshot's own, which an import has renumbered
 		v = repeated
 	}
 	switch v {
 	case repeated:
+		s.reread.hasOld = true
 		return nil
 	case afterGap, suspect:
 		s.gap, c.partial = true, c.partial || isFirst
@@ -85,7 +85,7 @@ func (s *sequencer) take(r *record) *Entry {
 			s.unverified(r.stamp)
 		}
 	}
-	s.reread.leading = false
+	s.reread.noteNew()
 	c.progress, s.latest = c.after(r.stamp.position, s.isFeed), r.head.time
 
 	e := &Entry{From: r.signer, Time: r.head.time, Former: r.former}

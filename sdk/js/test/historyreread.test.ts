@@ -18,7 +18,7 @@ function anchorAt(seq: number) {
 
 /** Returns a reader that has lost the anchor with a seq. Zero is for one that has last seen an empty log. */
 function readerAt(seq: number): Sequencer {
-  const recent = Object.entries({ fast: 1440, right: -1, slow: -60 })
+  const recent = Object.entries({ fast: 1440, latest: 0, slow: -60, right: -1 })
     .map(([author, minutes]) => ({ run: author, number: 1, author, time: inMinutes(minutes), horizon: 0 }));
   const reader = new Sequencer(new Cursor(new Uint8Array(32), anchorAt(seq)).with({ recent, partial: true }), true);
   if (seq > 0) reader.loseAnchor();
@@ -38,11 +38,12 @@ for (const [event, seq] of [['a restore', 10], ['a move back', 1], ['a move back
     assert.equal(isNew(readerAt(seq), 5, 'fast', 0), true);
     assert.equal(isNew(readerAt(seq), 5, 'unknown', -2), false);
     assert.equal(isNew(readerAt(seq), 5, 'unknown', 0), true);
+    assert.equal(isNew(readerAt(seq), 5, 'latest', -0.5), true);
   });
 }
 
-test('times do not count after a new entry beyond the anchor, or after catching up', () => {
-  const moved = readerAt(1);
+test('times do not count in a log that begins with a new entry, or after catching up', () => {
+  const moved = readerAt(10);
   assert.ok(isNew(moved, 5, 'right', 0));
   assert.ok(isNew(moved, 6, 'unknown', -2));
   const restored = readerAt(10);

@@ -1,4 +1,4 @@
-import { clockMargin, type Position, type Progress, type Stamp, type Verdict } from './progress.js';
+import { clockMargin, lastOf, type Position, type Progress, type Stamp, type Verdict } from './progress.js';
 
 /**
  * Recognizes old entries when a reader has to begin again with the oldest one, as at a relay that was restored or that the
@@ -7,6 +7,7 @@ import { clockMargin, type Position, type Progress, type Stamp, type Verdict } f
 export class Reread {
   /** Those of a partial cursor, the latest first, unless they are dated in the future. */
   private readonly read: Position[];
+  hasOld = false; // an entry has been dropped
 
   /** `seq` is that of the lost anchor. `leading` says that this is a feed, and that no entry has been new yet. */
   constructor(readonly seq: bigint, public leading: boolean, { partial, recent }: Progress) {
@@ -14,14 +15,31 @@ export class Reread {
   }
 
   /** Says whether an entry comes before the place that the reader had reached. */
-  covers(seq: bigint, stamp: Stamp, verdict: Verdict, isKnownRun: boolean): boolean {
+  covers(seq: bigint, stamp: Stamp, verdict: Verdict, progress: Progress): boolean {
     // The seq of another relay's anchor says nothing, so the first entries may be old whatever their seq.
     const isBeforeAnchor = seq <= this.seq;
     if (!isBeforeAnchor && !this.leading) return false;
     if (verdict === 'suspect') return true;
-    // Clocks differ, so the author's own last entry is the best one to compare with.
-    const last = this.read.find((p) => p.author === stamp.author) ?? this.read[0];
-    if (isKnownRun || last === undefined) return false;
-    return stamp.time < last.time || (isBeforeAnchor && stamp.time === last.time);
+    const oldest = this.read.at(-1);
+    if (oldest === undefined || followsKnown(progress, stamp)) return false;
+    // What is left are the entries before the cursor began, which are older than all that it has. The author's own
+    // positions allow for a slow clock.
+    const own = this.read.filter((p) => p.author === stamp.author);
+    const began = Math.min(oldest.time, ...own.map((p) => p.time));
+    return stamp.time < began || (isBeforeAnchor && stamp.time === began);
   }
+
+  /** Returns what is left after a new entry. A feed that begins with one has no old ones. */
+  afterNew(): Reread | undefined {
+    if (this.leading && !this.hasOld) return undefined;
+    this.leading = false;
+    return this;
+  }
+}
+
+function followsKnown(progress: Progress, { run, previous }: Stamp): boolean {
+  if (lastOf(progress, run) !== 0) return true;
+  if (previous === undefined) return false;
+  const last = lastOf(progress, previous.run);
+  return last !== 0 && last <= previous.number;
 }

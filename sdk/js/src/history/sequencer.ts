@@ -1,7 +1,7 @@
 import { type Bytes, equal, view } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { type Cursor, noAnchor } from './cursor.js';
-import { advance, type Counter, judge, lastOf, needs, type Stamp, type Verdict } from './progress.js';
+import { advance, type Counter, judge, needs, type Stamp, type Verdict } from './progress.js';
 import type { LogRecord, RecordEntry } from './record.js';
 import { Reread } from './reread.js';
 
@@ -102,13 +102,14 @@ export class Sequencer {
     const { progress } = this.cursor;
     const verdict = this.judge(stamp);
     if (this.anyStart) this.reread = undefined; // the reader has caught up, so this entry was stored since
-    if (this.reread?.covers(seq, stamp, verdict, lastOf(progress, stamp.run) !== 0)) {
-      this.gap ||= this.reread.leading; // a wrong clock can make a new entry look old
+    const isCovered = this.reread?.covers(seq, stamp, verdict, progress);
+    if (isCovered && this.reread!.leading) this.gap = true; // a wrong clock can make a new entry look old
+    const isRenumbered = verdict === 'suspect' && isAnchor; // a snapshot's own entry, after an import
+    if (verdict === 'repeated' || isCovered || isRenumbered) {
+      if (this.reread) this.reread.hasOld = true;
       return false;
     }
-    const isRenumbered = verdict === 'suspect' && isAnchor; // a snapshot's own entry, after an import
-    if (verdict === 'repeated' || isRenumbered) return false;
-    if (this.reread) this.reread.leading = false;
+    this.reread = this.reread?.afterNew();
     this.cursor = this.cursor.with(advance(progress, stamp, this.isFeed));
     if (verdict === 'unverified') this.unverified?.(stamp);
     else if (verdict !== 'inOrder') this.noteGap(isFirst);
