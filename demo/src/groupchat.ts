@@ -1,7 +1,9 @@
 // The conversation of one group, as this browser shows and stores it. The SDK's chat package has the rules.
 
 import { type Chat, type ChatPage, openChat, type Update } from '../../sdk/js/src/chat/index.js';
-import { type Client, type Group, type Identity, type Key, MovedError, type SottoError, type Storage } from '../../sdk/js/src/index.js';
+import {
+  type Client, type Group, type Identity, type Key, MovedError, type SottoError, type Storage,
+} from '../../sdk/js/src/index.js';
 import { attachmentOf, GroupFiles } from './groupfiles.js';
 import { type GroupRecord, knownTitleOf, type Line, textOfFile } from './grouprecord.js';
 import type { Note } from './note.js';
@@ -260,7 +262,7 @@ export class GroupChat {
     this.remove(id);
     this.changed();
     if (isErased || isOwnUpload) return;
-    this.groups.options.alert('The message is deleted, but you cannot erase its file. That may stay at the relay until it expires.');
+    this.groups.options.alert('The message is deleted, but you cannot erase its file. That may stay until it expires.');
   }
 
   async rename(title: string): Promise<void> {

@@ -11,7 +11,8 @@ import { build } from 'esbuild';
 import { buildSotto, programAt, Relay, scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'groupchat.mjs');
-const modules = ['./groupchat.ts', './grouprecord.ts', ...['', 'history/', 'files/'].map((dir) => `../../sdk/js/src/${dir}index.ts`)];
+const entryPoints = ['', 'history/', 'files/'].map((dir) => `../../sdk/js/src/${dir}index.ts`);
+const modules = ['./groupchat.ts', './grouprecord.ts', ...entryPoints];
 const contents = modules.map((path) => `export * from '${path}';`).join('');
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, outfile, format: 'esm', bundle: true });
 const sdk = await import(outfile);
@@ -25,7 +26,8 @@ async function until(holds) {
 }
 
 async function follow(t, client, { url, key }, group, record) {
-  const options = { storage: new MemoryStorage(), self: client.key, client: () => client, onChange: () => changes.emit('change') };
+  const onChange = () => changes.emit('change');
+  const options = { storage: new MemoryStorage(), self: client.key, client: () => client, onChange };
   const host = {
     options, name: 'Ann', relay: { url, key },
     place: (what, id) => `${what}/${id}`, recallName: () => undefined, write: async () => undefined,

@@ -166,6 +166,7 @@ describe('a group at another relay', { skip: !existsSync(browser) && `there is n
 
   test('the owner is told if the former relay has not learned of a move', async (t) => {
     await select(ann, other);
+    await Promise.all([admin.close(), eve.close()]);
     await home.stop();
     t.after(() => home.start());
     await ann.page.getByText('If that relay is gone').click();

@@ -31,7 +31,8 @@ export class NewDeviceView {
       h('p', { class: 'small' }, 'On the device that you already use, choose “Link a device” under “Me”, and enter ' +
         'its code here. If you do not have it with you, enter your recovery key.'),
       h('p', { class: 'small' }, `Do this only if your other device also uses the page at ${location.host}. ` +
-        'Whoever runs a page can use an identity that you give it. To use another relay, select it under “Relay” in your own page.'),
+        'Whoever runs a page can use an identity that you give it. ' +
+        'To use another relay, select it under “Relay” in your own page.'),
       isOnHomeScreen() && h('p', { class: 'small' }, 'If you have joined in Safari on this device, go back there, choose ' +
         '“Show my recovery key” under “Me”, copy the key, and paste it here.'),
       isInSafari() && h('p', { class: 'small' }, 'For notifications, add sotto to your Home Screen first, and enter the code there.'),

@@ -33,7 +33,7 @@ export function offerRelay(app: App, relay: RelayAddress | undefined): HTMLEleme
   });
   return [
     h('p', { class: 'actions' }, button('Use that relay', select, { class: 'primary' })), problem,
-    h('p', { class: 'muted' }, 'You keep your identity. Your other chats may have to wait until you switch back. ', ownPageWarning),
+    h('p', { class: 'muted' }, 'You keep your identity. Other chats may have to wait until you switch back. ', ownPageWarning),
   ];
 }
 

@@ -70,6 +70,8 @@ test('selecting a relay with a key pins it, and replaces no other', async (t) =>
   const client = new Client({ url: [pinned, { url: relay.url }], identity, storage: new MemoryStorage(), WebSocket });
   t.after(() => client.close());
   await client.selectServer(relay.url, key);
-  for (const url of [relay.url, pinned.url]) await assert.rejects(client.selectServer(url, identity.key), { code: 'key-mismatch' });
+  for (const url of [relay.url, pinned.url]) {
+    await assert.rejects(client.selectServer(url, identity.key), { code: 'key-mismatch' });
+  }
   await assert.rejects(client.connect(), { code: 'key-mismatch' });
 });

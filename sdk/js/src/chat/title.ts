@@ -21,7 +21,7 @@ export function isValidTitle(text: unknown): text is string {
   return typeof text === 'string' && text !== '' && utf8(text).length <= maxTitle;
 }
 
-/** Returns the title that counts after an item, given its fields from `parseItem`. It is for pushes, which come without a `Chat`. */
+/** Returns the title that counts after an item, given its fields from `parseItem`. Applications need it only for pushes. */
 export function titleAfter(known: Title, fields: Record<string, unknown>, byOwner: boolean): Title {
   const { title: text, title_serial: given } = fields;
   if (!isValidTitle(text)) return known;
