@@ -39,8 +39,7 @@ export class JoinView {
     app.watch({ link: () => this.draw() });
   }
 
-  draw(): void {
-    const text = sessionStorage.getItem(place);
+  private drawQuestion(text: string | null): void {
     if (text !== this.shown) {
       this.joining?.abort();
       [this.shown, this.link, this.joining, this.problem.textContent] = [text, undefined, undefined, ''];
@@ -49,6 +48,11 @@ export class JoinView {
     }
     this.question.hidden = this.link !== undefined && this.app.refusesInvitation; // the form for a token says why
     if (this.app.relay?.key === this.link?.relayKey) this.elsewhere.hidden = true;
+  }
+
+  draw(): void {
+    const text = sessionStorage.getItem(place);
+    this.drawQuestion(text);
     const hasAgreed = sessionStorage.getItem(agreedPlace) !== null;
     const status = hasAgreed ? 'Your request will be sent once the relay answers. Keep this page open until then.' : '';
     if (this.status.textContent !== status) this.status.textContent = status;
