@@ -26,6 +26,8 @@ type logAccess struct {
 
 	mu       sync.Mutex
 	compared []seenRoster // the latest that have caused a comparison
+
+	syncing sync.Map // of a Name to a channel that is closed when its call of View ends; see shareSync
 }
 
 // Logs returns what logs need of the groups.
@@ -102,6 +104,11 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*extension.View, error) {
 	n := Name{owner, id}
 	v := l.driver.Table.Get(n)
+	if v.synced != link {
+		done := l.shareSync(ctx, link, n)
+		defer done()
+		v = l.driver.Table.Get(n)
+	}
 	isCurrent := v.synced == link && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(link, *seen))
 	for !isCurrent || !v.IsHosted() || v.LacksLogKeys && v.HasKey() { // a letter may overtake the comparison
 		if err := l.compare(ctx, link, n); err != nil {
@@ -117,6 +124,25 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 		return nil, v.Err
 	}
 	return v.forLogs(), nil
+}
+
+// shareSync lets logs that are opened together share the first comparison on a connection. Each call of Compare needs a fetch
+// that begins after it, so they would take a further round trip. The first caller returns at once, and the others when it is done.
+func (l *logAccess) shareSync(ctx context.Context, link *exchange.Link, n Name) (done func()) {
+	ended := make(chan struct{})
+	first, isTaken := l.syncing.LoadOrStore(n, ended)
+	if !isTaken {
+		return func() {
+			l.syncing.Delete(n)
+			close(ended)
+		}
+	}
+	select {
+	case <-first.(chan struct{}):
+	case <-link.Context.Done():
+	case <-ctx.Done():
+	}
+	return func() {}
 }
 
 func (l *logAccess) Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
