@@ -110,10 +110,10 @@ func (c *Chat) End() history.Cursor { return c.end }
 func (c *Chat) Title() Title { return c.title.get() }
 
 // Rename gives the group a title of 1 to 255 bytes. Members see it when they next read; their aliases do not change.
-// For anybody but the owner, the error wraps [client.ErrNotOwner].
+// For anybody but the owner, the error is [client.ErrNotOwner].
 func (c *Chat) Rename(ctx context.Context, text string) error {
 	if !c.isOwner() {
-		return fmt.Errorf("chat: only the owner may rename a group (%w)", client.ErrNotOwner)
+		return client.ErrNotOwner
 	}
 	if !isValidTitle(text) {
 		return fmt.Errorf("chat: a title must be 1 to %d bytes of UTF-8", maxTitle)
@@ -190,7 +190,8 @@ func (c *Chat) newMessage(text string, file *File) Message {
 func (c *Chat) queue(ctx context.Context, m Message) (*history.Pending, error) {
 	item := m.Encode()
 	if len(item) > MaxSize {
-		return nil, fmt.Errorf("%w: a chat message may have %d bytes; post a longer text as a file", client.ErrTooLarge, MaxSize)
+		return nil, fmt.Errorf("%w: a chat message may have %d bytes, with the writer's name; post a longer text as a file",
+			client.ErrTooLarge, MaxSize)
 	}
 	if m.IsIntroduction() {
 		return c.log.PostQuiet(ctx, item)

@@ -44,7 +44,7 @@ func (c *Chat) Delete(ctx context.Context, m Message) error {
 
 // DeleteByID is like Delete for the messages with some IDs. It first checks that the client may delete each that the relay has.
 // It returns what it has deleted, also with an error. Files that cannot be erased are only listed there. For an ID that the chat
-// has never had, the error wraps [history.ErrNotFound].
+// has never had at this relay, as after a move, the error wraps [history.ErrNotFound].
 func (c *Chat) DeleteByID(ctx context.Context, ids ...string) ([]Deletion, error) {
 	targets := make([]Message, len(ids))
 	for i, id := range ids {

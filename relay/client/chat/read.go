@@ -19,7 +19,7 @@ type Update struct {
 	Name   string           // what the author calls itself; may be empty
 
 	Messages []Message // usually one; none in an introduction
-	Deleted  string    // the ID of messages that the author has deleted, and that the application should remove
+	Deleted  string    // the ID of messages that From has deleted, and that the application should remove
 
 	Gap      bool // messages may be missing before this update
 	Expired  bool // the chat begins here, and any earlier messages have expired

@@ -29,7 +29,7 @@ func isValidTitle(text string) bool {
 // titleOf returns the title that a message gives, or the zero Title.
 func titleOf(m Message, owner crypto.PublicKey) Title {
 	switch {
-	case !isValidTitle(m.Title):
+	case !isValidTitle(m.Title) || m.Former:
 		return Title{}
 	case m.From != owner:
 		return Title{Text: m.Title}

@@ -18,7 +18,7 @@ export interface Update {
   name: string | undefined;
   /** Usually one; none in an introduction. */
   messages: Message[];
-  /** The id of messages that the author has deleted, and that the application should remove; or empty. */
+  /** The id of messages that `from` has deleted, and that the application should remove; or empty. */
   deleted: string;
   /** Messages may be missing before this update. */
   gap: boolean;
@@ -42,7 +42,7 @@ export function updateOf(entry: Entry, owner: Key): [Update, Title] {
   let title = noTitle;
   for (const fields of itemsOf(entry)) {
     const message = messageOf(entry, fields, update.messages.length === 0);
-    title = titleAfter(title, fields, from === owner);
+    if (!former) title = titleAfter(title, fields, from === owner);
     if (message.name || update.name === undefined) update.name = message.name;
     if (message.text !== '' || message.file !== undefined) update.messages.push(message);
   }
