@@ -210,12 +210,14 @@ func TestReadAndDeleteAfterTwoMoves(t *testing.T) {
 	ann, bob, _ := teamOfTwo(t)
 	bob.runs("read team")
 	ann.runs("post team -m first")
-	ann.runs("group move team", runRelay(t).url)
-	ann.runs("post team -m second")
+	second := runRelay(t).url
+	ann.runs("group move team", second)
+	bob.runs("post team -m second")
 	regret := ann.runs("post team --json", fileWith(t, "secret")).field(t, "id")
 	ann.runs("group move team", runRelay(t).url)
-	ann.runs("post team -m third")
-	assert.Equal(t, regret+": deleted, files erased: 1\n", ann.runs("group delete team", regret).out)
+	bob.runs("post team -m third")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "group delete team", regret).errOut, "former relay with --relay")
+	assert.Equal(t, regret+": deleted, files erased: 1\n", ann.runs("group delete team --relay", second, regret).out)
 	assert.Regexp(t, `(?s): first\n.*: second\n.*deleted.*: third\n$`, bob.runs("read team").out)
 }
 
@@ -272,6 +274,32 @@ func TestEachMessageIsReadOnceAfterAMoveBack(t *testing.T) {
 	assert.Equal(t, want, numbersIn(absent.newPosts()))
 	assert.Equal(t, want, numbersIn(ann.newPosts()), "from the start")
 	assert.Empty(t, absent.newPosts())
+
+	job := bob.job()
+	for _, line := range job.reads("--after", "") {
+		if len(want) > 0 && line.Text == want[0] {
+			want = want[1:]
+		}
+		rest := numbersIn(postsIn(t, job.runs("read team --json --after", line.Resume).out))
+		assert.Equal(t, strings.Join(want, " "), strings.Join(rest, " "), "after %q", line.Text)
+	}
+}
+
+func TestMoveBackFromADeadRelayWarnsADeviceThatIsBehind(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, _ := teamOfTwo(t)
+	laptop := ann.otherMachine()
+	laptop.runs("group list")
+	other := runRelay(t)
+	ann.runs("group move team", other.url)
+	other.end()
+	warnings := laptop.runs("group move team", ann.env["SOTTO_RELAY"]).errOut
+	assert.Regexp(t, `(?s)removals .* may be lost.*`+bob.address[:8]+`: member`, warnings)
+	bob.runs("post team -m back")
+	read := bob.runs("read team")
+	assert.Contains(t, read.out, ": back\n")
+	assert.Contains(t, read.errOut, "to fetch them later")
 }
 
 func numbersIn(posts []string) []string {

@@ -8,16 +8,26 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
-// Line begins the owner's message in the chat that goes with a forward. The new URL follows.
-const Line = "This group has moved to the relay "
+// These begin the owner's messages in the chat that go with a forward and with a return. The other relay's URL follows.
+const (
+	MovedLine    = "This group has moved to the relay "
+	ReturnedLine = "This group has returned from the relay "
+)
+
+// IsLine reports whether an update is the owner's message that begins with line. Only the feed can confirm what it says.
+func IsLine(u chat.Update, owner crypto.PublicKey, line string) bool {
+	return u.From == owner && len(u.Messages) > 0 && strings.HasPrefix(u.Messages[0].Text, line)
+}
 
 const (
 	logName = "forward"
@@ -86,17 +96,17 @@ func (f Feed) ownersItem(e *history.Entry) *forward {
 	return parse(e.Items[0])
 }
 
-// ReturnedFrom returns the relay from which the group has come back to this one. The URL is empty if there is none.
-func (f Feed) ReturnedFrom(ctx context.Context) (url string, relayKey crypto.PublicKey, _ error) {
+// ReturnedFrom returns the relay from which the group has come back to this one, if there is one.
+func (f Feed) ReturnedFrom(ctx context.Context) (Trail, error) {
 	for e, err := range history.Peek(ctx, f.Group, logName, window) {
 		if err != nil {
-			return "", relayKey, err
+			return nil, err
 		}
-		if item := f.ownersItem(e); item != nil {
-			return item.Returned, item.RelayKey, nil
+		if item := f.ownersItem(e); item != nil && item.Returned != "" {
+			return Trail{{Relay: item.Returned, RelayKey: item.RelayKey}}, nil
 		}
 	}
-	return "", relayKey, nil
+	return nil, nil
 }
 
 func (f Feed) relayKeepsMoves(ctx context.Context) bool {
@@ -128,27 +138,31 @@ func (f Feed) Await(ctx context.Context) error {
 	return nil
 }
 
-// Write stores a forward to another relay. The caller then stores the signed move, if this relay keeps those.
-func (f Feed) Write(ctx context.Context, url string, relayKey crypto.PublicKey) error {
-	return f.write(ctx, forward{Version: version, Relay: url, RelayKey: relayKey, Signed: f.relayKeepsMoves(ctx)})
+// Write stores a forward, and posts its line. The caller then stores the signed move, if this relay keeps those.
+func (f Feed) Write(ctx context.Context, room *chat.Chat, to Place) error {
+	item := forward{Version: version, Relay: to.Relay, RelayKey: to.RelayKey, Signed: f.relayKeepsMoves(ctx)}
+	return f.write(ctx, item, room, MovedLine+to.Relay)
 }
 
-// WriteReturn stores the result of ReturnedFrom.
-func (f Feed) WriteReturn(ctx context.Context, url string, relayKey crypto.PublicKey) error {
-	return f.write(ctx, forward{Version: version, Returned: url, RelayKey: relayKey})
+// WriteReturn stores the result of ReturnedFrom, and posts its line.
+func (f Feed) WriteReturn(ctx context.Context, room *chat.Chat, from Place) error {
+	return f.write(ctx, forward{Version: version, Returned: from.Relay, RelayKey: from.RelayKey}, room, ReturnedLine+from.Relay)
 }
 
-func (f Feed) write(ctx context.Context, to forward) error {
+func (f Feed) write(ctx context.Context, to forward, room *chat.Chat, line string) error {
 	log, err := history.Open(ctx, f.Group, logName, nil)
 	if err != nil {
 		return err
 	}
 	item, _ := json.Marshal(to) // it cannot fail
 	entry, err := log.PostQuiet(ctx, item)
-	if err != nil {
-		return err
+	if err == nil {
+		err = entry.Wait(ctx)
 	}
-	return entry.Wait(ctx)
+	if err == nil {
+		_, err = room.Post(ctx, line)
+	}
+	return err
 }
 
 // Erase removes what an earlier move away from this relay has left.

@@ -56,7 +56,7 @@ func summary(m chat.Message) string {
 }
 
 // runInChat calls do in a new session that needs only the chat, and so also works without a state directory.
-func (o *Options) runInChat(ctx context.Context, do func(context.Context, *session) error) error {
+func (o *Options) runInChat(ctx context.Context, do task) error {
 	s, err := o.newSession()
 	if err != nil {
 		return err
@@ -64,6 +64,10 @@ func (o *Options) runInChat(ctx context.Context, do func(context.Context, *sessi
 	s.mayLackState = true
 	return s.run(ctx, func(ctx context.Context, s *session) error {
 		err := s.open(ctx)
+		if hasMoved(err) && o.IsForOneRelay {
+			s.Console.Warnf("the group has left this relay, which has only its earlier posts")
+			return s.visit(ctx, s.here(), s.Timeout, do)
+		}
 		if err != nil {
 			return err
 		}
@@ -83,13 +87,6 @@ type deletion struct {
 func Delete(ctx context.Context, o *Options, ids []string) error {
 	return o.runInChat(ctx, func(ctx context.Context, s *session) error {
 		deleted, err := s.chat.DeleteByID(ctx, ids...)
-		if errors.Is(err, history.ErrNotFound) && s.record.Former != nil {
-			err = s.visit(ctx, *s.record.Former, s.Timeout, func(ctx context.Context, v *session) error {
-				there, err := v.chat.DeleteByID(ctx, ids[len(deleted):]...)
-				deleted = append(deleted, there...)
-				return err
-			})
-		}
 		kept := 0
 		for _, d := range deleted {
 			kept += len(d.Kept)
@@ -100,7 +97,8 @@ func Delete(ctx context.Context, o *Options, ids []string) error {
 		}
 		switch {
 		case errors.Is(err, history.ErrNotFound):
-			return fmt.Errorf("%s; sotto group posts %s shows the IDs", withoutPackage(err), s.name())
+			return fmt.Errorf("%s; sotto group posts %s shows the IDs; for a post from before a move, "+
+				"give both commands the former relay with --relay", withoutPackage(err), s.name())
 		case err == nil && kept > 0:
 			return fmt.Errorf("%w: files that were not erased: %d", console.ErrIncomplete, kept)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/crypto"
@@ -14,41 +13,35 @@ import (
 
 // This file prints the messages that have stayed at a group's former relays.
 
-// announcedURL returns the URL in the owner's message that goes with a forward, or "".
-func announcedURL(u chat.Update, owner crypto.PublicKey) string {
-	if u.From != owner || len(u.Messages) == 0 || !strings.HasPrefix(u.Messages[0].Text, forward.Line) {
-		return ""
-	}
-	return u.Messages[0].Text[len(forward.Line):]
+// A detour names the relays that may have unread messages.
+type detour struct {
+	places      forward.Trail
+	needsAnchor bool // see readAt
 }
 
-// formerRelays returns the relays that may have unread messages, in order.
-func (r *reader) formerRelays(ctx context.Context) []place {
-	places := r.left[r.leftRead:]
-	r.leftRead = len(r.left)
-	if len(places) == 0 && r.record.Former != nil {
-		places = []place{*r.record.Former}
+// detourBefore returns where to read before an update is printed.
+func (r *reader) detourBefore(ctx context.Context, u chat.Update, isFirst bool) (detour, error) {
+	hasPosition := resumeAt(r.position) != ""
+	lacksAnchor := isFirst && (u.Gap || !hasPosition)
+	if !lacksAnchor && !forward.IsLine(u, r.group.Owner(), forward.ReturnedLine) {
+		return detour{}, nil
 	}
-	if len(places) > 0 && resumeAt(r.position) == "" {
-		url, _, _ := r.forwards().ReturnedFrom(ctx)
-		if url != "" {
-			return nil // the chat begins here, and readAbsence fetches the rest
-		}
+	returned, err := r.forwards().ReturnedFrom(ctx)
+	switch {
+	case err != nil || !lacksAnchor:
+		return detour{places: returned}, err
+	case !hasPosition && len(returned) > 0:
+		return detour{}, nil // the chat begins here
 	}
-	return places
-}
-
-// readAbsence prints what was posted at the announced relay, if the group has come back from there.
-func (r *reader) readAbsence(ctx context.Context, announced string) error {
-	url, key, err := r.forwards().ReturnedFrom(ctx)
-	if err != nil || url != announced {
-		return ctx.Err() // a member may have caused any other error
+	trail := r.record.trail()
+	if len(trail) == 0 {
+		trail = r.left
 	}
-	return r.readAt(ctx, []place{{url, key}}, false)
+	return detour{places: trail.Then(returned...).Without(r.here()), needsAnchor: hasPosition}, nil
 }
 
 // readAt prints what is unread at some relays. With needsAnchor, it begins at the one to which the position belongs.
-func (r *reader) readAt(ctx context.Context, places []place, needsAnchor bool) error {
+func (r *reader) readAt(ctx context.Context, places forward.Trail, needsAnchor bool) error {
 	current := r.session
 	defer func() { r.session = current }()
 	var printErr error
@@ -81,6 +74,7 @@ func (r *reader) readAt(ctx context.Context, places []place, needsAnchor bool) e
 		}
 		if err != nil {
 			r.Console.Warnf("any unread messages at the group's former relay are skipped: %v", err)
+			r.Console.Warnf("to fetch them later, run sotto read %s --after '%s'", r.name(), resumeAt(r.position))
 		}
 	}
 	return nil

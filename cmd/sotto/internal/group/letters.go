@@ -56,7 +56,7 @@ func (s *session) configure() {
 			return
 		}
 		attend(c)
-		if s.isForMove { // the new relay cannot have the members' cards yet
+		if s.isForMove || s.record != nil && s.record.Former != nil { // the relay lacks the cards of members who have not followed
 			c.Trace.Card = nil
 		}
 		c.Secondary, c.Standby, c.GroupsOnly = false, true, true

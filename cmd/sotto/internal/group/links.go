@@ -184,6 +184,7 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 			}
 		case !wait:
 			s.Console.Warnf("the request is kept until the link's maker answers; sotto group list shows the result")
+			s.Console.Warnf("if the group has moved to another relay, ask for a new link")
 			return s.printGroup(s.record, "waiting", "")
 		}
 	}

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,22 +10,14 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-const (
-	visitWait = 5 * time.Second // without progress at a former relay, which is often gone
-	maxMoves  = 4               // that one command follows
-)
+const visitWait = 5 * time.Second // without progress at a former relay, which is often gone
 
-// A place is a relay at which a group is, or has been.
-type place struct {
-	Relay    string           `json:"relay"`
-	RelayKey crypto.PublicKey `json:"relay_key"`
+func (s *session) here() forward.Place {
+	return forward.Place{Relay: s.account.Address, RelayKey: s.account.Status().RelayKey}
 }
-
-func (s *session) here() place { return place{s.account.Address, s.account.Status().RelayKey} }
 
 func (s *session) forwards() forward.Feed {
 	return forward.Feed{Client: s.client, Group: s.group, RelayKey: s.account.Status().RelayKey}
@@ -36,13 +27,16 @@ func hasMoved(err error) bool { return errors.As(err, new(*client.MovedError)) }
 
 // Move moves a group to the relay of target, if the user owns it. Anybody else only follows it there.
 func Move(ctx context.Context, o *Options, target *account.Account) error {
-	// Opening the chat at the group's present relay brings the members up to date. Otherwise the move would undo removals.
-	present := &Options{
+	present, err := (&Options{
 		Account: o.OtherAccount, OtherAccount: o.OtherAccount,
 		Console: o.Console, Book: o.Book, Group: o.Group, Timeout: o.Timeout, isForMove: true,
+	}).newSession()
+	if err != nil {
+		return err
 	}
+	// Opening the chat at the group's present relay brings the members up to date. Otherwise the move would undo removals.
 	patience := o.Timeout
-	err := present.run(ctx, func(ctx context.Context, s *session) error { return s.open(ctx) })
+	err = present.run(ctx, func(ctx context.Context, s *session) error { return s.open(ctx) })
 	if err != nil { // announce tries that relay once more, and its failure is reported
 		patience = visitWait
 	}
@@ -53,43 +47,25 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 	s.account = target
 	s.isForMove = true
 	return s.runHere(ctx, func(ctx context.Context, s *session) error {
-		before := place{s.record.Relay, s.record.RelayKey}
-		err := s.settle(ctx)
-		if err != nil {
-			return err
+		before := s.record.place()
+		if len(present.left) > 0 && present.relayKey != before.RelayKey { // it has moved to a relay that could not be used
+			before = forward.Place{Relay: present.relay, RelayKey: present.relayKey}
+			s.left = present.left.Then(before)
 		}
-		switch {
-		case s.group.Owner() != s.client.Key():
-		case before.RelayKey == s.record.RelayKey && !target.IsAt(before.Relay):
-			s.Console.Warnf("this is another address of the same relay, so %s", s.howToFollow())
-			return s.printGroup(s.record, "moved", "only on this device")
-		case before.RelayKey != s.record.RelayKey:
-			s.advise(s.announce(ctx, before, patience))
-		case s.record.Former != nil: // an earlier run may not have got that far
-			s.advise(s.announce(ctx, *s.record.Former, patience))
-		}
-		return cmp.Or(s.printGroup(s.record, "moved", ""), ctx.Err())
+		return s.moveFrom(ctx, before, patience)
 	})
 }
 
-// settle makes sure that the group is at the session's relay, and remembers that.
-func (s *session) settle(ctx context.Context) error {
+// moveFrom is the part of Move that runs at the new relay.
+func (s *session) moveFrom(ctx context.Context, before forward.Place, patience time.Duration) error {
 	isOwner := s.group.Owner() == s.client.Key()
 	err := s.open(ctx)
 	if errors.Is(err, client.ErrGroupElsewhere) {
 		if !isOwner {
 			return fmt.Errorf("the group is not at %s; its owner must run sotto group move first", s.account.Address)
 		}
-		err = s.group.Move(ctx)
-		if err == nil {
-			err = s.forwards().Erase(ctx)
-		}
-		if former := s.record.Former; err == nil && former != nil && former.RelayKey == s.here().RelayKey {
-			err = s.forwards().WriteReturn(ctx, s.record.Relay, s.record.RelayKey)
-		}
-		if err == nil {
-			err = s.open(ctx)
-		}
+		s.Console.Warnf("moving the group; if this does not finish, run it again, or the members stay at the former relay")
+		err = s.moveHere(ctx, before)
 	}
 	if err == nil {
 		err = s.rememberRelay()
@@ -97,13 +73,44 @@ func (s *session) settle(ctx context.Context) error {
 	if err == nil && (isOwner || s.record.As != "") {
 		err = s.chat.Introduce(ctx)
 	}
+	switch {
+	case err != nil:
+		return err
+	case !isOwner:
+	case before.RelayKey != s.record.RelayKey:
+		s.advise(s.announce(ctx, before, patience))
+	case !s.account.IsAt(before.Relay):
+		s.Console.Warnf("this is another address of the same relay, so %s", s.howToFollow())
+		return s.printGroup(s.record, "moved", "only on this device")
+	case s.record.Former != nil: // an earlier run may not have got that far
+		s.advise(s.announce(ctx, *s.record.Former, patience))
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return s.printGroup(s.record, "moved", "")
+}
+
+func (s *session) moveHere(ctx context.Context, from forward.Place) error {
+	isReturn := s.record.trail().Then(s.left...).Has(s.here())
+	err := s.group.Move(ctx)
+	if err == nil {
+		err = s.forwards().Erase(ctx)
+	}
+	if err == nil {
+		err = s.open(ctx)
+	}
+	if err == nil && isReturn {
+		err = s.forwards().WriteReturn(ctx, s.chat, from)
+	}
 	return err
 }
 
 // advise says what is left for the owner to do, given the result of announce.
 func (s *session) advise(err error) {
 	s.Console.Warnf("earlier messages, files and invitation links have not moved")
-	s.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v", console.ShellWord(s.record.Relay), s.record.RelayKey)
+	s.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v, any token for that relay, and %s as the group",
+		console.ShellWord(s.record.Relay), s.record.RelayKey, s.record.Group)
 	switch {
 	case err == nil:
 		s.Console.Warnf("the former relay now refuses posts and names the new one, so keep it running for a while")
@@ -121,16 +128,13 @@ func (s *session) advise(err error) {
 }
 
 // announce stores the forward and the signed move at the former relay, unless they are there already.
-func (s *session) announce(ctx context.Context, former place, patience time.Duration) error {
+func (s *session) announce(ctx context.Context, former forward.Place, patience time.Duration) error {
 	if s.account.IsAt(former.Relay) {
 		return errors.New("it has been replaced by one with a new key")
 	}
 	return s.visit(ctx, former, patience, func(ctx context.Context, v *session) error {
 		if !hasMoved(v.group.Err()) && !hasMoved(v.forwards().Check(ctx)) {
-			err := v.forwards().Write(ctx, s.record.Relay, s.record.RelayKey)
-			if err == nil {
-				_, err = v.chat.Post(ctx, forward.Line+s.record.Relay)
-			}
+			err := v.forwards().Write(ctx, v.chat, s.here())
 			if err != nil { // the signed move needs no room in a log
 				s.Console.Warnf("earlier releases of sotto may not find the new relay: %s", withoutPackage(err))
 			}
@@ -150,7 +154,7 @@ func (s *session) howToFollow() string {
 
 // visit calls do in another session, which has opened the chat at a relay that the group has left. Its client does without the
 // state directory, which may already know of the move.
-func (s *session) visit(ctx context.Context, at place, timeout time.Duration, do func(context.Context, *session) error) error {
+func (s *session) visit(ctx context.Context, at forward.Place, timeout time.Duration, do task) error {
 	accountAt := s.OtherAccount
 	if s.account.IsAt(at.Relay) {
 		accountAt = s.Account
@@ -180,7 +184,7 @@ func (s *session) visit(ctx context.Context, at place, timeout time.Duration, do
 // rememberRelay makes later commands connect to the session's relay, at which the group has been found.
 func (s *session) rememberRelay() (err error) {
 	if s.record.Version != 0 {
-		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, naming{})
+		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, naming{}, s.left...)
 	}
 	return err
 }
@@ -191,8 +195,8 @@ func (s *session) explainElsewhere() error {
 	if s.Group == "" {
 		name = "GROUP"
 	}
-	return fmt.Errorf("the group is at another relay than %s, or that has a new key; connect to the right one with --relay. "+
-		"If that is gone, the owner and then the members must run sotto group move %s %s",
+	return fmt.Errorf("the group is at another relay than %s, that has a new key, or you were removed after a move; "+
+		"connect to the right one with --relay. If that is gone, the owner and then the members must run sotto group move %s %s",
 		s.account.Address, name, console.ShellWord(s.account.Address))
 }
 

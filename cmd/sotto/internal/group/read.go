@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/mail"
 	"github.com/sotto-relay/sotto/frame"
 	disk "github.com/sotto-relay/sotto/internal/files"
@@ -47,7 +48,6 @@ type reader struct {
 	keeps    bool      // the position is remembered
 	unsaved  int       // entries since it was last written
 	missed   int       // files that could not be saved
-	leftRead int       // how many relays of session.left have been read to the end
 
 	notedExpiry bool
 }
@@ -91,7 +91,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		if err != nil || o.Last >= 0 && !o.Follow {
 			return err
 		}
-		return r.readOn(ctx, o.Follow, r.formerRelays(ctx))
+		return r.readOn(ctx, o.Follow)
 	})
 	if err = cmp.Or(err, r.savePosition()); err == nil && r.missed > 0 && !o.Follow {
 		return fmt.Errorf("%w: files that were not saved: %d; --last reads them again", console.ErrIncomplete, r.missed)
@@ -99,27 +99,47 @@ func Read(ctx context.Context, o *ReadOptions) error {
 	return err
 }
 
-// readOn prints the updates after the position. If that is not at this relay, it begins at the former ones.
-func (r *reader) readOn(ctx context.Context, follows bool, former []place) error {
-	mayHaveMoved, hasPosition := false, resumeAt(r.position) != ""
+// readOn prints the updates after the position, with what is unread at former relays.
+func (r *reader) readOn(ctx context.Context, follows bool) error {
+	var visited forward.Trail
+	for isFirst := true; ; isFirst = false {
+		d, err := r.readHere(ctx, follows, isFirst, visited)
+		if err != nil || len(d.places) == 0 {
+			return err
+		}
+		before := resumeAt(r.position)
+		err = r.readAt(ctx, d.places, d.needsAnchor)
+		if err != nil {
+			return err
+		}
+		if !d.needsAnchor || resumeAt(r.position) != before {
+			visited = append(visited, d.places...)
+		}
+	}
+}
+
+// readHere prints the updates at the session's relay, until one calls for a detour to relays that have not been visited.
+func (r *reader) readHere(ctx context.Context, follows, isFirst bool, visited forward.Trail) (d detour, _ error) {
+	mayHaveMoved := false
 	for u, err := range r.chat.Updates(ctx, r.position) {
-		if err == nil && len(former) > 0 && (u.Gap || !hasPosition) {
+		if err == nil {
+			d, err = r.detourBefore(ctx, u, isFirst)
+		}
+		d.places = slices.DeleteFunc(d.places, visited.Has)
+		if len(d.places) > 0 {
 			break
 		}
-		former, r.after = nil, nil
+		isFirst, r.after = false, nil
 		if err == nil && u.Expired && !u.Gap {
 			r.noteExpiry(ctx)
 		}
 		if err == nil {
 			err = r.show(ctx, u)
 		}
-		if url := announcedURL(u, r.group.Owner()); err == nil && url != "" {
-			mayHaveMoved = true
-			err = r.readAbsence(ctx, url)
-		}
 		if err != nil {
-			return err
+			return d, err
 		}
+		mayHaveMoved = mayHaveMoved || forward.IsLine(u, r.group.Owner(), forward.MovedLine)
 		if u.CaughtUp || r.unsaved >= saveEvery {
 			r.rememberTitle()
 			err = r.savePosition()
@@ -128,14 +148,10 @@ func (r *reader) readOn(ctx context.Context, follows bool, former []place) error
 			mayHaveMoved, err = false, r.openUnlessMoved(ctx)
 		}
 		if err != nil || u.CaughtUp && !follows {
-			return err
+			return d, err
 		}
 	}
-	err := r.readAt(ctx, former, hasPosition)
-	if err != nil {
-		return err
-	}
-	return r.readOn(ctx, follows, nil)
+	return d, nil
 }
 
 // start finds the position, and prints the last messages before it if they are asked for. Any other start than the

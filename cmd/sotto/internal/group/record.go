@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -32,13 +33,23 @@ type record struct {
 	As       string           `json:"as"` // the user's name in the group
 	Relay    string           `json:"relay"`
 	RelayKey crypto.PublicKey `json:"relay_key"`
-	Former   *place           `json:"former,omitempty"` // the relay before the latest move
+	Former   *forward.Place   `json:"former,omitempty"`  // the relay before the latest move
+	Earlier  forward.Trail    `json:"earlier,omitempty"` // those before that
 
 	TitleSerial int64 `json:"title_serial,omitempty"`
 	Secondhand  bool  `json:"secondhand,omitempty"` // the title is not the owner's word
 
 	owner crypto.PublicKey
 	id    crypto.GroupID
+}
+
+func (r *record) place() forward.Place { return forward.Place{Relay: r.Relay, RelayKey: r.RelayKey} }
+
+func (r *record) trail() forward.Trail {
+	if r.Former == nil {
+		return nil
+	}
+	return r.Earlier.Then(*r.Former)
 }
 
 func (r *record) title() chat.Title {
@@ -134,7 +145,8 @@ type naming struct {
 }
 
 // add stores the record of a group at the relay of a. If there is one already, it keeps its names.
-func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming) (*record, error) {
+// via has the relays that the group has passed since then.
+func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming, via ...forward.Place) (*record, error) {
 	r := &record{
 		Version: recordVersion, Group: fullName(owner, id), As: n.as,
 		Relay: a.Address, RelayKey: a.Status().RelayKey, owner: owner, id: id,
@@ -144,9 +156,13 @@ func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupI
 	if i := slices.IndexFunc(all, func(o *record) bool { return o.Group == r.Group }); i >= 0 {
 		r.Name, r.As = all[i].Name, cmp.Or(n.as, all[i].As)
 		r.setTitle(cmp.Or(all[i].title(), n.title))
-		r.Former = all[i].Former
-		if all[i].RelayKey != r.RelayKey && all[i].Relay != r.Relay {
-			r.Former = &place{all[i].Relay, all[i].RelayKey}
+		trail := all[i].trail()
+		if all[i].Relay != r.Relay {
+			trail = trail.Then(all[i].place())
+		}
+		trail = trail.Then(via...).Without(r.place())
+		if last := len(trail) - 1; last >= 0 {
+			r.Earlier, r.Former = trail[:last], &trail[last]
 		}
 	} else if _, err := readRecord(s.path(r.Group, ".json")); !s.isReadOnly && !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
@@ -63,7 +64,7 @@ type session struct {
 	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
 	mayLackState bool // it also works where nothing can be written
 
-	left    []place                // from which the command has followed the group, in order
+	left    forward.Trail          // from which the command has followed the group, in order
 	prepare func(*account.Account) // if not nil, it is called before each login
 
 	account *account.Account
@@ -73,6 +74,9 @@ type session struct {
 
 	lacksAliases bool // the relay is of an earlier release
 }
+
+// A task is what a command does once it has logged in.
+type task func(context.Context, *session) error
 
 func (o *Options) newSession() (s *session, err error) {
 	own, err := o.Account("", crypto.PublicKey{})
@@ -90,7 +94,7 @@ func (o *Options) newSession() (s *session, err error) {
 }
 
 // run calls do in a new session.
-func (o *Options) run(ctx context.Context, do func(context.Context, *session) error) error {
+func (o *Options) run(ctx context.Context, do task) error {
 	s, err := o.newSession()
 	if err != nil {
 		return err
@@ -99,7 +103,7 @@ func (o *Options) run(ctx context.Context, do func(context.Context, *session) er
 }
 
 // runUnnamed is run for a command that also takes the OWNER/ID of a group that the user has not joined.
-func (o *Options) runUnnamed(ctx context.Context, do func(context.Context, *session) error) error {
+func (o *Options) runUnnamed(ctx context.Context, do task) error {
 	s, err := o.newSession()
 	if err != nil {
 		return err
@@ -123,17 +127,17 @@ func (s *session) findAccount() (err error) {
 }
 
 // run logs in, and calls do. If the group turns out to have moved, it does so again at the new relay.
-func (s *session) run(ctx context.Context, do func(context.Context, *session) error) error {
+func (s *session) run(ctx context.Context, do task) error {
 	for {
 		err := s.runHere(ctx, do)
 		if len(s.left) > 0 && account.IsRefusedLogin(err) {
-			return fmt.Errorf("%w; with --token, also give --relay %s", err, console.ShellWord(s.relay))
+			return fmt.Errorf("%w; run this command once with --token and --relay %s first", err, console.ShellWord(s.relay))
 		}
 		moved, ok := errors.AsType[*client.MovedError](err)
 		if !ok {
 			return err
 		}
-		if s.IsForOneRelay || len(s.left) == maxMoves {
+		if s.IsForOneRelay || len(s.left) == forward.MaxMoves {
 			return fmt.Errorf("the group has moved to %s; use that relay, with --relay %[1]s", console.ShellWord(moved.URL))
 		}
 		s.Console.Warnf("the group has moved to %s", moved.URL)
@@ -142,7 +146,7 @@ func (s *session) run(ctx context.Context, do func(context.Context, *session) er
 	}
 }
 
-func (s *session) runHere(ctx context.Context, do func(context.Context, *session) error) (err error) {
+func (s *session) runHere(ctx context.Context, do task) (err error) {
 	if s.account == nil {
 		if err = s.findAccount(); err != nil {
 			return err
@@ -167,7 +171,7 @@ func (s *session) runHere(ctx context.Context, do func(context.Context, *session
 
 // work handles the waiting letters, and calls do. That need not wait for them if it only uses the chat of a group that
 // the user is in.
-func (s *session) work(ctx context.Context, do func(context.Context, *session) error) error {
+func (s *session) work(ctx context.Context, do task) error {
 	err := s.findAlias(ctx)
 	if err != nil {
 		return err
