@@ -144,3 +144,15 @@ test('a document reports a move once, and keeps its unsent edits', async (t) => 
   await second.provider.flush();
   await edit(t, w.ann).shows('ab');
 });
+
+test('the maker of a link refuses it at a relay that the group has left', { timeout: 60_000 }, async (t) => {
+  const w = await World.start(t);
+  await open(w.ann);
+  const link = await new Links(w.ann.client).create(w.ann.group);
+  const { former, announce } = await relocate(t, w);
+  await announce();
+  await former.client.close();
+  await w.ann.client.selectServer(w.relay.url);
+  const request = await new Links((await w.person()).client).join(link);
+  await assert.rejects(request.wait(), { reason: 'revoked' });
+});

@@ -207,6 +207,9 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 		return err
 	}
 	s, err := d.cfg.compareHere(ctx, n)
+	if errors.Is(err, groups.ErrOtherRelay) && d.isLeftBehind(o) && !s.Has(l.in.From) {
+		return d.refuse(ctx, o, l.in.From, invite.Applicant{Nonce: l.Nonce}, invite.Revoked)
+	}
 	if err != nil {
 		return err
 	}
@@ -239,6 +242,13 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 		return err
 	}
 	return d.carryOut(ctx, o, s, decided)
+}
+
+// isLeftBehind reports whether a link names the client's relay, and that has a signed move of the group. A request by a link
+// for the new relay can arrive here too, if the relays are linked.
+func (d *Desk) isLeftBehind(o *invite.Offer) bool {
+	conn := d.cfg.Connections.Current()
+	return conn != nil && conn.Relay == o.RelayKey && d.driver.Table.Get(NameOf(&o.Link)).Moved != nil
 }
 
 // carryOut acts on a decision. After a crash, the repeated request gets the same one. The caller holds turn.

@@ -20,7 +20,7 @@ var (
 	ErrUsedUp  = errors.New("client: the invitation link has been used up; ask for a new one")
 	ErrExpired = errors.New("client: the invitation link has expired; ask for a new one")
 	ErrRevoked = errors.New("client: the invitation link has ended, because a member was removed, " +
-		"its maker was dismissed as an admin, or it was revoked; ask for a new one")
+		"its maker was dismissed as an admin, the group has moved, or it was revoked; ask for a new one")
 	ErrDeclined = errors.New("client: the request to join was declined")
 	ErrFull     = errors.New("client: the group is full; an admin must remove a member first")
 	ErrRelay    = errors.New("client: the invitation link is for another relay; connect to the one that it names")

@@ -2,7 +2,7 @@
 
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
-import { SottoError } from '../errors.js';
+import { MovedError, SottoError } from '../errors.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { admins, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
@@ -79,7 +79,15 @@ export class Desk {
   async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, time: number, isSecondTry: boolean): Promise<boolean> {
     const offer = await this.book.find(request);
     if (offer === undefined) return false;
-    await compareHere(this.client, request.group);
+    try {
+      await compareHere(this.client, request.group);
+    } catch (err) {
+      // A request by a link for the new relay can arrive here too, if the relays are linked.
+      const isLeftBehind = err instanceof MovedError && offer.terms.relayKey === this.client.links.link?.relay;
+      if (!isLeftBehind || has(this.stateOf(request.group), key)) throw err;
+      await this.refuse(offer, { key, nonce: request.nonce }, 'revoked');
+      return true;
+    }
     const now = Math.floor(this.client.groupKeys.login.now() - Math.min(Date.now() - time, maxDelay));
     await this.decide(offer, key, (o, state, known) => {
       if (isAhead(o, state)) throw new LacksGroup();
@@ -142,7 +150,7 @@ export class Desk {
     return verdict;
   }
 
-  private async refuse(offer: Offer, { key, nonce }: Applicant, reason: Refusal): Promise<void> {
+  private async refuse(offer: Offer, { key, nonce }: Pick<Applicant, 'key' | 'nonce'>, reason: Refusal): Promise<void> {
     const letter = encodeLinkLetter({ kind: 'refusal', group: offer.terms.group, nonce, reason });
     await this.client.groupKeys.options.send(key, letter, { toIdentity: true, quiet: false });
   }

@@ -15,7 +15,7 @@ const errors = {
   'used-up': ['quota', 'the invitation link has been used up; ask for a new one'],
   expired: ['expired', 'the invitation link has expired; ask for a new one'],
   revoked: ['denied', 'the invitation link has ended, because a member was removed, ' +
-    'its maker was dismissed as an admin, or it was revoked; ask for a new one'],
+    'its maker was dismissed as an admin, the group has moved, or it was revoked; ask for a new one'],
   declined: ['denied', 'the request to join was declined'],
   full: ['quota', 'the group is full; an admin must remove a member first'],
 } as const;
