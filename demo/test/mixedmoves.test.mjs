@@ -15,7 +15,7 @@ const released = await releasedProgram('d6342203'); // the last release without 
 
 const address = (relay) => `ws://127.0.0.1:${relay.port}`;
 const linesOf = ({ stdout }) => stdout.split('\n').slice(0, -1);
-const isPost = (text) => text !== undefined && !text.startsWith('This group has moved');
+const isPost = (text) => text !== undefined && !/^This group has (moved|returned) /.test(text);
 const postsOf = (reader) => linesOf(reader).map((line) => JSON.parse(line).text).filter(isPost);
 const newPosts = async (user) => postsOf(await user.runs('read team --json'));
 
