@@ -256,33 +256,49 @@ func TestMoveFromAPrivateRelayThatIsUnavailable(t *testing.T) {
 	assert.Contains(t, bob.exits(cli.ExitFailed, "post team -m lost").errOut, "--relay "+url, "no token is taken along")
 }
 
-func TestEachMessageIsReadOnceAfterAMoveBack(t *testing.T) {
+func TestEachMessageIsReadOnceAlongARoute(t *testing.T) {
 	t.Parallel()
-	home(t)
+	for i, route := range []string{"ABA", "ABAC", "ABCA", "ABACA", "ABAB"} {
+		t.Run(route, func(t *testing.T) {
+			if i > 0 {
+				testenv.Long(t)
+			}
+			t.Parallel()
+			home(t)
+			readAlong(t, route)
+		})
+	}
+}
+
+// readAlong moves a group from the relay A to those that the further letters of route stand for.
+func readAlong(t *testing.T, route string) {
 	ann, bob, _ := teamOfTwo(t)
+	urls := map[rune]string{'A': ann.env["SOTTO_RELAY"], 'B': runRelay(t).url, 'C': runRelay(t).url}
 	absent := bob.otherMachine()
 	absent.runs("read team")
-	var followed []string
-	for i, url := range []string{runRelay(t).url, ann.env["SOTTO_RELAY"]} {
-		followed = append(followed, bob.newPosts()...)
-		ann.runs("post team -m", strconv.Itoa(2*i))
-		ann.runs("group move team", url)
-		bob.runs("post team -m", strconv.Itoa(2*i+1))
+	var want, followed []string
+	post := func(by *member) {
+		want = append(want, strconv.Itoa(len(want)))
+		by.runs("post team -m", want[len(want)-1])
 	}
-	want := []string{"0", "1", "2", "3"}
-	assert.Equal(t, want, numbersIn(append(followed, bob.newPosts()...)))
-	assert.Equal(t, want, numbersIn(absent.newPosts()))
-	assert.Equal(t, want, numbersIn(ann.newPosts()), "from the start")
+	for _, relay := range route[1:] {
+		post(ann)
+		ann.runs("group move team", urls[relay])
+		post(bob)
+		followed = append(followed, bob.newPosts()...)
+	}
+	assert.Equal(t, want, numbersIn(followed))
+	assert.ElementsMatch(t, want, numbersIn(absent.newPosts()), "an absent reader")
 	assert.Empty(t, absent.newPosts())
+	assert.ElementsMatch(t, want, numbersIn(ann.newPosts()), "from the start")
 
 	job := bob.job()
 	for _, line := range job.reads("--after", "") {
-		if len(want) > 0 && line.Text == want[0] {
-			want = want[1:]
-		}
+		want = slices.DeleteFunc(want, func(text string) bool { return text == line.Text })
 		rest := numbersIn(postsIn(t, job.runs("read team --json --after", line.Resume).out))
-		assert.Equal(t, strings.Join(want, " "), strings.Join(rest, " "), "after %q", line.Text)
+		assert.ElementsMatch(t, want, rest, "after %q", line.Text)
 	}
+	assert.Empty(t, want)
 }
 
 func TestMoveBackFromADeadRelayWarnsADeviceThatIsBehind(t *testing.T) {

@@ -23,7 +23,8 @@ func (e *MovedError) Error() string {
 func (e *MovedError) Unwrap() error { return ErrGroupElsewhere }
 
 // AnnounceMove tells the group's former relay that the group is now at url. Call it after [Group.Move], on the same
-// handle. former is a Client of the owner at the former relay, and needs no Store. That relay and all members on its
+// handle. former is a Client of the owner at the former relay, best with Config.Secondary and no Store.
+// That relay and all members on its
 // roster see url, so it must contain no token.
 //
 // From then on, appends, snapshots and changes fail there with a [*MovedError], and readers get one after the last

@@ -61,7 +61,7 @@ type Feed struct {
 	RelayKey crypto.PublicKey
 }
 
-// Check returns a *client.MovedError if one of the latest entries is a forward.
+// Check returns a *client.MovedError if the owner's latest item is a forward, and is near the end.
 func (f Feed) Check(ctx context.Context) error { return f.checkLast(ctx, window) }
 
 func (f Feed) checkLast(ctx context.Context, n int) error {
@@ -69,11 +69,11 @@ func (f Feed) checkLast(ctx context.Context, n int) error {
 		if refusal, ok := errors.AsType[*client.RefusedError](err); ok && refusal.Code == frame.CodeDenied {
 			return nil // the login may only write
 		}
-		if err == nil {
-			err = f.checkEntry(ctx, e)
-		}
 		if err != nil {
 			return err
+		}
+		if f.ownersItem(e) != nil {
+			return f.checkEntry(ctx, e)
 		}
 	}
 	return nil
@@ -96,17 +96,17 @@ func (f Feed) ownersItem(e *history.Entry) *forward {
 	return parse(e.Items[0])
 }
 
-// ReturnedFrom returns the relay from which the group has come back to this one, if there is one.
-func (f Feed) ReturnedFrom(ctx context.Context) (Trail, error) {
+// ReturnedFrom returns the latest relays from which the group has come back to this one.
+func (f Feed) ReturnedFrom(ctx context.Context) (returned Trail, _ error) {
 	for e, err := range history.Peek(ctx, f.Group, logName, window) {
 		if err != nil {
 			return nil, err
 		}
-		if item := f.ownersItem(e); item != nil && item.Returned != "" {
-			return Trail{{Relay: item.Returned, RelayKey: item.RelayKey}}, nil
+		if item := f.ownersItem(e); item != nil && item.Returned != "" && len(returned) < MaxMoves {
+			returned = slices.Insert(returned, 0, Place{Relay: item.Returned, RelayKey: item.RelayKey})
 		}
 	}
-	return nil, nil
+	return returned, nil
 }
 
 func (f Feed) relayKeepsMoves(ctx context.Context) bool {
@@ -140,36 +140,50 @@ func (f Feed) Await(ctx context.Context) error {
 
 // Write stores a forward, and posts its line. The caller then stores the signed move, if this relay keeps those.
 func (f Feed) Write(ctx context.Context, room *chat.Chat, to Place) error {
-	item := forward{Version: version, Relay: to.Relay, RelayKey: to.RelayKey, Signed: f.relayKeepsMoves(ctx)}
-	return f.write(ctx, item, room, MovedLine+to.Relay)
-}
-
-// WriteReturn stores the result of ReturnedFrom, and posts its line.
-func (f Feed) WriteReturn(ctx context.Context, room *chat.Chat, from Place) error {
-	return f.write(ctx, forward{Version: version, Returned: from.Relay, RelayKey: from.RelayKey}, room, ReturnedLine+from.Relay)
-}
-
-func (f Feed) write(ctx context.Context, to forward, room *chat.Chat, line string) error {
-	log, err := history.Open(ctx, f.Group, logName, nil)
-	if err != nil {
-		return err
-	}
-	item, _ := json.Marshal(to) // it cannot fail
-	entry, err := log.PostQuiet(ctx, item)
+	err := f.append(ctx, forward{Relay: to.Relay, RelayKey: to.RelayKey, Signed: f.relayKeepsMoves(ctx)})
 	if err == nil {
-		err = entry.Wait(ctx)
-	}
-	if err == nil {
-		_, err = room.Post(ctx, line)
+		_, err = room.Post(ctx, MovedLine+to.Relay)
 	}
 	return err
 }
 
-// Erase removes what an earlier move away from this relay has left.
+// WriteReturn adds a relay to the result of ReturnedFrom, and posts its line.
+func (f Feed) WriteReturn(ctx context.Context, room *chat.Chat, from Place) error {
+	err := f.append(ctx, forward{Returned: from.Relay, RelayKey: from.RelayKey})
+	if err == nil {
+		_, err = room.Post(ctx, ReturnedLine+from.Relay)
+	}
+	return err
+}
+
+func (f Feed) append(ctx context.Context, item forward) error {
+	log, err := history.Open(ctx, f.Group, logName, nil)
+	if err != nil {
+		return err
+	}
+	item.Version = version
+	encoded, _ := json.Marshal(item) // it cannot fail
+	entry, err := log.PostQuiet(ctx, encoded)
+	if err != nil {
+		return err
+	}
+	return entry.Wait(ctx)
+}
+
+// Erase removes the forward of an earlier move away from this relay, and keeps the result of ReturnedFrom.
 func (f Feed) Erase(ctx context.Context) error {
 	log, err := history.Open(ctx, f.Group, logName, nil)
 	if err != nil {
 		return err
 	}
-	return log.Erase(ctx)
+	returned, err := f.ReturnedFrom(ctx)
+	if err == nil {
+		err = log.Erase(ctx)
+	}
+	for _, from := range returned {
+		if err == nil {
+			err = f.append(ctx, forward{Returned: from.Relay, RelayKey: from.RelayKey})
+		}
+	}
+	return err
 }

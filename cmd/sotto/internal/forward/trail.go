@@ -6,7 +6,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// MaxMoves is how many moves a command follows, and how many former relays a Trail has.
+// MaxMoves is how many moves a command follows, and how many former relays it remembers.
 const MaxMoves = 4
 
 // A Place is a relay at which a group is, or has been.
@@ -20,14 +20,18 @@ type Trail []Place
 
 // Then returns the trail after the group has also left some more relays.
 func (t Trail) Then(more ...Place) Trail {
-	t = slices.CompactFunc(slices.Concat(t, more), func(a, b Place) bool { return a.RelayKey == b.RelayKey })
-	return t[max(len(t)-MaxMoves, 0):]
+	return slices.CompactFunc(slices.Concat(t, more), func(a, b Place) bool { return a.RelayKey == b.RelayKey })
 }
 
 // Has reports whether the group has been at a relay.
-func (t Trail) Has(p Place) bool { return len(t.Without(p)) < len(t) }
+func (t Trail) Has(p Place) bool { return len(t.Since(p)) < len(t) }
 
-// Without returns the other relays of the trail.
-func (t Trail) Without(p Place) Trail {
-	return slices.DeleteFunc(slices.Clone(t), func(other Place) bool { return other.RelayKey == p.RelayKey })
+// Since returns the relays after the group's last stay at one, or all if it has not been there.
+func (t Trail) Since(p Place) Trail {
+	for i, other := range slices.Backward(t) {
+		if other.RelayKey == p.RelayKey {
+			return t[i+1:]
+		}
+	}
+	return t
 }

@@ -1,85 +1,104 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
-	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
 
-// This file prints the messages that have stayed at a group's former relays.
+// This file prints the messages that have stayed at a group's former relays. Each relay is read once, from the one to which the
+// position belongs. Where the group has been away and has returned, the owner's line about that causes a detour.
 
-// A detour names the relays that may have unread messages.
-type detour struct {
-	places      forward.Trail
-	needsAnchor bool // see readAt
-}
-
-// detourBefore returns where to read before an update is printed.
-func (r *reader) detourBefore(ctx context.Context, u chat.Update, isFirst bool) (detour, error) {
-	hasPosition := resumeAt(r.position) != ""
-	lacksAnchor := isFirst && (u.Gap || !hasPosition)
-	if !lacksAnchor && !forward.IsLine(u, r.group.Owner(), forward.ReturnedLine) {
-		return detour{}, nil
-	}
+// readFormer prints what is unread at the relays from which the group has come here.
+func (r *reader) readFormer(ctx context.Context) error {
 	returned, err := r.forwards().ReturnedFrom(ctx)
-	switch {
-	case err != nil || !lacksAnchor:
-		return detour{places: returned}, err
-	case !hasPosition && len(returned) > 0:
-		return detour{}, nil // the chat begins here
-	}
 	trail := r.record.trail()
 	if len(trail) == 0 {
 		trail = r.left
 	}
-	return detour{places: trail.Then(returned...).Without(r.here()), needsAnchor: hasPosition}, nil
+	if err != nil || len(trail)+len(returned) == 0 {
+		return err
+	}
+	isFound := resumeAt(r.position) == ""
+	if isFound && len(trail) == 0 || !isFound && r.hasPosition(ctx) {
+		return nil
+	}
+	known := slices.Concat(trail, slices.DeleteFunc(returned, trail.Has))
+	for route := known; len(route) > 0 && err == nil; {
+		at := route[0]
+		route = route[1:]
+		if at.RelayKey == r.here().RelayKey && isFound {
+			break
+		}
+		err = r.readAt(ctx, at, func(ctx context.Context) bool {
+			isFound = isFound || r.hasPosition(ctx)
+			if !isFound { // the position may be at a relay from which the group returned to this one
+				returned, _ := r.forwards().ReturnedFrom(ctx)
+				returned = slices.DeleteFunc(returned, known.Has)
+				known = known.Then(returned...)
+				if len(returned) > 0 {
+					route = returned.Then(at).Then(route...)
+				}
+			}
+			return isFound
+		})
+		if isFound {
+			route = route.Since(at) // detours have covered the others
+		}
+	}
+	return err
 }
 
-// readAt prints what is unread at some relays. With needsAnchor, it begins at the one to which the position belongs.
-func (r *reader) readAt(ctx context.Context, places forward.Trail, needsAnchor bool) error {
-	current := r.session
-	defer func() { r.session = current }()
-	var printErr error
-	readThere := func(ctx context.Context, v *session) (err error) {
+// hasPosition reports whether the position belongs to the session's relay.
+func (r *reader) hasPosition(ctx context.Context) bool {
+	position := r.position
+	if r.after != nil {
+		position, _ = r.after.cursorIn(ctx, r.chat) // the start has no page before it
+	}
+	page, err := r.chat.UpTo(ctx, position, 1)
+	if err != nil || len(page.Updates) == 0 || page.Updates[len(page.Updates)-1].ID == "" { // that is a gap
+		return false
+	}
+	r.position = position
+	return true
+}
+
+// readAbsence prints what was posted at another relay, if an update says that the group has returned from there.
+func (r *reader) readAbsence(ctx context.Context, u chat.Update) error {
+	if !forward.IsLine(u, r.group.Owner(), forward.ReturnedLine) {
+		return nil
+	}
+	returned, err := r.forwards().ReturnedFrom(ctx)
+	for _, at := range returned {
+		if u.Messages[0].Text == forward.ReturnedLine+at.Relay {
+			return r.readAt(ctx, at, func(context.Context) bool { return true })
+		}
+	}
+	return err
+}
+
+// readAt prints what is unread at a relay that has not been read yet, provided that isWanted agrees once it is connected.
+func (r *reader) readAt(ctx context.Context, at forward.Place, isWanted func(context.Context) bool) error {
+	if r.visited.Has(at) {
+		return nil
+	}
+	outer := r.session
+	defer func() { r.session = outer }()
+	err := outer.visit(ctx, at, visitWait, func(ctx context.Context, v *session) error {
 		r.session = v // the files of those messages are there too
-		from := r.position
-		if r.after != nil && needsAnchor {
-			from, err = r.after.cursorIn(ctx, v.chat)
+		if !isWanted(ctx) {
+			return ctx.Err()
 		}
-		if err != nil {
-			return err
-		}
-		for u, err := range v.chat.Updates(ctx, from) {
-			if err != nil || needsAnchor && u.Gap {
-				return err
-			}
-			needsAnchor = false
-			u.Former = u.Former || !isMember(current.group, u.From) // the former relay learns of no later removal
-			printErr = r.show(ctx, u)
-			if printErr != nil || u.CaughtUp {
-				break
-			}
-		}
-		return printErr
+		r.visited = append(r.visited, at)
+		return r.readOn(ctx, false)
+	})
+	if err == nil || r.cannotShow || ctx.Err() != nil {
+		return err
 	}
-	for _, at := range places {
-		err := current.visit(ctx, at, visitWait, readThere)
-		if printErr != nil || ctx.Err() != nil {
-			return cmp.Or(err, ctx.Err())
-		}
-		if err != nil {
-			r.Console.Warnf("any unread messages at the group's former relay are skipped: %v", err)
-			r.Console.Warnf("to fetch them later, run sotto read %s --after '%s'", r.name(), resumeAt(r.position))
-		}
-	}
+	r.visited = append(r.visited, at)
+	r.Console.Warnf("any unread messages at the group's former relay are skipped: %v", err)
+	r.Console.Warnf("to fetch them later, run sotto read %s --after '%s'", r.name(), resumeAt(r.position))
 	return nil
-}
-
-func isMember(g *client.Group, key crypto.PublicKey) bool {
-	return key == g.Owner() || slices.Contains(g.Members(), key)
 }

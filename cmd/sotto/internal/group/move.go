@@ -36,7 +36,13 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 	}
 	// Opening the chat at the group's present relay brings the members up to date. Otherwise the move would undo removals.
 	patience := o.Timeout
-	err = present.run(ctx, func(ctx context.Context, s *session) error { return s.open(ctx) })
+	err = present.run(ctx, func(ctx context.Context, s *session) error {
+		err := s.open(ctx)
+		if err == nil {
+			_, err = s.chat.Latest(ctx, namesWindow) // another device may have renamed the group
+		}
+		return err
+	})
 	if err != nil { // announce tries that relay once more, and its failure is reported
 		patience = visitWait
 	}
@@ -92,7 +98,7 @@ func (s *session) moveFrom(ctx context.Context, before forward.Place, patience t
 }
 
 func (s *session) moveHere(ctx context.Context, from forward.Place) error {
-	isReturn := s.record.trail().Then(s.left...).Has(s.here())
+	trail := s.record.trail().Then(s.left...).Then(from)
 	err := s.group.Move(ctx)
 	if err == nil {
 		err = s.forwards().Erase(ctx)
@@ -100,8 +106,10 @@ func (s *session) moveHere(ctx context.Context, from forward.Place) error {
 	if err == nil {
 		err = s.open(ctx)
 	}
-	if err == nil && isReturn {
-		err = s.forwards().WriteReturn(ctx, s.chat, from)
+	for _, away := range trail.Since(s.here()) {
+		if err == nil && trail.Has(s.here()) {
+			err = s.forwards().WriteReturn(ctx, s.chat, away)
+		}
 	}
 	return err
 }
@@ -184,7 +192,8 @@ func (s *session) visit(ctx context.Context, at forward.Place, timeout time.Dura
 // rememberRelay makes later commands connect to the session's relay, at which the group has been found.
 func (s *session) rememberRelay() (err error) {
 	if s.record.Version != 0 {
-		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, naming{}, s.left...)
+		s.record, err = s.shelf.add(s.account, s.record.owner, s.record.id, naming{}, s.left[s.recorded:]...)
+		s.recorded = len(s.left)
 	}
 	return err
 }

@@ -49,6 +49,10 @@ type reader struct {
 	unsaved  int       // entries since it was last written
 	missed   int       // files that could not be saved
 
+	home    *session      // at the group's present relay; session is another while a former relay is read
+	visited forward.Trail // the relays that have been read, or are being read
+
+	cannotShow  bool // printing a message or saving its file has failed
 	notedExpiry bool
 }
 
@@ -77,7 +81,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		return err
 	}
 	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0 || o.After != nil
-	r := &reader{session: s, folder: o.Files}
+	r := &reader{session: s, home: s, folder: o.Files}
 	hasStarted := false // if the group moves, the function below runs again, and goes on from the position
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
 		err := s.open(ctx)
@@ -91,6 +95,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		if err != nil || o.Last >= 0 && !o.Follow {
 			return err
 		}
+		r.visited = forward.Trail{s.here()}
 		return r.readOn(ctx, o.Follow)
 	})
 	if err = cmp.Or(err, r.savePosition()); err == nil && r.missed > 0 && !o.Follow {
@@ -101,57 +106,44 @@ func Read(ctx context.Context, o *ReadOptions) error {
 
 // readOn prints the updates after the position, with what is unread at former relays.
 func (r *reader) readOn(ctx context.Context, follows bool) error {
-	var visited forward.Trail
-	for isFirst := true; ; isFirst = false {
-		d, err := r.readHere(ctx, follows, isFirst, visited)
-		if err != nil || len(d.places) == 0 {
-			return err
-		}
-		before := resumeAt(r.position)
-		err = r.readAt(ctx, d.places, d.needsAnchor)
-		if err != nil {
-			return err
-		}
-		if !d.needsAnchor || resumeAt(r.position) != before {
-			visited = append(visited, d.places...)
-		}
-	}
-}
-
-// readHere prints the updates at the session's relay, until one calls for a detour to relays that have not been visited.
-func (r *reader) readHere(ctx context.Context, follows, isFirst bool, visited forward.Trail) (d detour, _ error) {
-	mayHaveMoved := false
+	isHome := r.session == r.home
+	isFirst, mayHaveMoved := true, false
 	for u, err := range r.chat.Updates(ctx, r.position) {
-		if err == nil {
-			d, err = r.detourBefore(ctx, u, isFirst)
-		}
-		d.places = slices.DeleteFunc(d.places, visited.Has)
-		if len(d.places) > 0 {
-			break
+		visited := len(r.visited)
+		if err == nil && isFirst && visited == 1 && (u.Gap || resumeAt(r.position) == "") {
+			err = r.readFormer(ctx)
 		}
 		isFirst, r.after = false, nil
-		if err == nil && u.Expired && !u.Gap {
-			r.noteExpiry(ctx)
-		}
-		if err == nil {
-			err = r.show(ctx, u)
+		if err == nil && len(r.visited) == visited {
+			err = r.readAbsence(ctx, u)
 		}
 		if err != nil {
-			return d, err
+			return err
 		}
-		mayHaveMoved = mayHaveMoved || forward.IsLine(u, r.group.Owner(), forward.MovedLine)
-		if u.CaughtUp || r.unsaved >= saveEvery {
+		if len(r.visited) > visited {
+			break // and begin again, with a position that includes what was read there
+		}
+		if u.Expired && !u.Gap {
+			r.noteExpiry(ctx)
+		}
+		if !isHome && u.From != r.group.Owner() { // a former relay learns of no later removal
+			u.Former = !slices.Contains(r.home.group.Members(), u.From)
+		}
+		err = r.show(ctx, u)
+		if err == nil && (u.CaughtUp || r.unsaved >= saveEvery) {
 			r.rememberTitle()
 			err = r.savePosition()
 		}
+		r.cannotShow = err != nil
+		mayHaveMoved = mayHaveMoved || isHome && forward.IsLine(u, r.group.Owner(), forward.MovedLine)
 		if err == nil && u.CaughtUp && mayHaveMoved {
 			mayHaveMoved, err = false, r.openUnlessMoved(ctx)
 		}
 		if err != nil || u.CaughtUp && !follows {
-			return d, err
+			return err
 		}
 	}
-	return d, nil
+	return r.readOn(ctx, follows)
 }
 
 // start finds the position, and prints the last messages before it if they are asked for. Any other start than the

@@ -160,9 +160,10 @@ func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupI
 		if all[i].Relay != r.Relay {
 			trail = trail.Then(all[i].place())
 		}
-		trail = trail.Then(via...).Without(r.place())
-		if last := len(trail) - 1; last >= 0 {
-			r.Earlier, r.Former = trail[:last], &trail[last]
+		trail = trail.Then(via...).Then(r.place())
+		if last := len(trail) - 2; last >= 0 {
+			r.Former = &trail[last]
+			r.Earlier = trail[max(last+1-forward.MaxMoves, 0):last]
 		}
 	} else if _, err := readRecord(s.path(r.Group, ".json")); !s.isReadOnly && !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return nil, err

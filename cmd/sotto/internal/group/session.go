@@ -64,8 +64,9 @@ type session struct {
 	isAboutChat  bool // it only posts or reads, and opening the chat brings the group up to date
 	mayLackState bool // it also works where nothing can be written
 
-	left    forward.Trail          // from which the command has followed the group, in order
-	prepare func(*account.Account) // if not nil, it is called before each login
+	left     forward.Trail          // from which the command has followed the group, in order
+	recorded int                    // how many of those the record has
+	prepare  func(*account.Account) // if not nil, it is called before each login
 
 	account *account.Account
 	client  *client.Client
@@ -131,7 +132,8 @@ func (s *session) run(ctx context.Context, do task) error {
 	for {
 		err := s.runHere(ctx, do)
 		if len(s.left) > 0 && account.IsRefusedLogin(err) {
-			return fmt.Errorf("%w; run this command once with --token and --relay %s first", err, console.ShellWord(s.relay))
+			return fmt.Errorf("the group's new relay does not let you in; run sotto use %s --token TOKEN --save-token, "+
+				"or give this command --relay %[1]s and --token", console.ShellWord(s.relay))
 		}
 		moved, ok := errors.AsType[*client.MovedError](err)
 		if !ok {
@@ -301,6 +303,9 @@ func (s *session) explain(ctx context.Context, err error) error {
 			"otherwise try again when the owner has been online, or ask for a new invitation", s.account.Address, mayBeElsewhere)
 	}
 	err = s.account.Explain(ctx, err)
+	if account.TimedOut(ctx) && s.group != nil && s.chat == nil && s.account.Status().Lost == nil {
+		err = fmt.Errorf("%w; this also happens if the relay does not list you in the group, as after a removal", err)
+	}
 	if text := withoutPackage(err); text != err.Error() {
 		return errors.New(text)
 	}
