@@ -46,7 +46,7 @@ function jobOf(user, relay) {
 
 const inChromium = { skip: !existsSync(browser) && `there is no ${browser}` };
 
-test('the program, a bot, the messenger and a release move and return, and leave removed members behind', inChromium, async (t) => {
+test('the program, a bot, the messenger and a release move and return, without the removed members', inChromium, async (t) => {
   const [chromium, botProgram] = await Promise.all([launch(), buildTestProgram('movingbot')]);
   t.after(() => chromium.close());
   const [home, other, owner, admin, old, member, botUser, ...outcasts] =

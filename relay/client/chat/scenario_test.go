@@ -127,6 +127,8 @@ func (team *team) run(ctx context.Context, s step) (got []string, err error) {
 		team.ids[s.Label] = posted.ID
 	case "append": // one entry, as another program may write it
 		_, err = m.append(ctx, slices.Repeat(s.Items, max(s.Count, 1)))
+	case "overflow": // an item that is valid only if it is cut after Count bytes
+		_, err = m.append(ctx, []string{fmt.Sprintf("%*sx", s.Count, s.Items[0])})
 	case "attach":
 		err = team.attach(ctx, m, s)
 	case "rename":

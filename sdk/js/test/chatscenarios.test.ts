@@ -46,6 +46,7 @@ const actions: Record<string, (m: Member, s: Step, team: Team) => Promise<string
     ids[s.label] = (await m.chat.post(s.text)).id;
   },
   append: (m, s) => m.log.append(Array.from({ length: s.count || 1 }, () => s.items).flat()),
+  overflow: (m, s) => m.log.append(`${s.items[0]!.padStart(s.count)}x`),
   async attach(m, s, { ids, refs }) {
     const items: string[] = [];
     for (const name of s.files) {

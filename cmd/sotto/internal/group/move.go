@@ -124,7 +124,8 @@ func (s *session) advise(err error) {
 		s.Console.Warnf("the former relay now refuses posts and names the new one, so keep it running for a while")
 		return
 	case errors.Is(err, errors.ErrUnsupported):
-		s.Console.Warnf("the former relay is too old to refuse posts; sotto follows the group, but browsers and bots go on posting there")
+		s.Console.Warnf("the former relay is too old to refuse posts; " +
+			"sotto follows the group, but browsers and bots go on posting there")
 	default:
 		s.Console.Warnf("the move is not recorded at the former relay: %v", err)
 		s.Console.Warnf("run this command again if that relay becomes available; otherwise %s", s.howToFollow())

@@ -146,7 +146,9 @@ type naming struct {
 
 // add stores the record of a group at the relay of a. If there is one already, it keeps its names.
 // via has the relays that the group has passed since then.
-func (s *shelf) add(a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming, via ...forward.Place) (*record, error) {
+func (s *shelf) add(
+	a *account.Account, owner crypto.PublicKey, id crypto.GroupID, n naming, via ...forward.Place,
+) (*record, error) {
 	r := &record{
 		Version: recordVersion, Group: fullName(owner, id), As: n.as,
 		Relay: a.Address, RelayKey: a.Status().RelayKey, owner: owner, id: id,

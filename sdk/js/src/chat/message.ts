@@ -62,7 +62,8 @@ export function encodeItem(name: string, title: Title, text?: string, file?: Cha
     name, title: title.text, title_serial: title.serial || undefined, text: text || (file && placeholderOf(file)), file,
   });
   if (utf8(item).length > maxSize) {
-    throw new SottoError('too-large', `a chat message may have ${maxSize} bytes, with the writer's name; post a longer text as a file`);
+    throw new SottoError('too-large',
+      `a chat message may have ${maxSize} bytes, with the writer's name; post a longer text as a file`);
   }
   return item;
 }

@@ -117,7 +117,9 @@ function addCopy(d: Deletion, { author, head, previous, final }: RecordEntry, an
 }
 
 /** Fills in the targets. It returns true if it has found that the log is empty, or has lost its first entries. */
-async function search(source: Source, targets: Map<string, Deletion>, runs: Map<string, Run>, signal: AbortSignal): Promise<boolean> {
+async function search(
+  source: Source, targets: Map<string, Deletion>, runs: Map<string, Run>, signal: AbortSignal,
+): Promise<boolean> {
   let [missing, oldest, older] = [targets.size, Infinity, 0];
   let copies = 0; // of all targets
   let again = false; // a target was deleted before, so its author may have hidden a copy beyond the margin
