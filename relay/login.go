@@ -90,7 +90,8 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		Address: c.Address, Greeting: c.Greeting, Kind: c.Kind, Confirm: c.Confirm,
 		Rank: p.identity.id, Latest: c.Latest || moves, Weak: c.Weak, Strength: c.Strength,
 		Reject: c.InUse == Reject, Share: c.InUse == Share, Secondary: c.Secondary, Unproven: c.Unproven,
-		Standby: standbyRank,
+		Standby:   standbyRank,
+		LocalOnly: p.isLocalOnly(),
 	}
 	if claim.Latest {
 		claim.Rank = p.server.conns.sequence.Add(1)

@@ -28,6 +28,12 @@ func (s *session) StandbyRank() standby.Rank {
 	return standby.Reading
 }
 
+// IsLocalOnly implements standby.Session. A yielding session without the option for a secondary one has been promoted, in order
+// to get the answers to a file from another relay.
+func (s *session) IsLocalOnly() bool {
+	return s.StandbyRank() == standby.Yielding && s.options&frame.FlagLoginSecondary != 0
+}
+
 func (s *session) isStandby() bool { return s.StandbyRank() != standby.None }
 
 // hasRole and isPrimary may be called from any goroutine.

@@ -53,7 +53,8 @@ type Claim struct {
 
 	Reject, Share, Secondary, Unproven bool
 
-	Standby standby.Rank // requires Secondary
+	Standby   standby.Rank // requires Secondary
+	LocalOnly bool         // requires Standby; see standby.Session
 
 	// Granted means that the servers which share the inbox have decided the claim. It replaces
 	// nobody, and the session only gets copies until it is promoted, unless Consumes is set.
@@ -68,6 +69,8 @@ type standing struct {
 	weak     bool
 	strength uint8
 	standby  standby.Rank
+
+	localOnly bool
 }
 
 // A Standing describes the session that consumes an inbox, on whichever server it is.

@@ -2,15 +2,14 @@ package delivery
 
 import (
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// A receiver is a consumer that is not yielding. For the Remote, an address without a receiver is absent, since its
+// A receiver is a consumer without Claim.LocalOnly. For the Remote, an address without a receiver is absent, since its
 // receiver may be on another server. Any consumer has the first choice of the messages on this one.
 
 // isReceiver may be called on nil. The caller holds the recipient's lock.
-func (s *Session) isReceiver() bool { return s != nil && s.standing.standby != standby.Yielding }
+func (s *Session) isReceiver() bool { return s != nil && !s.standing.localOnly }
 
 func (rc *recipient) hasReceiver() bool {
 	rc.mu.Lock()
@@ -18,7 +17,7 @@ func (rc *recipient) hasReceiver() bool {
 	return rc.consumer.isReceiver()
 }
 
-// HasReceiver reports whether a has a consumer that is not yielding.
+// HasReceiver reports whether a has a receiver.
 func (r *Router) HasReceiver(a msg.Address) bool {
 	rc := r.recipients.find(a)
 	return rc != nil && rc.hasReceiver()

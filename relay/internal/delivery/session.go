@@ -94,7 +94,7 @@ func (s *Session) Attach(c *Claim, attached func()) error {
 	}
 	s.recipient.Store(rc)
 	attached()
-	if remote := s.router.config.Remote(); remote != nil && (!c.Secondary || c.Standby == standby.Reading && rc.online()) {
+	if remote := s.router.config.Remote(); remote != nil && (!c.Secondary || c.Standby != standby.None && rc.hasReceiver()) {
 		remote.Came(rc.addr)
 	}
 	if replaced != nil {

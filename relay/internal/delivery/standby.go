@@ -46,7 +46,7 @@ func (s *Session) announceRole(primary bool) {
 func (rc *recipient) attachStandby(s *Session, c *Claim) error {
 	rc.order.Lock()
 	defer rc.order.Unlock()
-	if (c.Consumes || !c.Granted) && c.Standby != standby.Yielding {
+	if (c.Consumes || !c.Granted) && !c.LocalOnly {
 		rc.prepareRemote()
 	}
 	rc.mu.Lock()
@@ -54,7 +54,7 @@ func (rc *recipient) attachStandby(s *Session, c *Claim) error {
 		rc.mu.Unlock()
 		return err
 	}
-	s.standing = standing{standby: c.Standby}
+	s.standing = standing{standby: c.Standby, localOnly: c.LocalOnly}
 	takesRole := c.Consumes
 	if !c.Granted {
 		takesRole = rc.consumer == nil || rc.consumer.isStandby() && rc.consumer.standing.standby < c.Standby
