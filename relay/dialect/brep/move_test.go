@@ -86,6 +86,8 @@ func TestMoveHoldsUntilAHigherAdminSerial(t *testing.T) {
 		owner.move(nil)
 		owner.move(nil)
 
+		// A node checks the roster once for a batch of frames, and that of the early entry may not have ended.
+		member = b.logPeer(groupMember)
 		member.refusedForMove(member.entry(feed, "late"))
 		member.must(early)
 		require.Empty(t, reader.untilMoved(read))
@@ -99,6 +101,7 @@ func TestMoveHoldsUntilAHigherAdminSerial(t *testing.T) {
 		owner.refusedForMove(owner.rosterFrame(withAdminSerial(3), true))
 		owner.must(owner.rosterFrame(withAdminSerial(4), true))
 		require.Contains(t, owner.tryMove(signMove(groupOwner, nil)), "outdated")
+		member = b.logPeer(groupMember)
 		member.add(feed, "back")
 		require.Equal(t, "early back", member.words(feed))
 	})
@@ -205,6 +208,7 @@ func TestAppendThatRacesAMoveIsRefusedOrRead(t *testing.T) {
 			}
 			owner, reader, member := a.host(), a.logPeer(groupAdmin), b.logPeer(groupMember)
 			member.add(feed, "first")
+			synctest.Wait() // the next entry begins a batch, for which the node checks the roster again
 			read := reader.follow(feed, logs.Anchor{})
 			racing := member.entry(feed, "racing")
 			member.send(racing)
