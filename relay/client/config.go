@@ -278,7 +278,8 @@ type Trace struct {
 	ClockSkew func(*ClockError)
 
 	// Card is called when the relay claims to have no card for a contact whose known card is
-	// still valid. The message is sealed to the known card.
+	// still valid. The message is sealed to the known card. It is also called when a hosted group's key
+	// is not sent to a member because of ErrCardForged, ErrCardSwapped or ErrCardRolledBack.
 	Card func(contact crypto.PublicKey, why error)
 
 	// Sealed reports the suite of each outgoing sealed message, including the parts of files,

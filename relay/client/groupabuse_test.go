@@ -21,7 +21,7 @@ import (
 
 // post sends any letter about a group.
 func (m *teammate) post(n groupdriver.Name, l groups.Letter) {
-	m.groups.driver.Mail.Send(context.Background(), n, []groups.Letter{l})
+	m.groups.driver.Mail.Send(context.Background(), n, false, []groups.Letter{l})
 }
 
 func TestAdminCannotSignRosterWithoutHost(t *testing.T) {

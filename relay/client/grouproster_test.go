@@ -211,7 +211,8 @@ func TestSignalsWithoutAuthority(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol, dave, stranger := owner.inviteAdmin(t, 2), owner.inviteAdmin(t, 3), owner.invite(t, 4), owner.meet(5)
 		signal := func(from, to *teammate, kind roster.SignalKind) {
-			require.Empty(t, from.groups.driver.Mail.Send(t.Context(), owner.name, []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}))
+			letters := []groups.Letter{{Kind: groups.Kind(kind), Peer: to.key, Epoch: 2}}
+			require.Empty(t, from.groups.driver.Mail.Send(t.Context(), owner.name, false, letters))
 		}
 		signal(dave, bob, roster.Removed)
 		signal(bob, carol, roster.Removed)
@@ -514,8 +515,8 @@ func TestMemberWithoutUsableCard(t *testing.T) {
 		bob, dave, absent := owner.inviteAdmin(t, 2), owner.invite(t, 4), testenv.NumberedIdentity(3)
 		require.NoError(t, owner.Close())
 		require.NoError(t, bob.Pair(t.Context(), crypto.Pairing{Key: absent.Public(), Card: 5}))
-		requireCardError(t, bob.Add(t.Context(), absent.Public()), absent, ErrCardWithheld)
-		requireCardError(t, bob.Remove(t.Context(), dave.key), absent, ErrCardWithheld)
+		require.NoError(t, bob.Add(t.Context(), absent.Public()))
+		require.NoError(t, bob.Remove(t.Context(), dave.key))
 		carol := owner.meet(3)
 		require.ErrorIs(t, dave.Group.Err(), ErrRemoved)
 		require.ElementsMatch(t, keysOf(bob, carol), carol.Members())

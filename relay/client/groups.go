@@ -197,11 +197,14 @@ func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error
 // Add adds members and sends them the current key, which opens the group's logs but not publications of
 // earlier epochs. The owner and the admins may call it. Adding a member that may have left starts a new epoch.
 //
-// It returns ErrNotOwner, ErrNoGroupKey (see [Group.AcceptingLoss]), an error for an invalid key, an error of Config.Store, or
-// errors of [Client.Send] with NoWait, including that of a handler whose recipient is too slow. In the last case the
-// members have been added, and [Group.Share] retries the sending. For a hosted group it also fails if the relay
-// refuses the roster ([*RefusedError]), keeps no rosters or is not the group's. If ctx ends the wait for that
-// relay, the change may still take effect.
+// It returns ErrNotOwner, ErrNoGroupKey (see [Group.AcceptingLoss]), an error for an invalid key, or an error of Config.Store.
+//
+// A hosted group's change has succeeded once the relay has accepted it, since members who cannot be told learn of it there.
+// It fails if the relay refuses the roster ([*RefusedError]), keeps no rosters or is not the group's. If ctx ends the wait
+// for that relay, the change may still take effect.
+//
+// For any other group, the error can also wrap those of [Client.Send] with NoWait, including that of a handler whose recipient
+// is too slow. It then says that the change has been made. The sending is retried later, or at once by [Group.Share].
 func (g *Group) Add(ctx context.Context, members ...crypto.PublicKey) error {
 	for _, m := range members {
 		if err := m.Check(); err != nil {

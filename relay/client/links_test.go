@@ -399,7 +399,7 @@ func TestRetriedInvitationIsNotQuiet(t *testing.T) {
 			return true
 		}))
 		isBroken.Store(true)
-		require.Error(t, owner.Add(t.Context(), bob.key))
+		require.NoError(t, owner.Add(t.Context(), bob.key))
 		isBroken.Store(false)
 		time.Sleep(time.Hour)
 		requireTeam(t, owner, bob)

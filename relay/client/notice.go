@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -193,7 +194,7 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 		return true
 	}
 	known = w.out.ForgetOriginal(from, n.id)
-	if known || !overheard {
+	if (known || !overheard) && !roster.IsDispensable(n.id) {
 		w.cfg.Logger.Debug("client: a stored message was not read", "to", from, "err", why)
 		w.cfg.Trace.Revoked(from, Receipt{n.id, Stored}, why)
 	}

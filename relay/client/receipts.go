@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -26,9 +27,18 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 		Online:     online,
 		Retry:      cfg.retryPolicy(),
 		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
-		Settled:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Settled(to, receiptOf(r), err) },
-		Revoked:    func(to crypto.PublicKey, r outbox.Receipt, err error) { cfg.Trace.Revoked(to, receiptOf(r), err) },
+		Settled:    resultsTo(cfg.Trace.Settled),
+		Revoked:    resultsTo(cfg.Trace.Revoked),
 	})
+}
+
+// resultsTo passes the outbox's results to a hook of Trace, except the failures that do not concern the application.
+func resultsTo(hook func(crypto.PublicKey, Receipt, error)) func(crypto.PublicKey, outbox.Receipt, error) {
+	return func(to crypto.PublicKey, r outbox.Receipt, err error) {
+		if err == nil || !roster.IsDispensable(r.ID) {
+			hook(to, receiptOf(r), err)
+		}
+	}
 }
 
 // logFailures returns the default of Trace.Settled or Revoked, so that no message is lost unnoticed.

@@ -16,6 +16,19 @@ const keySize = 16 + 4 + 32
 // Marker begins the ID of a GROUP_KEY letter whose sender keeps a roster.
 const Marker = "rost"
 
+// These extend Marker with a byte that only the sender looks at. HostedMarker begins the IDs of all letters about a hosted
+// group, except signals.
+const (
+	UnhostedMarker = Marker + "\x00"
+	HostedMarker   = Marker + "\x01"
+)
+
+// IsDispensable reports whether a message ID is that of a signal, or of a letter about a hosted group. The group recovers
+// from the loss of such a letter, so its failure is not reported to the application.
+func IsDispensable(id [16]byte) bool {
+	return string(id[:len(signalMarker)]) == signalMarker || string(id[:len(HostedMarker)]) == HostedMarker
+}
+
 // Content returns a group key followed by a roster, which is nil for a frame of a key block.
 func Content(key *crypto.GroupKey, r *Roster) crypto.Content {
 	data := key.Content().Data

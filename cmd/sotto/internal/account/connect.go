@@ -211,6 +211,11 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.Console.Warnf("dropped a message that claims to be from %v: %v", from, why)
 		},
 		Card: func(contact crypto.PublicKey, why error) {
+			if !errors.Is(why, client.ErrCardWithheld) {
+				a.Console.Warnf("the relay's card (published encryption keys) for %s was not used, "+
+					"since it could be an attempt to weaken the encryption: %v", a.Who(contact), errors.Unwrap(why))
+				return
+			}
 			a.Console.Warnf("the relay returned no valid card (published encryption keys) for %s, so the remembered one is used: %v", a.Who(contact), why)
 		},
 		Sealed: func(to crypto.PublicKey, _ [16]byte, suite crypto.Suite) {

@@ -2,11 +2,13 @@ package group
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -57,7 +59,12 @@ func (s *session) configure() {
 		}
 		attend(c)
 		if s.isForMove || s.record != nil && s.record.Former != nil { // the relay lacks the cards of members who have not followed
-			c.Trace.Card = nil
+			warn := c.Trace.Card
+			c.Trace.Card = func(contact crypto.PublicKey, why error) {
+				if errors.Is(why, client.ErrCardForged) || errors.Is(why, client.ErrCardSwapped) {
+					warn(contact, why)
+				}
+			}
 		}
 		c.Secondary, c.Standby, c.GroupsOnly = false, true, true
 		if s.isAboutChat && s.record != nil { // anybody can send invitations, and looking at them takes time

@@ -159,6 +159,15 @@ func (cs *Contacts) checkNoCard(ctx context.Context, who crypto.PublicKey) error
 	return nil
 }
 
+// HasNoCard reports whether a message to a contact would be sealed without a card.
+func (cs *Contacts) HasNoCard(ctx context.Context, who crypto.PublicKey) bool {
+	if cs.checkNoCard(ctx, who) != nil {
+		return false
+	}
+	card, err := cs.cardFor(ctx, who)
+	return card == nil && err == nil
+}
+
 // cardFor returns the card to seal to (spec native.md, "Choice"), or nil if the contact has never
 // had one.
 //

@@ -89,8 +89,9 @@ type Client interface {
 	// Moved returns a *client.MovedError.
 	Moved(url string, relay crypto.PublicKey) error
 
-	// CardError returns a *client.CardError if err is about a contact's card, and otherwise err.
-	CardError(contact crypto.PublicKey, err error) error
+	// NotTold is given the reason why a member of a hosted group gets no letter, or no frame in the key block. It reports
+	// signs of tampering to the application.
+	NotTold(member crypto.PublicKey, why error)
 }
 
 // Links is what a Driver needs to know of invitation links. Its methods may be called under the Driver's lock.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -57,7 +58,7 @@ func New(cfg *Config) (*Driver, error) {
 		Table: newTable(cfg), Clock: clock, Tasks: tasks,
 		cfg: cfg, life: cfg.Life,
 		Rosters:     &RosterService{cfg: cfg, clock: clock, cards: cards, slots: make(Lock, maxFetches)},
-		Mail:        &Mailer{cfg},
+		Mail:        &Mailer{cfg, cards},
 		consent:     &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
 		invitations: newInvitationQueue(tasks),
 		listAgain:   make(chan struct{}, 1),
@@ -312,8 +313,9 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 		d.Tasks.Start(func() { answer(groups.Submitted{Err: d.Rosters.Submit(link, e)}) })
 	case groups.Send:
 		ctx := d.cfg.Client.WithHandlers(d.life, &g.handlers)
+		isHosted := g.State.IsHosted()
 		d.Tasks.Start(func() {
-			failures := d.Mail.Send(ctx, n, e.Letters)
+			failures := d.Mail.Send(ctx, n, isHosted, e.Letters)
 			if e.Left != 0 && link != nil {
 				d.Rosters.leave(link, g.address, e.Left)
 			}
@@ -325,7 +327,9 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 			d.later(func() { done(e) })
 		}
 	case groups.Report:
-		d.Report(e.Err)
+		if !isDispensable(e.Err) {
+			d.Report(e.Err)
+		}
 	}
 }
 
@@ -343,7 +347,8 @@ func (d *Driver) expect(g *runningGroup, done func(groups.Done)) int {
 	return d.token
 }
 
-// Call runs an operation to its end, and chooses its token. The error includes those of members that could not be told.
+// Call runs an operation to its end, and chooses its token. Unless the group is hosted, the error includes those of
+// members that could not be told.
 func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -400,9 +405,15 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 func errorOf(done groups.Done) error {
 	var all []error
 	for _, f := range done.Failures {
-		all = append(all, f.Err)
+		if !isDispensable(f.Err) {
+			all = append(all, f.Err)
+		}
 	}
-	return cmp.Or(done.Err, errors.Join(all...))
+	if done.Err != nil || len(all) == 0 {
+		return done.Err
+	}
+	return fmt.Errorf("client: the group has been changed, but a member has not been told yet, which is tried again later: %w",
+		errors.Join(all...))
 }
 
 // Prompt reports a member that writes under an old key, or with the client's own key, that it cannot open

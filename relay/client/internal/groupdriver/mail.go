@@ -2,6 +2,7 @@ package groupdriver
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -16,10 +17,18 @@ import (
 const maxSharing = 64
 
 // A Mailer encodes and queues the letters about groups (spec groups.md, "Telling members").
-type Mailer struct{ cfg *Config }
+type Mailer struct {
+	cfg   *Config
+	cards *lastingCards
+}
+
+// A dispensableError is the failure of a letter about a hosted group, whose recipient learns the same from the relay.
+type dispensableError struct{ error }
+
+func isDispensable(err error) bool { return errors.As(err, new(dispensableError)) }
 
 // Send queues letters, and returns the recipients for which that has failed.
-func (m *Mailer) Send(ctx context.Context, n Name, letters []groups.Letter) []groups.Failure {
+func (m *Mailer) Send(ctx context.Context, n Name, isHosted bool, letters []groups.Letter) []groups.Failure {
 	if slices.ContainsFunc(letters, func(l groups.Letter) bool { return l.Kind == groups.NeedKeySignal }) {
 		m.cfg.Client.PrepareForKey(ctx) // the answers are sealed to our card, and are not repeated soon
 	}
@@ -29,21 +38,31 @@ func (m *Mailer) Send(ctx context.Context, n Name, letters []groups.Letter) []gr
 	}
 	return forEachMember(slices.Collect(maps.Keys(byPeer)), func(to crypto.PublicKey) (failure error) {
 		for _, l := range byPeer[to] { // a signal needs no card, so it may succeed after a key has failed
-			if err := m.sendOne(ctx, n, l); failure == nil {
+			if err := m.sendOne(ctx, n, isHosted, l); failure == nil {
 				failure = err
 			}
+		}
+		if failure != nil && isHosted {
+			m.cfg.Client.NotTold(to, failure)
+			return dispensableError{failure}
 		}
 		return failure
 	})
 }
 
-func (m *Mailer) sendOne(ctx context.Context, n Name, l groups.Letter) error {
+func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Letter) error {
 	client, out := m.cfg.Client, Outgoing{To: l.Peer, Quiet: !l.Push}
+	if isHosted {
+		out.IDPrefix = roster.HostedMarker
+		if m.wouldWeakenKey(ctx, l) {
+			l = groups.Letter{Kind: groups.ChangedSignal, Peer: l.Peer, Epoch: l.Key.Epoch()}
+		}
+	}
 	switch l.Kind {
 	case groups.KeyLetter:
 		out.Content = l.Key.Content()
-		if l.Marked {
-			out.IDPrefix = roster.Marker
+		if l.Marked && !isHosted {
+			out.IDPrefix = roster.UnhostedMarker
 		}
 	case groups.RosterLetter:
 		out.Content = roster.Content(l.Key, l.Roster)
@@ -67,6 +86,18 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, l groups.Letter) error {
 		return err
 	}
 	return client.Send(ctx, out)
+}
+
+// wouldWeakenKey reports whether a letter would seal a key without a card, although its recipient can take that key from
+// the key block. This happens when a device first writes to a member whose card has expired.
+func (m *Mailer) wouldWeakenKey(ctx context.Context, l groups.Letter) bool {
+	if l.Kind != groups.KeyLetter && l.Kind != groups.RosterLetter {
+		return false
+	}
+	if !m.cfg.Sealer.Contacts.HasNoCard(ctx, l.Peer) {
+		return false
+	}
+	return len(m.cards.find(ctx, m.cfg.Connections.Current(), []crypto.PublicKey{l.Peer})) > 0
 }
 
 // forEachMember calls f concurrently, and returns the members for which it has failed.

@@ -294,6 +294,9 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 		} else {
 			_, err = s.cfg.Sealer.Protect(ctx, &f, to, roster.Content(key, nil))
 		}
+		if err != nil {
+			s.cfg.Client.NotTold(to, err)
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil && f.Type == frame.TypeSealed {
@@ -302,7 +305,10 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 		if to == self {
 			fatal = err
 		}
-		return s.cfg.Client.CardError(to, err)
+		if err != nil { // the member asks the others for the key
+			return dispensableError{err}
+		}
+		return nil
 	})
 	return block.Encode(), unsealed, fatal
 }

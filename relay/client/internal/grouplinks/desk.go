@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
@@ -336,8 +337,11 @@ func (d *Desk) Departed(n groupdriver.Name, e groups.Departed, admins []crypto.P
 		defer d.open.Add(-1)
 		for _, admin := range append(slices.Clone(admins), n.Owner) {
 			if admin != d.driver.Table.Self {
-				_, err := d.cfg.Client.SendToIdentity(d.cfg.Life, groupdriver.Outgoing{To: admin, Content: departure.Content(), Quiet: true})
-				d.driver.Report(err)
+				letter := groupdriver.Outgoing{To: admin, Content: departure.Content(), IDPrefix: roster.HostedMarker, Quiet: true}
+				_, err := d.cfg.Client.SendToIdentity(d.cfg.Life, letter)
+				if err != nil {
+					d.cfg.Client.NotTold(admin, err)
+				}
 			}
 		}
 		d.driver.Report(d.outlast(d.cfg.Life, n, e.From, e.To))

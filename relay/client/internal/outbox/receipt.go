@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 // Confirm records a receipt.
@@ -78,7 +79,7 @@ func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (fail
 
 func (o *Outbox) fail(e *list.Element, err error) {
 	m := e.Value.(*Message)
-	if err != ErrCancelled {
+	if err != ErrCancelled && !roster.IsDispensable(m.Frame.ID) {
 		o.cfg.Queue.Done(&m.item, err)
 	}
 	o.report(m, err)
