@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/pubsub"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // Limits bounds the resources of a server. A zero field selects the default; it never means
@@ -220,7 +221,7 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.StateBytes, 1<<30)
 	def(&l.LogEntries, 100_000)
 	def(&l.LogBytes, 64<<20)
-	def(&l.LogTTL, 90*24*time.Hour)
+	def(&l.LogTTL, host.DefaultLogTTL)
 	def(&l.FileBytes, 2<<30)
 	def(&l.FileTTL, 90*24*time.Hour)
 	if !l.Unmetered {

@@ -23,6 +23,9 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
+// DefaultLogTTL is the default of relay.Limits.LogTTL.
+const DefaultLogTTL = 90 * 24 * time.Hour
+
 // A Server holds the parts of a relay.Server that it shares. It does not change once there are
 // connections, except for the counters.
 type Server struct {

@@ -247,10 +247,6 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority
 	return err
 }
 
-// rosterExpiry returns when a roster that is stored now expires. It outlasts the group's entries, or a
-// removed member could present an old roster and get them.
-func (k *keeper) rosterExpiry() time.Time { return time.Now().Add(k.TTL).Add(k.TTL / 4) }
-
 // groupStart returns since when a group may have had entries. That is stored as the time of each roster that follows old,
 // which may be nil. A repair without a predecessor brings back a group whose roster has expired or was lost, with its entries.
 func (k *keeper) groupStart(old *storedRoster, isRepair bool) time.Time {
@@ -271,31 +267,6 @@ func (g *group) outlivedFlag(log logs.ID) uint8 {
 		return logs.Outlived
 	}
 	return 0
-}
-
-// needsRenewal reports whether a roster could expire before an entry that is appended now.
-func (k *keeper) needsRenewal(expires time.Time) bool { return time.Until(expires) <= k.TTL }
-
-// renew stores r again if it needs renewal. After a failure, the next attempt is a minute later.
-func (g *group) renew(ctx context.Context, r *storedRoster) error {
-	now, after := time.Now(), g.renewAfter.Load()
-	if !g.keeper.needsRenewal(r.expires) || now.Unix() < after || !g.renewAfter.CompareAndSwap(after, now.Unix()+60) {
-		return nil
-	}
-	return g.change(ctx, func(ctx context.Context) error {
-		e, err := g.latest(ctx, g.address.Roster())
-		if e == nil {
-			return err
-		}
-		e.Expires = g.keeper.rosterExpiry()
-		if err := g.renewMove(ctx, e.Expires); err != nil {
-			return err
-		}
-		if err = g.replace(ctx, e, logspace.Normal); err == nil {
-			g.renewAfter.Store(0)
-		}
-		return err
-	})
 }
 
 // members yields the owner and the members of the latest roster that is known.

@@ -133,7 +133,7 @@ func (s *Session) storeMove(ctx context.Context, g *group, m *roster.Move, encod
 		return errNotMember
 	}
 	e.Flags &^= flagNoMove
-	e.Expires = s.keeper.rosterExpiry()
+	e.Expires = s.keeper.rosterExpiry(e.Expires)
 	oldSize := 0
 	if r.move != nil {
 		oldSize = len(r.move.encoded)
@@ -146,15 +146,6 @@ func (s *Session) storeMove(ctx context.Context, g *group, m *roster.Move, encod
 		return err
 	}
 	return g.replace(ctx, e, logspace.Normal)
-}
-
-// renewMove stores the group's move again, if it has one. It is called within change.
-func (g *group) renewMove(ctx context.Context, expires time.Time) error {
-	r, err := g.current(ctx)
-	if r == nil || r.move == nil {
-		return err
-	}
-	return g.replace(ctx, newEntry(g.address.Move(), r.move.Owner, r.move.encoded, expires), logspace.Normal)
 }
 
 // dropMove deletes a move that has been lifted. If that fails, the move stays without effect until it expires.

@@ -151,17 +151,6 @@ func (s *Session) hold(address logs.Group) *group {
 	return g
 }
 
-// use returns the group's roster if the peer is on it, and renews that.
-func (s *Session) use(g *group) (*storedRoster, error) {
-	r, err := g.admit(s.conn.Context(), s.key)
-	if err == nil {
-		if err := g.renew(s.conn.Context(), r); err != nil {
-			s.conn.StoreFailed(err)
-		}
-	}
-	return r, err
-}
-
 // mayWrite consults the token and the policy.
 func (s *Session) mayWrite(id logs.ID, size int) error {
 	if _, write := s.conn.Permissions(); !write {
@@ -185,7 +174,7 @@ func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, 
 	if err := s.mayWrite(h.Log, size); err != nil {
 		return h, g, err
 	}
-	switch r, err := s.use(g); {
+	switch r, err := s.useForEntry(g); {
 	case err != nil:
 		return h, g, err
 	case f.Sender != s.key:
@@ -234,6 +223,7 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 	err = g.change(s.conn.Context(), func(ctx context.Context) error {
 		old, err := g.current(ctx)
 		oldSize, priority := 0, logspace.Normal
+		var oldExpiry time.Time
 		switch {
 		case err != nil || old != nil && old.ID == r.ID:
 			return err
@@ -246,11 +236,12 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		case old != nil && f.Flags&logs.FlagBased != 0 && !r.Overrules(&old.Roster, binary.BigEndian.Uint32(f.ID[:])):
 			return errNotSuccessor
 		case old != nil:
-			if oldSize = old.size; len(r.Members) < len(old.Members) {
+			oldSize, oldExpiry = old.size, old.expires
+			if len(r.Members) < len(old.Members) {
 				priority = logspace.Removal
 			}
 		}
-		e := newEntry(id, s.key, encoded, s.keeper.rosterExpiry())
+		e := newEntry(id, s.key, encoded, s.keeper.rosterExpiry(oldExpiry))
 		e.Stored = s.keeper.groupStart(old, repair)
 		e.Flags = flagNoMove
 		err = s.replace(ctx, g, e, oldSize, priority)
