@@ -15,8 +15,8 @@ const Never = time.Duration(math.MaxInt64)
 // It does not hold message data; the caller attaches a value of type V to each entry.
 //
 // Times are durations since an epoch that the caller chooses, and the current time must
-// not be negative. Sizes are len(Entry.Data). The zero value is an empty index. An Index
-// is not safe for concurrent use.
+// not be negative, except in Admit. Sizes are len(Entry.Data). The zero value is an
+// empty index. An Index is not safe for concurrent use.
 type Index[V any] struct {
 	// Totals are the counts for Quota.SenderTotal, which several indices may
 	// share. Nil makes Admit ignore that quota.

@@ -17,6 +17,12 @@ type (
 	logCounter interface {
 		Logs() (n, limit int)
 	}
+	clockDoubter interface {
+		DoubtsClock() bool
+	}
+	newestReader interface {
+		Newest(ctx context.Context, log Address) (*Entry, error)
+	}
 )
 
 // innerAs returns the inner store as an interface that it is known to have.
@@ -73,6 +79,18 @@ func (w extendedWrapper) Page(ctx context.Context, to Address, after uint64, max
 	return anchor, page, more, nil
 }
 
+func (w extendedWrapper) Newest(ctx context.Context, log Address) (*Entry, error) {
+	c := w.begin(ctx, "Newest")
+	e, err := innerAs[newestReader](w).Newest(ctx, log)
+	if e != nil {
+		err = w.decode(log, e)
+	}
+	if c.end(err) != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
 func sizeOf(entries []*Entry) (size int) {
 	for _, e := range entries {
 		size += len(e.Data)
@@ -113,3 +131,5 @@ func (w extendedWrapper) Fill(size int) (used, added float64) { return innerAs[G
 func (w extendedWrapper) Logs() (n, limit int) { return innerAs[logCounter](w).Logs() }
 
 func (w extendedWrapper) Durable() bool { return innerAs[DurabilityReporter](w).Durable() }
+
+func (w extendedWrapper) DoubtsClock() bool { return innerAs[clockDoubter](w).DoubtsClock() }

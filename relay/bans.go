@@ -78,6 +78,9 @@ func (s *Server) Ban(ctx context.Context, b Ban) (Ban, error) {
 	}
 	err = s.changeBans(ctx, func(ctx context.Context, table *admit.Bans) error {
 		expired := slices.DeleteFunc(table.All(), func(old *admit.Ban) bool { return old.Active(b.Since) })
+		if s.host.DoubtsClock() {
+			expired = nil
+		}
 		for _, old := range expired[:min(len(expired), bansToSweep)] {
 			if err := s.writeBan(ctx, old.Key(), nil); err != nil {
 				return err

@@ -56,7 +56,7 @@ func (s *Server) buildGuests() {
 	s.host.Guests = &host.Guests{Table: d.table, Sponsor: d.describeSponsor, SponsorOf: d.sponsorOf}
 }
 
-func (d *guestDoor) sweep(time.Duration) {
+func (d *guestDoor) sweep() {
 	err := d.table.Sweep(d.server.ctx)
 	if err != nil {
 		d.server.host.StoreFailed(fmt.Errorf("cannot delete expired passes: %w", err))

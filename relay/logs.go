@@ -52,7 +52,7 @@ func (s *Server) logSpace() *logspace.Space {
 	return space.(*logspace.Space)
 }
 
-func (s *Server) sweepLogSpace(time.Duration) {
+func (s *Server) sweepLogSpace() {
 	if err := s.logSpace().Sweep(s.ctx); err != nil {
 		s.host.StoreFailed(fmt.Errorf("cannot return the room of expired entries of logs: %w", err))
 	}

@@ -24,7 +24,7 @@ func (s *Server) buildRecords() {
 	s.host.Records = recordstore.NewTable(s.State, limit, s.log)
 }
 
-func (s *Server) sweepRecords(time.Duration) {
+func (s *Server) sweepRecords() {
 	err := s.host.Records.Sweep(s.ctx)
 	if err != nil {
 		s.host.StoreFailed(fmt.Errorf("cannot delete expired records: %w", err))

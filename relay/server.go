@@ -233,23 +233,33 @@ func (s *Server) begin() error {
 	}
 	s.startOnce.Do(func() {
 		s.tasks.Repeat(loadInterval, s.checkLoad)
-		s.tasks.Repeat(recordSweepInterval, s.sweepRecords)
+		s.repeatSweep(recordSweepInterval, s.sweepRecords)
 		if s.guests != nil {
-			s.tasks.Repeat(guestSweepInterval, s.guests.sweep)
+			s.repeatSweep(guestSweepInterval, s.guests.sweep)
 		}
 		if s.Inbox != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)
-			s.tasks.Repeat(time.Minute, s.sweepLogSpace)
+			s.repeatSweep(time.Minute, s.sweepLogSpace)
 		}
 		if p := s.host.Push; p != nil {
-			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { p.Sweep() })
+			s.repeatSweep(s.limits.PurgeInterval, p.Sweep)
 		}
 		if files := s.host.Files; files != nil {
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { files.Clean() })
 		}
 	})
 	return nil
+}
+
+// repeatSweep calls sweep periodically, except while the clock may be wrong. The inbox and the files check that themselves,
+// because their passes have other work too.
+func (s *Server) repeatSweep(interval time.Duration, sweep func()) {
+	s.tasks.Repeat(interval, func(time.Duration) {
+		if !s.host.DoubtsClock() {
+			sweep()
+		}
+	})
 }
 
 // Drain closes all listeners, rejects new connections, and ends the existing ones with

@@ -78,7 +78,8 @@ type Options struct {
 	// Logger receives warnings and changes of membership. If nil, nothing is logged.
 	Logger *slog.Logger
 
-	now func() time.Time // for tests
+	// For tests: the time of entries, and the time that is compared with the server's.
+	now, wall func() time.Time
 }
 
 func (o *Options) withDefaults() (Options, error) {
@@ -90,8 +91,11 @@ func (o *Options) withDefaults() (Options, error) {
 	if c.NodeName == "" {
 		c.NodeName, _ = os.Hostname()
 	}
+	if c.wall == nil {
+		c.wall = time.Now
+	}
 	if c.now == nil {
-		c.now = time.Now
+		c.now = c.wall
 	}
 	switch {
 	case len(c.Schema) > 63 || strings.ContainsRune(c.Schema, 0) || strings.HasPrefix(c.Schema, "pg_"):
@@ -124,7 +128,9 @@ type DB struct {
 	lookups  queue[query]
 	scans    queue[query] // reads that may take long
 
-	purged purgeCursor
+	purged      purgeCursor
+	clock       atomic.Pointer[clockReading] // renewed by each Purge
+	clockWasOff atomic.Bool                  // as last logged
 
 	inboxUsage, stateUsage usage
 	stopMonitor            chan struct{}
@@ -159,7 +165,11 @@ func open(ctx context.Context, url string, o *Options) (_ *DB, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := db.prepareSchema(ctx, s); err != nil {
+	err = db.prepareSchema(ctx, s)
+	if err == nil {
+		err = db.readClock(ctx, s)
+	}
+	if err != nil {
 		s.close(err)
 		return nil, err
 	}
@@ -187,6 +197,7 @@ func (db *DB) initStores() {
 
 // Inbox returns the store of messages. It is also an [inbox.Lister] and an [inbox.DurabilityReporter].
 // Expiry and leases follow this machine's clock, so the clocks of all nodes should be synchronized.
+// While it is an hour or more off the server's, they follow the earlier of the two, and Purge removes nothing.
 func (db *DB) Inbox() inbox.Store { return store{db} }
 
 // State returns the store of the relay's other data.

@@ -55,7 +55,7 @@ func (st store) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (i
 // Lease implements [inbox.Store].
 func (st store) Lease(ctx context.Context, to inbox.Address, until time.Time, seqs ...uint64) ([]uint64, error) {
 	e := st.db.newEdit(editLease, to, seqs)
-	e.until = nanos(until)
+	e.until = nanos(st.db.onEarlierClock(until))
 	leased, err := st.db.edit(ctx, e)
 	slices.Sort(leased)
 	return leased, err
@@ -91,7 +91,10 @@ func (st store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry)
 	if err := db.check(ctx, s); err != nil {
 		return 0, err
 	}
-	now := nanos(db.o.now())
+	if err := db.readClock(ctx, s); err != nil || st.DoubtsClock() {
+		return 0, err
+	}
+	now := nanos(db.now())
 	for from := db.purged.get(now); purged < limit; {
 		want := min(limit-purged, purgeBatch)
 		due, err := collect(ctx, s, &db.lookups, scanEntry,
@@ -171,7 +174,7 @@ func (db *DB) runEdits(s *session, groups [][]*edit) error {
 		case editDelete:
 			deletes = append(deletes, e)
 		case editLease:
-			b.Queue(leaseEntries, nanos(db.o.now()), db.holder(s), e.inbox, e.seqs, e.until).Query(func(rows pgx.Rows) (err error) {
+			b.Queue(leaseEntries, nanos(db.now()), db.holder(s), e.inbox, e.seqs, e.until).Query(func(rows pgx.Rows) (err error) {
 				e.changed, err = pgx.AppendRows(e.changed, rows, pgx.RowTo[uint64])
 				return err
 			})

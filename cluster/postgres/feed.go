@@ -40,7 +40,7 @@ func (st store) PageBefore(ctx context.Context, to inbox.Address, before uint64,
 			e.Data = data
 		}
 		return e, err
-	}, db.adapt(readBefore), nanos(db.o.now()), db.holder(s), key, int64(min(before, math.MaxInt64))-1,
+	}, db.adapt(readBefore), nanos(db.now()), db.holder(s), key, int64(min(before, math.MaxInt64))-1,
 		min(max(limit, 1), maxPageRows), min(max(maxBytes, 0), maxReadBytes))
 	if i := slices.Index(page, nil); i >= 0 {
 		page, more = page[:i], true

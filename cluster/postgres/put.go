@@ -93,7 +93,7 @@ func groupByInbox(puts []*put) (groups [][]*put) {
 
 // storePuts takes one transaction, or two if only some of the puts are simple.
 func (db *DB) storePuts(s *session, groups [][]*put) {
-	if simple := findSimple(nanos(db.o.now()), db.inboxUsage.room(), groups); simple != nil {
+	if simple := findSimple(nanos(db.now()), db.inboxUsage.room(), groups); simple != nil {
 		db.commitPuts(s, simple.puts, simple.queue)
 	}
 	rest := slices.DeleteFunc(slices.Concat(groups...), func(p *put) bool { return p.result.Seq != 0 || p.result.Err != nil })
@@ -106,7 +106,7 @@ func (db *DB) storePuts(s *session, groups [][]*put) {
 // queuePutEntries adds the statement that decides puts one by one, and sets their results.
 func (db *DB) queuePutEntries(b *pgx.Batch, puts []*put, room int64, growth *int64) {
 	b.Queue(`SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
-		putArguments(nanos(db.o.now()), room, puts)...,
+		putArguments(nanos(db.now()), room, puts)...,
 	).Query(func(rows pgx.Rows) (err error) {
 		*growth, err = scanOutcomes(rows, puts)
 		return err

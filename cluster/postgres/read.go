@@ -53,7 +53,7 @@ func (st store) Entries(ctx context.Context, to inbox.Address, from uint64) iter
 					yield(nil, err)
 					return
 				}
-				if (e.Expires.IsZero() || e.Expires.After(db.o.now())) && !yield(e, nil) {
+				if (e.Expires.IsZero() || e.Expires.After(db.now())) && !yield(e, nil) {
 					return
 				}
 			}
@@ -117,7 +117,7 @@ func (db *DB) runPages(s *session, pages []*page) error {
 		p.maxRows = min(p.maxRows, max(2, maxReadBytes/pageBytesPerRow/int64(len(pages))))
 	}
 	b := new(pgx.Batch)
-	b.Queue(db.adapt(readPages), nanos(db.o.now()), db.holder(s),
+	b.Queue(db.adapt(readPages), nanos(db.now()), db.holder(s),
 		column(pages, func(p *page) []byte { return p.inbox }),
 		column(pages, func(p *page) int64 { return p.from }),
 		column(pages, func(p *page) bool { return p.anchored }),
@@ -184,7 +184,7 @@ const countEntries = `
 
 // Count implements [inbox.Store].
 func (st store) Count(ctx context.Context, to inbox.Address) (int, int64, error) {
-	db, now := st.db, nanos(st.db.o.now())
+	db, now := st.db, nanos(st.db.now())
 	return db.sums(ctx, &db.lookups, db.adapt(countEntries), addressKey(to), now, db.purged.get(now))
 }
 

@@ -23,7 +23,7 @@ func (p *put) applyToLog(g *group, id logID) error {
 	defer ed.close()
 
 	// Much may have expired while the relay was down. What is not in the way is left to Purge.
-	for more := true; more; {
+	for more := !db.clock.inDoubt(); more; {
 		expired := ed.purge(now, purgeBatch)
 		p.res.Expired = append(p.res.Expired, expired...)
 		more = len(expired) == purgeBatch && !p.fits(ed.messages, ed.bytes)
@@ -94,6 +94,7 @@ func (p *put) findRepeat(ed *logEditor, now stamp) {
 	}
 	switch {
 	case ed.err != nil:
+	case !now.before(old.deadline()) && p.db.clock.inDoubt() && !p.fits(0, 0): // no new copy would take its place
 	case !now.before(old.deadline()):
 		p.res.Expired = append(p.res.Expired, old.entry(nil))
 		ed.remove(*old)

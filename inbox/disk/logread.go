@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"syscall"
 	"time"
 
@@ -79,7 +81,7 @@ func (s store) readLog(ctx context.Context, id logID, from, last uint64, yield f
 			if err == nil {
 				from = e.Seq + 1
 			}
-			stopped = !yield(e, err) || err != nil
+			stopped = !yield(s.clock.unfix(e), err) || err != nil
 			return !stopped
 		}
 		if s.readPages(ctx, id, from, last, each) {
@@ -132,17 +134,22 @@ func (s store) page(ctx context.Context, id logID, from, last uint64, size int) 
 }
 
 // reveal returns an entry with its data, or nil if it is expired, leased, gone or damaged.
-func (s store) reveal(ctx context.Context, id logID, e *logEntry) (revealed *inbox.Entry, err error) {
+func (s store) reveal(ctx context.Context, id logID, e *logEntry) (*inbox.Entry, error) {
 	if err := s.engine.check(ctx); err != nil {
 		return nil, err
 	}
 	s.catalog.mu.Lock()
 	visible := s.isVisible(e)
 	s.catalog.mu.Unlock()
-	switch {
-	case !visible:
+	if !visible {
 		return nil, nil
-	case e.kind&external == 0:
+	}
+	return s.withData(id, e)
+}
+
+// withData returns an entry with its data, or nil if it is gone or damaged.
+func (s store) withData(id logID, e *logEntry) (revealed *inbox.Entry, err error) {
+	if e.kind&external == 0 {
 		return e.entry(e.data), nil
 	}
 	err = s.viewLog(id, func(v *logView) {
@@ -151,6 +158,29 @@ func (s store) reveal(ctx context.Context, id logID, e *logEntry) (revealed *inb
 		}
 	})
 	return revealed, err
+}
+
+// Newest returns the last entry of a short log, even if that has expired, or nil. A relay reads rosters with it while the
+// clock is in doubt.
+func (s store) Newest(ctx context.Context, log inbox.Address) (*inbox.Entry, error) {
+	id, ok := logOf(log)
+	if !ok {
+		return nil, nil
+	}
+	entries, _, err := s.page(ctx, id, 0, s.committer.durable.Load(), math.MaxInt)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range slices.Backward(entries) {
+		s.catalog.mu.Lock()
+		isTakenBack := s.catalog.logs.leases[e.seq] == inbox.Never
+		s.catalog.mu.Unlock()
+		if !isTakenBack {
+			newest, err := s.withData(id, &e)
+			return s.clock.unfix(newest), err
+		}
+	}
+	return nil, nil
 }
 
 // isVisible reports whether an entry is neither expired nor leased. The caller holds catalog.mu.

@@ -35,14 +35,16 @@ func (c *committer) recordSeq(g *group, seq uint64) {
 	}
 }
 
-// recordTime records the time, unless that was done less than every ago.
+// recordTime records the time, unless that was done less than every ago or the clock is in doubt.
 func (c *committer) recordTime(g *group, every time.Duration) {
-	if now := c.clock.now(); now-c.recorded >= every {
+	if now := c.clock.now(); now-c.recorded >= every && !c.clock.inDoubt() {
 		c.recorded = now
 		key := metaKey("time")
-		_ = g.batch.Set(key, seal(newStamp(c.clock.wall()).append(nil), key), nil)
+		_ = g.batch.Set(key, timeValue(c.clock.wall(), key), nil)
 	}
 }
+
+func timeValue(t time.Time, key []byte) []byte { return seal(newStamp(t).append(nil), key) }
 
 // recordSum numbers a group and ends it with the store's sum.
 func (c *committer) recordSum(g *group) {

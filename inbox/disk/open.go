@@ -24,6 +24,9 @@ import (
 // and suggest a remedy. A damaged store is never treated as empty; see Options.Quarantine.
 // An existing store opens even if the disk is full. Logs that an earlier release has written
 // are converted, after which that release refuses the store. The caller must close the DB.
+//
+// If the store was last open over a day ago, the clock may be wrong. Open logs that, and
+// for an hour expired entries are only hidden, not erased.
 func Open(dir string, o *Options) (*DB, error) {
 	db := &DB{o: o.withDefaults(), stopped: make(chan struct{})}
 	fsys := db.o.FS
@@ -228,7 +231,7 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 		return &openError{path: path, what: "belongs to another store than " + markerName + " says", damaged: true}
 	}
 	db.id = id
-	db.clock = newClock(recorded)
+	db.clock.start(recorded, db.o.Logger.With("dir", db.engine.dir))
 	bad := func(_ []byte, err error) error { return damaged(err) }
 	var values int
 	err := db.loadIndex(visitor{bad: bad}, *ceiling)
@@ -331,12 +334,16 @@ func (db *DB) scanRest(bad func([]byte, error) error) error {
 	return nil
 }
 
-// begin writes the marker's id to a new database.
+// begin writes the marker's id to a new database, and the time, so that even the first restart can check the clock.
 func (db *DB) begin(m marker) error {
 	id, err := hex.DecodeString(m.id)
 	if err != nil {
 		return err
 	}
-	key := metaKey("id")
+	key := metaKey("time")
+	if err := db.engine.pebble.Set(key, timeValue(time.Now(), key), pebble.NoSync); err != nil {
+		return err
+	}
+	key = metaKey("id")
 	return db.engine.pebble.Set(key, seal(id, key), pebble.Sync)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"time"
 
@@ -147,7 +148,7 @@ func (p *put) applyToInbox(g *group, isLog bool) error {
 	db := p.db
 	db.catalog.mu.Lock()
 	defer db.catalog.mu.Unlock()
-	a := db.catalog.index.Admit(&p.e, p.size, p.expires, p.quota, db.clock.now())
+	a := p.admit()
 	for _, rec := range a.Expired {
 		db.catalog.forget(g, rec)
 		p.res.Expired = append(p.res.Expired, entry(rec, nil))
@@ -182,6 +183,22 @@ func (p *put) applyToInbox(g *group, isLog bool) error {
 	_ = g.batch.Set(key, p.entry.seal(key), nil) // a batch in memory does not fail
 	p.finishWrite(g, rec.Seq)
 	return nil
+}
+
+// admit is Index.Admit, but keeps expired entries while the clock is in doubt. The caller holds catalog.mu.
+func (p *put) admit() inbox.Admission[kept] {
+	index, now := &p.db.catalog.index, p.db.clock.now()
+	if !p.db.clock.inDoubt() || p.expires <= now {
+		return index.Admit(&p.e, p.size, p.expires, p.quota, now)
+	}
+	const beforeAnyExpiry = math.MinInt64
+	a := index.Admit(&p.e, p.size, p.expires, p.quota, beforeAnyExpiry)
+	if hidden := a.Repeat; hidden != nil && hidden.Expires <= now { // it may never be delivered, so the new copy replaces it
+		index.Remove(hidden)
+		a = index.Admit(&p.e, p.size, p.expires, p.quota, beforeAnyExpiry)
+		a.Expired = append(a.Expired, hidden)
+	}
+	return a
 }
 
 // replacing returns the growth by a replacement, once entries with the given cost have been deleted.

@@ -74,7 +74,7 @@ func (s store) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (in
 // with as much again for Pebble. Puts that come meanwhile wait for it.
 const purgeBatch = 64
 
-// Purge implements [inbox.Store].
+// Purge implements [inbox.Store]. It removes nothing while the clock is in doubt.
 func (s store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry)) (purged int, err error) {
 	for {
 		var gone []*inbox.Entry
@@ -99,6 +99,9 @@ func (s store) Purge(ctx context.Context, limit int, expired func(*inbox.Entry))
 // purge removes up to limit expired entries with g, and reports whether there may be more.
 func (s store) purge(g *group, limit int) (gone []*inbox.Entry, more bool, err error) {
 	s.scrubIfDue()
+	if s.clock.inDoubt() {
+		return nil, false, nil
+	}
 	s.catalog.mu.Lock()
 	for now := s.clock.now(); len(gone) < limit; {
 		rec := s.catalog.index.Expired(now)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 )
 
 // This file has the cases of the optional methods that a relay uses for the logs of groups.
@@ -223,4 +224,19 @@ func (r *rig) logCounts() {
 	logs(2)
 	r.delete(otherFeed, 1, seq)
 	logs(1)
+}
+
+func (r *rig) trustedClock() {
+	equal(r, "a new store doubts the clock", as[expiry.Doubter](r).DoubtsClock(), false)
+}
+
+func (r *rig) newestEntries() {
+	r.store(&inbox.Entry{To: feed, From: alice, Data: []byte("old")})
+	r.store(&inbox.Entry{To: feed, From: alice, Data: []byte("new")})
+	e, err := as[expiry.NewestReader](r).Newest(ctx, feed)
+	r.check(err)
+	equal(r, "Newest returns the last entry", e != nil && string(e.Data) == "new", true)
+	e, err = as[expiry.NewestReader](r).Newest(ctx, otherFeed)
+	r.check(err)
+	equal(r, "an empty log has a newest entry", e != nil, false)
 }

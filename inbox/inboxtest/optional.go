@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 )
 
 const (
@@ -35,6 +36,10 @@ var optionalCases = []storeCase{
 		"the store has no method PutReplacement, so a full one gets rosters with Quota.DropOldest; "+onlyForOurs),
 	optional[logCounter]("Logs", (*rig).logCounts,
 		"the store has no method Logs, so a relay counts the entries of logs against Capacity; "+onlyForOurs),
+	optional[expiry.Doubter]("DoubtsClock", (*rig).trustedClock,
+		"the store has no method DoubtsClock, so a relay with a wrong clock erases what seems to have expired"),
+	optional[expiry.NewestReader]("Newest", (*rig).newestEntries,
+		"the store has no method Newest, so a wrong clock can hide a roster; "+onlyForOurs),
 }
 
 // optional returns a case that is skipped unless the store has the interface T.

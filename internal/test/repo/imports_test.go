@@ -26,7 +26,7 @@ var allowed = []struct {
 }{
 	{[]string{"frame", "crypto/internal/curve", "transport", "inbox", "pubsub", "blob", "demo", "internal/"}, nil},
 	{[]string{"crypto"}, []string{"crypto/internal/curve"}},
-	{[]string{"internal/statelock", "internal/testenv/storetest"}, []string{"inbox"}},
+	{[]string{"internal/expiry", "internal/statelock", "internal/testenv/storetest"}, []string{"inbox"}},
 	{[]string{"internal/testenv"}, []string{"crypto"}},
 	{[]string{"internal/test/scenario"}, []string{"crypto", "inbox", "transport", "relay", "relay/"}},
 	{[]string{"internal/testenv/servetest"}, []string{"crypto", "relay/client", "transport"}},

@@ -95,6 +95,7 @@ var notCalled = map[string]string{
 	"Store.Lease":          "only the mailbox and the mesh lease entries",
 	"Store.Release":        "only the mailbox and the mesh lease entries",
 	"Store.PutReplacement": "only a full store on disk needs it",
+	"Store.Newest":         "only a store on disk that doubts the clock needs it",
 	"Store.Close":          "the relay leaves that to the store's owner",
 	"State.Close":          "the relay leaves that to the store's owner",
 	"ClientState.Close":    "the client leaves that to the store's owner",

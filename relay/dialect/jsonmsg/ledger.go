@@ -49,6 +49,8 @@ type rules struct {
 	max       int
 	perSource int
 	ttl       time.Duration
+
+	doubtsClock bool // no name is out of date, or another key could take it
 }
 
 const (
@@ -88,7 +90,9 @@ func (l *ledger) find(ctx context.Context, r *rules, name string) (p page, ok bo
 	return p, r.hold(&p), nil
 }
 
-func (r *rules) hold(p *page) bool { return time.Since(p.used) < r.ttl+r.step() }
+func (r *rules) hold(p *page) bool {
+	return time.Since(p.used) < r.ttl+r.step() || r.doubtsClock && !p.used.IsZero()
+}
 
 // record gives a name to a key, or notes its use by it. It fails with errBound,
 // errAliases and errStorageFull. fresh says that the key did not have it.

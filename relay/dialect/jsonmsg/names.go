@@ -49,7 +49,11 @@ func booksOf(server *host.Server) *books {
 
 func (s *session) rules() *rules {
 	d := &s.dialect
-	return &rules{state: s.port.State(), max: d.Aliases, perSource: d.AliasesPerSource, ttl: d.AliasTTL}
+	server, _ := host.Of(s.port)
+	return &rules{
+		state: s.port.State(), max: d.Aliases, perSource: d.AliasesPerSource, ttl: d.AliasTTL,
+		doubtsClock: server.DoubtsClock(),
+	}
 }
 
 // mayHave says whether r may have its address, whoever asks for it: a name that is

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // A blobTracker leases and removes blobs, and remembers removed ones so that a repeated request
@@ -48,7 +49,7 @@ type localBlobs struct {
 }
 
 func newLocalBlobs(srv *relay.Server, repeats time.Duration, log *slog.Logger) *localBlobs {
-	t := &localBlobs{srv: srv, log: log, repeats: repeats, removed: newLedger(srv.State, removedBucket, log)}
+	t := &localBlobs{srv: srv, log: log, repeats: repeats, removed: newLedger(host.OfServer(srv), removedBucket, log)}
 	_, _ = rand.Read(t.epoch[:]) // never fails
 	return t
 }

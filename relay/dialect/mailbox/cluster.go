@@ -15,16 +15,18 @@ import (
 	"github.com/sotto-relay/sotto/internal/statelock"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 var errNoCluster = later(http.StatusServiceUnavailable, "the relay is not connected to its cluster", 2*time.Second)
 
 // useCluster sets the handler up as one of several that serve the same mailboxes.
 func (h *handler) useCluster(state inbox.SharedState) {
-	h.proofs = &sharedGuard{Options: &h.Options, state: state, used: newSharedLedger(state, usedBucket, h.PerKey, h.log)}
+	server := host.OfServer(h.srv)
+	h.proofs = &sharedGuard{Options: &h.Options, state: state, used: newSharedLedger(server, usedBucket, h.PerKey, h.log)}
 	h.blobs = &sharedBlobs{
 		srv: h.srv, log: h.log, repeats: h.Repeats, secret: h.resume.loaded,
-		removed: newSharedLedger(state, removedBucket, ledgerEach, h.log),
+		removed: newSharedLedger(server, removedBucket, ledgerEach, h.log),
 	}
 	h.ready = func(ctx context.Context) error {
 		if h.srv.Ready() != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -101,7 +102,7 @@ func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
 		h.useCluster(state)
 	} else {
 		h.ready = func(context.Context) error { return nil }
-		h.proofs = localGuard{&h.Options, newLedger(srv.State, usedBucket, h.log)}
+		h.proofs = localGuard{&h.Options, newLedger(host.OfServer(srv), usedBucket, h.log)}
 		h.blobs = newLocalBlobs(srv, h.Repeats, h.log)
 	}
 	h.routes = map[string]route{

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
@@ -31,6 +32,8 @@ type ledger struct {
 	each   int // those of one owner
 
 	loader *mirror.Loader // of read
+
+	doubtsClock func() bool // see host.Server.DoubtsClock
 
 	mu      sync.Mutex
 	failing bool // the last item could not be stored
@@ -80,9 +83,9 @@ const (
 
 var errLedgerFull = errors.New("mailbox: too many recent requests to remember; lower the request rate or admit fewer contacts")
 
-func newLedger(state relay.State, bucket string, log *slog.Logger) *ledger {
+func newLedger(server *host.Server, bucket string, log *slog.Logger) *ledger {
 	l := &ledger{
-		state: state, bucket: bucket, log: log, most: ledgerMost, each: ledgerEach,
+		state: server.State, doubtsClock: server.DoubtsClock, bucket: bucket, log: log, most: ledgerMost, each: ledgerEach,
 		until: make(map[ledgerKey]int64), owners: make(map[crypto.PublicKey]*account),
 	}
 	l.loader = mirror.NewLoader("the mailbox's recent requests", log, l.read)
@@ -215,6 +218,9 @@ func (l *ledger) sweep(ctx context.Context) {
 		l.dead = append(l.dead, r.key)
 	}
 	n := min(len(l.dead), sweepAtOnce)
+	if n > 0 && l.doubtsClock() {
+		n = 0
+	}
 	dead := l.dead[:n]
 	l.dead = l.dead[n:]
 	l.mu.Unlock()

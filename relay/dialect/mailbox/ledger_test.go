@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // TestLedger compares with a map that is never cleaned, through restarts.
@@ -25,7 +26,7 @@ func TestLedger(t *testing.T) {
 		t.Logf("seed %d", seed)
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		state := inbox.NewMemoryState(nil)
-		l := newLedger(state, "b", slog.New(slog.DiscardHandler))
+		l := newLedger(&host.Server{State: state}, "b", slog.New(slog.DiscardHandler))
 		until := make(map[ledgerKey]time.Time)
 		some := func() ledgerKey {
 			return ledgerKey{crypto.PublicKey{byte(rnd.IntN(3))}, relay.ID{byte(rnd.IntN(20))}}
@@ -48,7 +49,7 @@ func TestLedger(t *testing.T) {
 				}
 			case 1:
 				if rnd.IntN(50) == 0 {
-					l = newLedger(state, "b", l.log)
+					l = newLedger(&host.Server{State: state}, "b", l.log)
 				}
 			default:
 				has, _, err := l.has(t.Context(), k.owner, k.id)
@@ -72,7 +73,7 @@ func TestLedger(t *testing.T) {
 }
 
 func TestLedgerIsBounded(t *testing.T) {
-	l := newLedger(inbox.NewMemoryState(nil), "b", slog.New(slog.DiscardHandler))
+	l := newLedger(&host.Server{State: inbox.NewMemoryState(nil)}, "b", slog.New(slog.DiscardHandler))
 	l.most, l.each = 4, 2
 	add := func(owner, id byte) error {
 		return l.add(t.Context(), crypto.PublicKey{owner}, time.Now().Add(time.Hour), relay.ID{id})

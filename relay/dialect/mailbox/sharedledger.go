@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // A sharedLedger remembers ids for all nodes of a cluster, each until a time. It is safe for
@@ -51,10 +52,10 @@ const (
 
 var errOwnerFull = errors.New("mailbox: too many recent requests of one key to remember")
 
-func newSharedLedger(state relay.State, bucket string, perOwner int, log *slog.Logger) *sharedLedger {
+func newSharedLedger(server *host.Server, bucket string, perOwner int, log *slog.Logger) *sharedLedger {
 	return &sharedLedger{
-		state: state, bucket: bucket + ".shared-v1", log: log, perOwner: min(perOwner, ledgerEach),
-		imported: newLedger(state, bucket, log), counts: make(map[crypto.PublicKey]int),
+		state: server.State, bucket: bucket + ".shared-v1", log: log, perOwner: min(perOwner, ledgerEach),
+		imported: newLedger(server, bucket, log), counts: make(map[crypto.PublicKey]int),
 	}
 }
 
@@ -164,6 +165,9 @@ func (l *sharedLedger) scan(ctx context.Context) error {
 	l.mu.Lock()
 	l.counts, l.total = counts, total
 	l.mu.Unlock()
+	if l.imported.doubtsClock() {
+		return nil
+	}
 	return inParallel(expired, func(key string) error { return l.state.Delete(ctx, l.bucket, key) })
 }
 

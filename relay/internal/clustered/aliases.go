@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -91,7 +92,7 @@ func (as *Aliases) load(ctx context.Context) error {
 // sweep deletes the expired aliases from the State, if that is due. The caller holds the lock.
 func (as *Aliases) sweep(ctx context.Context) error {
 	now := time.Now()
-	if now.Sub(as.swept) < sweepInterval {
+	if now.Sub(as.swept) < sweepInterval || expiry.InDoubt(as.Cluster.Inbox()) {
 		return nil
 	}
 	as.swept = now

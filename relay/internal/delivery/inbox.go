@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -114,6 +115,11 @@ func isUnexpected(err error) bool { return err != nil && !errors.Is(err, cluster
 
 // Erase deletes all entries for a, and returns their number.
 func (r *Router) Erase(ctx context.Context, a msg.Address) (n int, err error) {
+	n, err = expiry.EraseIfInDoubt(ctx, r.config.Inbox, a)
+	r.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, n)
+	if err != nil {
+		return n, err
+	}
 	for more := r.config.Inbox != nil; more; {
 		var seqs []uint64
 		for e, err := range r.config.Inbox.Entries(ctx, a, 0) {

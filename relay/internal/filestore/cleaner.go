@@ -79,7 +79,7 @@ func (c *cleaner) count(ctx context.Context, isDue func() bool) error {
 	began := time.Now()
 	var due []fileframe.ID // cleaning them during the scan would distort its result
 	err := c.records.scan(c.ctx, func(id fileframe.ID, r record) {
-		if r.needsCleaning() && len(due) < maxQueued {
+		if c.mayClean(r) && len(due) < maxQueued {
 			due = append(due, id)
 		}
 	})
@@ -91,6 +91,11 @@ func (c *cleaner) count(ctx context.Context, isDue func() bool) error {
 	return err
 }
 
+// mayClean reports whether a file needs cleaning. While the clock is in doubt, only the segments of an erased file do.
+func (c *cleaner) mayClean(r record) bool {
+	return r.needsCleaning() && (r.stage == erased && r.size > 0 || !c.records.config.DoubtsClock())
+}
+
 // pass implements Keeper.Clean.
 func (c *cleaner) pass() {
 	if err := c.count(c.ctx, func() bool { return !time.Now().Before(c.nextCount) }); err != nil {
@@ -99,7 +104,7 @@ func (c *cleaner) pass() {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Now().Before(c.nextSweep) {
+	if time.Now().Before(c.nextSweep) || c.records.config.DoubtsClock() {
 		return
 	}
 	c.nextSweep = time.Now().Add(sweepEvery)
@@ -146,7 +151,7 @@ func (c *cleaner) clean(id fileframe.ID) error {
 	ctx, cancel := context.WithTimeout(c.ctx, deleteTime)
 	defer cancel()
 	old, err := c.records.get(ctx, id)
-	if err != nil || !old.needsCleaning() {
+	if err != nil || !c.mayClean(old) {
 		return err
 	}
 	if err := c.deleteSegments(ctx, old.folderOf(id), func(blob.Segment) bool { return true }); err != nil {

@@ -30,6 +30,8 @@ type Config struct {
 	Tasks *tasks.Group
 	Log   *slog.Logger
 
+	DoubtsClock func() bool // while it returns true, expired files are kept
+
 	FileBytes  int64 // of one file's content
 	StoreBytes int64 // zero if it follows from the Store
 	TTL        time.Duration

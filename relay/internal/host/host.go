@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
@@ -86,6 +87,12 @@ type Server struct {
 	// What has happened because all room for logs was taken, or a source's share of it.
 	RoomFull, ShareFull Shortage
 	StoreFull           atomic.Int64 // writes that the store itself has refused
+}
+
+// DoubtsClock reports whether the clock may be wrong. Whatever erases stored data for its age must ask it first.
+func (s *Server) DoubtsClock() bool {
+	state, ok := s.State.(expiry.Doubter)
+	return ok && state.DoubtsClock() || expiry.InDoubt(s.Inbox)
 }
 
 // Files holds what the sessions need to serve stored files.

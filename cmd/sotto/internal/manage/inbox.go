@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
@@ -95,6 +96,14 @@ func (s *Store) Purge(ctx context.Context) error {
 func (s *Store) remove(ctx context.Context) (deleted int, err error) {
 	if s.To != nil {
 		return s.db.Remove(ctx, *s.To)
+	}
+	if expiry.InDoubt(s.db.Inbox()) {
+		if s.disk == nil {
+			return 0, errors.New("nothing was purged, because this machine's clock is an hour or more off PostgreSQL's; " +
+				"correct the one that is wrong")
+		}
+		return 0, errors.New("nothing was purged, because the store's last recorded time is over a day ago and the clock may be " +
+			"wrong; if it is right, run the relay, which purges after an hour")
 	}
 	const batch = 1000
 	for n := batch; n == batch; deleted += n {

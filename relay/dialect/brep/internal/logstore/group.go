@@ -148,8 +148,9 @@ func (g *group) load(ctx context.Context) error {
 		g.roster.Store(stored)
 		g.cataloged.Store(false)
 	case err == nil && old != nil && mayBeGone:
-		var n int
-		if n, _, err = g.keeper.store.Count(ctx, addressOf(id)); err == nil && n == 0 {
+		var isGone bool
+		isGone, err = g.keeper.store.isGone(ctx, id)
+		if isGone {
 			g.roster.Store(nil)
 		}
 	}

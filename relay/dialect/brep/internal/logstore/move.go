@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -150,7 +149,7 @@ func (s *Session) storeMove(ctx context.Context, g *group, m *roster.Move, encod
 
 // dropMove deletes a move that has been lifted. If that fails, the move stays without effect until it expires.
 func (s *Session) dropMove(ctx context.Context, g *group) {
-	if _, err := s.trim(ctx, g.address.Move(), math.MaxUint64); err != nil {
+	if _, err := s.empty(ctx, g.address.Move()); err != nil {
 		s.conn.StoreFailed(err)
 	}
 }

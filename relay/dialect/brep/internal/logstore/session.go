@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"math"
 	"sync"
 	"time"
 
@@ -279,7 +278,7 @@ func (s *Session) erase(f *frame.Brep) (*group, error) {
 	return g, g.change(s.conn.Context(), func(ctx context.Context) error {
 		defer s.conn.Announce(addressOf(id))
 		if id.Kind() == logs.KindDocument { // first, or readers would take the rest for complete
-			n, err := s.trim(ctx, id.Snapshot(), math.MaxUint64)
+			n, err := s.empty(ctx, id.Snapshot())
 			if n > 0 || err != nil {
 				s.conn.Announce(addressOf(id.Snapshot()))
 			}
@@ -287,7 +286,7 @@ func (s *Session) erase(f *frame.Brep) (*group, error) {
 				return err
 			}
 		}
-		_, err := s.trim(ctx, id, math.MaxUint64)
+		_, err := s.empty(ctx, id)
 		return err
 	})
 }

@@ -3,8 +3,10 @@ package logstore
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
@@ -83,6 +85,16 @@ func (s *Session) trim(ctx context.Context, id logs.ID, end uint64) (int, error)
 	if n > 0 {
 		_ = s.keeper.space.Release(ctx, id)
 	}
+	return n, err
+}
+
+// empty deletes all entries, including those that a wrong clock hides, and returns their number.
+func (s *Session) empty(ctx context.Context, id logs.ID) (int, error) {
+	n, err := expiry.EraseIfInDoubt(ctx, s.keeper.Inbox, addressOf(id))
+	if n == 0 && err == nil {
+		return s.trim(ctx, id, math.MaxUint64)
+	}
+	_ = s.keeper.space.Release(ctx, id)
 	return n, err
 }
 

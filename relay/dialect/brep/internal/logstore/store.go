@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -76,7 +77,34 @@ func (s store) latest(ctx context.Context, id logs.ID, from uint64) (latest *inb
 		}
 		latest = e
 	}
+	if latest == nil && id.Kind() != logs.KindSnapshot {
+		return s.hidden(ctx, id, from)
+	}
 	return latest, nil
+}
+
+// hidden returns an expired roster or move from a seq on if the store doubts the clock, and otherwise nil. It stays in
+// force, or a removed member could present an older roster and read the entries that a corrected clock brings back.
+func (s store) hidden(ctx context.Context, id logs.ID, from uint64) (*inbox.Entry, error) {
+	reader, ok := inbox.As[expiry.NewestReader](s.Store)
+	if !ok || !expiry.InDoubt(s.Store) {
+		return nil, nil
+	}
+	e, err := reader.Newest(ctx, addressOf(id))
+	if e == nil || e.Seq < from {
+		return nil, err
+	}
+	return e, nil
+}
+
+// isGone reports whether latest would find no roster. It usually transfers no data.
+func (s store) isGone(ctx context.Context, id logs.ID) (bool, error) {
+	n, _, err := s.Count(ctx, addressOf(id))
+	if n > 0 || err != nil {
+		return false, err
+	}
+	e, err := s.hidden(ctx, id, 0)
+	return e == nil && err == nil, err
 }
 
 // put stores an entry and waits for its commit.
