@@ -35,13 +35,18 @@ type boot struct {
 // A machine has what outlasts its boots.
 type machine struct {
 	dir    string
+	group  *client.Group // only for its name
 	stores map[crypto.PublicKey]inbox.State
 }
 
 type everybody struct{}
 
 func (everybody) Authenticate(context.Context, relay.Credentials) (relay.Permit, error) {
-	return relay.Permit{}, nil
+	return relay.Permit{Sponsor: "everybody"}, nil
+}
+
+func (everybody) AuthenticateSponsor(context.Context, string) (relay.Permit, error) {
+	return relay.Permit{Sponsor: "everybody"}, nil
 }
 
 // wrapped is a disk store that shows its doubts only through inbox.Wrap.
@@ -80,6 +85,7 @@ func newMachine(t *testing.T) (m *machine, keys []string) {
 		writer, reader := b.connect(writerID), b.connect(readerID)
 		group, err := writer.NewGroup(b.ctx)
 		require.NoError(b.t, err)
+		m.group = group
 		require.NoError(b.t, group.Add(b.ctx, reader.Key()))
 		ref, err := files.Put(b.ctx, writer, strings.NewReader("photo"), nil)
 		require.NoError(b.t, err)
@@ -145,6 +151,17 @@ func TestWrongClockLosesNothing(t *testing.T) {
 	})
 }
 
+func TestWrongClockBringsBackNoErasedLetter(t *testing.T) {
+	t.Parallel()
+	m, _ := newMachine(t)
+	m.bootAt(t, year, func(b *boot) {
+		require.NoError(b.t, b.connect(readerID).Erase(b.ctx))
+		left, err := b.db.Messages(b.ctx, relay.KeyAddress(readerID.Public()))
+		require.NoError(b.t, err)
+		require.Empty(b.t, left)
+	})
+}
+
 func TestLongPauseErasesAfterAnHour(t *testing.T) {
 	t.Parallel()
 	m, keys := newMachine(t)
@@ -168,7 +185,7 @@ func TestJobWithoutStorageKeepsItsGroup(t *testing.T) {
 		m.bootAt(t, (i+1)*372*day, func(b *boot) {
 			time.Sleep(65 * time.Minute) // an expired roster would now be gone
 			job := b.connectWith(readerID, nil)
-			require.NoError(b.t, b.openChat(job, b.firstGroup(job)).Append(b.ctx, []byte("alert")))
+			require.NoError(b.t, b.openChat(job, m.group).Append(b.ctx, []byte("alert")))
 		})
 	}
 }

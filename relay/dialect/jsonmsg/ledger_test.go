@@ -230,3 +230,25 @@ func TestLedgerAtOnce(t *testing.T) {
 	assert.EqualValues(t, 60, bound.Load()+full.Load())
 	checkCounts(t, l, r)
 }
+
+// A doubtingState always doubts the clock.
+type doubtingState struct{ inbox.State }
+
+func (doubtingState) DoubtsClock() bool { return true }
+
+func TestWrongClockFreesNoAlias(t *testing.T) {
+	set := func(r *rig) {
+		r.AliasTTL = time.Hour
+		r.server.State = doubtingState{inbox.NewMemoryState(nil)}
+	}
+	bubble(t, set, func(t *testing.T, r *rig) {
+		owner := r.peer("owner")
+		owner.say(`{"t":"register","addr":"bob","pubkey":"` + key1 + `"}`)
+		require.Contains(t, owner.hear(), `"t":"registered"`)
+		_ = owner.Close(0, "")
+		time.Sleep(2 * time.Hour)
+		other := r.peer("other")
+		other.say(`{"t":"register","addr":"bob","pubkey":"` + key2 + `"}`)
+		require.Contains(t, other.hear(), `"t":"error"`)
+	})
+}

@@ -116,3 +116,24 @@ func FuzzRecord(f *testing.F) {
 		require.Equal(t, key, r.key)
 	})
 }
+
+// A doubtingState always doubts the clock.
+type doubtingState struct{ relay.State }
+
+func (doubtingState) DoubtsClock() bool { return true }
+
+func TestWrongClockErasesNoNonce(t *testing.T) {
+	state, owner, past := inbox.NewMemoryState(nil), crypto.PublicKey{1}, time.Now().Add(-time.Hour)
+	l := newSharedLedger(&host.Server{State: doubtingState{state}}, "b", 1, slog.New(slog.DiscardHandler))
+	require.NoError(t, l.imported.add(t.Context(), owner, past, relay.ID{1}))
+	require.NoError(t, state.Put(t.Context(), l.bucket, sharedKey(owner, relay.ID{1}, past), nil))
+	l.imported.sweep(t.Context())
+	require.NoError(t, l.scan(t.Context()))
+	for _, bucket := range []string{l.bucket, l.imported.bucket} {
+		kept := 0
+		for range state.Range(t.Context(), bucket, "") {
+			kept++
+		}
+		require.Equal(t, 1, kept, bucket)
+	}
+}
