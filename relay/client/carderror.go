@@ -9,7 +9,7 @@ import (
 )
 
 // A CardError reports that a message was not sent because the contact's card is invalid or
-// contradicts what is known about it. This indicates an attack, or a relay that has lost its
+// contradicts what is known about it. This indicates a long absence ([ErrCardExpired]), an attack, or a relay that has lost its
 // data. Use errors.Is to find the cause, and [Client.Forget] to start over with the contact.
 type CardError struct {
 	Contact crypto.PublicKey
@@ -39,9 +39,12 @@ var (
 	ErrCardRolledBack = e2ee.ErrCardRolledBack
 
 	// ErrCardWithheld means that the relay has no card, although one was seen before or
-	// announced to Client.Pair. This also happens if the contact has not renewed its card for
-	// 90 days, or has erased it.
+	// announced to Client.Pair. This also happens if the contact has erased it.
 	ErrCardWithheld = e2ee.ErrCardWithheld
+
+	// ErrCardExpired wraps ErrCardWithheld, and means that the known card is also past its end. That happens after 44 to 90
+	// days of absence, until the contact connects again. The message is refused because the relay could be hiding a newer card.
+	ErrCardExpired = e2ee.ErrCardExpired
 
 	// ErrCardUnused means that Config.Contacts returned an X25519 key for a contact known to
 	// have a card. Using that key would be a downgrade.
@@ -52,7 +55,7 @@ var (
 // other errors unchanged.
 func cardError(contact crypto.PublicKey, err error, clock *skew) error {
 	switch {
-	case errors.Is(err, ErrCardTime):
+	case errors.Is(err, ErrCardTime), err == ErrCardExpired:
 		return &CardError{contact, clock.explain(err)}
 	case e2ee.IsCardError(err):
 		return &CardError{contact, err}

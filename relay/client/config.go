@@ -277,9 +277,9 @@ type Trace struct {
 	// relay's by more than five minutes, unless that was already so at the previous one.
 	ClockSkew func(*ClockError)
 
-	// Card is called when the relay claims to have no card for a contact whose known card is
+	// Card is called when the relay claims to have no card, or an older one, for a contact whose known card is
 	// still valid. The message is sealed to the known card. It is also called when a hosted group's key
-	// is not sent to a member because of ErrCardForged, ErrCardSwapped or ErrCardRolledBack.
+	// is not sent to a member because of ErrCardForged or ErrCardSwapped.
 	Card func(contact crypto.PublicKey, why error)
 
 	// Sealed reports the suite of each outgoing sealed message, including the parts of files,

@@ -173,15 +173,12 @@ func (groupSender) Moved(url string, relay crypto.PublicKey) error {
 
 func (g groupSender) NotTold(member crypto.PublicKey, why error) {
 	cfg := g.sender.cfg
-	isFalsified := errors.Is(why, ErrCardForged) || errors.Is(why, ErrCardSwapped)
-	if isFalsified {
-		cfg.Logger.Warn("client: the relay has presented a false card for a member of a group", "member", member, "err", why)
-	} else {
+	if !errors.Is(why, ErrCardForged) && !errors.Is(why, ErrCardSwapped) {
 		cfg.Logger.Debug("client: a member of a hosted group has not been told of a change", "member", member, "err", why)
+		return
 	}
-	if isFalsified || errors.Is(why, ErrCardRolledBack) { // a restore of the relay also causes the latter
-		cfg.Trace.Card(member, cardError(member, why, g.sender.skew))
-	}
+	cfg.Logger.Warn("client: the relay has presented a false card for a member of a group", "member", member, "err", why)
+	cfg.Trace.Card(member, cardError(member, why, g.sender.skew))
 }
 
 // groupPublisher implements grouptopics.Publisher.

@@ -105,12 +105,18 @@ func (w *noticeWorker) run() {
 
 // unreadable tells a sender that we lack the key for a message. It first makes sure that the
 // relay has a card for which we have the keys. With DiscardUnreadable, it then deletes the message.
+// A hosted group's letter is always deleted, since every device can learn the same from the relay.
 func (w *noticeWorker) unreadable(a *arrival) {
 	to := senderOf(&a.frame)
-	w.warned.Do(func() {
-		w.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy, "from", to.Key)
-	})
-	if !w.cfg.DiscardUnreadable {
+	isDispensable := roster.IsDispensable(a.frame.ID)
+	if !isDispensable {
+		w.warned.Do(func() {
+			w.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy,
+				"from", to.Key)
+		})
+	}
+	discards := w.cfg.DiscardUnreadable || isDispensable
+	if !discards {
 		a.skip()
 	}
 	w.post(func(ctx context.Context) {
@@ -121,7 +127,7 @@ func (w *noticeWorker) unreadable(a *arrival) {
 		if card, _ := w.cards.keys.Current(); card != nil {
 			w.sender.sendNotice(to, notice{a.frame.ID, card})
 		}
-		if w.cfg.DiscardUnreadable && w.life.Reason() == nil {
+		if discards && w.life.Reason() == nil {
 			ackUnread(a.session, &a.frame)
 		}
 	})

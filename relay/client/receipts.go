@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"math/bits"
@@ -12,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
@@ -27,15 +29,25 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 		Online:     online,
 		Retry:      cfg.retryPolicy(),
 		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
+		IsHarmless: isHarmless,
 		Settled:    resultsTo(cfg.Trace.Settled),
 		Revoked:    resultsTo(cfg.Trace.Revoked),
 	})
 }
 
-// resultsTo passes the outbox's results to a hook of Trace, except the failures that do not concern the application.
+// isHarmless reports whether the failure of one of the client's own letters needs nothing from the application. A request
+// to join that has expired is repeated, and is then answered again.
+func isHarmless(id [16]byte, err error) bool {
+	if string(id[:len(invite.Marker)]) == invite.Marker {
+		return errors.Is(err, ErrExpired) || errors.Is(err, ErrUnread)
+	}
+	return roster.IsDispensable(id)
+}
+
+// resultsTo passes the outbox's results to a hook of Trace, except harmless failures.
 func resultsTo(hook func(crypto.PublicKey, Receipt, error)) func(crypto.PublicKey, outbox.Receipt, error) {
 	return func(to crypto.PublicKey, r outbox.Receipt, err error) {
-		if err == nil || !roster.IsDispensable(r.ID) {
+		if err == nil || !isHarmless(r.ID, err) {
 			hook(to, receiptOf(r), err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -91,6 +92,9 @@ func (r *receiver) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why erro
 		a := &arrival{session: s, frame: *f}
 		a.frame.Payload = nil
 		r.notices.unreadable(a)
+		if roster.IsDispensable(f.ID) {
+			return
+		}
 	case r.cfg.DiscardUnreadable:
 		ackUnread(s, f)
 	default:

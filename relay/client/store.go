@@ -45,9 +45,9 @@ func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.D
 	if err != nil {
 		return nil, nil, err
 	}
-	withheld := func(who crypto.PublicKey) { cfg.Trace.Card(who, &CardError{who, ErrCardWithheld}) }
+	outdated := func(who crypto.PublicKey, why error) { cfg.Trace.Card(who, &CardError{who, why}) }
 	return keys, &e2ee.Sealer{
 		Identity: cfg.Identity, ManualKey: cfg.Contacts, Sealed: cfg.Trace.Sealed,
-		Contacts: e2ee.NewContacts(contacts, directory, cfg.Now, withheld),
+		Contacts: e2ee.NewContacts(contacts, directory, cfg.Now, outdated),
 	}, nil
 }

@@ -20,10 +20,22 @@ var (
 	ErrCardUnused     = errors.New("the contact has a card, so its X25519 key would be a downgrade; remove that key")
 )
 
+// ErrCardExpired is the ErrCardWithheld that a contact's absence explains.
+var ErrCardExpired error = expiredError{}
+
+type expiredError struct{}
+
+func (expiredError) Unwrap() error { return ErrCardWithheld }
+
+func (expiredError) Error() string {
+	return "the contact has probably been away for over 44 days, and its card has expired; send again when it has been online, " +
+		"or call Client.Forget to send without forward secrecy and post-quantum protection"
+}
+
 // IsCardError reports whether err is one of the ErrCard errors.
 func IsCardError(err error) bool {
 	switch err {
-	case ErrCardForged, ErrCardSwapped, ErrCardTime, ErrCardRolledBack, ErrCardWithheld, ErrCardUnused:
+	case ErrCardForged, ErrCardSwapped, ErrCardTime, ErrCardRolledBack, ErrCardWithheld, ErrCardExpired, ErrCardUnused:
 		return true
 	}
 	return false
@@ -67,7 +79,7 @@ type Contacts struct {
 	stored    *store.Contacts
 	directory Directory
 	now       func() time.Time
-	withheld  func(crypto.PublicKey)
+	outdated  func(crypto.PublicKey, error)
 
 	mu    sync.Mutex // not held while waiting for a contact's lock
 	cache map[crypto.PublicKey]*contact
@@ -83,10 +95,10 @@ type contact struct {
 	took    time.Duration // by the latest lookup
 }
 
-// NewContacts returns the contacts in a store. withheld is called when the directory denies
-// having a card for a contact whose known card is still valid, and therefore stays in use.
-func NewContacts(stored *store.Contacts, d Directory, now func() time.Time, withheld func(crypto.PublicKey)) *Contacts {
-	return &Contacts{stored: stored, directory: d, now: now, withheld: withheld, cache: make(map[crypto.PublicKey]*contact)}
+// NewContacts returns the contacts in a store. outdated is called when the directory has
+// no card, or an older one, for a contact whose known card is still valid, and therefore stays in use.
+func NewContacts(stored *store.Contacts, d Directory, now func() time.Time, outdated func(crypto.PublicKey, error)) *Contacts {
+	return &Contacts{stored: stored, directory: d, now: now, outdated: outdated, cache: make(map[crypto.PublicKey]*contact)}
 }
 
 // Require records that a contact has a card with at least the given serial.
@@ -197,10 +209,15 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case errors.Is(err, ErrNoCard) && required:
+		if c.mayHaveExpired(now) {
+			return nil, ErrCardExpired
+		}
 		if !usable {
 			return nil, ErrCardWithheld
 		}
-		cs.withheld(who)
+		cs.reportOutdated(ctx, who, ErrCardWithheld)
+	case err == ErrCardRolledBack && usable: // as after a restore of the relay
+		cs.reportOutdated(ctx, who, err)
 	case required && !usable:
 		return nil, err
 	case errors.Is(err, ErrNoCard), lookup.Err() != nil, usable && !IsCardError(err):
@@ -211,6 +228,18 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 	c.checked = cs.now()
 	c.took = c.checked.Sub(now)
 	return c.Card, nil
+}
+
+type quietKey struct{}
+
+// Quietly returns a context under which it is not reported that the directory lacks a contact's known card. That is
+// normal for the members of a group that has moved.
+func Quietly(ctx context.Context) context.Context { return context.WithValue(ctx, quietKey{}, true) }
+
+func (cs *Contacts) reportOutdated(ctx context.Context, who crypto.PublicKey, why error) {
+	if ctx.Value(quietKey{}) == nil {
+		cs.outdated(who, why)
+	}
 }
 
 // fetch gets a contact's card from the directory, and records it if it is acceptable.
@@ -316,6 +345,15 @@ func (c *contact) needsCard() bool { return c.Card != nil || c.MinSerial > 0 }
 
 func (c *contact) hasUsableCard(now time.Time) bool {
 	return c.Card != nil && isValid(c.Card, now) && c.Card.Serial() >= c.MinSerial
+}
+
+// mayHaveExpired reports whether the newest card that is known of a contact can have run out. Of a card that was only
+// announced, the serial tells when it was issued.
+func (c *contact) mayHaveExpired(now time.Time) bool {
+	if c.Card != nil && c.Card.Serial() >= c.MinSerial {
+		return now.After(c.Card.NotAfter())
+	}
+	return c.MinSerial < uint64(now.Add(-cardRenew).UnixMilli())
 }
 
 // isRecent reports whether the latest lookup still applies.

@@ -33,7 +33,7 @@ func (*fakeDirectory) UntilStalled(ctx context.Context) (context.Context, contex
 func newContacts(t *testing.T, d Directory) *Contacts {
 	stored, err := testStore(t, testenv.NumberedIdentity(1), inbox.NewMemoryState(nil)).Contacts()
 	require.NoError(t, err)
-	return NewContacts(stored, d, time.Now, func(crypto.PublicKey) { t.Error("unexpected report of a withheld card") })
+	return NewContacts(stored, d, time.Now, func(crypto.PublicKey, error) { t.Error("unexpected report of a withheld card") })
 }
 
 func TestNoDowngradeOnceACardIsRequired(t *testing.T) {

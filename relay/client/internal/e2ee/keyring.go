@@ -107,10 +107,21 @@ func NewKeyring(
 	if err := r.load(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.maintain(ctx); err != nil {
+	if err := errors.Join(r.maintain(ctx), r.markReturn(ctx)); err != nil {
 		r.logFailure(err)
 	}
 	return r, nil
+}
+
+// markReturn keeps the last stored key of a device that has become shared from being erased at once after a long absence,
+// when messages may still wait for it. It stores a successor that is not published, from which isObsolete then counts.
+func (r *Keyring) markReturn(ctx context.Context) error {
+	defer r.lock()()
+	n := len(r.random)
+	if r.issuing != Derived || n == 0 || !r.random[n-1].isObsolete(r.now(), nil) {
+		return nil
+	}
+	return r.renew(ctx, 0)
 }
 
 // Current returns the card that contacts should use, or nil if none could be issued. The channel

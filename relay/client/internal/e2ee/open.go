@@ -24,7 +24,8 @@ const (
 )
 
 // UnreadableRemedy tells the user what to do about a message for a key that is missing.
-const UnreadableRemedy = "receive it with the Store that has its key, or have it sent again"
+const UnreadableRemedy = "receive it with the Store that has its key, or have it sent again; " +
+	"if several devices use this identity, set Config.SharedIdentity on each"
 
 var (
 	// ErrUnreadable means that a message is authentic and addressed to us, but we lack its key.

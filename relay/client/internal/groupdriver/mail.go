@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
@@ -53,6 +54,7 @@ func (m *Mailer) Send(ctx context.Context, n Name, isHosted bool, letters []grou
 func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Letter) error {
 	client, out := m.cfg.Client, Outgoing{To: l.Peer, Quiet: !l.Push}
 	if isHosted {
+		ctx = e2ee.Quietly(ctx)
 		out.IDPrefix = roster.HostedMarker
 		if m.wouldWeakenKey(ctx, l) {
 			l = groups.Letter{Kind: groups.ChangedSignal, Peer: l.Peer, Epoch: l.Key.Epoch()}

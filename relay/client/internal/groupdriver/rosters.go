@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
@@ -292,7 +293,7 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 		if cards[to] != nil {
 			err = s.cfg.Sealer.SealToLastingCard(&f, cards[to], roster.Content(key, nil))
 		} else {
-			_, err = s.cfg.Sealer.Protect(ctx, &f, to, roster.Content(key, nil))
+			_, err = s.cfg.Sealer.Protect(e2ee.Quietly(ctx), &f, to, roster.Content(key, nil))
 		}
 		if err != nil {
 			s.cfg.Client.NotTold(to, err)

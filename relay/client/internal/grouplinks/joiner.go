@@ -272,7 +272,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 			repeated[r.Nonce] = now
 			// This fails if the previous repeat is still in the outbox, which is as good.
 			_, _ = j.cfg.Client.SendToIdentity(j.cfg.Life, groupdriver.Outgoing{
-				To: r.Link.Maker, Content: r.Request().Content(), IDPrefix: string(r.Nonce[:]) + "\x00", Quiet: true,
+				To: r.Link.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker + string(r.Nonce[:5]), Quiet: true,
 			})
 		}
 		pause = min(pause, r.NextRepeat(repeated[r.Nonce]).Sub(now))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
@@ -17,7 +18,7 @@ const (
 	MaxLifetime     = 365 * day
 	MaxUses         = 1000
 	MaxDepartures   = 1024
-	MaxDelay        = 7 * day // for which the relay's word on the time of a request counts
+	MaxDelay        = wire.MaxJoinDelay
 
 	maxUncounted = 256      // keys that wait or were declined
 	grace        = 30 * day // after the expiry, until both sides forget the link

@@ -55,6 +55,9 @@ type Config struct {
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
 	// a success. They are called without the lock.
 	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)
+
+	// IsHarmless selects the failures that Queue does not count. It may be nil.
+	IsHarmless func(id [16]byte, err error) bool
 }
 
 // An Outbox is safe for concurrent use. Unexported methods that do not lock mu require it.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 // Confirm records a receipt.
@@ -79,7 +78,8 @@ func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (fail
 
 func (o *Outbox) fail(e *list.Element, err error) {
 	m := e.Value.(*Message)
-	if err != ErrCancelled && !roster.IsDispensable(m.Frame.ID) {
+	isHarmless := o.cfg.IsHarmless != nil && o.cfg.IsHarmless(m.Frame.ID, err)
+	if err != ErrCancelled && !isHarmless {
 		o.cfg.Queue.Done(&m.item, err)
 	}
 	o.report(m, err)
