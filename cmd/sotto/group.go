@@ -81,7 +81,7 @@ func groupCommand() *cli.Command {
 				`join "$KEY/000102030405060708090a0b0c0d0e0f" --as Bob`),
 			Description: "LINK is an invitation link, or the OWNER/ID of a group to which you have been added.\n" +
 				"If the link's maker does not answer within 3 seconds, the command prints \"waiting\" and\n" +
-				"succeeds. The request is kept and repeated, and sotto group leave withdraws it.",
+				"succeeds. It says by when the maker must come online. sotto group leave withdraws the request.",
 			Flags:  []cli.Flag{asFlag(), cli.Bool("wait", "wait until the request is answered")},
 			Action: groupAction(1, 1, parseGroupJoin),
 		}, {

@@ -33,6 +33,7 @@ type user struct {
 	t                      *testing.T
 	identity, address, dir string
 	relayKey               crypto.PublicKey
+	relay                  *simulatedRelay
 	net                    *relaytest.Network
 	dial                   transport.Dialer
 	status                 atomic.Int32 // if not zero, a proxy answers with this HTTP status
@@ -40,19 +41,51 @@ type user struct {
 
 // simulate runs a test with two users in a synctest bubble.
 func simulate(t *testing.T, test func(t *testing.T, ann, bob *user)) {
+	simulateWith(t, relay.DialectLimits{}, test)
+}
+
+// simulateWith is simulate at a relay with other limits.
+func simulateWith(t *testing.T, limits relay.DialectLimits, test func(t *testing.T, ann, bob *user)) {
 	home(t)
 	synctest.Test(t, func(t *testing.T) {
-		id := testenv.Identity(t)
-		srv := &relay.Server{Inbox: struct{ inbox.Store }{inbox.NewMemory(nil)}, Logger: slog.New(slog.DiscardHandler)}
+		r := &simulatedRelay{id: testenv.Identity(t), limits: limits, inbox: inbox.NewMemory(nil), state: inbox.NewMemoryState(nil)}
+		r.start()
 		t.Cleanup(func() {
-			_ = srv.Close()
+			_ = r.server.Close()
 			time.Sleep(time.Minute) // for connections that linger
 		})
-		handler := ws.Handler(srv.Speak(brep.Dialect{Identity: id, Durable: true, Logs: true}), nil)
-		ann, bob := newUser(t, handler), newUser(t, handler)
-		ann.relayKey, bob.relayKey = id.Public(), id.Public()
+		ann, bob := newUser(t, r), newUser(t, r)
+		ann.relayKey, bob.relayKey = r.id.Public(), r.id.Public()
+		ann.relay, bob.relay = r, r
 		test(t, ann, bob)
 	})
+}
+
+// A simulatedRelay keeps its stores across restarts.
+type simulatedRelay struct {
+	id      *crypto.Identity
+	limits  relay.DialectLimits
+	inbox   inbox.Store
+	state   inbox.State
+	server  *relay.Server
+	handler atomic.Value
+}
+
+func (r *simulatedRelay) start() {
+	r.server = &relay.Server{Inbox: struct{ inbox.Store }{r.inbox}, State: r.state, Logger: slog.New(slog.DiscardHandler)}
+	r.server.Limits.Dialects = map[string]relay.DialectLimits{"brep": r.limits}
+	r.handler.Store(ws.Handler(r.server.Speak(brep.Dialect{Identity: r.id, Durable: true, Logs: true}), nil))
+}
+
+func (r *simulatedRelay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	r.handler.Load().(http.Handler).ServeHTTP(w, req)
+}
+
+// skip lets a long time pass. The relay is stopped meanwhile, since its timers would make that slow.
+func (r *simulatedRelay) skip(d time.Duration) {
+	_ = r.server.Close()
+	time.Sleep(d)
+	r.start()
 }
 
 func newUser(t *testing.T, relay http.Handler) *user {

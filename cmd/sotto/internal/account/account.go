@@ -48,6 +48,7 @@ type Account struct {
 	Contacts    map[crypto.PublicKey]crypto.X25519Key // the encryption keys of MERK-BREP users
 	Receiver    *Receiver                             // nil for a secondary session, which leaves the inbox to recv
 	OnPublished func(client.Receipt, error)           // gets the results of publications with NoWait; may be nil
+	OnSealed    func(to crypto.PublicKey)             // is called for each message that is sealed; may be nil
 	Configure   func(*client.Config)                  // has the last word; may be nil
 
 	// Connect sets these.

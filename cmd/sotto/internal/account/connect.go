@@ -211,7 +211,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.Console.Warnf("dropped a message that claims to be from %v: %v", from, why)
 		},
 		Card: func(contact crypto.PublicKey, why error) {
-			if !errors.Is(why, client.ErrCardWithheld) {
+			if errors.Is(why, client.ErrCardForged) || errors.Is(why, client.ErrCardSwapped) {
 				a.Console.Warnf("the relay's card (published encryption keys) for %s was not used, "+
 					"since it could be an attempt to weaken the encryption: %v", a.Who(contact), errors.Unwrap(why))
 				return
@@ -219,6 +219,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			a.Console.Warnf("the relay returned no valid card (published encryption keys) for %s, so the remembered one is used: %v", a.Who(contact), why)
 		},
 		Sealed: func(to crypto.PublicKey, _ [16]byte, suite crypto.Suite) {
+			if a.OnSealed != nil {
+				a.OnSealed(to)
+			}
 			a.suite.Store(uint32(suite))
 			if suite != crypto.SuiteXWing {
 				a.cardless.Store(&to)
@@ -283,7 +286,8 @@ func (a *Account) RunWithTimeout(ctx context.Context, timeout time.Duration, off
 	a.Watchdog.Reset()
 	err = do(ctx, c)
 	if to := a.cardless.Load(); to != nil && err == nil {
-		a.Console.Warnf("sealed without post-quantum protection, because no card (published encryption keys) was found for %s; its client publishes one when it first connects", a.Who(*to))
+		a.Console.Warnf("sealed without post-quantum protection, because no card (published encryption keys) was found for %s; "+
+			"its client publishes one when it next connects", a.Who(*to))
 	}
 	return err
 }

@@ -51,6 +51,17 @@ func IsRefusedInvitation(err error) bool {
 	return ok && errors.Is(refused.original, cause.ErrInvitation)
 }
 
+// An expiredCard explains client.ErrCardExpired.
+type expiredCard struct{ who string }
+
+func (e expiredCard) Unwrap() error { return client.ErrCardExpired }
+
+func (e expiredCard) Error() string {
+	return fmt.Sprintf("nothing was sent: %s has probably been away for over 44 days, and their card (published encryption keys) "+
+		"has expired. Send it again when they have been online, or now with --forget-card. That costs forward secrecy and "+
+		"post-quantum protection until they return: whoever records such a message and later gets their identity can read it", e.who)
+}
+
 // Explain says what err means for the user, and what to do.
 func (a *Account) Explain(ctx context.Context, err error) error {
 	var (
@@ -85,6 +96,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, a.rejectedRemedy(err))
 	case errors.Is(err, transport.ErrInvalidAddress):
 		return fmt.Errorf("%w; correct %s", err, a.Source)
+	case errors.Is(err, client.ErrCardExpired) && errors.As(err, &card):
+		return expiredCard{a.Who(card.Contact)}
 	case errors.As(err, &clock):
 		return fmt.Errorf("a card (published encryption keys) is outside its validity period: %w", clock)
 	case errors.Is(err, client.ErrCardTime):
@@ -220,7 +233,8 @@ func ExplainDelivery(err error) error {
 	}
 	switch {
 	case errors.Is(err, client.ErrUnreadable):
-		return errors.New("it could not be read, because the recipient lacks the key; send it again")
+		return errors.New("it could not be read, because the recipient lacks the key; send it again. " +
+			"A recipient with several devices should run sotto device shared on, on each of them")
 	case errors.Is(err, client.ErrDiscarded):
 		return errors.New("it was discarded unread by the recipient; send it again if it is still wanted")
 	case code == frame.CodeQuota:

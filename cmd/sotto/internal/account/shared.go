@@ -25,6 +25,16 @@ func (a *Account) IsShared() bool {
 	return err == nil && exists(file+sharedSuffix)
 }
 
+// OtherDeviceRemedy says what to do about mail that is sealed to a key that this device lacks.
+func (a *Account) OtherDeviceRemedy() string {
+	where := "here and there"
+	if a.IsShared() {
+		where = "there"
+	}
+	return fmt.Sprintf("its key is in the identity's %s directory on another device. Run sotto device shared on %s, "+
+		"so that all devices can read new mail (without forward secrecy), and then sotto recv there", StateSuffix, where)
+}
+
 // SetShared remembers whether other devices use the identity in a file.
 func SetShared(file string, shared bool) (err error) {
 	switch marker := file + sharedSuffix; {

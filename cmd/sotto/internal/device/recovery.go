@@ -61,6 +61,8 @@ func Restore(ctx context.Context, o *Options) error {
 	if saved, _ := account.ReadSettings(o.Console); saved.Relay == "" {
 		o.Console.Warnf("a recovery key names no relay; to find your groups, choose theirs with sotto use URL")
 	}
+	o.Console.Warnf("if another device still has this identity, run sotto device shared on there, and then sotto recv; " +
+		"mail that is already waiting may open only there")
 	return o.printStored("restored", id.Public(), slot, kept)
 }
 

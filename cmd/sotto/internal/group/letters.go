@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -58,14 +58,6 @@ func (s *session) configure() {
 			return
 		}
 		attend(c)
-		if s.isForMove || s.record != nil && s.record.Former != nil { // the relay lacks the cards of members who have not followed
-			warn := c.Trace.Card
-			c.Trace.Card = func(contact crypto.PublicKey, why error) {
-				if errors.Is(why, client.ErrCardForged) || errors.Is(why, client.ErrCardSwapped) {
-					warn(contact, why)
-				}
-			}
-		}
 		c.Secondary, c.Standby, c.GroupsOnly = false, true, true
 		if s.isAboutChat && s.record != nil { // anybody can send invitations, and looking at them takes time
 			c.AcceptGroup, c.Trace.Dropped = nil, nil
@@ -120,7 +112,9 @@ func (s *session) hasOpenLink(ctx context.Context) bool {
 			return false
 		}
 		links, _ := g.Links(ctx)
-		return slices.ContainsFunc(links, func(l client.LinkStatus) bool { return l.Err == nil })
+		return slices.ContainsFunc(links, func(l client.LinkStatus) bool {
+			return l.Err == nil || errors.Is(l.Err, client.ErrLinkExpired) && time.Since(l.Expires) < wire.MaxJoinDelay
+		})
 	})
 }
 

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
@@ -157,7 +159,14 @@ func Join(ctx context.Context, o *Options, link *client.Link, wait bool) error {
 }
 
 func (s *session) join(ctx context.Context, link *client.Link, wait bool) error {
+	asked := time.Now()
 	join, err := s.client.JoinGroup(ctx, link, s.As)
+	if errors.Is(err, client.ErrLinkExpired) {
+		earlier, _ := s.pendingJoin(ctx, s.unnamed(link.Owner, link.Group))
+		if earlier != nil && earlier.Link.ID == link.ID {
+			return whyNotJoined(earlier)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -165,6 +174,7 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 	if err != nil {
 		return err
 	}
+	tellDeadline := sync.OnceFunc(func() { s.tellDeadline(ctx, link, asked) })
 	for s.group == nil {
 		s.account.Watchdog.Allow(answerWait + s.Timeout)
 		brief, cancel := context.WithTimeout(ctx, answerWait)
@@ -173,7 +183,7 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 		if err == nil {
 			break
 		} else if brief.Err() != context.DeadlineExceeded || ctx.Err() != nil {
-			return cmp.Or(ctx.Err(), err)
+			return cmp.Or(ctx.Err(), explainRefusal(err))
 		}
 		switch request, err := s.pendingJoin(ctx, s.record); {
 		case err != nil:
@@ -182,13 +192,49 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 			if s.group, err = join.Wait(ctx); err != nil {
 				return err
 			}
-		case !wait:
-			s.Console.Warnf("the request is kept until the link's maker answers; sotto group list shows the result")
-			s.Console.Warnf("if the group has moved to another relay, ask for a new link")
+		case wait:
+			tellDeadline()
+		default:
+			tellDeadline()
+			s.Console.Warnf("sotto group list shows the result; if the group has moved to another relay, ask for a new link")
 			return s.printGroup(s.record, "waiting", "")
 		}
 	}
 	return s.arrive(ctx)
+}
+
+// tellDeadline says until when the relay keeps a request and the link's maker accepts it.
+func (s *session) tellDeadline(ctx context.Context, link *client.Link, asked time.Time) {
+	limits, err := account.RelayLimits(ctx, s.client)
+	if err != nil { // the command is ending, but the request has been sent
+		return
+	}
+	left := link.Expires.Add(wire.MaxJoinDelay).Sub(asked)
+	if limits.InboxSeconds > 0 && limits.InboxSeconds < int64(left/time.Second) {
+		left = time.Duration(limits.InboxSeconds) * time.Second
+	}
+	s.Console.Warnf("the link's maker must come online by %s to get your request; after that, ask for a new link",
+		asked.Add(left).Format(minuteLayout))
+}
+
+// explainRefusal words the end of a request, which was made while its link was valid.
+func explainRefusal(err error) error {
+	if errors.Is(err, client.ErrLinkExpired) {
+		return errors.New("you asked in time, but the link has expired without its maker letting you in; ask for a new link")
+	}
+	return err
+}
+
+// whyNotJoined says how a request stands, and what to do.
+func whyNotJoined(join *client.PendingJoin) error {
+	switch {
+	case join.Err != nil:
+		return explainRefusal(join.Err)
+	case time.Now().After(join.Link.Expires):
+		return errors.New("you asked in time, but have no answer yet, and the link has expired since; " +
+			"ask for a new link if its maker misses the time that sotto group join named")
+	}
+	return errors.New("your request to join has no answer yet; the link's maker must come online, or approve it")
 }
 
 // Accept joins a group to which the user has been added.

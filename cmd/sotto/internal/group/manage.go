@@ -147,14 +147,15 @@ func listHere(ctx context.Context, s *session) error {
 		case err != nil:
 			return err
 		case join != nil && join.Err != nil:
-			status, reason = "refused", withoutPackage(join.Err)
-		case errors.Is(g.Err(), client.ErrRemoved) && join == nil:
+			status, reason = "refused", withoutPackage(whyNotJoined(join))
+		case join != nil && time.Now().After(join.Link.Expires):
+			status, reason = "waiting", whyNotJoined(join).Error()
+		case join != nil && !lacksKey(g):
+			status = "waiting"
+		case errors.Is(g.Err(), client.ErrRemoved):
 			status = "removed"
 		case errors.Is(g.Err(), client.ErrNoGroupKey):
-			status = "waiting"
-			if join == nil {
-				reason = mayBeElsewhere
-			}
+			status, reason = "waiting", mayBeElsewhere
 			if lacksKey(g) {
 				reason = keyIsMissing
 			} else if !s.hasState() { // it has been joined, and the relay does not list the user any more

@@ -5,7 +5,6 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +26,10 @@ const keyIsMissing = "the group's key has not arrived; try again while another m
 	"or have the relay, the owner and the admins upgrade sotto, after which the identity is enough"
 
 const mayBeElsewhere = "the group may be at another relay, whose URL you can give with --relay"
+
+// A relay gives the same answer for a roster that has expired as for one that does not list the user.
+const mayHaveExpired = "A relay forgets a group that nobody has used for over a year (sooner with a short log-ttl); " +
+	"the owner or an admin restores it by running sotto group list on their own machine"
 
 // Options holds the arguments that all commands of this package have.
 type Options struct {
@@ -212,8 +215,7 @@ func (s *session) open(ctx context.Context) error {
 	case err != nil:
 		return err
 	case join != nil:
-		waiting := fmt.Errorf("your request to join %s has no answer yet; the link's maker must come online, or approve it", s.name())
-		return cmp.Or(join.Err, waiting)
+		return whyNotJoined(join)
 	case errors.Is(s.group.Err(), client.ErrRemoved):
 		return client.ErrRemoved
 	case s.record.Version == 0 && lacksKey(s.group):
@@ -299,12 +301,13 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrNotOwner):
 		return errors.New("only the group's owner and admins can do that; sotto group members shows who they are")
 	case errors.Is(err, client.ErrNoGroupKey):
-		return fmt.Errorf("the relay at %s does not list you in this group; %s; "+
-			"otherwise try again when the owner has been online, or ask for a new invitation", s.account.Address, mayBeElsewhere)
+		return fmt.Errorf("the relay at %s does not list you in this group. %s. Otherwise %s, or you need a new invitation",
+			s.account.Address, mayHaveExpired, mayBeElsewhere)
 	}
 	err = s.account.Explain(ctx, err)
 	if account.TimedOut(ctx) && s.group != nil && s.chat == nil && s.account.Status().Lost == nil {
-		err = fmt.Errorf("%w; this also happens if the relay does not list you in the group, as after a removal", err)
+		err = fmt.Errorf("%w; this also happens if the relay does not list you in the group, as after a removal. %s",
+			err, mayHaveExpired)
 	}
 	if text := withoutPackage(err); text != err.Error() {
 		return errors.New(text)

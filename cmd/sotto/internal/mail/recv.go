@@ -104,7 +104,8 @@ func (r *receiver) follow(ctx context.Context, c *client.Client) error {
 func (r *receiver) unfinished() error {
 	var problems []string
 	if left := r.left.summary(); left != "" {
-		problems = append(problems, left+"; the relay keeps them for the next sotto recv; use --discard to delete them")
+		problems = append(problems, left+"; the relay keeps them for the next sotto recv; "+
+			"use --discard to delete them for all your devices")
 	}
 	if n := len(r.downloads.open); n > 0 {
 		problems = append(problems, fmt.Sprintf("incomplete files: %d; run sotto recv again to resume them, or with --discard to delete them", n))

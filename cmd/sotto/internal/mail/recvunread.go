@@ -99,9 +99,9 @@ func (r *receiver) reportUnreadable(from crypto.PublicKey, why *client.Unreadabl
 	case r.Discard:
 		r.Console.Warnf("mail from %v cannot be read, and was discarded", r.Book.ByKey(from).Full())
 	case errors.Is(why, crypto.ErrUnknownKey):
-		r.Console.Warnf("mail from %v cannot be read here, and stays at the relay: its key is in the identity's %s directory. "+
-			"Run sotto recv where that directory is, or copy it next to the identity file here; if it is lost, use sotto recv --discard. "+
-			"The sender is being told, and new mail is readable here", r.Book.ByKey(from).Full(), account.StateSuffix)
+		r.Console.Warnf("mail from %v cannot be read here, and stays at the relay: %s. "+
+			"If that directory is lost, use sotto recv --discard. The sender is being told",
+			r.Book.ByKey(from).Full(), r.OtherDeviceRemedy())
 	default:
 		r.Console.Warnf("mail from %v cannot be read, and stays at the relay: %v; %s", r.Book.ByKey(from).Full(), why, discardRemedy)
 	}

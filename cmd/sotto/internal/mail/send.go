@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -48,6 +49,8 @@ type sender struct {
 	quota  int64 // bytes that the relay stores per sender and recipient; 0 if unknown
 	limit  int   // bytes of one message
 	warned bool  // that a message is not stored durably
+
+	isUnknown atomic.Bool // the relay does not know the recipient, and the user has yet to be told
 }
 
 func (s *sender) run(interrupt context.Context) error {
@@ -58,6 +61,7 @@ func (s *sender) run(interrupt context.Context) error {
 	}
 	return s.RunWithFallback(func(a *account.Account) error {
 		s.Account = a
+		a.OnSealed = s.warnIfUnknown
 		return s.sendAll(interrupt, items)
 	})
 }
@@ -88,7 +92,7 @@ func (s *sender) sendAll(interrupt context.Context, items []item) error {
 		for i, it := range items {
 			s.Watchdog.Reset()
 			warnIfChanged := s.watchFile(it)
-			if err := s.send(ctx, c, it); err != nil {
+			if err := s.sendOrForget(ctx, c, it); err != nil {
 				return fmt.Errorf("%w%s", err, rest(items[i+1:]))
 			}
 			warnIfChanged()
@@ -102,7 +106,7 @@ func (s *sender) sendAll(interrupt context.Context, items []item) error {
 func (s *sender) checkRecipient(ctx context.Context, c *client.Client) error {
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	asking.Go(func() { s.warnIfUnknown(ctx, c) })
+	asking.Go(func() { s.checkKnown(ctx, c) })
 	if s.Unsealed {
 		return nil
 	}
@@ -113,11 +117,21 @@ func (s *sender) checkRecipient(ctx context.Context, c *client.Client) error {
 	return ctx.Err()
 }
 
-// warnIfUnknown helps to notice a mistyped address, for which the relay stores mail like for any other.
-func (s *sender) warnIfUnknown(ctx context.Context, c *client.Client) {
-	if unknown, _ := c.IsUnknown(ctx, s.To); unknown && s.To != s.Key {
-		s.Console.Warnf("warning: the relay at %s has never seen %s, or has forgotten it, so this may reach nobody; "+
-			"check the address for typos, and that the recipient uses this relay", s.Address, account.Contact{Name: s.ToName, Key: s.To}.Full())
+// checkKnown helps to notice a mistyped address, for which the relay stores mail like for any other. The warning waits
+// until a message has been sealed, since that fails with a better explanation for a contact whose card is gone.
+func (s *sender) checkKnown(ctx context.Context, c *client.Client) {
+	unknown, _ := c.IsUnknown(ctx, s.To)
+	s.isUnknown.Store(unknown && s.To != s.Key && !s.ForgetCard)
+	if s.Unsealed {
+		s.warnIfUnknown(s.To)
+	}
+}
+
+func (s *sender) warnIfUnknown(to crypto.PublicKey) {
+	if to == s.To && s.isUnknown.Swap(false) {
+		s.Console.Warnf("warning: the relay at %s has never seen %s, or not for over 44 days, so this may reach nobody; "+
+			"unless the recipient has been away, check the address for typos, and that they use this relay",
+			s.Address, account.Contact{Name: s.ToName, Key: s.To}.Full())
 	}
 }
 
@@ -175,6 +189,19 @@ func (s *sender) awaited() client.Status {
 	return client.Stored
 }
 
+// sendOrForget is send, but lets --forget-card also apply to the card in a pairing string if that has expired.
+func (s *sender) sendOrForget(ctx context.Context, c *client.Client, it item) error {
+	err := s.send(ctx, c, it)
+	if !s.ForgetCard || !errors.Is(err, client.ErrCardExpired) {
+		return err
+	}
+	err = c.Forget(ctx, s.To)
+	if err != nil {
+		return err
+	}
+	return s.send(ctx, c, it)
+}
+
 // send sends an item, and prints its receipt.
 func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
 	post := func(ctx context.Context) (client.Receipt, error) {
@@ -206,6 +233,9 @@ func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
 		return errors.New("--x25519 is not a usable key; ask the recipient for their encryption key again")
 	case errors.Is(err, client.ErrCardUnused):
 		return errors.New("nothing was sent: the recipient can read sealed messages, which are safer; leave out --x25519")
+	case s.ViaMesh && errors.Is(err, client.ErrCardExpired):
+		return fmt.Errorf("%w. First make sure that the relay at %s is linked with %s, or leave out --relay and SOTTO_RELAY",
+			s.Explain(ctx, err), s.Address, s.Pairing.URL())
 	case s.ViaMesh && errors.Is(err, client.ErrCardWithheld):
 		return fmt.Errorf("nothing was sent: the relay at %s cannot find the recipient's card (published encryption keys), "+
 			"so it is probably not linked with %s; leave out --relay and SOTTO_RELAY to send there directly", s.Address, s.Pairing.URL())
