@@ -1,13 +1,17 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"log/slog"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,10 +21,16 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
+	"github.com/sotto-relay/sotto/transport"
+	"github.com/sotto-relay/sotto/transport/ws"
 )
 
 func TestMoveGroup(t *testing.T) {
@@ -112,6 +122,78 @@ func TestPostFindsAForwardOnASlowLink(t *testing.T) {
 		ann.net.Set(slow, slow)
 		assert.Contains(t, ann.fails("post", "team", "-m", "lost", "--relay", account.DefaultRelay).errOut, "has moved to")
 	})
+}
+
+// A meteredConn counts the bytes that are read.
+type meteredConn struct {
+	transport.Conn
+	read *atomic.Int64
+}
+
+func (c meteredConn) Read() (transport.Kind, []byte, error) {
+	kind, message, err := c.Conn.Read()
+	c.read.Add(int64(len(message)))
+	return kind, message, err
+}
+
+func TestRunningPostSkipsJunkAmongForwards(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		owner, groupID, err := client.ParseGroupName(ann.makeTeam(bob))
+		require.NoError(t, err)
+		id, err := crypto.LoadIdentity(ann.identity)
+		require.NoError(t, err)
+		c, err := client.New(t.Context(), &client.Config{Identity: id, Dial: ann.dial, Relay: &ann.relayKey})
+		require.NoError(t, err)
+		defer c.Close()
+		log, err := history.Open(t.Context(), c.Group(owner, groupID), "forward", nil)
+		require.NoError(t, err)
+
+		var read atomic.Int64
+		dial := func(ctx context.Context) (transport.Conn, error) {
+			conn, err := bob.dial(ctx)
+			return meteredConn{conn, &read}, err
+		}
+		in, w := io.Pipe()
+		defer w.Close()
+		env := environment{"SOTTO_IDENTITY": bob.identity}
+		tail := startDialing(t.Context(), t, dial, in, env, "post", "team", "--json", "--relay", account.DefaultRelay)
+		fmt.Fprintln(w, "first")
+		tail.wants(&tail.out, "stored")
+		for range 40 {
+			time.Sleep(time.Second)
+			require.NoError(t, log.Append(t.Context(), make([]byte, 100_000)))
+		}
+		assert.Less(t, read.Load(), int64(1<<20))
+		item := `{"version":1,"relay":"wss://new.example","relay_key":"` + ann.address + `"}`
+		require.NoError(t, log.Append(t.Context(), []byte(item)))
+		tail.wants(&tail.errOut, "has moved to")
+	})
+}
+
+func TestMoveFailsIfTheFormerRelayRefusesIt(t *testing.T) {
+	t.Parallel()
+	home(t)
+	var refuses atomic.Bool
+	srv := &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
+	srv.Policy = relay.Policy{Publish: func(_ context.Context, i relay.SendInfo) error {
+		id := logs.ID([]byte(i.To.Name))
+		if refuses.Load() && id == id.Group().Roster() {
+			return &relay.Refusal{Code: relay.CodeDenied, Reason: "not now"}
+		}
+		return nil
+	}}
+	web := httptest.NewServer(ws.Handler(srv.Speak(brep.Dialect{Identity: testenv.Identity(t), Logs: true}), nil))
+	defer web.Close()
+	defer srv.Close()
+	ann := newMember(t, "ws://"+web.Listener.Addr().String())
+	ann.runs("group create team")
+	refuses.Store(true)
+	failed := ann.exits(cli.ExitFailed, "group move team", runRelay(t).url)
+	assert.Empty(t, failed.out)
+	refuses.Store(false)
+	ann.follow(failed.errOut, `group move team \S+`)
+	assert.Contains(t, ann.job().runs("post team -m alert").errOut, "has moved")
+	assert.Equal(t, "alert", ann.reads("--last", "1")[0].Text)
 }
 
 func TestMoveBackBesideAListener(t *testing.T) {

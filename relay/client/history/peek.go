@@ -4,9 +4,11 @@ import (
 	"context"
 	"iter"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
 // Peek yields those of the last n entries of a group's feed that have up to 4 KiB, the latest first. Whatever the members have
@@ -42,4 +44,38 @@ func (l *Log) peek(ctx context.Context, n int, yield func(*Entry, error) bool) e
 		}
 	}
 	return err
+}
+
+// AwaitChange returns nil as soon as the log has anything after a cursor, even an entry that [Log.Read] would drop.
+// With [Peek], it watches a log without downloading whatever the members store. It fails as Read does.
+func (l *Log) AwaitChange(ctx context.Context, after Cursor) error {
+	err := l.check(after)
+	if err != nil {
+		return err
+	}
+	w := &watcher{after: after.anchor}
+	err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
+		return l.parts.Retry.Do(ctx, &w.outage, link.Context.Done(), func() error { return l.feed(ctx, link, w) })
+	})
+	if err == errStopped {
+		return nil
+	}
+	return err
+}
+
+// A watcher is the consumer of AwaitChange.
+type watcher struct {
+	after  logs.Anchor
+	outage retry.Outage
+}
+
+func (w *watcher) anchor() logs.Anchor { return w.after }
+func (w *watcher) loseAnchor()         { w.after = logs.Anchor{} }
+
+func (w *watcher) readPage(_ context.Context, _ *extension.View, page *logs.Reply) error {
+	w.outage = retry.Outage{}
+	if len(page.Entries) > 0 {
+		return errStopped
+	}
+	return nil
 }

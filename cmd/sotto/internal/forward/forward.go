@@ -9,9 +9,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
@@ -33,6 +35,10 @@ const (
 	logName = "forward"
 	version = 1
 	window  = 12 // the latest entries, which cost up to 4 KiB each
+
+	// Any member can fill the feed. So Await follows only so many changes as they happen, and then checks at intervals.
+	liveChanges = 4
+	pollPause   = time.Minute
 )
 
 type forward struct {
@@ -120,22 +126,29 @@ func (f Feed) Await(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	end, err := log.Latest(ctx, 0)
-	if err == nil && end.More {
-		err = f.checkLast(ctx, 1) // it may have come since Check
-	}
-	if err != nil {
-		return err
-	}
-	for e, err := range log.Read(ctx, end.Cursor()) {
+	depth := 1 // a forward may have come since Check
+	for range liveChanges {
+		end, err := log.Latest(ctx, 0)
+		if err == nil && end.More {
+			err = f.checkLast(ctx, depth)
+		}
 		if err == nil {
-			err = f.checkEntry(ctx, e)
+			err = log.AwaitChange(ctx, end.Cursor())
 		}
 		if err != nil {
 			return err
 		}
+		depth = window
 	}
-	return nil
+	for {
+		err := f.Check(ctx)
+		if err != nil {
+			return err
+		}
+		if !retry.Sleep(ctx, pollPause) {
+			return ctx.Err()
+		}
+	}
 }
 
 // Write stores a forward, and posts its line. The caller then stores the signed move, if this relay keeps those.

@@ -84,15 +84,18 @@ func (s *session) moveFrom(ctx context.Context, before forward.Place, patience t
 		return err
 	case !isOwner:
 	case before.RelayKey != s.record.RelayKey:
-		s.advise(s.announce(ctx, before, patience))
+		err = s.finishMove(ctx, before, patience)
 	case !s.account.IsAt(before.Relay):
 		s.Console.Warnf("this is another address of the same relay, so %s", s.howToFollow())
 		return s.printGroup(s.record, "moved", "only on this device")
 	case s.record.Former != nil: // an earlier run may not have got that far
-		s.advise(s.announce(ctx, *s.record.Former, patience))
+		err = s.finishMove(ctx, *s.record.Former, patience)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if err != nil {
+		return err
 	}
 	return s.printGroup(s.record, "moved", "")
 }
@@ -112,6 +115,17 @@ func (s *session) moveHere(ctx context.Context, from forward.Place) error {
 		}
 	}
 	return err
+}
+
+// finishMove announces the move. It fails if members can use the former relay, and that could have sent them on but does not.
+func (s *session) finishMove(ctx context.Context, former forward.Place, patience time.Duration) error {
+	wasReached, err := s.announce(ctx, former, patience)
+	s.advise(err)
+	if err == nil || !wasReached || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return fmt.Errorf("the group is at the new relay, but members may go on posting at the former one; "+
+		"run sotto group move %s %s again", s.name(), console.ShellWord(s.record.Relay))
 }
 
 // advise says what is left for the owner to do, given the result of announce.
@@ -137,11 +151,12 @@ func (s *session) advise(err error) {
 }
 
 // announce stores the forward and the signed move at the former relay, unless they are there already.
-func (s *session) announce(ctx context.Context, former forward.Place, patience time.Duration) error {
+func (s *session) announce(ctx context.Context, former forward.Place, patience time.Duration) (wasReached bool, err error) {
 	if s.account.IsAt(former.Relay) {
-		return errors.New("it has been replaced by one with a new key")
+		return false, errors.New("it has been replaced by one with a new key")
 	}
-	return s.visit(ctx, former, patience, func(ctx context.Context, v *session) error {
+	err = s.visit(ctx, former, patience, func(ctx context.Context, v *session) error {
+		wasReached = true
 		if !hasMoved(v.group.Err()) && !hasMoved(v.forwards().Check(ctx)) {
 			err := v.forwards().Write(ctx, v.chat, s.here())
 			if err != nil { // the signed move needs no room in a log
@@ -154,6 +169,7 @@ func (s *session) announce(ctx context.Context, former forward.Place, patience t
 		}
 		return err
 	})
+	return wasReached, err
 }
 
 func (s *session) howToFollow() string {
