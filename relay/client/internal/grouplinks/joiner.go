@@ -184,7 +184,7 @@ func (j *Joiner) HasRequest(n groupdriver.Name) bool {
 	defer cancel()
 	r, err := j.stored.Join(ctx, n.Owner, n.ID)
 	j.report(err)
-	if r == nil || j.Refusal(r) != nil {
+	if r == nil || r.Refusal != 0 {
 		return false
 	}
 	j.hasAny.Store(true)
@@ -217,6 +217,7 @@ func (j *Joiner) report(err error) {
 
 // run repeats the requests that wait, and forgets those that have succeeded, until the client ends.
 func (j *Joiner) run() {
+	j.findOverdue()
 	repeated := make(map[invite.Nonce]time.Time)
 	for {
 		changed := j.watch()
@@ -231,6 +232,20 @@ func (j *Joiner) run() {
 		case <-time.After(pause):
 		case <-j.cfg.Life.Done():
 			return
+		}
+	}
+}
+
+// findOverdue asks the relay for the groups whose requests are about to be given up. The client may have been added in
+// time, and have been away since.
+func (j *Joiner) findOverdue() {
+	if !j.hasAny.Load() {
+		return
+	}
+	all, _ := j.stored.Joins(j.cfg.Life) // review reports the error
+	for _, r := range all {
+		if r.Refusal == 0 && j.Refusal(r) != nil {
+			_, _ = j.cfg.compare(j.cfg.Life, NameOf(&r.Link)) // the group's state shows the result
 		}
 	}
 }
