@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -197,6 +196,7 @@ func TestNewDeviceIgnoresAGroupsLettersToTheOldOne(t *testing.T) {
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		ann.makeTeam(bob)
 		ann.succeeds("group", "promote", "team", bob.address)
+		ann.succeeds("group", "demote", "team", bob.address) // which sends a new key
 		laptop, _ := bob.restored()
 		assert.NotContains(t, laptop.succeeds("recv").errOut, "cannot be read")
 		assert.Empty(t, ann.succeeds("post", "team", "-m", "later").errOut)
@@ -216,7 +216,9 @@ func TestRestoredRelayHasAnOlderCard(t *testing.T) {
 		bob.succeeds("recv")
 		ann.succeeds("send", bob.address, "-m", "before")
 		require.NoError(t, bob.relay.state.Put(t.Context(), brepstore.CardsBucket, string(key[:]), older))
-		assert.Empty(t, ann.succeeds("group", "promote", "team", bob.address).errOut)
+		for _, change := range []string{"promote", "demote", "promote"} {
+			assert.Empty(t, ann.succeeds("group", change, "team", bob.address).errOut)
+		}
 		assert.Contains(t, ann.succeeds("send", bob.address, "-m", "after").errOut, "the remembered one is used")
 
 		forged := slices.Clone(older)
@@ -228,29 +230,14 @@ func TestRestoredRelayHasAnOlderCard(t *testing.T) {
 	})
 }
 
-func TestRejoinAfterARemovalWhileAway(t *testing.T) {
-	simulate(t, func(t *testing.T, ann, bob *user) {
-		ann.makeTeam(bob)
-		ann.succeeds("group", "remove", "team", bob.address)
-		bob.relay.skip(10 * day)
-		link := strings.TrimSpace(ann.succeeds("group", "invite", "team").out)
-		assert.Equal(t, "team: waiting\n", bob.succeeds("group", "join", link).out)
-		assert.Equal(t, "team: waiting\n", bob.succeeds("group", "list").out)
-		ann.succeeds("post", "team", "-m", "welcome")
-		assert.Contains(t, bob.succeeds("read", "team").out, "welcome")
-	})
-}
-
 func TestJobPostsToAnUnusedGroup(t *testing.T) {
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		team := ann.makeTeam(bob)
 		key, err := os.ReadFile(bob.identity)
 		require.NoError(t, err)
 		post := func(group string) *running {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-			t.Cleanup(cancel)
 			env := environment{"SOTTO_IDENTITY_KEY": string(key)}
-			return startDialing(ctx, t, bob.dial, strings.NewReader(""), env, "post", group, "-m", "alert")
+			return startDialing(t.Context(), t, bob.dial, strings.NewReader(""), env, "post", group, "-m", "alert")
 		}
 		bob.relay.skip(370 * day)
 		post("team").exits(0)

@@ -48,7 +48,10 @@ func simulate(t *testing.T, test func(t *testing.T, ann, bob *user)) {
 func simulateWith(t *testing.T, limits relay.DialectLimits, test func(t *testing.T, ann, bob *user)) {
 	home(t)
 	synctest.Test(t, func(t *testing.T) {
-		r := &simulatedRelay{id: testenv.Identity(t), limits: limits, inbox: inbox.NewMemory(nil), state: inbox.NewMemoryState(nil)}
+		r := &simulatedRelay{
+			id: testenv.Identity(t), limits: limits,
+			inbox: inbox.NewMemory(nil), state: inbox.NewMemoryState(nil),
+		}
 		r.start()
 		t.Cleanup(func() {
 			_ = r.server.Close()

@@ -59,7 +59,8 @@ func (e expiredCard) Unwrap() error { return client.ErrCardExpired }
 func (e expiredCard) Error() string {
 	return fmt.Sprintf("nothing was sent: %s has probably been away for over 44 days, and their card (published encryption keys) "+
 		"has expired. Send it again when they have been online, or now with --forget-card. That costs forward secrecy and "+
-		"post-quantum protection until they return: whoever records such a message and later gets their identity can read it", e.who)
+		"post-quantum protection until they return: whoever records such a message and later gets their identity can read it",
+		e.who)
 }
 
 // Explain says what err means for the user, and what to do.

@@ -192,7 +192,7 @@ func (s *session) work(ctx context.Context, do task) error {
 		}
 		return err
 	}
-	if s.isAboutChat && s.record != nil && s.client.Group(s.record.owner, s.record.id).Err() == nil {
+	if s.isAboutChat && s.isMember(ctx) {
 		return s.handleMeanwhile(ctx, findAndDo)
 	}
 	err = s.handleWaiting(ctx)
@@ -206,6 +206,16 @@ func (s *session) work(ctx context.Context, do task) error {
 		_ = s.client.SyncGroups(ctx) // what is left, the next command sends
 	}
 	return err
+}
+
+// isMember reports whether the user is in the command's group, as far as this device knows. Somebody who has asked to join
+// again may still have the key of an earlier membership.
+func (s *session) isMember(ctx context.Context) bool {
+	if s.record == nil || s.client.Group(s.record.owner, s.record.id).Err() != nil {
+		return false
+	}
+	join, _ := s.pendingJoin(ctx, s.record) // open reports the error
+	return join == nil
 }
 
 // open opens the group's chat, after comparing its members with the relay's list. It fails if the group has left that relay.

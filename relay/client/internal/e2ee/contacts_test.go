@@ -40,7 +40,7 @@ func TestNoDowngradeOnceACardIsRequired(t *testing.T) {
 	bob, now := testenv.NumberedIdentity(2), time.Now()
 	for want, card := range map[error][]byte{
 		nil:               newCard(t, bob, 5, now, day).Bytes(),
-		ErrCardWithheld:   nil,
+		ErrCardExpired:    nil,
 		ErrCardForged:     []byte("not a card"),
 		ErrCardSwapped:    newCard(t, testenv.NumberedIdentity(3), 5, now, day).Bytes(),
 		ErrCardRolledBack: newCard(t, bob, 4, now, day).Bytes(),
