@@ -44,6 +44,9 @@ var unknownGroup = &View{Err: groups.ErrNoKey}
 // Released returns a channel that is closed when publications need not wait any more. It is valid only while Holding is set.
 func (v *View) Released() <-chan struct{} { return v.released }
 
+// InSync reports whether the relay had the same roster when they were last compared on this connection.
+func (v *View) InSync() bool { return v.synced != nil }
+
 // A Table shows the groups of which the client is or was a member. It is safe for concurrent use.
 type Table struct {
 	Self crypto.PublicKey

@@ -86,10 +86,15 @@ func (b *book) isRevokedForAll(secret invite.Secret) bool {
 // find returns the link with a secret, or nil. It does not ask the relay.
 func (b *book) find(ctx context.Context, secret invite.Secret) (*invite.Offer, error) {
 	o, err := b.stored.Offer(ctx, secret)
-	if err != nil || !b.isShared(secret) {
-		return o, err
+	if err != nil {
+		return nil, err
 	}
-	_, o = withStored(b.copied(), o, secret)
+	if b.isShared(secret) {
+		_, o = withStored(b.copied(), o, secret)
+	}
+	if o != nil && o.IsForgotten(b.cfg.Driver.Clock.Now()) { // after an absence, it has not been deleted yet
+		return nil, nil
+	}
 	return o, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
@@ -55,8 +56,17 @@ func (j *Joiner) isApplicant() bool {
 	return link != nil && slices.Contains(link.Features, passwire.ApplicantFeature)
 }
 
-// isIn reports whether the client has a group's key, and may use the relay.
-func (j *Joiner) isIn(v *groupdriver.View) bool { return v.HasKey() && !j.isApplicant() }
+// isIn reports whether the client has a group's key, and may use the relay. r is its request, or nil. The key of an earlier
+// membership does not count, unless the relay turns out to list the client after all.
+func (j *Joiner) isIn(v *groupdriver.View, r *invite.Join) bool {
+	return v.HasKey() && !j.isApplicant() && (r == nil || v.Epoch() > r.Left || v.InSync())
+}
+
+// isUnlisted reports whether a comparison has found that the relay does not list the client. A client that was removed while
+// it was away still has the group, if the signal has expired or went to another relay.
+func isUnlisted(err error) bool {
+	return err == groups.ErrRemoved || err == groups.ErrNotHosted || err == groups.ErrOtherRelay
+}
 
 // Refusal returns why a request has failed, or nil.
 func (j *Joiner) Refusal(r *invite.Join) error {
@@ -89,14 +99,17 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	}
 	s := j.cfg.Driver.Table.Get(n).State
 	switch {
+	case isUnlisted(err):
+		r.Left = s.Epoch()
 	case err != nil:
 		return nil, err
 	case s.IsJoined() && !j.isApplicant():
 		return r, nil
-	case r.Made.After(l.Expiry()):
-		return nil, ErrExpired
 	case s != nil:
 		r.Left = s.Ended
+	}
+	if r.Made.After(l.Expiry()) {
+		return nil, ErrExpired
 	}
 	err = j.change(ctx, func() error {
 		j.hasAny.Store(true)
@@ -118,7 +131,7 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 // Pending returns the requests for groups whose key the client lacks.
 func (j *Joiner) Pending(ctx context.Context) ([]*invite.Join, error) {
 	all, err := j.stored.Joins(ctx)
-	return slices.DeleteFunc(all, func(r *invite.Join) bool { return j.isIn(j.cfg.Driver.Table.Get(NameOf(&r.Link))) }), err
+	return slices.DeleteFunc(all, func(r *invite.Join) bool { return j.isIn(j.cfg.Driver.Table.Get(NameOf(&r.Link)), r) }), err
 }
 
 // Wait returns nil as soon as the client has a group's key, and an error if the request ends otherwise.
@@ -131,11 +144,11 @@ func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
 		}
 		v, changed := j.cfg.Driver.Table.Watch(n)
 		switch {
-		case j.isIn(v):
+		case j.isIn(v, r):
 			return nil
 		case err != nil:
 			return err
-		case v.IsJoined() && (r == nil || !j.isApplicant()):
+		case v.IsJoined() && (r == nil || v.Epoch() > r.Left && !j.isApplicant()):
 		case r == nil:
 			return ErrCanceled
 		case j.Refusal(r) != nil:
