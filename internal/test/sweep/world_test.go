@@ -17,11 +17,10 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/internal/testenv/pushcount"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/node"
-	"github.com/sotto-relay/sotto/relay/webpush"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -59,13 +58,10 @@ func newWorld(t *testing.T, in *injector) *world {
 }
 
 func (w *world) startRelay() {
-	pusher := get(w, "make a pusher", func(context.Context) (relay.Pusher, error) {
-		return webpush.New(relayIdentity, webpush.Options{Contact: "mailto:ops@example.org"})
-	})
 	w.node.Store(get(w, "start the relay", func(context.Context) (*node.Node, error) {
 		return node.New(node.Config{
 			Identity: relayIdentity, Store: w.database, Access: w.accounts, Guests: true, Policy: newPolicy(w.faults),
-			Push: countPushes(pusher, pusher.Send, &w.pushes), Logger: w.log.With("who", "relay"),
+			Push: pushcount.New(w.t, relayIdentity, &w.pushes), Logger: w.log.With("who", "relay"),
 		})
 	}))
 }
@@ -92,23 +88,6 @@ func (w *world) cutConnections() {
 	for conn := range w.conns.Range {
 		_ = conn.(transport.Conn).Close(transport.CloseNormal, "")
 	}
-}
-
-// A pushCounter counts pushes instead of sending them. Its type parameters stand for types that are internal to the relay.
-type pushCounter[S, M any] struct {
-	relay.Pusher
-	count *atomic.Int64
-}
-
-func countPushes[S, M any](
-	p relay.Pusher, _ func(context.Context, S, [32]byte, M, int) error, n *atomic.Int64,
-) pushCounter[S, M] {
-	return pushCounter[S, M]{p, n}
-}
-
-func (p pushCounter[S, M]) Send(context.Context, S, [32]byte, M, int) error {
-	p.count.Add(1)
-	return nil
 }
 
 func (w *world) check(ok bool, format string, args ...any) {

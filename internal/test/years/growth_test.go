@@ -1,0 +1,126 @@
+package years
+
+import (
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// checkGrowth ends a life. Once all lifetimes have passed, the size of a store may depend on the number of people and groups,
+// but not on how long they have used it.
+func (w *world) checkGrowth() {
+	for range 2 {
+		w.pause(100 * day)
+		for _, d := range w.devices() {
+			if d.isAdmitted() {
+				d.connect(w.abroad)
+				settle()
+				d.connect(w.home)
+			}
+		}
+	}
+	for _, d := range w.devices() {
+		if d.isAdmitted() {
+			d.checkStore()
+		}
+	}
+	w.pause(2 * year)
+	w.home.checkStore()
+	w.abroad.checkStore()
+	w.checkWarnings()
+}
+
+func (d *device) checkStore() {
+	w := d.world
+	counts := make(map[string]int)
+	d.store.each(w, func(bucket string, item inbox.Item) error {
+		kind := strings.Split(bucket, "/")[1]
+		counts[kind]++
+		w.check(len(item.Value) < 64<<10, "%v stores %d bytes in an item of %s", d, len(item.Value), kind)
+		return nil
+	})
+	for kind, count := range counts {
+		w.check(count <= headcount+w.groupCount, "%v stores %d items of %s", d, count, kind)
+	}
+}
+
+func (h *host) checkStore() {
+	w := h.world
+	h.tidyUp()
+	visitor := w.stranger(familyToken)
+	visitor.listGroups(h)
+	time.Sleep(time.Hour)
+	h.stop()
+
+	entries, items := h.count()
+	var keptEntries, keptFiles int
+	for _, m := range w.messages {
+		if m.at == h && within(m.sent, w.lifetimes.post) {
+			keptEntries += 2 // a letter that nobody can open has a notice
+			if m.hasFile {
+				keptFiles++
+			}
+		}
+	}
+	if w.lifetimes != defaultLifetimes {
+		keptEntries += 2 * w.groupCount // a roster and a move
+	}
+	w.check(entries <= keptEntries, "relay %v has %d entries instead of at most %d", h, entries, keptEntries)
+	w.check(len(h.files.segments(w)) <= keptFiles, "relay %v has over %d files", h, keptFiles)
+	for bucket, count := range items {
+		w.check(count <= w.itemsAllowed(bucket, keptFiles), "relay %v has %d items in %s", h, count, bucket)
+	}
+}
+
+// itemsAllowed returns how many items a bucket of a relay may have, two years after its last use. A new bucket must be
+// emptied by then, or be added here.
+func (w *world) itemsAllowed(bucket string, files int) int {
+	switch bucket {
+	case "brep-cards", "brep-lasting-cards-v1", "brep-stored-files-v1", "brep-v2", "guests-v1": // each has a size limit too
+		return headcount + w.strangers
+	case "brep-used-groups-v1", "brep-log-room-v1":
+		if w.lifetimes != defaultLifetimes {
+			return headcount * w.groupCount
+		}
+	case "file-folder":
+		return 1
+	case "files":
+		return files
+	}
+	return 0
+}
+
+// listGroups logs in as a primary session, which makes the relay look at all rosters.
+func (d *device) listGroups(h *host) {
+	d.isSecondary = false
+	c, err := client.New(d.world.ctx(), d.config(h))
+	d.world.must("log in", err)
+	settle()
+	d.world.must("close a client", c.Close())
+}
+
+// count returns the number of entries of a relay that is down, and that of the items in each bucket.
+func (h *host) count() (entries int, items map[string]int) {
+	w := h.world
+	items = make(map[string]int)
+	countItem := func(bucket string, _ inbox.Item) error {
+		items[bucket]++
+		return nil
+	}
+	if h.inMemory != nil {
+		h.inMemory.state.each(w, countItem)
+		entries, _, err := h.inMemory.Totals(w.ctx())
+		w.must("count the entries", err)
+		return entries, items
+	}
+	h.openStore()
+	defer h.stop()
+	countEntry := func(*inbox.Entry, bool) error {
+		entries++
+		return nil
+	}
+	w.must("read the store", h.db.Export(w.ctx(), countEntry, countItem))
+	return entries, items
+}

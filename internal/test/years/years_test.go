@@ -1,0 +1,78 @@
+package years
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/race"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestChosenLives; even ones have a private relay")
+	seedCount = flag.Uint64("seeds", 1, "how many seeds TestChosenLives runs")
+	yearCount = flag.Int("years", 0, "how long each life of TestChosenLives is")
+	uptime    = flag.Int("uptime", 0, "for how many days of each life relays and clients keep running while nothing happens")
+)
+
+func TestMain(m *testing.M) { testenv.Main(m) }
+
+// A life determines a simulation.
+type life struct {
+	seed   uint64
+	years  int
+	uptime int // see world.pause
+}
+
+// runLives runs first, and the same with the following seeds.
+func runLives(t *testing.T, count uint64, first life) {
+	for i := range count {
+		l := first
+		l.seed += i
+		t.Run(fmt.Sprint(l.seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, l.run)
+		})
+	}
+}
+
+func (l life) run(t *testing.T) {
+	t.Logf("go test ./internal/test/years -run Chosen -seed %d -years %d -uptime %d", l.seed, l.years, l.uptime)
+	w := newWorld(t, l)
+	w.foundGroup()
+	for time.Since(w.began) < time.Duration(l.years)*year && !t.Failed() {
+		w.takeStep()
+	}
+	if !t.Failed() {
+		w.checkGrowth()
+	}
+}
+
+func TestShortLives(t *testing.T) { runLives(t, 2, life{seed: 1, years: 2}) }
+
+func TestDecades(t *testing.T) {
+	testenv.Long(t)
+	if race.Enabled {
+		t.Skip("too slow under the race detector, which has the short lives")
+	}
+	runLives(t, 6, life{seed: 11, years: 10})
+	runLives(t, 2, life{seed: 21, years: 3, uptime: 10})
+}
+
+func TestMillennium(t *testing.T) {
+	if testenv.Quick() {
+		t.Skip("needs -long, without the race detector")
+	}
+	runLives(t, 20, life{seed: 101, years: 50})
+	runLives(t, 2, life{seed: 201, years: 10, uptime: 400})
+}
+
+func TestChosenLives(t *testing.T) {
+	if *yearCount == 0 {
+		t.Skip("needs -years")
+	}
+	runLives(t, *seedCount, life{seed: *firstSeed, years: *yearCount, uptime: *uptime})
+}
