@@ -89,6 +89,7 @@ func TestTransactionPoolerAsSecondHost(t *testing.T) {
 	direct, pooler := newBalancer(t, c.server.Addr()), c.server.Pooler(t, "pool_mode = transaction", "default_pool_size = 2")
 	db := openURL(t, pgtest.URL(direct.addr, pooler), Options{Schema: c.schema})
 	direct.refuse.Store(1 << 30)
+	db.session().pool.Reset() // Open has left a connection there
 	assert.ErrorIs(t, putOne(db.Inbox(), &inbox.Entry{To: ann}, inbox.Quota{}).Err, errPooler)
 	_, err := db.Join(t.Context())
 	assert.ErrorIs(t, err, errPooler)
