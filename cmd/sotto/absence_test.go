@@ -250,3 +250,16 @@ func TestJobPostsToAnUnusedGroup(t *testing.T) {
 		assert.Contains(t, ann.succeeds("read", "team").out, "alert")
 	})
 }
+
+func TestRejoinAfterARemovalWhileAway(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		ann.makeTeam(bob)
+		ann.succeeds("group", "remove", "team", bob.address)
+		bob.relay.skip(10 * day)
+		link := strings.TrimSpace(ann.succeeds("group", "invite", "team").out)
+		assert.Equal(t, "team: waiting\n", bob.succeeds("group", "join", link).out)
+		assert.Equal(t, "team: waiting\n", bob.succeeds("group", "list").out)
+		ann.succeeds("post", "team", "-m", "welcome")
+		assert.Contains(t, bob.succeeds("read", "team").out, "welcome")
+	})
+}

@@ -144,6 +144,8 @@ func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
 		}
 		v, changed := j.cfg.Driver.Table.Watch(n)
 		switch {
+		case err != nil && v.IsHosted() && !v.InSync(): // without the request, the key may be that of an earlier membership
+			return err
 		case j.isIn(v, r):
 			return nil
 		case err != nil:
