@@ -292,7 +292,9 @@ export class App {
     });
     client.on('unreadable', ({ from, error }) => {
       const text = error.message.replace(/^.*?: a/, 'A').replace(from, () => this.book.get(from)?.name || shortKey(from));
-      this.tell('alert', 'unreadable', text);
+      const advice = '. If you use sotto on several devices, choose “Show my recovery key” under “Me” on each, ' +
+        'so that all of them can open new messages.';
+      this.tell('alert', 'unreadable', text.replace(/; if several devices .*/, advice)); // the SDK's advice is for programmers
     });
     client.on('clock', ({ message }) => this.tell('alert', 'clock', `Wrong time: ${message}.`));
     client.on('file', (p) => this.chat.file(p));

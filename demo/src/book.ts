@@ -40,7 +40,7 @@ export interface Entry {
   note?: string | undefined;
   /** It is ours, and not to be sealed. */
   signed?: boolean;
-  /** The whole text of a message of ours, until it is given to the client. */
+  /** The whole text of a message of ours, until it is given to the client, and again if that refuses it. */
   held?: string | undefined;
   /** How often it has been sent again. */
   attempt?: number | undefined;

@@ -1,6 +1,6 @@
 // What is said with contacts: messages and files on their way, and how far they are.
 
-import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt } from '../../sdk/js/src/index.js';
+import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt, SottoError } from '../../sdk/js/src/index.js';
 import { Spool } from '../../sdk/js/src/files/index.js';
 import { type Book, type Entry, interruptedNote, mostFileBytes, type Progress } from './book.js';
 import type { Copies } from './copies.js';
@@ -26,6 +26,10 @@ const signedNote = 'signed, not encrypted';
 
 const classicalNote = 'encrypted, but not post-quantum';
 
+/** It is stored and copied to the user's other devices, and marks the entries that can be sent anyway. */
+const absentNote = 'this contact has probably been away for over 44 days, and their encryption keys have expired; ' +
+  'send it again when they have been online';
+
 /** Longer texts are cut. */
 const mostText = 20_000;
 
@@ -37,6 +41,8 @@ export class Chat {
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
   /** Later messages wait for a file until it is `offered` or `overdue`. */
   private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
+  /** The user has agreed that the present attempt may do without the recipient's expired card. */
+  private readonly anyway = new WeakSet<Entry>();
   private readonly early = new Map<string, Receipt>(); // that came before the id was known
 
   constructor(
@@ -153,7 +159,7 @@ export class Chat {
         if ((this.turns.get(e) ?? 'awaited') === 'awaited') return;
       } else if (held !== undefined) {
         this.book.change(to, e.id, () => ({ held: undefined })).catch(() => undefined); // deliver stores the entry again
-        void this.deliver(to, e, bodyOf(e.kind, held));
+        void this.deliver(to, e, bodyOf(e.kind, held), held);
       }
     }
   }
@@ -170,25 +176,48 @@ export class Chat {
 
   /** Says whether an entry has failed, and all of its content is still here. */
   canRetry(e: Entry): boolean {
-    return e.mine && e.progress === 'failed' && (e.kind === 'file' ? this.book.files.has(e.id) : e.text.length < mostText);
+    if (!e.mine || e.progress !== 'failed') return false;
+    return e.kind === 'file' ? this.book.files.has(e.id) : e.held !== undefined || e.text.length < mostText;
   }
 
-  async retry(to: Key, e: Entry): Promise<void> {
+  canSendAnyway(e: Entry): boolean {
+    return this.canRetry(e) && e.note === absentNote;
+  }
+
+  /** With `anyway`, the entry is sent even if the recipient's card has expired. */
+  async retry(to: Key, e: Entry, anyway = false): Promise<void> {
+    if (anyway) this.anyway.add(e);
+    else this.anyway.delete(e);
     this.turns.delete(e);
     const attempt = (e.attempt ?? 0) + 1;
-    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, done: 0, note: e.signed ? signedNote : undefined }));
+    const { held } = e;
+    const note = e.signed ? signedNote : undefined;
+    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, done: 0, note, held: undefined }));
     if (e.kind === 'file') this.sendWaiting(to);
-    else await this.deliver(to, e, bodyOf(e.kind, e.text));
+    else await this.deliver(to, e, bodyOf(e.kind, held ?? e.text), held);
   }
 
-  private async deliver(to: Key, entry: Entry, body: Body): Promise<void> {
+  /** Calls send. A card is forgotten only after that has failed, because the contact may have returned since the last attempt. */
+  private async withConsent<T>(to: Key, e: Entry, send: () => Promise<T>): Promise<T> {
     try {
-      const { id, status, suite } = await this.client().send(to, body, { until: 'queued', protection: entry.signed ? 'signed' : 'sealed' });
+      return await send();
+    } catch (err) {
+      if (!isAbsence(err) || !this.anyway.has(e)) throw err;
+      await this.client().forgetCard(to);
+      return send();
+    }
+  }
+
+  /** `held` is the whole text, which the entry keeps if the client refuses it. */
+  private async deliver(to: Key, entry: Entry, body: Body, held?: string): Promise<void> {
+    try {
+      const options = { until: 'queued', protection: entry.signed ? 'signed' : 'sealed' } as const;
+      const { id, status, suite } = await this.withConsent(to, entry, () => this.client().send(to, body, options));
       await this.book.change(to, entry.id, () => ({ sentAs: id, progress: status, ...(suite === 2 && { note: classicalNote }) }));
       const early = this.early.get(id);
       if (early !== undefined) await this.receipt(early);
     } catch (err) {
-      await this.book.change(to, entry.id, () => ({ progress: 'failed', note: messageOf(err) }));
+      await this.book.change(to, entry.id, () => ({ progress: 'failed', note: noteOf(err), held }));
     }
   }
 
@@ -238,16 +267,16 @@ export class Chat {
     try {
       if (e.signed) return await this.deliver(to, e, { name, bytes: new Uint8Array(await file.arrayBuffer()) });
       await this.book.change(to, id, () => ({ progress: 'running', done: 0 }));
-      await this.client().sendFile(to, file, {
+      await this.withConsent(to, e, () => this.client().sendFile(to, file, {
         name, signal: stop.signal,
         onOffered: () => setTimeout(() => this.offerTaken(to, e), 2), // the recipient orders by the relay's time, which is in whole ms
         onStored: (sentAs) => void this.book.change(to, id, () => ({ sentAs, progress: 'stored', storedAt: Date.now() }))
           .then(() => this.sendWaiting(to)),
         onProgress: (done) => void this.book.change(to, id, () => ({ done }), false),
-      });
+      }));
       await this.advance(to, e, 'read');
     } catch (err) {
-      const note = stop.signal.aborted ? 'cancelled' : messageOf(err);
+      const note = stop.signal.aborted ? 'cancelled' : noteOf(err);
       if (!stop.signal.aborted || e.progress !== 'failed') await this.book.change(to, id, () => ({ progress: 'failed', note }));
     } finally {
       this.sending.delete(id);
@@ -389,6 +418,14 @@ export class Chat {
     for (const id of this.offers.keys()) if (id.startsWith(`${who}/`)) this.answer(id, false);
     for (const { to, stop } of this.sending.values()) if (to === who) stop.abort();
   }
+}
+
+function isAbsence(err: unknown): boolean {
+  return (err as Partial<SottoError>).detail === 'card-expired';
+}
+
+function noteOf(err: unknown): string {
+  return isAbsence(err) ? absentNote : messageOf(err);
 }
 
 function newEntry(to: Key, kind: Entry['kind'], text: string, signed: boolean): Entry {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
@@ -40,6 +41,14 @@ export function buildSotto() {
   return program;
 }
 
+/** Builds the program with clocks that a test can advance. With go run, the SDK's tests have left it in the build cache. */
+export function buildFastForward() {
+  const program = join(scratch(), 'sotto');
+  const flags = ['-overlay=internal/test/testdata/sdk/fastforward/overlay.json', '-ldflags=-checklinkname=0'];
+  execFileSync('go', ['run', ...flags, '-exec', 'cp', './cmd/sotto', program], { cwd: root, stdio: 'inherit' });
+  return program;
+}
+
 /** A relay with the demo, at one port and with one directory across restarts. */
 export class Relay {
   #child;
@@ -60,7 +69,8 @@ export class Relay {
     rmSync(ready, { force: true });
     const args = ['serve', '--demo', '--listen', `ws://127.0.0.1:${this.port}`, '--data', this.data,
       '--ready', ready, '--drain', '200ms', '--log-level', 'error', ...this.args];
-    const child = (this.#child = spawn(this.program, args, { stdio: ['ignore', 'ignore', 'inherit'] }));
+    const child = (this.#child = spawn(this.program, args, { stdio: ['pipe', 'pipe', 'inherit'] }));
+    child.stdout.resume();
     process.once('exit', () => child.kill('SIGKILL'));
     for (let n = 0; !existsSync(ready); n++) {
       if (n > 3000 || child.exitCode !== null) throw new Error('the relay does not start');
@@ -68,6 +78,12 @@ export class Relay {
     }
     this.key = JSON.parse(readFileSync(ready, 'utf8')).key;
     this.url = `http://127.0.0.1:${this.port}/`;
+  }
+
+  /** Advances the clocks of a program that comes from buildFastForward. */
+  async skip(seconds) {
+    this.#child.stdin.write(`${seconds}\n`);
+    await once(this.#child.stdout, 'data');
   }
 
   async stop() {
@@ -241,7 +257,8 @@ export class Person {
 
 /** Returns the SDK with its optional packages, for clients that are not the page. */
 export async function loadSDK() {
-  const contents = `${['', 'chat/', 'history/', 'files/', 'yjs/'].map((dir) => `export * from './src/${dir}index.ts';`).join('')} export { Doc } from 'yjs';`;
+  const entries = ['', 'chat/', 'history/', 'files/', 'yjs/'].map((dir) => `export * from './src/${dir}index.ts';`);
+  const contents = `${entries.join('')} export { Doc } from 'yjs';`;
   const outfile = join(scratch(), 'sdk.mjs');
   await build({ stdin: { contents, resolveDir: join(root, 'sdk/js') }, bundle: true, format: 'esm', outfile });
   return import(pathToFileURL(outfile));

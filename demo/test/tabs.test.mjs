@@ -182,7 +182,7 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await ben.open();
     await ben.go(`chats/${ann.key}`);
     await ben.sees('resealed');
-    await ben.page.locator('#alerts').getByText('stays at the relay').waitFor();
+    await ben.page.locator('#alerts').getByText(/stays at the relay.*If you use sotto on several devices/).waitFor();
     await ann.sees('lost', 'send it again');
     await ben.page.locator('#alerts').getByText('15 minutes ahead').waitFor();
     await auditPage(ben, 'warnings');

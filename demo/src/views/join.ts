@@ -3,7 +3,7 @@
 import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
-import { cutName, sentenceOf, shortKey } from '../text.js';
+import { cutName, sentenceOf, shortKey, time } from '../text.js';
 import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
 import { offerRelay } from './otherrelay.js';
 
@@ -66,8 +66,7 @@ export class JoinView {
     this.pending = pending;
     this.list.replaceChildren(...pending.map((p) => h('section', { class: 'card stack' },
       h('h2', {}, p.error ? `You cannot join ${titleOf(p.link)}` : `Waiting to join ${titleOf(p.link)}`),
-      h('p', { class: p.error ? 'bad' : 'muted small' }, p.error ? sentenceOf(p.error)
-        : `Whoever made the link has to ${p.link.approval ? 'approve your request' : 'come online'}. You can close this page meanwhile.`),
+      p.error ? h('p', { class: 'bad' }, sentenceOf(p.error)) : waitingNote(p),
       button(p.error ? 'Dismiss' : 'Cancel the request', () => p.cancel(), { class: 'quiet' }))));
   }
 
@@ -144,6 +143,28 @@ export class JoinView {
     for (const name of [place, agreedPlace]) sessionStorage.removeItem(name);
     this.draw();
   }
+}
+
+/** Returns what a request waits for. The deadline is added once the relay has said how long it keeps letters. */
+function waitingNote(request: PendingJoin): HTMLElement {
+  const note = h('p', { class: 'muted small' }, waitingText(request.link));
+  request.deadline().then((deadline) => {
+    note.textContent = waitingText(request.link, deadline.getTime());
+  }, () => undefined); // the next client's requests are drawn anew
+  return note;
+}
+
+function waitingText({ approval, expires }: Link, deadline?: number): string {
+  if (deadline === undefined || Date.now() <= deadline) {
+    const by = deadline === undefined ? '' : ` by ${time(deadline)}`;
+    const then = approval ? ', and approve your request' : '';
+    return `Whoever made the link has to come online${by}${then}. You can close this page meanwhile.`;
+  }
+  if (Date.now() <= expires.getTime()) {
+    return `There is no answer yet. This page asks again whenever it is open, until ${time(expires.getTime())}.`;
+  }
+  const advice = approval ? 'Unless they have seen your request, ask them for a new link.' : 'Ask them for a new link.';
+  return `Whoever made the link has not answered, and it has expired. ${advice}`;
 }
 
 function titleOf(link: Link): string {

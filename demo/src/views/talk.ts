@@ -21,6 +21,11 @@ const words: Record<Entry['progress'], string> = {
   read: '✓✓', received: '', offered: 'offered to you', running: 'in progress', done: '', failed: 'failed',
 };
 
+const anywayQuestion = 'Send with weaker encryption until this contact is back?\n\n' +
+  'The relay still cannot read your messages. But a copy of them could be read later by somebody who steals the contact’s ' +
+  'device or recovery key, or who has a quantum computer.\n\n' +
+  'Cancel if you know that the contact has been online lately: the relay may then be hiding their keys.';
+
 export class TalkView {
   readonly element: HTMLElement;
   private readonly start = h('li', { class: 'note small muted' });
@@ -233,7 +238,8 @@ class Row {
     const word = mine && progress === 'failed' ? 'not delivered' : words[progress];
     const state = [amount, word, note].filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
-    const stage = `${progress} ${blob !== undefined} ${this.app.book.awaitsFile(entry)} ${this.app.chat.canAnswer(entry)}`;
+    const { book, chat } = this.app;
+    const stage = [progress, blob !== undefined, book.awaitsFile(entry), chat.canAnswer(entry), chat.canSendAnyway(entry)].join();
     if (stage === this.drawn) return;
     this.drawn = stage;
     this.receipt.textContent = progress === 'read' ? ' received' : '';
@@ -258,13 +264,20 @@ class Row {
     await this.app.chat.delete(this.who, this.entry);
   }
 
+  private async sendAnyway(): Promise<void> {
+    if (confirm(anywayQuestion)) await this.app.chat.retry(this.who, this.entry, true);
+  }
+
   private actionsOf(e: Entry): HTMLElement[] {
     const { chat } = this.app;
     const action = (label: string, click: () => unknown, how = 'quiet') =>
       button(label, click, { class: how, 'aria-label': this.file && `${label} ${e.text}` });
     if (chat.canAnswer(e)) return [action('Accept', () => chat.answer(e.id, true), 'primary'), action('Refuse', () => chat.answer(e.id, false))];
     if (chat.canCancel(e)) return [action('Cancel', () => chat.cancel(this.who, e))];
-    if (chat.canRetry(e)) return [action('Send again', () => chat.retry(this.who, e))];
+    if (chat.canRetry(e)) {
+      const again = action('Send again', () => chat.retry(this.who, e));
+      return chat.canSendAnyway(e) ? [again, action('Send anyway', () => this.sendAnyway())] : [again];
+    }
     const hint = this.whereIsFile(e);
     return hint === undefined ? [] : [h('span', { class: 'small muted' }, hint)];
   }

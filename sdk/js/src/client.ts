@@ -214,6 +214,7 @@ export class Client extends Emitter<ClientEvents> {
       seal: (to, content, id) => this.sender.sealed(to, content, id),
       open: async (f) => (await this.receiver.decrypt(f)).content,
       expireCard: (key) => this.contacts.expire(key),
+      hasNoCard: (key) => this.contacts.hasNoCard(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
       hasStorage: Boolean(options.storage),
       isSecondary: () => this.role.secondary,
@@ -720,7 +721,10 @@ export class Client extends Emitter<ClientEvents> {
     return this.requests.ask('get_card', { key: readKey(contact), legacy: true }).then((answer) => answer.legacy === true, () => false);
   }
 
-  /** Forgets a contact's card. Use it after a `card` error whose cause you know to be harmless. */
+  /**
+   * Forgets a contact's card. Use it after a `card` error whose cause you know to be harmless. Until the relay has a new card,
+   * messages to the contact then lack forward secrecy and post-quantum protection.
+   */
   async forgetCard(contact: Key): Promise<void> {
     return this.contacts.forget(readKey(contact));
   }

@@ -25,6 +25,9 @@ const askAgain = 10 * 60 * 1000;
 const missTime = 1000;
 const maxMissTime = 10_000;
 
+/** A card is valid for at least this long after its owner was last online. */
+const leastAbsence = 44 * 24 * 3600 * 1000;
+
 interface Contact {
   floor: bigint; // the highest serial that was seen or promised; 0 for none
   card?: Card; // the one with the highest serial that was seen
@@ -74,7 +77,7 @@ export class Contacts {
           k.took = k.asked - now;
         }
         if (first && none) return undefined;
-        const withheld = none ? cardError(who, 'the relay has none, although one is known to exist; ask the contact to log in, or call forgetCard') : e;
+        const withheld = none ? missingError(who, k) : e;
         if (usable === undefined || (e.code === 'card' && !young)) throw withheld;
         if (e.code === 'card') k.asked = now;
         if (withheld.code === 'card') this.options.onError(withheld);
@@ -99,6 +102,11 @@ export class Contacts {
   /** Says whether a contact has a card, for all that was heard. */
   hasCard(who: Key): Promise<boolean> {
     return this.inTurn(who, async (k) => k.card !== undefined || k.floor > 0n);
+  }
+
+  /** Reports whether a message to a contact would be sealed without a card. */
+  async hasNoCard(who: Key): Promise<boolean> {
+    return !(await this.hasCard(who)) && (await this.cardOf(who)) === undefined;
   }
 
   /** Asks whether a contact can assemble a file that was left at the relay. One without a card is assumed to. */
@@ -195,6 +203,18 @@ function usableCard({ card, floor }: Contact): Card | undefined {
 
 function cardError(who: Key, what: string): SottoError {
   return new SottoError('card', `card of ${who}: ${what}`);
+}
+
+/** Returns the error for a card that is known to exist, and that the relay does not have. */
+function missingError(who: Key, { card, floor }: Contact): SottoError {
+  // Of a promised card only the serial is known, which is the time when it was made.
+  const end = card !== undefined && card.serial >= floor ? card.notAfter : Number(floor) + leastAbsence;
+  if (Date.now() <= end) {
+    return cardError(who, 'the relay has none, although one is known to exist; ask the contact to log in, or call forgetCard');
+  }
+  const message = `the contact ${who} has probably been away for over 44 days, and its card has expired; ` +
+    'send again when it has been online, or call forgetCard to send without forward secrecy and post-quantum protection';
+  return new SottoError('card', message, false, 'card-expired');
 }
 
 /** Allows for the contact's clock at the beginning only: after the end it may have erased its keys. */

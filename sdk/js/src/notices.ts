@@ -5,6 +5,7 @@ import type { Contacts } from './contacts.js';
 import { type Key, keyBytes } from './crypto/identity.js';
 import { encodeNotice, type Notice, noticeID } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
+import { isDispensable } from './groups/letters.js';
 import type { Keyring } from './keyring.js';
 import type { Outbox, Pending } from './outbox.js';
 import { type Receipt, receiptOf, type Sender } from './sender.js';
@@ -72,8 +73,8 @@ export class Notices {
     } catch (err) {
       error = new SottoError('unknown-key', `the recipient cannot read the message, and sealing it again failed (${asError(err).message})`);
     }
-    if (p === undefined) onFailure({ id: hex(notice.id), to: from, status: 'stored', error });
-    else outbox.fail(p, error);
+    if (p !== undefined) outbox.fail(p, error);
+    else if (!isDispensable(notice.id)) onFailure({ id: hex(notice.id), to: from, status: 'stored', error });
   }
 }
 

@@ -13,10 +13,11 @@
  * - `no-logs`: the relay keeps no rosters or logs
  * - `loses-history`: the change of a group needs the option `acceptLoss`
  * - `several-links`: a text contains more than one link
+ * - `card-expired`: the contact has probably been away for so long that its card has expired
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
-  | 'no-logs' | 'loses-history' | 'several-links';
+  | 'no-logs' | 'loses-history' | 'several-links' | 'card-expired';
 
 const denials = new Map<string, ErrorDetail>([
   ['banned by the operator', 'banned'],

@@ -94,8 +94,9 @@ export class Receiver {
     const { keyring: { former }, notices } = this.options;
     if (former !== undefined && (await former.find(keyID))) return;
     notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+    const advice = former === undefined ? '; if several devices use this identity, set the option sharedIdentity on each' : '';
     this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
-      'read it on the device that used this identity before, or wait for the sender, who is asked to send it again');
+      `read it on the device that used this identity before, or wait for the sender, who is asked to send it again${advice}`);
   }
 
   /** A secondary session takes only the controls and notices about what it has sent itself. */

@@ -72,7 +72,7 @@ export function offlineGroups(identity: Identity, storage: Storage, options: Par
     records, patience: new Patience(0), isShared: false, hasStorage: true, cardPrefix: 'lasting/',
     identity, storage, prefix: 'group/', accept: () => true, seal: () => assert.fail(), open: () => assert.fail(), ask: () => assert.fail(),
     send: async () => {}, expireCard: async () => {}, clear: async () => {}, isSecondary: () => false, login: () => undefined, onEpoch: async () => {}, emit() {},
-    onError: assert.fail, ...options,
+    hasNoCard: async () => false, onError: assert.fail, ...options,
   });
 }
 

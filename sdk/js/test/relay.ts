@@ -30,6 +30,8 @@ export interface Relay {
   url: string; // over WebSocket
   urls: string[]; // of all that it listens on
   key: string;
+  /** Advances the clocks of a relay that comes from buildFastForward. */
+  skip?(seconds: number): Promise<void>;
   /** Ends it: in order, or as a power cut would. */
   stop(signal?: 'SIGTERM' | 'SIGKILL'): Promise<void>;
 }
@@ -57,8 +59,9 @@ export async function startRelay(args: string[] = [], port = 0, path = program):
   const child: ChildProcess = spawn(
     path,
     ['serve', '--listen', `ws://127.0.0.1:${port}`, '--ready', ready, '--drain', '1s', ...(args.includes('--log-level') ? [] : ['--log-level', 'warn']), ...args],
-    { stdio: ['ignore', 'ignore', 'inherit'] },
+    { stdio: ['pipe', 'pipe', 'inherit'] },
   );
+  child.stdout!.resume();
   const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   const kill = () => child.kill('SIGKILL');
   process.once('exit', kill);
@@ -71,6 +74,10 @@ export async function startRelay(args: string[] = [], port = 0, path = program):
     key,
     url: listeners[0]!.url,
     urls: listeners.map((l) => l.url),
+    skip: async (seconds) => {
+      child.stdin!.write(`${seconds}\n`);
+      await once(child.stdout!, 'data');
+    },
     stop: async (signal = 'SIGTERM') => {
       process.off('exit', kill);
       child.kill(signal);
@@ -134,6 +141,14 @@ export async function buildProgram(directory: string): Promise<string> {
   const path = join(scratch(), basename(directory));
   // Linking takes seconds. Unlike go build, go run keeps the result in the build cache for the other test files.
   await promisify(execFile)('go', ['run', '-exec', 'cp', '.', path], { cwd: join(repository, directory) });
+  return path;
+}
+
+/** Builds the relay with clocks that a test can advance, and returns its path. It needs Linux and a C compiler. */
+export async function buildFastForward(): Promise<string> {
+  const path = join(scratch(), 'sotto');
+  const flags = ['-overlay=internal/test/testdata/sdk/fastforward/overlay.json', '-ldflags=-checklinkname=0'];
+  await promisify(execFile)('go', ['run', ...flags, '-exec', 'cp', './cmd/sotto', path], { cwd: repository });
   return path;
 }
 

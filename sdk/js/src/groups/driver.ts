@@ -11,14 +11,15 @@ import type { Consent } from './consent.js';
 import type { Invitations } from './invitations.js';
 import { nameOf } from './letters.js';
 import type {
-  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Received, Send,
+  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Received, Send, Sign,
 } from './machine/events.js';
 import { Machine } from './machine/machine.js';
 import { moved } from './machine/move.js';
-import { ended, isJoined, keyEpoch, type State } from './machine/state.js';
+import { ended, isHosted, isJoined, keyEpoch, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 import type { Rosters } from './rosters.js';
+import { markUntold, Untold } from './untold.js';
 
 /** How long a group rests after its storage has failed. */
 const storeRetry = 10_000;
@@ -47,7 +48,7 @@ export interface Surroundings {
   invitations: Invitations;
   current(): { env: Env; link: LogLink | undefined; secondary: boolean };
   /** Queues letters, and returns the recipients for which that has failed. */
-  send(group: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]>;
+  send(group: GroupName, address: Bytes, letters: Letter[], hosted: boolean): Promise<Failure[]>;
   /** Tells the relay that the client has left a group. It must not reject. */
   leave(link: LogLink, address: Bytes, epoch: number): Promise<void>;
   /** Gets the record of the groups that the identity's devices have accepted. It must not reject. */
@@ -264,15 +265,16 @@ export class Driver {
       case 'fetch':
         return effect.invitation ? this.fetchInvitation(link, effect) : this.answer(this.fetch(link, effect));
       case 'sign':
-        return this.answer(rosters.sign(link, this.name!, effect));
+        return this.answer(this.sign(link, effect));
       case 'submit':
         return this.answer(rosters.submit(link, effect));
       case 'send':
         return this.answer(this.send(link, effect));
       case 'done':
-        this.pending.get(effect.token)?.(effect);
+        this.pending.get(effect.token)?.({ ...effect, failures: effect.failures.filter(({ err }) => !(err instanceof Untold)) });
         return void this.pending.delete(effect.token);
       case 'report':
+        if (effect.err instanceof Untold) return;
         if (!isJoined(this.stored?.state)) this.around.onMissed(effect.err);
         return onError(effect.err);
     }
@@ -302,10 +304,16 @@ export class Driver {
     });
   }
 
+  private async sign(link: LogLink, sign: Sign): Promise<Event> {
+    const signed = await this.around.rosters.sign(link, this.name!, sign);
+    return { ...signed, unsealed: markUntold(signed.unsealed, this.around.onError) };
+  }
+
   private async send(link: LogLink | undefined, { letters, left }: Send): Promise<Event> {
-    const failures = await this.around.send(this.name!, this.address, letters);
+    const hosted = isHosted(this.machine.state);
+    const failures = await this.around.send(this.name!, this.address, letters, hosted);
     if (left !== 0 && link !== undefined) await this.around.leave(link, this.address, left);
-    return { type: 'sent', failures };
+    return { type: 'sent', failures: hosted ? markUntold(failures, this.around.onError) : failures };
   }
 
   private answer(answer: Promise<Event>): void {

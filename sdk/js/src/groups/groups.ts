@@ -19,19 +19,19 @@ import { Accepted } from './accepted.js';
 import { CatchUp } from './catchup.js';
 import { type AcceptGroup, Consent } from './consent.js';
 import { Driver, type Surroundings } from './driver.js';
-import { forEachMember } from './each.js';
 import type { Group } from './group.js';
 import { type Invitation, Invitations } from './invitations.js';
 import { LastingCards, type LastingCardsOptions } from './lasting.js';
 import { recordLeaving } from './leaving.js';
-import { decodeLetter, departureKind, encodeLetter, linkContent } from './letters.js';
+import { decodeLetter, departureKind, hostedID, linkContent } from './letters.js';
 import { byRank, decodeGroupList, type Row } from './list.js';
 import { Lister } from './lister.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
 import { reasonOf } from './machine/errors.js';
-import type { Call, Departed, Done, Event, Failure, Letter, Op } from './machine/events.js';
+import type { Call, Departed, Done, Event, Letter, Op } from './machine/events.js';
 import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from './machine/state.js';
+import { Mailer, type MailerOptions } from './mailer.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import { decodeRosterNotice } from './notice.js';
 import type { GroupRecord } from './record.js';
@@ -48,7 +48,7 @@ const cardPatience = 5000;
 /** Ends a list of groups that a relay would continue for ever. */
 export const maxListPages = 64;
 
-export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
+export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions, MailerOptions,
   Omit<RostersOptions, 'latestTime' | 'cards' | 'needsFrame'> {
   prefix: string; // of names in the storage
   records: RecordTable;
@@ -57,16 +57,12 @@ export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions,
   /** Other devices of the identity are likely to be online. */
   isShared: boolean;
   accept: AcceptGroup | undefined;
-  /** Queues a content, sealed. With `toIdentity` it needs no card. */
-  send(to: Key, content: Content, how: { id?: Bytes | undefined; toIdentity?: boolean; quiet: boolean }): Promise<unknown>;
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
   isSecondary(): boolean;
   /** See Connection.online. */
   online(): Promise<AbortSignal>;
   retry: LogPort['retry'];
-  /** Is pending while the session publishes its card. */
-  login(): Promise<void> | undefined;
   onError(err: SottoError): void;
 }
 
@@ -97,6 +93,7 @@ export class Groups {
   readonly logs: LogAccess;
   private readonly invitations = new Invitations((invitation) => this.resumeInvitation(invitation));
   private readonly cards: LastingCards;
+  private readonly mailer: Mailer;
   private readonly resealer: Resealer;
   private readonly life = new AbortController();
   private readonly around: Surroundings;
@@ -127,6 +124,7 @@ export class Groups {
     );
     this.logs = new LogAccess(this.self, this.table, (group, op) => this.call(group, op));
     this.cards = new LastingCards(options);
+    this.mailer = new Mailer(options, async (key) => (await this.cards.find(this.login.link, [key])).has(key));
     this.resealer = new Resealer({
       self: this.self, table: this.table, cards: this.cards, isSecondary: () => options.isSecondary(),
       reseal: (group, roster) => this.request(group, { op: 'reseal', keys: [], roster }),
@@ -138,7 +136,7 @@ export class Groups {
     this.around = {
       self: this.self, storage, prefix, consent: this.consent, invitations: this.invitations, rosters: this.rosters,
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
-      send: (...args) => this.send(...args),
+      send: (...args) => this.mailer.send(...args),
       leave: (...args) => recordLeaving(options.ask, ...args),
       readRecord: (signal) => this.accepted.refresh(signal).catch((err: unknown) => this.report(err)),
       hold: (group) => this.table.hold(group),
@@ -205,7 +203,7 @@ export class Groups {
 
   private async askForFrame({ owner, group: id, admins: { keys }, epoch: current }: SignedRoster): Promise<void> {
     const letters = [owner, ...keys].map((peer): Letter => ({ kind: 'needFrameSignal', peer, epoch: current }));
-    const [failure] = await this.send({ owner, id }, await groupAddress(owner, id), letters);
+    const [failure] = await this.mailer.send({ owner, id }, await groupAddress(owner, id), letters, true);
     if (failure !== undefined) throw failure.err;
   }
 
@@ -431,7 +429,10 @@ export class Groups {
     const report = (err: unknown) => this.report(err);
     await this.links?.departed(formatGroupName(group), from, to).catch(report);
     const departure = linkContent(departureKind, group, u32(from), u32(to));
-    for (const admin of [...admins(state), group.owner]) if (admin !== this.self) this.options.send(admin, departure, { toIdentity: true, quiet: true }).catch(report);
+    for (const admin of [...admins(state), group.owner]) {
+      if (admin === this.self) continue;
+      this.options.send(admin, departure, { id: hostedID(), toIdentity: true, quiet: true }).catch(report);
+    }
   }
 
   /** Runs an operation without consenting to join the group. */
@@ -444,7 +445,7 @@ export class Groups {
     return this.withDriver(group, (driver) => driver.reload());
   }
 
-  /** Runs an operation to its end. Members that could not be told are reported, unless they are the ones being added. */
+  /** Runs an operation to its end. Without a host, members that could not be told are reported, unless they are being added. */
   private async call(group: GroupName, op: Op, keys: Key[] = [], acceptsLoss = false): Promise<void> {
     // The end of a group can be recorded only if its beginning has been.
     if (op === 'leave' && group.owner === this.self) await this.settleRecord();
@@ -473,22 +474,6 @@ export class Groups {
     this.drivers.set(hex(address), driver);
     driver.name ??= name;
     return f(driver);
-  }
-
-  private send({ owner }: GroupName, address: Bytes, letters: Letter[]): Promise<Failure[]> {
-    const byPeer = new Map<Key, Letter[]>();
-    for (const l of letters) byPeer.set(l.peer, [...(byPeer.get(l.peer) ?? []), l]);
-    return forEachMember([...byPeer.keys()], async (to) => {
-      const failures: unknown[] = [];
-      for (const l of byPeer.get(to)!) { // a signal needs no card, so it may succeed after a key has failed
-        const { content, id } = encodeLetter(l, owner, address);
-        if (l.kind === 'supply') await this.options.expireCard(to); // it has probably lost the keys of its last one
-        if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
-        const how = { id, toIdentity: l.kind === 'evidence', quiet: !l.push };
-        await this.options.send(to, content, how).catch((err: unknown) => failures.push(err));
-      }
-      if (failures.length > 0) throw failures[0];
-    });
   }
 
   /** Reports an error of work that nobody waits for, unless the next call that needs the roster will report it. */

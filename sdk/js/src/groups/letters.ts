@@ -11,6 +11,8 @@ import type { Letter, SignalKind } from './machine/events.js';
 import type { GroupName } from './name.js';
 
 const rosterMarker = utf8('rost');
+const unhostedMarker = utf8('rost\x00');
+const hostedMarker = utf8('rost\x01');
 const signalMarker = utf8('grup');
 const signals: SignalKind[] = [
   'askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal', 'needFrameSignal',
@@ -25,6 +27,14 @@ function signalID(kind: SignalKind): Bytes {
   return concat(signalMarker, Uint8Array.of(signals.indexOf(kind) + 1), u32(signalCount), random(7));
 }
 
+/** Returns an id for a hosted group's letter that is no signal. */
+export const hostedID = (): Bytes => concat(hostedMarker, random(11));
+
+/** Reports whether an id is that of a signal or of a hosted group's letter, whose loss does not concern the application. */
+export function isDispensable(id: Bytes): boolean {
+  return [signalMarker, hostedMarker].some((marker) => equal(id.subarray(0, marker.length), marker));
+}
+
 function signalOf(id: Bytes, { type, data }: Content): SignalKind | undefined {
   return type === ContentType.fileControl && data[16] === 2 && equal(id.subarray(0, 4), signalMarker) ? signals[id[4]! - 1] : undefined;
 }
@@ -34,17 +44,19 @@ export function isAboutGroup(id: Bytes, content: Content): boolean {
 }
 
 /** Returns the content of a letter, and its id unless that is random. */
-export function encodeLetter(l: Letter, owner: Key, address: Bytes): { content: Content; id?: Bytes } {
+export function encodeLetter(l: Letter, owner: Key, address: Bytes, hosted = false): { content: Content; id?: Bytes } {
   const type = ContentType.roster;
+  let id = hosted ? hostedID() : undefined;
   switch (l.kind) {
     case 'keyLetter':
-      return { content: { type: ContentType.groupKey, data: l.key!.encode() }, id: l.marked ? concat(rosterMarker, random(12)) : undefined };
+      if (l.marked) id ??= concat(unhostedMarker, random(11));
+      return { content: { type: ContentType.groupKey, data: l.key!.encode() }, id };
     case 'rosterLetter':
-      return { content: { type, data: concat(l.key!.encode(), l.roster!.encoded) } };
+      return { content: { type, data: concat(l.key!.encode(), l.roster!.encoded) }, id };
     case 'supply':
-      return { content: { type, data: concat(l.key!.encode(), keyBytes(owner)) } };
+      return { content: { type, data: concat(l.key!.encode(), keyBytes(owner)) }, id };
     case 'evidence':
-      return { content: { type, data: encodeEvidence(l.roster!, l.removals!) } };
+      return { content: { type, data: encodeEvidence(l.roster!, l.removals!) }, id };
     default:
       return { content: encodeControl({ op: 'have', transfer: address, have: l.epoch! }), id: signalID(l.kind) };
   }

@@ -11,13 +11,18 @@ import { untilAborted } from '../outbox.js';
 import { exclusively } from '../tabs.js';
 import { compare } from './desk.js';
 import { encodeLinkLetter, type Link, type LinkLetter, linkOf, type Terms } from './format.js';
-import { isForgotten, type Join, JoinError, joinName, termsOf } from './rules.js';
+import { isForgotten, type Join, JoinError, joinName, maxDelay, refusalError, termsOf } from './rules.js';
 
 /** This identity's request to join a group. */
 export interface PendingJoin {
   link: Link;
   /** The refusal, if one had come when this object was returned. */
   error: JoinError | undefined;
+  /**
+   * Returns by when the link's maker must come online to get the request. It waits for a connection. A later answer is possible
+   * if the maker has seen the request by then, or if this client is online to repeat it before the link expires.
+   */
+  deadline(): Promise<Date>;
   /** Resolves when the client has the group's key. It rejects with a JoinError, with `cancelled`, or when the client stops. The request outlasts the signal. */
   wait(signal?: AbortSignal): Promise<Group>;
   /** Forgets the request, or its refusal. The maker is not told. If it still adds this client, that is an invitation like any other. */
@@ -167,7 +172,11 @@ export class Joiner {
   private pendingOf(join: Join): PendingJoin {
     const [{ client }, { group }] = [this, join.terms];
     return {
-      link: linkOf(termsOf(join)), error: join.refusal && new JoinError(join.refusal),
+      link: linkOf(termsOf(join)), error: join.refusal && refusalError(join.refusal),
+      deadline: async () => {
+        const { letters } = await client.lifetimes();
+        return new Date(Math.min(join.made + letters, join.terms.expires + maxDelay));
+      },
       wait: (signal) => this.wait(group, signal),
       cancel: async () => {
         await this.change(() => client.logPort.storage.delete(joinName(client.key, group)));
@@ -180,7 +189,7 @@ export class Joiner {
     while (!this.isIn(group)) {
       const [join, stopped] = [this.joins?.get(group), this.client.logPort.stopped()];
       if (join === undefined) throw new SottoError('cancelled', 'the request to join was cancelled');
-      if (join.refusal) throw new JoinError(join.refusal);
+      if (join.refusal) throw refusalError(join.refusal);
       if (stopped) throw stopped;
       let wake!: () => void;
       await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));

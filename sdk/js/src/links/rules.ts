@@ -27,6 +27,16 @@ export class JoinError extends SottoError {
   }
 }
 
+/** Returns the error for a stored request. That was made while its link was valid, so an expiry means that the maker was late. */
+export function refusalError(reason: Refusal): JoinError {
+  const error = new JoinError(reason);
+  if (reason === 'expired') {
+    error.message = "expired: the link's maker did not answer the request in time, and the link has expired since; " +
+      'ask for a new one';
+  }
+  return error;
+}
+
 /** Somebody's wish to join a group by a link of this identity. */
 export interface JoinRequest {
   /** As in `group.name`. */

@@ -1,0 +1,51 @@
+// This file lets the tests of the SDK and the messenger skip time at a real relay. They add it to cmd/sotto:
+//
+//	go build -overlay internal/test/testdata/sdk/fastforward/overlay.json -ldflags=-checklinkname=0 ./cmd/sotto
+//
+// That program reads numbers of seconds from its standard input. It advances the wall clock and the monotonic
+// clock by each, so that timers fire too, and then prints a line.
+//
+// It works only on Linux, where the runtime calls clock_gettime through a pointer that can be replaced. An overlay of
+// the package time would be portable, but every package would have to be compiled again.
+package main
+
+/*
+#include <time.h>
+
+static _Atomic long long skipped; // in seconds
+
+static void skip(long long seconds) {
+	skipped += seconds;
+}
+
+int shiftedClock(clockid_t clock, struct timespec *now) {
+	int result = clock_gettime(clock, now);
+	now->tv_sec += skipped;
+	return result;
+}
+*/
+import "C"
+
+import (
+	"fmt"
+	_ "unsafe" // for go:linkname
+)
+
+//go:linkname runtimeClock runtime.vdsoClockgettimeSym
+var runtimeClock uintptr
+
+func init() {
+	runtimeClock = uintptr(C.shiftedClock)
+	go skipOnRequest()
+}
+
+func skipOnRequest() {
+	for {
+		var seconds int64
+		if _, err := fmt.Scanln(&seconds); err != nil {
+			return
+		}
+		C.skip(C.longlong(seconds))
+		fmt.Println("skipped")
+	}
+}
