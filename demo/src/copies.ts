@@ -69,7 +69,9 @@ export class Copies {
     for (const name of logNames) {
       logs[name].follow(async (entries, hasGap) => {
         if (hasGap && name === 'contacts' && !this.hasErased) {
-          alert('Some messages of your other devices may be missing here: the relay no longer has them.');
+          // An expired log does not show whether anything was added after this device had read it.
+          alert('If you have used another device since this one was last open, some of its messages may be missing here: ' +
+            'the relay no longer has them.');
         }
         await reader.take(name, entries);
       });

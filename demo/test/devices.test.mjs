@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { enter, link } from './devicekit.mjs';
 import {
   auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay, scratch,
 } from './kit.mjs';
@@ -22,22 +23,6 @@ const message = (p, text) => p.page.locator('.messages li').filter({ hasText: te
 const photo = (p, name) => p.page.getByRole('img', { name });
 const textsOf = (p) => p.page.locator('.messages .said').filter({ visible: true }).allTextContents();
 const sendPhoto = (p, name) => p.page.setInputFiles('#pick', { name, mimeType: 'image/png', buffer: png() });
-
-async function enter(p, codeOrKey) {
-  await p.go('me/link');
-  await p.page.getByLabel('Device code or recovery key').fill(codeOrKey);
-  await p.click('Continue');
-}
-
-async function link(old, fresh) {
-  await old.go('me');
-  await old.click('Link a device');
-  await enter(fresh, await old.page.locator('#device-code').textContent());
-  await old.click('The words match');
-  await Promise.all([fresh.page.waitForEvent('load'), fresh.click('The words match')]);
-  await old.page.getByText('The other device is linked.').waitFor();
-  fresh.key = old.key;
-}
 
 async function recoveryKeyOf(p) {
   await p.go('me');

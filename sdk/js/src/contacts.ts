@@ -35,6 +35,9 @@ interface Contact {
   took?: number; // how long it took to answer that there is no card, in ms
 }
 
+/** The relay has no card, or an older one than is known. An absence, a restore and a move cause that as well as an attack. */
+export class StaleCard extends SottoError {}
+
 export interface ContactsOptions {
   storage: Storage;
   prefix: string; // of names in the storage
@@ -55,9 +58,9 @@ export class Contacts {
   /**
    * Returns the card to seal to, or undefined if the contact never had one. Only the relay's
    * answer establishes that, however long it takes. A stored card is checked with the relay
-   * before its first use, unless the client is offline.
+   * before its first use, unless the client is offline. With `quiet`, a StaleCard is not reported if the stored card serves.
    */
-  cardOf(who: Key, signal?: AbortSignal): Promise<Card | undefined> {
+  cardOf(who: Key, signal?: AbortSignal, quiet = false): Promise<Card | undefined> {
     return this.inTurn(who, async (k) => {
       const now = Date.now();
       const usable = usableCard(k);
@@ -72,13 +75,15 @@ export class Contacts {
       } catch (err) {
         const e = asError(err);
         const none = e.code === 'not-found' || e.code === 'unknown-verb' || e.code === 'legacy-session';
+        const withheld = none ? missingError(who, k) : e;
+        const isStale = withheld instanceof StaleCard;
+        if (quiet && isStale && usable !== undefined) return usable; // the answer is not kept, so that a letter gets its warning
         if (none && e.code !== 'legacy-session') {
           k.asked = Date.now();
           k.took = k.asked - now;
         }
         if (first && none) return undefined;
-        const withheld = none ? missingError(who, k) : e;
-        if (usable === undefined || (e.code === 'card' && !young)) throw withheld;
+        if (usable === undefined || (e.code === 'card' && !young && !isStale)) throw withheld;
         if (e.code === 'card') k.asked = now;
         if (withheld.code === 'card') this.options.onError(withheld);
         return usable;
@@ -176,7 +181,7 @@ export class Contacts {
     const answer = await this.options.requests.ask('get_card', { key: who }, signal);
     const card = await this.verified(who, fromBase64(textField(answer, 'card')));
     if (card.serial >= k.floor && card.serial !== k.card?.serial) await this.keep(who, k, card.serial, card);
-    if (card.serial < k.floor || !equal(k.card!.id, card.id)) throw cardError(who, 'it is older than one that was seen before; ask the contact to log in, or call forgetCard');
+    if (card.serial < k.floor || !equal(k.card!.id, card.id)) throw staleCard(who, 'it is older than one that was seen before');
     k.asked = Date.now();
     return card;
   }
@@ -205,16 +210,18 @@ function cardError(who: Key, what: string): SottoError {
   return new SottoError('card', `card of ${who}: ${what}`);
 }
 
+function staleCard(who: Key, what: string): StaleCard {
+  return new StaleCard('card', `card of ${who}: ${what}; ask the contact to log in, or call forgetCard`);
+}
+
 /** Returns the error for a card that is known to exist, and that the relay does not have. */
 function missingError(who: Key, { card, floor }: Contact): SottoError {
   // Of a promised card only the serial is known, which is the time when it was made.
   const end = card !== undefined && card.serial >= floor ? card.notAfter : Number(floor) + leastAbsence;
-  if (Date.now() <= end) {
-    return cardError(who, 'the relay has none, although one is known to exist; ask the contact to log in, or call forgetCard');
-  }
+  if (Date.now() <= end) return staleCard(who, 'the relay has none, although one is known to exist');
   const message = `the contact ${who} has probably been away for over 44 days, and its card has expired; ` +
     'send again when it has been online, or call forgetCard to send without forward secrecy and post-quantum protection';
-  return new SottoError('card', message, false, 'card-expired');
+  return new StaleCard('card', message, false, 'card-expired');
 }
 
 /** Allows for the contact's clock at the beginning only: after the end it may have erased its keys. */

@@ -66,8 +66,8 @@ export interface InboxOptions {
   role: Role;
   /** Reports whether a group key or a file may be behind the unread letters. */
   looksAhead(): boolean;
-  /** Returns undefined for a letter that is to stay with the relay. */
-  open(f: Frame, secondary: boolean): Promise<Opened | undefined>;
+  /** Returns undefined for a letter that is to stay with the relay, and 'discard' for one that nobody needs. */
+  open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined>;
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
   deliver(delivery: Delivery, opened: Opened): Promise<void>;
   /** A message did not become a letter, or was left with the relay. */
@@ -114,7 +114,7 @@ export class Inbox {
     }
     // The relay keeps it, or has no window and drops it.
     if (this.isFull) return;
-    let opened: Opened | undefined;
+    let opened: Opened | 'discard' | undefined;
     try {
       opened = await this.options.open(frame, session.secondary);
     } catch (err) {
@@ -124,6 +124,10 @@ export class Inbox {
       if (err instanceof SottoError) return acks.add(unsigned(frame), session);
     }
     if (opened === undefined) return acks.skip(frame, session);
+    if (opened === 'discard') {
+      await acks.add(unsigned(frame), session);
+      return acks.flush(); // at once, since a copy that is sealed again has the same id
+    }
     const a = this.arrival(isRepeatable(opened) ? '' : key, frame, session);
     if (a.key !== '') this.unread.set(key, a);
     const { length } = opened.content.data;

@@ -55,6 +55,7 @@ export class Keyring {
   private period = NaN; // the number of derived[0]
   private earlier: { period: number; cards: Promise<OwnCard[]> } | undefined; // see earlierCards
   private adopted: Card | undefined; // a card with derived keys under another serial
+  private hasTended = false; // as the primary client
   private setAnswered!: () => void;
   private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
   private working: Promise<void> | undefined; // in turn
@@ -240,7 +241,10 @@ export class Keyring {
       if (this.role.secondary) return;
       const newest = this.stored.at(-1)?.card;
       const isDue = newest === undefined || !isFresh(newest, Date.now());
-      if (isDue && !this.sharedIdentity) await this.renew(newest?.serial ?? 0n);
+      // A device that has become shared does not publish this card. It marks the return, from which `erase` counts.
+      const hasReturned = !this.hasTended && newest !== undefined && newest.notAfter + keyTime < Date.now();
+      if (this.sharedIdentity ? hasReturned : isDue) await this.renew(newest?.serial ?? 0n);
+      this.hasTended = true;
       await this.erase(Date.now());
     });
   }

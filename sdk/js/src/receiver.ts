@@ -12,7 +12,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import type { FileReceiver } from './filereceive.js';
 import type { FileSender } from './filesend.js';
 import type { Groups } from './groups/groups.js';
-import { isAboutGroup } from './groups/letters.js';
+import { isAboutGroup, isDispensable } from './groups/letters.js';
 import { reasonOf } from './groups/machine/errors.js';
 import type { Delivery, Outcome } from './inbox.js';
 import type { Keyring } from './keyring.js';
@@ -67,7 +67,7 @@ export class Receiver {
   constructor(private readonly options: ReceiverOptions) {}
 
   /** Opens a frame. It returns undefined for one that must stay at the relay, and throws for an invalid one. */
-  async open(f: Frame, secondary: boolean): Promise<Opened | undefined> {
+  async open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined> {
     if (secondary) return this.openReply(f).catch(() => undefined);
     let opened: Opened;
     try {
@@ -80,6 +80,10 @@ export class Receiver {
       if (asError(err).code !== 'unknown-key') throw err;
       const { suite, keyID } = decodeSealed(f.payload);
       if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite; upgrade this client to read it');
+      if (isDispensable(f.id)) { // the group's key is in its roster too
+        this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+        return 'discard';
+      }
       void this.lacksKey(f, keyID); // it may wait for an answer of the relay, which comes after this frame
       return undefined;
     }

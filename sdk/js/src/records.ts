@@ -93,7 +93,12 @@ const formats: Record<string, Format> = {
   devicecursor: { check: object({ version: (v) => v === 1, cursor: isString }) },
   edits: { check: object({ version: (v) => v === 1, update: bytes(), authors: listOf(isNumber) }) },
   group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
-  join: { check: object({ version: (v) => v === 1, terms: linkTerms, name: isString, nonce: bytes(8), made: isNumber, refusal: optional(isString) }) },
+  join: {
+    check: object({
+      version: (v) => v === 1, terms: linkTerms, name: isString, nonce: bytes(8), made: isNumber, refusal: optional(isString),
+      left: optional(isNumber),
+    }),
+  },
   lasting: { check: object({ version: (v) => v === 1, card: bytes(1313) }), dispensable: true },
   json: { check: bytes(32), unpin: 'forget' },
   link: { check: isLink },

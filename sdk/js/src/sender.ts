@@ -12,6 +12,7 @@ import { derivedSealKey, seal, type Suite } from './crypto/seal.js';
 import { signContent } from './crypto/signed.js';
 import { isSigned } from './crypto/verify.js';
 import { malformed, SottoError } from './errors.js';
+import { isDispensable } from './groups/letters.js';
 import { Lanes } from './lanes.js';
 import { Outbox, type Pending, reaches, type Sealing, type Status, untilAborted } from './outbox.js';
 import { type Pacer, sleep } from './pacer.js';
@@ -213,7 +214,7 @@ export class Sender {
       if (await contacts.hasCard(to)) throw new SottoError('card', `${to} has a card and can receive sealed messages; remove it from the option x25519`);
       return frame(Type.encryptedData, await encrypt(identity, recipient, x25519, content));
     }
-    const card = await contacts.cardOf(to, o.signal);
+    const card = await contacts.cardOf(to, o.signal, isDispensable(id));
     const key = card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3);
     const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, resealed: false };
     return { ...frame(Type.sealed, await seal(identity, key, id, content)), sealing };

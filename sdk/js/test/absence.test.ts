@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { before, describe, test, type TestContext } from 'node:test';
 import { openChat } from '../src/chat/index.js';
+import { isControl } from '../src/crypto/content.js';
 import { DeviceLog, SharedMap } from '../src/devices/index.js';
 import { type Client, type ClientOptions, type Identity, loadOrCreateIdentity } from '../src/index.js';
 import { Links } from '../src/links/index.js';
@@ -56,13 +57,19 @@ async function setUp(t: TestContext, limits: string[] = []) {
     await client.connect();
     return client;
   };
+  const start = async (device: Device) => {
+    const client = open(device);
+    const links = new Links(client);
+    await client.connect();
+    return { client, links };
+  };
   /** Ends all clients, and lets time pass. */
   const pass = async (days: number): Promise<void> => {
     await Promise.all(running.splice(0).map((client) => client.shutdown()));
     await relay.skip!((days * day) / 1000);
     skipped += days * day;
   };
-  return { service, alarms, open, connect, pass };
+  return { service, alarms, open, connect, start, pass };
 }
 
 /** Makes a group with one message, and returns its name once all members have read that. */
@@ -199,14 +206,8 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   for (const [limits, kept] of [[[], 7], [privateLimits, 14]] as const) {
     for (const days of [kept - 1, kept + 1]) {
       test(`the maker of a link has ${kept} days to come online, and takes ${days}`, async (t) => {
-        const { open, pass } = await setUp(t, [...limits]);
+        const { start, pass } = await setUp(t, [...limits]);
         const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
-        const start = async (device: Device) => {
-          const client = open(device);
-          const links = new Links(client);
-          await client.connect();
-          return { client, links };
-        };
         const ann = await start(anns);
         const link = await ann.links.create(await ann.client.createGroup());
         await ann.client.shutdown();
@@ -220,6 +221,84 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
       });
     }
   }
+
+  test('somebody who was removed while away joins again by a link', async (t) => {
+    const { alarms, connect, start, pass } = await setUp(t);
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
+    const group = await newGroup(await connect(anns), await connect(bobs));
+    await pass(1);
+    const remover = await connect(anns);
+    await remover.expel(remover.group(group), bobs.identity.key);
+    await pass(30);
+    const ann = await start(anns);
+    const link = await ann.links.create(ann.client.group(group));
+    await pass(1);
+    await (await start(bobs)).links.join(link);
+    await pass(1);
+    const bob = await start(bobs);
+    const [request] = await bob.links.pending();
+    assert.ok(request, 'the old key has ended the request');
+    await start(anns);
+    await request.wait();
+    assert.deepEqual(await read(bob.client, group), ['before']);
+    assert.deepEqual(alarms, []);
+  });
+
+  test('a device that has become shared opens a letter that has waited for two years', async (t) => {
+    const { alarms, open, connect, pass } = await setUp(t, privateLimits);
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
+    await (await connect(bobs)).shutdown();
+    await (await connect(anns)).send(bobs.identity.key, 'waiting', { until: 'stored' });
+    await pass(730);
+    const bob = open({ ...bobs, sharedIdentity: true });
+    const letters = collect(bob, 'message');
+    await bob.connect();
+    await until(() => letters.length + alarms.length > 0);
+    assert.deepEqual(alarms, []);
+  });
+
+  test('a request that has waited for 100 days admits nobody, and worries nobody', async (t) => {
+    const { alarms, start, pass } = await setUp(t, privateLimits);
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
+    let ann = await start(anns);
+    const link = await ann.links.create(await ann.client.createGroup());
+    await pass(1);
+    await (await start(bobs)).links.join(link);
+    await pass(100);
+    ann = await start(anns);
+    await until(() => ann.client['inbox']['seen'].size + alarms.length > 0);
+    assert.deepEqual([ann.client.group(link.group).members, alarms], [[], []]);
+  });
+
+  test('a restored identity and the owner hear nothing of a key letter for the lost device', async (t) => {
+    const { alarms, connect, pass } = await setUp(t, privateLimits);
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
+    await (await connect(bobs)).shutdown();
+    let ann = await connect(anns);
+    const group = await newGroup(ann);
+    await ann.invite(ann.group(group), bobs.identity.key);
+    await pass(100);
+    ann = await connect(anns);
+    const bob = await connect({ ...bobs, storage: new Disk() });
+    assert.deepEqual(await read(bob, group), ['before']);
+    collect(ann, 'message');
+    await bob.send(ann.key, 'after the notice', { until: 'read' });
+    assert.deepEqual(alarms, []);
+  });
+
+  test('a key for somebody whose card has expired unseen travels only in the key block', async (t) => {
+    const { connect, pass } = await setUp(t);
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
+    await connect(bobs);
+    await pass(100);
+    const ann = await connect(anns);
+    const group = await newGroup(ann);
+    const send = t.mock.method(ann['sender'], 'send');
+    await ann.invite(ann.group(group), bobs.identity.key);
+    assert.ok(send.mock.callCount() > 0 && send.mock.calls.every((call) => isControl(call.arguments[1])));
+    const bob = await connect(bobs);
+    await until(() => bob.groups.length === 1);
+  });
 
   test('a copied storage gets advice when the other copy has renewed the card', async (t) => {
     const { alarms, connect, pass } = await setUp(t);

@@ -461,12 +461,27 @@ test('cards that are forged, swapped, expired, rolled back or withheld are notic
     if (then === undefined) relay.cards.delete(bob.key);
     else relay.cards.set(bob.key, then);
     mock.timers.enable({ apis: ['Date'], now: now + 121_000 }); // the card ends
-    await assert.rejects(client.send(bob.key, 'x'), { code: 'card' }, what);
+    const detail = then === undefined ? 'card-expired' : undefined;
+    await assert.rejects(client.send(bob.key, 'x'), (err: SottoError) => err.code === 'card' && err.detail === detail, what);
     await client.forgetCard(bob.key);
     void client.send(bob.key, 'x').catch(() => undefined);
     assert.equal(await suiteOf(relay, 1), then === undefined ? 2 : 3);
     mock.timers.reset();
   }
+});
+
+test('a known card that is due for renewal serves if the relay has an older one', async () => {
+  const bob = await Identity.generate();
+  const { relay, client } = await start();
+  const errors: Error[] = [];
+  client.on('error', (err) => errors.push(err));
+  relay.cards.set(bob.key, (await card(bob, 7n, Date.now() - 7_200_000, Date.now() + 3_600_000))[0].encoded);
+  await client.connect();
+  await client.send(bob.key, 'x', { until: 'queued' });
+  relay.cards.set(bob.key, (await card(bob, 6n))[0].encoded);
+  await client['contacts'].expire(bob.key);
+  assert.equal((await client.send(bob.key, 'x', { until: 'queued' })).suite, 3);
+  assert.match(errors[0]!.message, /older than one that was seen/);
 });
 
 test('a promised card is wanted', async () => {

@@ -1,6 +1,7 @@
 // A member of a hosted group learns of changes from the relay, so a letter that fails is no failure of the change
 // (spec groups.md, "Telling members").
 
+import { StaleCard } from '../contacts.js';
 import { SottoError } from '../errors.js';
 import type { Failure } from './machine/events.js';
 
@@ -10,7 +11,7 @@ export class Untold extends SottoError {}
 /** Marks the failures of a hosted group's letters or frames, and reports the signs of tampering among them. */
 export function markUntold(failures: Failure[], report: (err: SottoError) => void): Failure[] {
   for (const { err } of failures) {
-    if (err.code === 'card' && err.detail !== 'card-expired') report(err);
+    if (err.code === 'card' && !(err instanceof StaleCard)) report(err);
   }
   return failures.map(({ peer, err }) => ({ peer, err: new Untold(err.code, 'a member has not been told of a change') }));
 }

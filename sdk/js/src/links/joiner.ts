@@ -3,9 +3,10 @@
 import { concat, equal, hex, random } from '../bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
-import { SottoError } from '../errors.js';
+import { asError, SottoError } from '../errors.js';
 import type { Group } from '../groups/group.js';
-import { day, hasKey, hour, isJoined, minute } from '../groups/machine/state.js';
+import { reasonOf } from '../groups/machine/errors.js';
+import { day, epoch, hasKey, hour, isJoined, minute } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
 import { untilAborted } from '../outbox.js';
 import { exclusively } from '../tabs.js';
@@ -64,9 +65,15 @@ export class Joiner {
     } catch (err) {
       if (hasExpired || signal?.aborted) throw err; // otherwise the maker can still answer
     }
-    // It may have been removed while it was away.
-    const isListed = isJoined(this.stateOf(terms.group)) && !this.isApplicant();
-    if (isListed && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
+    try {
+      const isListed = isJoined(this.stateOf(terms.group)) && !this.isApplicant();
+      if (isListed && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
+    } catch (err) {
+      // A client that was removed while it was away still has the group, if the signal has expired or went to another relay.
+      if (!['removed', 'notHosted', 'otherRelay'].includes(reasonOf(asError(err))!)) throw err;
+    }
+    const earlier = client.groupKeys.table.get(parseGroupName(terms.group))?.stored;
+    if (hasKey(earlier) && !this.isApplicant()) join.left = epoch(earlier);
     if (hasExpired) throw new JoinError('expired');
     await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
     await this.share(terms.group, true, signal);
@@ -101,7 +108,7 @@ export class Joiner {
       let isChanged = await edit?.();
       const joins = new Map<string, Join>();
       for (const [name, stored] of (await storage.list(prefix)) as [string, Join][]) {
-        const hasJoined = this.isIn(stored.terms.group);
+        const hasJoined = this.isIn(stored);
         const join: Join = !stored.refusal && isForgotten(stored, this.client.groupKeys.login.now()) ? { ...stored, refusal: 'expired' } : stored;
         if (hasJoined || join !== stored) await (hasJoined ? storage.delete(name) : storage.set(name, join));
         if (!hasJoined) joins.set(join.terms.group, join);
@@ -121,7 +128,7 @@ export class Joiner {
     for (const [group, join] of joins) if (join.refusal) void this.share(group, false);
     for (const [group, old] of before) {
       const join = joins.get(group);
-      if (join === undefined && hasKey(this.stateOf(group))) this.on.joined(this.client.group(group));
+      if (join === undefined && this.hasNewKey(old)) this.on.joined(this.client.group(group));
       if (join?.refusal && !old.refusal) this.on.refused(this.pendingOf(join));
       if (join === undefined || !equal(join.nonce, old.nonce)) this.repeated.delete(hex(old.nonce));
     }
@@ -161,8 +168,14 @@ export class Joiner {
   }
 
   /** Reports whether the client has a group's key, and may use the relay. */
-  private isIn(group: string): boolean {
-    return hasKey(this.stateOf(group)) && !this.isApplicant();
+  private isIn(join: Join): boolean {
+    return this.hasNewKey(join) && !this.isApplicant();
+  }
+
+  /** The key of an earlier membership does not count, unless the relay turns out to list the client after all. */
+  private hasNewKey({ terms: { group }, left = 0 }: Join): boolean {
+    const { state, synced } = this.client.groupKeys.table.get(parseGroupName(group)) ?? {};
+    return hasKey(state) && (epoch(state) > left || synced !== undefined);
   }
 
   private stateOf(group: string) {
@@ -177,7 +190,7 @@ export class Joiner {
         const { letters } = await client.lifetimes();
         return new Date(Math.min(join.made + letters, join.terms.expires + maxDelay));
       },
-      wait: (signal) => this.wait(group, signal),
+      wait: (signal) => this.wait(join, signal),
       cancel: async () => {
         await this.change(() => client.logPort.storage.delete(joinName(client.key, group)));
         await this.share(group, false);
@@ -185,8 +198,9 @@ export class Joiner {
     };
   }
 
-  private async wait(group: string, signal?: AbortSignal): Promise<Group> {
-    while (!this.isIn(group)) {
+  private async wait(request: Join, signal?: AbortSignal): Promise<Group> {
+    const { group } = request.terms;
+    while (!this.isIn(request)) {
       const [join, stopped] = [this.joins?.get(group), this.client.logPort.stopped()];
       if (join === undefined) throw new SottoError('cancelled', 'the request to join was cancelled');
       if (join.refusal) throw refusalError(join.refusal);

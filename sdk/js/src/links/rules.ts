@@ -101,6 +101,8 @@ export interface Join {
   nonce: Bytes;
   made: number;
   refusal?: Refusal;
+  /** The epoch of a group that the client still had when it asked, although the relay did not list it. */
+  left?: number;
 }
 
 /** An epoch that followed another only because a member left. */
