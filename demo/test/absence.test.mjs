@@ -16,7 +16,7 @@ const shows = (p, text) => p.page.locator('#main').getByText(text).filter({ visi
 const alertsOf = (p) =>
   p.page.locator('#alerts .problem').filter({ hasNotText: 'If you have used another device' }).allTextContents();
 
-/** Runs in every page, once for each time that has passed. */
+/** Runs here and in every page, once for each time that has passed. */
 function advanceClock(ms) {
   const { now } = Date;
   Date.now = () => now() + ms;
@@ -62,6 +62,7 @@ describe('long absences', { skip }, () => {
       await p.page.close();
       await p.context.addInitScript(advanceClock, days * day);
     }
+    advanceClock(days * day); // for the push service
     await relay.skip((days * day) / 1000);
     for (const p of returning) await p.open();
   }

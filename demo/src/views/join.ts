@@ -1,6 +1,7 @@
 // The newcomer's side of invitation links: the question before joining, and the requests that wait or were refused.
 
 import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
+import { maxDelay } from '../../../sdk/js/src/links/rules.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey, time } from '../text.js';
@@ -155,7 +156,7 @@ function waitingNote(request: PendingJoin): HTMLElement {
 }
 
 function waitingText({ approval, expires }: Link, deadline?: number): string {
-  if (deadline === undefined || Date.now() <= deadline) {
+  if (Date.now() <= (deadline ?? expires.getTime() + maxDelay)) {
     const by = deadline === undefined ? '' : ` by ${time(deadline)}`;
     const then = approval ? ', and approve your request' : '';
     return `Whoever made the link has to come online${by}${then}. You can close this page meanwhile.`;

@@ -223,7 +223,7 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   }
 
   test('somebody who was removed while away joins again by a link', async (t) => {
-    const { alarms, connect, start, pass } = await setUp(t);
+    const { alarms, open, connect, start, pass } = await setUp(t);
     const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
     const group = await newGroup(await connect(anns), await connect(bobs));
     await pass(1);
@@ -235,12 +235,15 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
     await pass(1);
     await (await start(bobs)).links.join(link);
     await pass(1);
-    const bob = await start(bobs);
-    const [request] = await bob.links.pending();
+    const bob = open(bobs);
+    const links = new Links(bob);
+    await bob.groupKeys.load(); // as when the relay cannot be reached
+    const [request] = await links.pending();
     assert.ok(request, 'the old key has ended the request');
+    await bob.connect();
     await start(anns);
     await request.wait();
-    assert.deepEqual(await read(bob.client, group), ['before']);
+    assert.deepEqual(await read(bob, group), ['before']);
     assert.deepEqual(alarms, []);
   });
 
@@ -258,16 +261,41 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   });
 
   test('a request that has waited for 100 days admits nobody, and worries nobody', async (t) => {
-    const { alarms, start, pass } = await setUp(t, privateLimits);
+    const { alarms, open, start, pass } = await setUp(t, privateLimits);
     const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
-    let ann = await start(anns);
+    const ann = await start(anns);
     const link = await ann.links.create(await ann.client.createGroup());
     await pass(1);
     await (await start(bobs)).links.join(link);
     await pass(100);
+    const maker = open(anns);
+    const links = new Links(maker);
+    const receive = t.mock.method(maker.groupKeys, 'receiveForLinks');
+    await maker.connect();
+    await until(() => receive.mock.callCount() > 0);
+    await receive.mock.calls[0]!.result;
+    assert.deepEqual([maker.group(link.group).members, await links.requests(), alarms], [[], [], []]);
+    const [request] = await (await start(bobs)).links.pending();
+    await assert.rejects(request!.wait(), { reason: 'expired' });
+  });
+
+  test('somebody who was admitted in time is a member on returning after 100 days', async (t) => {
+    const { open, start, pass } = await setUp(t);
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice({ acceptGroup: () => false })]);
+    let ann = await start(anns);
+    const group = await newGroup(ann.client);
+    const link = await ann.links.create(ann.client.group(group));
+    await pass(1);
+    await (await start(bobs)).links.join(link);
+    await pass(1);
     ann = await start(anns);
-    await until(() => ann.client['inbox']['seen'].size + alarms.length > 0);
-    assert.deepEqual([ann.client.group(link.group).members, alarms], [[], []]);
+    await until(() => ann.client.group(group).members.length === 1);
+    await pass(100);
+    const bob = open(bobs);
+    const [request] = await new Links(bob).pending();
+    assert.equal(request!.error, undefined);
+    await bob.connect();
+    assert.equal((await request!.wait()).name, group);
   });
 
   test('a restored identity and the owner hear nothing of a key letter for the lost device', async (t) => {

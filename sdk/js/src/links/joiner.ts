@@ -34,6 +34,7 @@ export class Joiner {
   /** By group, as the storage had them at the latest review. Undefined before the first. */
   private joins: Map<string, Join> | undefined;
   private readonly repeated = new Map<string, number>(); // when, by nonce
+  private readonly lastLooks = new Map<string, 'running' | 'done'>(); // by nonce; see giveUp
   private readonly waiting = new Set<() => void>();
   private timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -109,7 +110,8 @@ export class Joiner {
       const joins = new Map<string, Join>();
       for (const [name, stored] of (await storage.list(prefix)) as [string, Join][]) {
         const hasJoined = this.isIn(stored);
-        const join: Join = !stored.refusal && isForgotten(stored, this.client.groupKeys.login.now()) ? { ...stored, refusal: 'expired' } : stored;
+        const isOver = !stored.refusal && this.lastLooks.get(hex(stored.nonce)) === 'done';
+        const join: Join = isOver ? { ...stored, refusal: 'expired' } : stored;
         if (hasJoined || join !== stored) await (hasJoined ? storage.delete(name) : storage.set(name, join));
         if (!hasJoined) joins.set(join.terms.group, join);
         isChanged ||= hasJoined || join !== stored;
@@ -139,9 +141,14 @@ export class Joiner {
   wake(): void {
     for (const f of this.waiting) f();
     clearTimeout(this.timer);
-    if (!this.client.connected || this.client.groupKeys.options.isSecondary() || !this.wants()) return;
+    if (!this.client.connected || !this.wants()) return;
     const now = this.client.groupKeys.login.now();
-    const pauses = [...this.joins!.values()].filter((join) => !join.refusal).map((join) => {
+    const open = [...this.joins!.values()].filter((join) => !join.refusal);
+    for (const join of open) {
+      if (isForgotten(join, now)) this.giveUp(join).catch((err: unknown) => this.client.groupKeys.report(err));
+    }
+    if (this.client.groupKeys.options.isSecondary()) return;
+    const pauses = open.filter((join) => !isForgotten(join, now)).map((join) => {
       if (now >= this.nextRepeat(join)) {
         this.repeated.set(hex(join.nonce), now);
         this.send(join, true).catch(() => undefined); // it is repeated again
@@ -149,6 +156,21 @@ export class Joiner {
       return this.nextRepeat(join) - now;
     });
     this.timer = setTimeout(() => void this.review().catch((err: unknown) => this.client.groupKeys.report(err)), Math.min(hour, ...pauses));
+  }
+
+  /** Ends an overdue request, but first asks the relay for the group: the client may have been admitted while it was away. */
+  private async giveUp({ nonce, terms }: Join): Promise<void> {
+    const id = hex(nonce);
+    if (this.lastLooks.has(id)) return;
+    this.lastLooks.set(id, 'running');
+    try {
+      if (!this.isApplicant()) await this.client.groupKeys.find(parseGroupName(terms.group));
+    } catch (err) {
+      this.lastLooks.delete(id);
+      throw err;
+    }
+    this.lastLooks.set(id, 'done');
+    await this.review();
   }
 
   private nextRepeat({ nonce, made }: Join): number {
