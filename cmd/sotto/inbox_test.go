@@ -39,9 +39,9 @@ func TestInbox(t *testing.T) {
 		put(key, key, "secret", time.Hour)
 		require.NoError(t, db.Close())
 	})
-	refused := sotto(t, "inbox", "purge", data)
-	assert.Equal(t, cli.ExitFailed, refused.code)
-	assert.Contains(t, refused.errOut, "the clock may be wrong")
+	postponed := sotto(t, "inbox", "purge", data)
+	assert.Zero(t, postponed.code)
+	assert.Contains(t, postponed.errOut, "the clock may be wrong")
 	recently := time.Now().Add(-2 * time.Hour)
 	synctest.Test(t, func(t *testing.T) { // an hour of running ends the doubt
 		time.Sleep(time.Until(recently.Round(0)))

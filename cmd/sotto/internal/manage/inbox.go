@@ -98,12 +98,13 @@ func (s *Store) remove(ctx context.Context) (deleted int, err error) {
 		return s.db.Remove(ctx, *s.To)
 	}
 	if expiry.InDoubt(s.db.Inbox()) {
+		why := "the store's last recorded time is over a day ago and the clock may be wrong; " +
+			"if it is right, run the relay, which purges after an hour"
 		if s.disk == nil {
-			return 0, errors.New("nothing was purged, because this machine's clock is an hour or more off PostgreSQL's; " +
-				"correct the one that is wrong")
+			why = "this machine's clock is an hour or more off PostgreSQL's; correct the one that is wrong"
 		}
-		return 0, errors.New("nothing was purged, because the store's last recorded time is over a day ago and the clock may be " +
-			"wrong; if it is right, run the relay, which purges after an hour")
+		s.Console.Warnf("nothing was purged, because %s", why)
+		return 0, nil
 	}
 	const batch = 1000
 	for n := batch; n == batch; deleted += n {
