@@ -219,7 +219,7 @@ func TestRestoredRelayHasAnOlderCard(t *testing.T) {
 		for _, change := range []string{"promote", "demote", "promote"} {
 			assert.Empty(t, ann.succeeds("group", change, "team", bob.address).errOut)
 		}
-		assert.Contains(t, ann.succeeds("send", bob.address, "-m", "after").errOut, "the remembered one is used")
+		assert.NotContains(t, ann.succeeds("send", bob.address, "-m", "after").errOut, "card")
 
 		forged := slices.Clone(older)
 		forged[len(forged)-1]++

@@ -216,6 +216,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 					"since it could be an attempt to weaken the encryption: %v", a.Who(contact), errors.Unwrap(why))
 				return
 			}
+			if errors.Is(why, client.ErrCardRolledBack) { // as after a restore, or if the newer card is from another relay
+				return
+			}
 			a.Console.Warnf("the relay returned no valid card (published encryption keys) for %s, so the remembered one is used: %v", a.Who(contact), why)
 		},
 		Sealed: func(to crypto.PublicKey, _ [16]byte, suite crypto.Suite) {
