@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 )
 
@@ -25,7 +26,7 @@ func (s *Server) buildRecords() {
 }
 
 func (s *Server) sweepRecords() {
-	err := s.host.Records.Sweep(s.ctx)
+	err := s.host.Records.Sweep(s.ctx, max(host.MinIdleLifetime, s.limits.LogTTL))
 	if err != nil {
 		s.host.StoreFailed(fmt.Errorf("cannot delete expired records: %w", err))
 	}

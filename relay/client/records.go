@@ -37,7 +37,7 @@ var (
 var errRecordName = fmt.Errorf("client: the name of a record must be valid UTF-8 of 1 to %d bytes", maxAppRecordName)
 
 // A Record is a small named value that all devices of an identity share, such as a list of contacts. The relay keeps it
-// for a year after the identity's last login, and can read neither the name nor the data. See docs/spec/records.md.
+// for over a year after the identity's last login, and can read neither the name nor the data. See docs/spec/records.md.
 type Record struct {
 	Name string
 	Data []byte // nil if the record has been deleted

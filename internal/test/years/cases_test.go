@@ -3,6 +3,7 @@ package years
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -71,5 +72,20 @@ func TestRequestForAForgottenLink(t *testing.T) {
 	runCase(t, privateSeed, func(w *world, owner, _ *device) {
 		w.invite(owner, w.people[headcount-1], schedule{lifetime: day, untilAnswer: 40 * day})
 		require.Len(w.t, owner.handle().Members(), 2)
+	})
+}
+
+func TestRecoveryAtAPrivateRelayAfterYears(t *testing.T) {
+	runCase(t, privateSeed, func(w *world, owner, _ *device) {
+		w.must("name the group", owner.handle().SetAlias(w.ctx(), "family"))
+		w.pause(3 * year)
+		w.home.tidyUp()
+		time.Sleep(time.Hour)
+		recovered := owner.addDevice()
+		recovered.connect(w.home)
+		groups, err := recovered.client.AcceptedGroups(w.ctx())
+		require.NoError(w.t, err)
+		require.Len(w.t, groups, 1)
+		require.Equal(w.t, "family", groups[0].Alias)
 	})
 }

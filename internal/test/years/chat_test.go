@@ -128,7 +128,9 @@ func (d *device) readPost(post chat.Message) {
 	m := w.arrived(post.Text)
 	w.note("  %v reads post %s", d, m.text)
 	w.check(m.mayBeReadBy(d.person), "%v reads post %s, which was written after the removal", d, m.text)
-	w.check(!slices.Contains(v.read, m), "%v has got post %s twice", d, m.text)
+	// See the end of "Gaps" in spec logs.md.
+	mayRepeat := m.moves < g.current().moves && !slices.IsSortedFunc(v.read, func(a, b *message) int { return a.moves - b.moves })
+	w.check(mayRepeat || !slices.Contains(v.read, m), "%v has got post %s twice", d, m.text)
 	w.check(v.hasGap || !w.skips(v.read, m), "%v has missed a post before %s, and is not told", d, m.text)
 	v.read = append(v.read, m)
 	v.hasGap = false

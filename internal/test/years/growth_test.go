@@ -84,6 +84,10 @@ func (w *world) itemsAllowed(bucket string, files int) int {
 		if w.lifetimes != defaultLifetimes {
 			return headcount * w.groupCount
 		}
+	case "brep-records-v1", "brep-record-data-v1":
+		if w.lifetimes != defaultLifetimes {
+			return 3 * headcount // groups, links and the setting
+		}
 	case "file-folder":
 		return 1
 	case "files":

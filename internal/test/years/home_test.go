@@ -33,7 +33,7 @@ func (d *device) arriveAtHome() {
 func (d *device) checkSetting() {
 	w, account := d.world, d.account()
 	promised := d.setting
-	if within(account.lastLogin, recordLifetime) {
+	if within(account.lastLogin, w.lifetimes.idle()) {
 		promised = max(promised, account.setting)
 	}
 	data, err := d.client.ReadRecord(w.ctx(), "setting")

@@ -53,6 +53,8 @@ type host struct {
 	backups  int
 	restored time.Time
 
+	lastLogin time.Time // of anybody
+
 	inMemory *memoryStore              // may be nil
 	db       *disk.DB                  // if inMemory is nil
 	node     atomic.Pointer[node.Node] // nil while the relay is down

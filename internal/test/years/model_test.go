@@ -16,15 +16,16 @@ const (
 const (
 	cardLifetime    = 44 * day // after the last login, at least
 	pushLifetime    = 89 * day
-	recordLifetime  = year
 	requestLifetime = 7 * day
-	rosterLifetime  = 372 * day
 )
 
 // lifetimes are those that an operator chooses.
 type lifetimes struct{ letter, post, file time.Duration }
 
 var defaultLifetimes = lifetimes{letter: 7 * day, post: 90 * day, file: 90 * day}
+
+// idle returns how long a roster or a record lasts after its last use.
+func (l lifetimes) idle() time.Duration { return max(372*day, l.post) }
 
 // within reports whether a lifetime lasts at least until the current step has ended.
 func within(since time.Time, lifetime time.Duration) bool {
@@ -105,7 +106,7 @@ type account struct {
 
 // knownRoster returns the latest roster of g that the relay must have, or -1.
 func (h *host) knownRoster(g *group) int {
-	if h.group != g || !within(h.used, max(rosterLifetime, h.world.lifetimes.post)) {
+	if h.group != g || !within(h.used, h.world.lifetimes.idle()) {
 		return -1
 	}
 	return h.roster

@@ -107,6 +107,7 @@ func (d *device) connect(h *host) {
 	w.must("log in", err)
 	d.client = c
 	d.at = h
+	h.lastLogin = time.Now()
 	if d.isSecondary {
 		return
 	}

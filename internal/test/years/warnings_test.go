@@ -63,8 +63,8 @@ func (w *world) checkWarnings() {
 
 func (w *world) isJustified(warning warning) bool {
 	switch text := warning.err.Error(); warning.source {
-	case "Card": // the backup lacks the contact's latest card
-		return time.Since(w.home.restored) < 90*day
+	case "Card": // the user has written to somebody whose latest card is not in the backup, or only at the other relay
+		return time.Since(w.home.restored) < 90*day || time.Since(w.abroad.lastLogin) < 90*day
 	case "the log":
 		isBesideDropped := strings.Contains(text, "sealed to a key that this Client does not have")
 		return isBesideDropped || warning.device.hasQueuedPost && strings.Contains(text, "queued before the restart has failed")

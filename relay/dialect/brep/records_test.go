@@ -150,7 +150,7 @@ func TestRecordsLastForAYearAfterALogin(t *testing.T) {
 			require.True(t, isStored(r.login(active, formExtended).putRecord(1, 0, 1, 10)))
 			require.True(t, isStored(r.login(absent, formExtended).putRecord(1, 0, 1, 10)))
 		})
-		after(365*day, func(r *rig) {
+		after(372*day, func(r *rig) {
 			require.Equal(t, 2, countItems(t, state, recordstore.DataBucket))
 			r.login(active, formExtended)
 		})

@@ -27,6 +27,10 @@ import (
 // DefaultLogTTL is the default of relay.Limits.LogTTL.
 const DefaultLogTTL = 90 * 24 * time.Hour
 
+// MinIdleLifetime is how long unused rosters and records are kept, or LogTTL if that is longer. A job without storage needs
+// both to find its group, and may run only once a year.
+const MinIdleLifetime = 372 * 24 * time.Hour
+
 // A Server holds the parts of a relay.Server that it shares. It does not change once there are
 // connections, except for the counters.
 type Server struct {

@@ -3,6 +3,7 @@ package recordstore
 import (
 	"slices"
 	"sync"
+	"time"
 )
 
 // sourceShare is the part of the room that the other sources have left which one source may take.
@@ -116,7 +117,7 @@ func (l *ledger) stopListening(key Key, listener *Listener) {
 }
 
 // due returns the keys whose records have expired, and those that need renewing because they stay connected.
-func (l *ledger) due() (expired, connected []Key) {
+func (l *ledger) due(lifetime time.Duration) (expired, connected []Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, s := range l.keys {
@@ -124,7 +125,7 @@ func (l *ledger) due() (expired, connected []Key) {
 		case age < renewStep:
 		case l.listeners[key] != nil:
 			connected = append(connected, key)
-		case age > lifetime:
+		case age-renewStep > lifetime:
 			expired = append(expired, key)
 		}
 	}

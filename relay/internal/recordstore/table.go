@@ -17,10 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
-const (
-	renewStep = 7 * 24 * time.Hour           // a login that would gain less writes nothing
-	lifetime  = 365*24*time.Hour + renewStep // after the last renewal
-)
+const renewStep = 7 * 24 * time.Hour // a login that would gain less writes nothing
 
 // A Key is the public key of an identity.
 type Key = [32]byte
@@ -225,9 +222,9 @@ func (t *Table) erase(ctx context.Context, key Key) error {
 	return t.writeIndex(ctx, key, newIndex())
 }
 
-// Sweep deletes the records of the keys that have not logged in for a year.
-func (t *Table) Sweep(ctx context.Context) error {
-	expired, connected := t.ledger.due()
+// Sweep deletes the records of the keys that have not logged in for lifetime.
+func (t *Table) Sweep(ctx context.Context, lifetime time.Duration) error {
+	expired, connected := t.ledger.due(lifetime)
 	for _, key := range connected {
 		err := t.Renew(ctx, key)
 		if err != nil {
@@ -236,7 +233,7 @@ func (t *Table) Sweep(ctx context.Context) error {
 	}
 	for _, key := range expired {
 		err := t.withIndex(ctx, key, func(ctx context.Context, x *index) error {
-			if x.summary().age() <= lifetime {
+			if x.summary().age()-renewStep <= lifetime {
 				return nil
 			}
 			return t.erase(ctx, key)

@@ -10,15 +10,12 @@ import (
 
 // A roster must outlast its group's entries, or a removed member could present an old roster and get them.
 
-// minRosterLifetime keeps a group that is used once a year, even if none of its members could present the roster again.
-const minRosterLifetime = 372 * 24 * time.Hour
-
 // rosterLifetime returns how long a roster lasts at least after its last use.
 func (k *keeper) rosterLifetime() time.Duration {
 	if k.TTL < host.DefaultLogTTL { // the operator wants the relay to forget sooner
 		return k.TTL
 	}
-	return max(k.TTL, minRosterLifetime)
+	return max(k.TTL, host.MinIdleLifetime)
 }
 
 // rosterExpiry returns when a roster that is stored now expires. It includes a margin, so that few uses have to store it
