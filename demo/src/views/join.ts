@@ -1,7 +1,6 @@
 // The newcomer's side of invitation links: the question before joining, and the requests that wait or were refused.
 
 import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
-import { maxDelay } from '../../../sdk/js/src/links/rules.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey, time } from '../text.js';
@@ -12,6 +11,9 @@ const place = 'sotto-demo/join';
 
 /** It is set from the click on Join until the client has stored the request. */
 const agreedPlace = 'sotto-demo/join-agreed';
+
+/** No request's deadline is later than this after its link has expired, in ms. */
+const maxDelay = 7 * 86_400_000;
 
 /** Keeps a link for this tab until the user has answered, also across a reload. */
 export function holdLink(text: string): void {

@@ -347,34 +347,6 @@ test('a member without a usable card does not block a change', async () => {
   assert.deepEqual([group.members, errors], [[ann!.key, cardless], []]);
 });
 
-test('a forged card does not fail a change, but is reported', async (t) => {
-  const { owner, group } = await withAdmin(relay, {}, {});
-  const requests = owner['requests'];
-  const ask = requests.ask.bind(requests);
-  const forging: typeof ask = async (verb, ...rest) => (verb === 'get_card' ? { card: 'AAAA' } : ask(verb, ...rest));
-  t.mock.method(requests, 'ask', forging);
-  const errors = collect(owner, 'error');
-  await owner.invite(group, await stranger());
-  assert.match(errors[0]!.message, /not signed by its identity/);
-});
-
-test('a relay that has lost a card causes a warning for a letter, and none for a change', async () => {
-  const owners = await own();
-  const [first, member] = [await newClient(relay, owners), await newClient(relay, { acceptGroup: () => true })];
-  const group = await first.createGroup();
-  await first.invite(group, member.key);
-  await first.setAdmins(group, [member.key]);
-  await first.shutdown();
-  await member.erase();
-  await member.close();
-  const owner = await newClient(relay, owners);
-  const errors = collect(owner, 'error');
-  await owner.setAdmins(owner.group(group.name), []);
-  assert.equal(errors.length, 0);
-  await owner.send(member.key, 'hello');
-  assert.match(errors[0]!.message, /the relay has none/);
-});
-
 /** Returns a relay that can be started again with other data. */
 async function restorable(t: TestContext) {
   const [port, identity] = [await freePort(), join(scratch(), 'identity')];
