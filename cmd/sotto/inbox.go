@@ -64,7 +64,7 @@ func inboxAction(subcommand func(*manage.Store, context.Context) error) cli.Acti
 }
 
 func parseInbox(cmd *cli.Context) (*manage.Store, error) {
-	s, args := &manage.Store{Report: parseReport(cmd), Cluster: parseDatabase(cmd)}, cmd.Args().Slice()
+	s, args := &manage.Store{Report: parseReport(cmd), Console: cmd.Console, Cluster: parseDatabase(cmd)}, cmd.Args().Slice()
 	_, to, _ := strings.Cut(cmd.ArgsUsage, " ") // "", "TO" or "[TO]"
 	wrong := fmt.Errorf("inbox %s requires %s", cmd.Name, cmd.ArgsUsage)
 	switch {

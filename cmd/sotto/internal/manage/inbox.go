@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
@@ -17,6 +18,7 @@ import (
 // Store holds the arguments of sotto inbox. Each subcommand is a method, to be passed to Run.
 type Store struct {
 	Report
+	Console *console.Console
 	Data    string // the directory of serve --data, unless there is a cluster
 	Cluster serve.Cluster
 	To      *inbox.Address // may be nil
