@@ -1,6 +1,6 @@
 // The newcomer's side of invitation links: the question before joining, and the requests that wait or were refused.
 
-import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
+import { JoinError, type Link, type Links, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey, time } from '../text.js';
@@ -69,7 +69,7 @@ export class JoinView {
     this.pending = pending;
     this.list.replaceChildren(...pending.map((p) => h('section', { class: 'card stack' },
       h('h2', {}, p.error ? `You cannot join ${titleOf(p.link)}` : `Waiting to join ${titleOf(p.link)}`),
-      p.error ? h('p', { class: 'bad' }, sentenceOf(p.error)) : waitingNote(p),
+      p.error ? h('p', { class: 'bad' }, sentenceOf(p.error)) : waitingNote(this.app.invites.links, p),
       button(p.error ? 'Dismiss' : 'Cancel the request', () => p.cancel(), { class: 'quiet' }))));
   }
 
@@ -149,9 +149,9 @@ export class JoinView {
 }
 
 /** Returns what a request waits for. The deadline is added once the relay has said how long it keeps letters. */
-function waitingNote(request: PendingJoin): HTMLElement {
+function waitingNote(links: Links, request: PendingJoin): HTMLElement {
   const note = h('p', { class: 'muted small' }, waitingText(request.link));
-  request.deadline().then((deadline) => {
+  links.deadline(request).then((deadline) => {
     note.textContent = waitingText(request.link, deadline.getTime());
   }, () => undefined); // the next client's requests are drawn anew
   return note;

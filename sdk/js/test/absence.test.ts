@@ -211,8 +211,9 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
         const ann = await start(anns);
         const link = await ann.links.create(await ann.client.createGroup());
         await ann.client.shutdown();
-        const request = await (await start(bobs)).links.join(link, { name: 'Bob' });
-        assert.equal(Math.round(((await request.deadline()).getTime() - Date.now()) / day), kept);
+        const { links } = await start(bobs);
+        const request = await links.join(link, { name: 'Bob' });
+        assert.equal(Math.round(((await links.deadline(request)).getTime() - Date.now()) / day), kept);
         await pass(days);
         const [waiting] = await (await start(bobs)).links.pending();
         await start(anns);

@@ -19,11 +19,6 @@ export interface PendingJoin {
   link: Link;
   /** The refusal, if one had come when this object was returned. */
   error: JoinError | undefined;
-  /**
-   * Returns by when the link's maker must come online to get the request. It waits for a connection. A later answer is possible
-   * if the maker has seen the request by then, or if this client is online to repeat it before the link expires.
-   */
-  deadline(): Promise<Date>;
   /** Resolves when the client has the group's key. It rejects with a JoinError, with `cancelled`, or when the client stops. The request outlasts the signal. */
   wait(signal?: AbortSignal): Promise<Group>;
   /** Forgets the request, or its refusal. The maker is not told. If it still adds this client, that is an invitation like any other. */
@@ -204,14 +199,16 @@ export class Joiner {
     return this.client.groupKeys.table.get(parseGroupName(group))?.state;
   }
 
+  async deadline({ link }: PendingJoin): Promise<Date> {
+    const { letters } = await this.client.lifetimes();
+    const made = this.joins?.get(link.group)?.made ?? Infinity; // the request may have ended
+    return new Date(Math.min(made + letters, link.expires.getTime() + maxDelay));
+  }
+
   private pendingOf(join: Join): PendingJoin {
     const [{ client }, { group }] = [this, join.terms];
     return {
       link: linkOf(termsOf(join)), error: join.refusal && refusalError(join.refusal),
-      deadline: async () => {
-        const { letters } = await client.lifetimes();
-        return new Date(Math.min(join.made + letters, join.terms.expires + maxDelay));
-      },
       wait: (signal) => this.wait(join, signal),
       cancel: async () => {
         await this.change(() => client.logPort.storage.delete(joinName(client.key, group)));

@@ -246,6 +246,14 @@ export class Links extends Emitter<LinkEvents> {
     return this.joiner.list();
   }
 
+  /**
+   * Returns by when a link's maker must come online to get a request. It waits for a connection. A later answer is possible
+   * if the maker has seen the request by then, or if this client is online to repeat it before the link expires.
+   */
+  deadline(request: PendingJoin): Promise<Date> {
+    return this.joiner.deadline(request);
+  }
+
   private offersOf(group: Group): Promise<Offer[]> {
     check('the group', group, aGroup);
     return this.book.currentOffers(group.name);
