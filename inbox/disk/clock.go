@@ -80,7 +80,7 @@ func (c *clock) inDoubt() bool {
 }
 
 // lag returns how far the wall clock is behind this one.
-func (c *clock) lag() time.Duration { return c.wall().Sub(time.Now()) }
+func (c *clock) lag() time.Duration { return time.Until(c.wall()) }
 
 // DoubtsClock reports whether the relay must keep what has expired (spec inbox.md, Time).
 func (s store) DoubtsClock() bool {
