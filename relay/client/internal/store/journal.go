@@ -144,7 +144,7 @@ func (j *Journal) eraseStale() {
 		if j.beforeErase != nil {
 			j.beforeErase()
 		}
-		j.bucket.tryDelete(j.ctx, keys...)
+		j.bucket.deleteBatches(j.ctx, keys)
 	}
 }
 

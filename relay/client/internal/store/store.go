@@ -97,8 +97,14 @@ func (b *bucket) tryPut(key string, value []byte) bool {
 	return err == nil
 }
 
-// tryDelete deletes records in batches, and reports the first error.
+// tryDelete deletes records, and reports the first error. Like tryPut, it goes on when the client closes, which would
+// otherwise be reported as a failure of the store.
 func (b *bucket) tryDelete(ctx context.Context, keys ...string) {
+	b.deleteBatches(context.WithoutCancel(ctx), keys)
+}
+
+// deleteBatches deletes records in batches, and reports the first error, even if that is the end of ctx.
+func (b *bucket) deleteBatches(ctx context.Context, keys []string) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	var failed sync.Once
