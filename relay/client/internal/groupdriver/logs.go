@@ -80,6 +80,9 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 				return err
 			}
 		}
+		if patience != nil && err == groups.ErrNotHosted && v.IsHosted() { // View has already waited for a repair
+			return err
+		}
 		select {
 		case <-changed:
 		case <-patience:
@@ -104,6 +107,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*extension.View, error) {
 	n := Name{owner, id}
 	v := l.driver.Table.Get(n)
+	began := time.Now()
 	if v.synced != link {
 		done := l.shareSync(ctx, link, n)
 		defer done()
@@ -111,7 +115,7 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 	}
 	isCurrent := v.synced == link && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(link, *seen))
 	for !isCurrent || !v.IsHosted() || v.LacksLogKeys && v.HasKey() { // a letter may overtake the comparison
-		if err := l.compare(ctx, link, n); err != nil {
+		if err := l.compare(ctx, link, n, began); err != nil {
 			return nil, err
 		} else if link.Context.Err() != nil {
 			return nil, exchange.ErrDisconnected
@@ -147,7 +151,7 @@ func (l *logAccess) shareSync(ctx context.Context, link *exchange.Link, n Name) 
 
 func (l *logAccess) Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
 	n := Name{owner, id}
-	if err := l.compare(ctx, link, n); err != nil {
+	if err := l.compare(ctx, link, n, time.Now()); err != nil {
 		return err
 	}
 	moved := l.driver.Table.Get(n).Moved
@@ -169,11 +173,11 @@ func (v *View) forLogs() *extension.View {
 }
 
 // compare compares the rosters. A member without the key block cannot tell a removal from a relay that has lost
-// the roster, so it waits a little for the signal or the repair.
-func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n Name) error {
-	for waited := time.Duration(0); ; waited += repairPause {
+// the roster, so it waits for the signal or the repair, until repairWait after began.
+func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n Name, began time.Time) error {
+	for {
 		err := l.driver.Call(ctx, n, groups.Call{Op: groups.Compare})
-		if err != groups.ErrNotHosted || !l.driver.Table.Get(n).IsHosted() || waited >= repairWait {
+		if err != groups.ErrNotHosted || !l.driver.Table.Get(n).IsHosted() || time.Since(began) >= repairWait {
 			return err
 		}
 		select {
