@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
 )
 
 const day = 24 * time.Hour
@@ -262,4 +263,77 @@ func TestRejoinAfterARemovalWhileAway(t *testing.T) {
 		ann.succeeds("post", "team", "-m", "welcome")
 		assert.Contains(t, bob.succeeds("read", "team").out, "welcome")
 	})
+}
+
+func TestMemberOfALargeGroupIsNoLongerListed(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		team := ann.makeTeam()
+		for range 20 { // so many that a member gets only its own part of the key block
+			_, address := person(t)
+			ann.succeeds("group", "invite", "team", address)
+		}
+		bob.succeeds("recv", "--state")
+		ann.succeeds("group", "invite", "team", bob.address)
+		bob.succeeds("group", "join", team)
+		const causes = "^sotto: the relay .* removed while .* forgotten .* connect first"
+		failsSoon := func(want string, args ...string) {
+			began := time.Now()
+			env := environment{"SOTTO_IDENTITY": bob.identity}
+			command := startDialing(t.Context(), t, bob.dial, strings.NewReader(""), env, args...) // without a deadline, like main
+			assert.Regexp(t, want, command.exits(cli.ExitFailed).errOut)
+			assert.Less(t, time.Since(began), 13*time.Second)
+		}
+		bob.relay.skip(500 * day)
+		failsSoon(causes, "post", "team", "-m", "hello")
+		failsSoon(causes, "read", "team", "--timeout", "5s")
+		ann.succeeds("group", "list")
+		bob.succeeds("post", "team", "-m", "hello")
+
+		ann.succeeds("group", "remove", "team", bob.address)
+		bob.relay.skip(10 * day)
+		failsSoon("removed.* new invitation", "read", "team")
+	})
+}
+
+func TestAMissingGroupMayHaveExpired(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, _ *user) {
+		const advice = "over a year.* should connect first"
+		assert.Regexp(t, advice, ann.succeeds("group", "list").errOut)
+		env := environment{"SOTTO_IDENTITY_KEY": ann.succeeds("device", "recovery-key").out}
+		job := startDialing(t.Context(), t, ann.dial, strings.NewReader(""), env, "post", "alerts", "-m", "alert")
+		assert.Regexp(t, advice, job.exits(cli.ExitFailed).errOut)
+	})
+}
+
+func TestRequestThatCanNoLongerBeAnswered(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		ann.makeTeam()
+		link := strings.TrimSpace(ann.succeeds("group", "invite", "team").out)
+		bob.succeeds("group", "join", link)
+		bob.relay.skip(13 * day)
+		assert.Contains(t, bob.succeeds("group", "list").out, "waiting")
+		bob.relay.skip(2 * day)
+		assert.Regexp(t, "refused.* ask for a new link\n", bob.succeeds("group", "list").out)
+	})
+}
+
+func TestAdmittedNewcomerReturnsAfterTheMakersDeadline(t *testing.T) {
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		ann.makeTeam()
+		bob.succeeds("group", "join", strings.TrimSpace(ann.succeeds("group", "invite", "team").out))
+		ann.succeeds("group", "list")
+		bob.relay.skip(20 * day)
+		assert.Equal(t, "team: member\n", bob.succeeds("group", "list").out)
+	})
+}
+
+func TestUnknownApplicantIsToldToAskForALink(t *testing.T) {
+	t.Parallel()
+	r := runRelay(t, "--tokens", fileWith(t, sponsorToken), "--guests", "--data", filepath.Join(t.TempDir(), "data"))
+	assert.Contains(t, newMember(t, "").exits(cli.ExitFailed, "group list --relay", r.url).errOut, "ask for a new link")
+}
+
+func TestClockWarningCountsDays(t *testing.T) {
+	assert.Regexp(t, "365 days behind .* relay's operator", (&client.ClockError{Ahead: time.Hour - 365*day}).Error())
+	assert.ErrorContains(t, &client.ClockError{Ahead: time.Hour}, "1h0m0s ahead of")
 }

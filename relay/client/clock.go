@@ -20,8 +20,14 @@ func (e *ClockError) Error() string {
 	if e.Ahead < 0 {
 		direction = "behind"
 	}
-	return fmt.Sprintf("the system clock is %v %s the relay's; check the date, time and time zone",
-		e.Ahead.Abs().Round(time.Minute), direction)
+	const day = 24 * time.Hour
+	difference := e.Ahead.Abs().Round(time.Minute)
+	amount := difference.String()
+	if difference >= 2*day {
+		amount = fmt.Sprintf("%d days", difference.Round(day)/day)
+	}
+	return fmt.Sprintf("the system clock is %s %s the relay's; check the date, time and time zone, "+
+		"and if they are right, tell the relay's operator that its clock is wrong", amount, direction)
 }
 
 // A skew is the difference between the local clock and the relay's. It rests on the relay's word,

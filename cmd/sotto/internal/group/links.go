@@ -225,11 +225,18 @@ func explainRefusal(err error) error {
 	return err
 }
 
+// isPastAnswering reports whether the link's maker can no longer accept a request. One that waits for approval lasts longer.
+func isPastAnswering(join *client.PendingJoin) bool {
+	return !join.Link.Approval && time.Since(join.Link.Expires) > wire.MaxJoinDelay
+}
+
 // whyNotJoined says how a request stands, and what to do.
 func whyNotJoined(join *client.PendingJoin) error {
 	switch {
 	case join.Err != nil:
 		return explainRefusal(join.Err)
+	case isPastAnswering(join):
+		return explainRefusal(client.ErrLinkExpired)
 	case time.Now().After(join.Link.Expires):
 		return errors.New("you asked in time, but have no answer yet, and the link has expired since; " +
 			"ask for a new link if its maker misses the time that sotto group join named")

@@ -133,6 +133,7 @@ func listHere(ctx context.Context, s *session) error {
 	}
 	if len(all) == 0 && problem == nil {
 		s.Console.Warnf("you have no groups at this relay; make one with sotto group create TITLE, or try another with --relay")
+		s.Console.Warnf("is one missing? %s", mayHaveExpired)
 	}
 	for _, r := range all {
 		if a, err := s.Account(r.Relay, r.RelayKey); err != nil || a.Address != s.account.Address {
@@ -146,7 +147,7 @@ func listHere(ctx context.Context, s *session) error {
 		switch join, err := s.pendingJoin(ctx, r); {
 		case err != nil:
 			return err
-		case join != nil && join.Err != nil:
+		case join != nil && (join.Err != nil || isPastAnswering(join) && !lacksKey(g)):
 			status, reason = "refused", withoutPackage(whyNotJoined(join))
 		case join != nil && time.Now().After(join.Link.Expires):
 			status, reason = "waiting", whyNotJoined(join).Error()

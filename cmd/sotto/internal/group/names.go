@@ -138,8 +138,8 @@ func (s *session) notFound() error {
 			"or give the group's OWNER/ID, which sotto group list --json shows where you have joined it", s.account.Address)
 	}
 	return fmt.Errorf("the relay at %s has no group of yours with the name %q; "+
-		"run sotto group list where you have joined it, which shows its name and stores that at the relay, or give its OWNER/ID; %s",
-		s.account.Address, s.Group, mayBeElsewhere)
+		"run sotto group list where you have joined it, which shows its name and stores that at the relay, or give its OWNER/ID; "+
+		"%s. %s", s.account.Address, s.Group, mayBeElsewhere, mayHaveExpired)
 }
 
 // recordNewGroups names the groups that the identity has joined by an invitation, or has on another machine.

@@ -28,8 +28,9 @@ const keyIsMissing = "the group's key has not arrived; try again while another m
 const mayBeElsewhere = "the group may be at another relay, whose URL you can give with --relay"
 
 // A relay gives the same answer for a roster that has expired as for one that does not list the user.
-const mayHaveExpired = "A relay forgets a group that nobody has used for over a year (sooner with a short log-ttl); " +
-	"the owner or an admin restores it by running sotto group list on their own machine"
+const mayHaveExpired = "A relay forgets a group that nobody has used for over a year (sooner with a short log-ttl), " +
+	"and its name. To restore it, whoever last changed its members (normally the owner) should connect first, with " +
+	"sotto group list on the device that made the change; until then, an outdated device can bring back removed members"
 
 // Options holds the arguments that all commands of this package have.
 type Options struct {
@@ -137,6 +138,9 @@ func (s *session) run(ctx context.Context, do task) error {
 		if len(s.left) > 0 && account.IsRefusedLogin(err) {
 			return fmt.Errorf("the group's new relay does not let you in; run sotto use %s --token TOKEN --save-token, "+
 				"or give this command --relay %[1]s and --token", console.ShellWord(s.relay))
+		}
+		if (s.record != nil || s.isListing) && account.IsUnknownLogin(err) && !s.account.HasToken() {
+			return fmt.Errorf("%w; if you came by an invitation link, it no longer lets you in, so ask for a new link instead", err)
 		}
 		moved, ok := errors.AsType[*client.MovedError](err)
 		if !ok {
@@ -311,7 +315,8 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrNotOwner):
 		return errors.New("only the group's owner and admins can do that; sotto group members shows who they are")
 	case errors.Is(err, client.ErrNoGroupKey):
-		return fmt.Errorf("the relay at %s does not list you in this group. %s. Otherwise %s, or you need a new invitation",
+		return fmt.Errorf("the relay at %s does not list you in this group: you may have been removed while you were away, "+
+			"and need a new invitation, or the relay has forgotten the group. %s. Otherwise %s",
 			s.account.Address, mayHaveExpired, mayBeElsewhere)
 	}
 	err = s.account.Explain(ctx, err)

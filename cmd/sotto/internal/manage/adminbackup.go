@@ -29,7 +29,7 @@ func (a *Admin) Backup(ctx context.Context) error {
 	}
 	return a.print(struct {
 		Dir string `json:"dir"`
-	}{dir}, "the backup is complete; to restore it, run sotto serve --data "+console.ShellWord(dir)+
+	}{dir}, "the backup is complete; to restore it, copy "+console.ShellWord(dir)+" and run sotto serve --data with the copy"+
 		"\nif the relay runs with --files, back up that bucket separately")
 }
 

@@ -93,7 +93,11 @@ func (d *doctor) checkCard(ctx context.Context) (status, text, advice string) {
 		return statusFail, err.Error(), "is the clock of this machine right?"
 	}
 	encoded := base64.StdEncoding.EncodeToString(card.Bytes())
-	if _, err := d.sender.request(ctx, `{"t":"put_card","card":"`+encoded+`"}`); err != nil {
+	_, err = d.sender.request(ctx, `{"t":"put_card","card":"`+encoded+`"}`)
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeExpired {
+		return statusFail, "by the relay's clock, a new card is not valid", "check the clocks of the relay and of this machine"
+	}
+	if err != nil {
 		return unanswered("keep a card", without, err)
 	}
 	answer, err := d.recipient.request(ctx, `{"t":"get_card","key":"`+d.sender.id.Public().String()+`"}`)
