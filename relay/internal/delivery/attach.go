@@ -161,7 +161,7 @@ func (rc *recipient) attach(s *Session, c *Claim) (replaced *Session, err error)
 	if c.Granted {
 		shares = !c.Consumes
 	}
-	confirm.claimed = router.start.Add(time.Since(router.start))
+	confirm.claimed = sendq.Redate(router.start).Add(time.Since(router.start))
 	if shares || c.Unproven || !rc.hasInbox() {
 		confirm.send()
 	}

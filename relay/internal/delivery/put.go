@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -115,7 +116,7 @@ type idMapper interface {
 func (rc *recipient) newEntry(m *msg.Message, received, ttl time.Duration) *inbox.Entry {
 	e := &inbox.Entry{
 		To: rc.addr, From: m.From, ID: m.ID, Form: m.Form, Flags: m.Flags, Data: m.Data,
-		Stored: rc.router.start.Add(received),
+		Stored: sendq.Redate(rc.router.start).Add(received),
 	}
 	if ids, ok := rc.router.config.Extension(rc.addr.Realm).(idMapper); ok {
 		e.ID = ids.EntryID(e)

@@ -171,6 +171,9 @@ func (r *Router) sinceStart(t time.Time) time.Duration {
 	if t.IsZero() {
 		return time.Since(r.start)
 	}
+	if t == t.Round(0) { // it has no monotonic reading, since it comes from the store or another node
+		return t.Sub(sendq.Redate(r.start))
+	}
 	return t.Sub(r.start)
 }
 

@@ -205,11 +205,12 @@ func (w *writer) stampWaiting() {
 	}
 	old.index()
 	b := newBatch()
+	origin := Redate(q.config.Start)
 	for i := range old.slots {
 		s := &old.slots[i]
 		if hasWaited(s) {
 			start := len(b.buf)
-			b.buf = q.stamp(b.buf, q.config.Start.Add(s.received))
+			b.buf = q.stamp(b.buf, origin.Add(s.received))
 			added := b.newSlot(stamp, transport.Binary)
 			added.size, added.announces = int32(len(b.buf)-start), true
 			q.usage.add(added, 1)

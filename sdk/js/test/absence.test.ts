@@ -193,6 +193,34 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
     }
   }
 
+  test('a letter outlasts a restart of a relay whose slow clock has been corrected', async (t) => {
+    const args = ['--data', scratch(), '--log-level', 'error'];
+    let relay = await startRelay(args, 0, program);
+    const realNow = Date.now;
+    t.after(async () => {
+      await closeClients();
+      await relay.stop();
+      Date.now = realNow;
+      delete process.env.SKIPPED_SECONDS;
+    });
+    const error = 10 * day;
+    Date.now = () => realNow() + error;
+    await relay.skip!(error / 1000, 'wall');
+    const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
+    const ann = idleClient(relay, anns);
+    await ann.connect();
+    await ann.send(bobs.identity.key, 'fresh', { until: 'stored' });
+    await ann.shutdown();
+
+    await relay.stop();
+    process.env.SKIPPED_SECONDS = String(error / 1000);
+    relay = await startRelay(args, 0, program);
+    const bob = idleClient(relay, bobs);
+    const letters = collect(bob, 'message');
+    await bob.connect();
+    await until(() => letters.length === 1);
+  });
+
   test('a job without storage posts to a group that nobody has used for a year', async (t) => {
     const { alarms, connect, pass } = await setUp(t);
     const [anns, jobs] = await Promise.all([newDevice(), newDevice()]);

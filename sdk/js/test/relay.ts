@@ -31,7 +31,7 @@ export interface Relay {
   urls: string[]; // of all that it listens on
   key: string;
   /** Advances the clocks of a relay that comes from buildFastForward. */
-  skip?(seconds: number): Promise<void>;
+  skip?(seconds: number, only?: 'wall'): Promise<void>;
   /** Ends it: in order, or as a power cut would. */
   stop(signal?: 'SIGTERM' | 'SIGKILL'): Promise<void>;
 }
@@ -74,8 +74,8 @@ export async function startRelay(args: string[] = [], port = 0, path = program):
     key,
     url: listeners[0]!.url,
     urls: listeners.map((l) => l.url),
-    skip: async (seconds) => {
-      child.stdin!.write(`${seconds}\n`);
+    skip: async (seconds, only) => {
+      child.stdin!.write(`${seconds} ${only ?? ''}\n`);
       await once(child.stdout!, 'data');
     },
     stop: async (signal = 'SIGTERM') => {
