@@ -65,6 +65,13 @@ func (d *device) useChat(use func(*chat.Chat) error) bool {
 		w.note("  the relay may lack the latest roster; error %v", err)
 		return err == nil
 	}
+	if errors.Is(err, client.ErrNoGroupKey) && slices.Contains(g.current().unsealed, d.person) {
+		w.note("  %v lacks the key, so the owner comes online", d)
+		w.owner().disconnect()
+		w.owner().devices[0].connect(at)
+		settle()
+		err = attempt()
+	}
 	w.must(fmt.Sprint("use the chat on ", d), err)
 	g.recordUse(d)
 	return true

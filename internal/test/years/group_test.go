@@ -43,6 +43,8 @@ func (g *group) recordChange(d *device, change func(*roster)) {
 	next := g.current()
 	next.members = slices.Clone(next.members)
 	change(&next)
+	hasLastingCard := func(p *person) bool { return next.at.accounts[p.index].hasLastingCard }
+	next.unsealed = slices.DeleteFunc(slices.Clone(next.members), hasLastingCard)
 	g.rosters = append(g.rosters, next)
 	g.recordUse(d)
 	d.checkMembers()
@@ -106,10 +108,14 @@ func (d *device) catchUp() bool {
 
 // prepareChange is like catchUp, but often lets the change be the first thing that a device does after its login.
 func (d *device) prepareChange() bool {
-	if d == nil || !d.world.group.mustWorkFor(d) || d.world.oneIn(2) {
+	if d == nil {
+		return false
+	}
+	g := d.world.group
+	if !g.mustWorkFor(d) || d.world.oneIn(2) || slices.Contains(g.current().unsealed, d.person) {
 		return d.catchUp()
 	}
-	d.connect(d.world.group.current().at)
+	d.connect(g.current().at)
 	return true
 }
 

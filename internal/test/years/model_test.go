@@ -85,6 +85,10 @@ type roster struct {
 	admin   *person   // may be nil
 	at      *host
 	moves   int // so far
+
+	// unsealed are the members whose lasting card the relay lacked. They may need another member to be online (spec groups.md,
+	// rule 5).
+	unsealed []*person
 }
 
 func (r roster) has(p *person) bool { return slices.Contains(r.members, p) }
@@ -98,10 +102,11 @@ type memory struct {
 }
 
 type account struct {
-	isGuest   bool
-	lastLogin time.Time
-	cardOf    *device // which has the keys of the card, unless they are derived from the identity
-	setting   int     // the value of a record, which only grows
+	hasLastingCard bool
+	isGuest        bool
+	lastLogin      time.Time
+	cardOf         *device // which has the keys of the card, unless they are derived from the identity
+	setting        int     // the value of a record, which only grows
 }
 
 // knownRoster returns the latest roster of g that the relay must have, or -1.

@@ -108,6 +108,9 @@ func (d *device) connect(h *host) {
 	d.client = c
 	d.at = h
 	h.lastLogin = time.Now()
+	if d.person == w.people[d.index] { // not a stranger
+		h.accounts[d.index].hasLastingCard = true
+	}
 	if d.isSecondary {
 		return
 	}
