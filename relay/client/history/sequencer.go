@@ -68,7 +68,7 @@ func (s *sequencer) take(r *record) *Entry {
 	}
 	v := s.judge(r.stamp)
 	if s.reread.covers(r, v, c.progress) {
-		s.gap = s.gap || s.reread.leading // a wrong clock can make a new entry look old
+		s.gap = s.gap || s.reread.leading || v != repeated // a wrong clock, or a stay at another relay, can make it look old
 		v = repeated
 	}
 	if v == suspect && isAnchor { // a snapshot's own, which an import has renumbered

@@ -103,7 +103,8 @@ export class Sequencer {
     const verdict = this.judge(stamp);
     if (this.anyStart) this.reread = undefined; // the reader has caught up, so this entry was stored since
     const isCovered = this.reread?.covers(seq, stamp, verdict, progress);
-    if (isCovered && this.reread!.leading) this.gap = true; // a wrong clock can make a new entry look old
+    // A wrong clock, or a stay at another relay, can make an unread entry look old.
+    if (isCovered && (this.reread!.leading || verdict !== 'repeated')) this.gap = true;
     const isRenumbered = verdict === 'suspect' && isAnchor; // a snapshot's own entry, after an import
     if (verdict === 'repeated' || isCovered || isRenumbered) {
       if (this.reread) this.reread.hasOld = true;
