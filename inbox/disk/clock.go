@@ -72,7 +72,8 @@ func (c *clock) checkWall() {
 func (c *clock) inDoubt() bool {
 	if c.leapt && c.lag() > doubtTime { // the leap was an error, which this clock keeps until the next Open
 		c.reportSetBack.Do(func() {
-			c.log.Error("inbox store: the clock has been set back since the start; restart the relay to get back what seemed expired")
+			c.log.Error("inbox store: the clock has been set back since the start; " +
+				"restart the relay to get back what seemed expired")
 		})
 		return true
 	}

@@ -232,7 +232,8 @@ func (w *world) pry() {
 	}
 	d := pick(w, kept.devices...)
 	if w.oneIn(2) {
-		d = &device{person: kept.person, name: kept.name + "-copy", store: kept.store.clone(w), isSecondary: true, isDishonest: true}
+		d = &device{person: kept.person, name: kept.name + "-copy", store: kept.store.clone(w), isSecondary: true}
+		d.isDishonest = true
 		defer d.disconnect()
 	}
 	w.note("%v tries to read after the removal", d)
