@@ -103,3 +103,19 @@ func TestRereadWithWrongClocks(t *testing.T) {
 		assert.Equal(t, c.isNew, e != nil, "times do not count in a log that begins with a new entry")
 	}
 }
+
+func TestRereadReportsEachEntryThatItMayHaveSkipped(t *testing.T) {
+	now := millis(time.Now())
+	known := position{counter: counter{runName{1}, 1}, time: now}
+	read := progress{partial: true, recent: []position{known}}
+	s := &sequencer{isFeed: true, cursor: Cursor{anchor: logs.Anchor{Seq: 10}, progress: read}}
+	s.loseAnchor()
+	take := func(run byte, time uint64) *Entry {
+		p := position{counter: counter{runName{run}, 1}, author: authorTag{run}, time: time}
+		return s.take(&record{anchor: logs.Anchor{Seq: uint64(run)}, stamp: stamp{position: p}, items: [][]byte{nil}})
+	}
+	for _, run := range []byte{2, 4} {
+		require.Nil(t, take(run, now-1))
+		assert.True(t, s.finish(take(run+1, now+1)).Gap)
+	}
+}
