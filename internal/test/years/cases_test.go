@@ -89,3 +89,17 @@ func TestRecoveryAtAPrivateRelayAfterYears(t *testing.T) {
 		require.Equal(w.t, "family", groups[0].Alias)
 	})
 }
+
+func TestLeaveAfterAnUnacknowledgedAddition(t *testing.T) {
+	runCase(t, publicSeed, func(w *world, owner, member *device) {
+		w.must("add a member again", owner.handle().Add(w.ctx(), member.key())) // as a repeated request to join does
+		owner.remove(w.group.current().members[2])
+		settle()
+		w.pause(8 * day)
+		require.True(w.t, member.catchUp())
+		w.must("leave", member.handle().Leave(w.ctx()))
+		owner.connect(w.home)
+		settle()
+		require.Empty(w.t, owner.handle().Members())
+	})
+}

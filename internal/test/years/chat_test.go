@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -16,11 +17,11 @@ import (
 
 // A view is what a device knows of a group.
 type view struct {
-	group  *group
-	roster int // it has at least this one
-	cursor history.Cursor
-	read   []*message
-	hasGap bool // one has been reported since the last post
+	group   *group
+	roster  int // it has at least this one
+	cursor  history.Cursor
+	read    []*message
+	lastGap time.Time // when one was last reported
 }
 
 func (d *device) viewOf(g *group) *view {
@@ -87,7 +88,9 @@ func (d *device) readChat(c *chat.Chat) error {
 			return err
 		}
 		w.check(!update.Gap || w.mayHaveGap(before, update.From), "%v is told of a gap, but nothing is missing", d)
-		v.hasGap = v.hasGap || update.Gap
+		if update.Gap {
+			v.lastGap = time.Now()
+		}
 		for _, post := range update.Messages {
 			d.readPost(post)
 		}
@@ -118,13 +121,15 @@ func (w *world) mayHaveGap(read []*message, author crypto.PublicKey) bool {
 	})
 }
 
-// skips reports whether the same relay has confirmed a post between the last that has been read and the next.
-func (w *world) skips(read []*message, next *message) bool {
+// skips reports whether the same relay has confirmed a post between the last that has been read and the next, and no gap has
+// been reported since.
+func (w *world) skips(v *view, next *message) bool {
+	read := v.read
 	if len(read) == 0 || read[len(read)-1].outcome != confirmed {
 		return false
 	}
 	return slices.ContainsFunc(w.messages, func(m *message) bool {
-		isBetween := m.sent.After(read[len(read)-1].sent) && m.sent.Before(next.sent)
+		isBetween := m.sent.After(read[len(read)-1].sent) && m.sent.Before(next.sent) && m.sent.After(v.lastGap)
 		return m.group == w.group && m.at == next.at && m.outcome == confirmed && isBetween && !slices.Contains(read, m)
 	})
 }
@@ -138,9 +143,8 @@ func (d *device) readPost(post chat.Message) {
 	// See the end of "Gaps" in spec logs.md.
 	mayRepeat := m.moves < g.current().moves && !slices.IsSortedFunc(v.read, func(a, b *message) int { return a.moves - b.moves })
 	w.check(mayRepeat || !slices.Contains(v.read, m), "%v has got post %s twice", d, m.text)
-	w.check(v.hasGap || !w.skips(v.read, m), "%v has missed a post before %s, and is not told", d, m.text)
+	w.check(!w.skips(v, m), "%v has missed a post before %s, and is not told", d, m.text)
 	v.read = append(v.read, m)
-	v.hasGap = false
 	if g.mustWorkFor(d) && d.at == g.current().at {
 		w.check(post.Former != g.current().has(m.from), "post %s of %v has Former = %v", m.text, m.from, post.Former)
 	}

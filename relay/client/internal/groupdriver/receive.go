@@ -120,7 +120,8 @@ func (r Receiver) deliver(l *Incoming, address logs.Group, n Name, e groups.Rece
 // settle acknowledges a letter, unless it has failed for a reason that may pass. It is then received again,
 // at the latest after the next login.
 func (r Receiver) settle(l *Incoming, err error) {
-	if err == nil {
+	isOvertaken := err == groups.ErrInvalidLetter && l.Type == crypto.GroupKeys && roster.IsDispensable(l.ID)
+	if err == nil || isOvertaken { // a hosted group's keys can come out of order after an absence
 		l.Acknowledge()
 		return
 	}

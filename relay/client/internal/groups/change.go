@@ -181,7 +181,8 @@ func (m *Machine) changeFor(c *call) (_ change, isNeeded bool) {
 	if s.joinedIn(peer) > c.epoch { // it has been added since
 		return change{}, false
 	}
-	if c.again || slices.Contains(s.Invited, Invitation{peer, true}) { // it left before it saw that, and needs a later epoch to return
+	isAddedAgain := c.again || slices.Contains(s.Invited, Invitation{peer, true})
+	if isAddedAgain && s.joinedIn(peer) == c.epoch { // it left before it saw that, and needs a later epoch to return
 		return change{add: c.keys, rekey: true}, true
 	}
 	return change{remove: c.keys, rekey: true}, m.owns() || !s.IsAdmin(peer)

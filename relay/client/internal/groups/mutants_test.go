@@ -38,7 +38,7 @@ var mutants = []struct{ name, file, old, new string }{
 	{"4 invitations are not repeated", "remind.go", "isInviting := !s.IsHosted() &&", "isInviting := false &&"},
 	{"5 nobody supplies a lost key", "remind.go", "m.signal(k, NeedKeySignal)", "_ = k"},
 	{"5 earlier log keys are not fetched", "state.go", "s.LacksLogKeys = r.IsHosted() &&", "s.LacksLogKeys = false &&"},
-	{"6 leaving outweighs a later addition", "change.go", "if c.again || slices.Contains(s.Invited, Invitation{peer, true}) {", "if false {"},
+	{"6 leaving outweighs a later addition", "change.go", "c.again || slices.Contains(s.Invited, Invitation{peer, true})", "false"},
 	{"6 a change does without the key", "change.go", "case m.wouldLoseLogs() &&", "case false &&"},
 	{"6 a repair does without the key", "change.go", "if m.wouldLoseLogs() &&", "if false &&"},
 	{"6 the relay is not asked who has left", "change.go", "slices.Contains(m.sync.left, k) ||", ""},

@@ -23,7 +23,7 @@ import type { Group } from './group.js';
 import { type Invitation, Invitations } from './invitations.js';
 import { LastingCards, type LastingCardsOptions } from './lasting.js';
 import { recordLeaving } from './leaving.js';
-import { decodeLetter, departureKind, hostedID, linkContent } from './letters.js';
+import { decodeLetter, departureKind, hostedID, isDispensable, linkContent } from './letters.js';
 import { byRank, decodeGroupList, type Row } from './list.js';
 import { Lister } from './lister.js';
 import { LogAccess } from './logaccess.js';
@@ -395,7 +395,10 @@ export class Groups {
     });
     for (const failure of failures) this.report(failure.err);
     if (letter.kind === 'needKeySignal') this.requestFrame(group as Bytes, from); // its other devices would need the key too
-    if (err !== undefined) throw err;
+    if (err === undefined) return;
+    // A hosted group's keys can come out of order after an absence.
+    const isOvertaken = reasonOf(err) === 'invalidLetter' && letter.kind === 'keyLetter' && isDispensable(id);
+    if (!isOvertaken) throw err;
   }
 
   /**

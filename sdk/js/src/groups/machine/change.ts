@@ -152,7 +152,7 @@ function changeForLetter(m: Core, c: QueuedCall): Change | undefined {
   }
   if (joinedIn(s, peer) > c.epoch!) return undefined; // it has been added since
   // If it left before it saw its invitation, it needs a later epoch to return.
-  if (c.again || isInvitedAgain(s, peer)) return { add: c.keys, rekey: true };
+  if ((c.again || isInvitedAgain(s, peer)) && joinedIn(s, peer) === c.epoch) return { add: c.keys, rekey: true };
   return m.owns() || !isAdmin(s, peer) ? { remove: c.keys, rekey: true } : undefined;
 }
 
