@@ -305,6 +305,9 @@ func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ e
 	if r.keeps { // the next read starts after it
 		result = "; --last with --dir saves it"
 	}
+	if r.keeps && hasMoved(r.group.Err()) { // --last looks only at the group's present relay
+		result = "; --after '' with --dir saves it"
+	}
 	switch {
 	case isFinal:
 		if l.Error = withoutPackage(err); r.folder.Dir != "" {
