@@ -180,7 +180,7 @@ func TestUnreadableMail(t *testing.T) {
 
 	got := do(cli.ExitFailed, "recv", short, "--identity", copied)
 	assert.Regexp(t, `^sotto: .*\.state directory.*\nsotto: 5 of the messages could not be read.*\n$`, got.errOut)
-	assert.Regexp(t, `^(.*\(id \w{32}\): it could not be read.*send it again\n){5}$`, do(0, "recv", short).errOut)
+	assert.Regexp(t, `^(.*\(id \w{32}\): it could not be read.*send it again.*\n){5}$`, do(0, "recv", short).errOut)
 	do(0, "send", to, "-m", "new")
 	assert.Contains(t, do(cli.ExitFailed, "recv", short, "--identity", copied).out, ": new\n")
 	assert.Equal(t, 5, strings.Count(do(0, "recv", short, "--identity", bob).out, "saved as"))

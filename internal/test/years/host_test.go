@@ -181,7 +181,7 @@ func (w *world) backUpRelay() {
 	w.must("back up", h.db.Backup(w.ctx(), h.backup.dir))
 }
 
-// restoreRelay also applies the losses of deployment.md, "After a restore", to the model.
+// restoreRelay also applies the documented losses of a restore to the model.
 func (w *world) restoreRelay() {
 	h := w.pickHost()
 	if h.backup == nil {
