@@ -21,7 +21,7 @@ type view struct {
 	roster  int // it has at least this one
 	cursor  history.Cursor
 	read    []*message
-	lastGap time.Time // when one was last reported
+	lastGap time.Time // when a gap or an expiry was last reported
 }
 
 func (d *device) viewOf(g *group) *view {
@@ -88,7 +88,7 @@ func (d *device) readChat(c *chat.Chat) error {
 			return err
 		}
 		w.check(!update.Gap || w.mayHaveGap(before, update.From), "%v is told of a gap, but nothing is missing", d)
-		if update.Gap {
+		if update.Gap || update.Expired {
 			v.lastGap = time.Now()
 		}
 		for _, post := range update.Messages {

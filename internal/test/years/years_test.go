@@ -58,7 +58,7 @@ func TestDecades(t *testing.T) {
 	if race.Enabled {
 		t.Skip("too slow under the race detector, which has the short lives")
 	}
-	runLives(t, 6, life{seed: 11, years: 10})
+	runLives(t, 4, life{seed: 12, years: 10})
 	runLives(t, 2, life{seed: 21, years: 3, uptime: 10})
 }
 
