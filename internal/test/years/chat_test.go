@@ -121,16 +121,16 @@ func (w *world) mayHaveGap(read []*message, author crypto.PublicKey) bool {
 	})
 }
 
-// skips reports whether the same relay has confirmed a post between the last that has been read and the next, and no gap has
+// skips reports whether a relay has confirmed a post between the last that has been read and the next, and no gap has
 // been reported since.
-func (w *world) skips(v *view, next *message) bool {
+func (w *world) skips(v *view, at *host, next *message) bool {
 	read := v.read
 	if len(read) == 0 || read[len(read)-1].outcome != confirmed {
 		return false
 	}
 	return slices.ContainsFunc(w.messages, func(m *message) bool {
 		isBetween := m.sent.After(read[len(read)-1].sent) && m.sent.Before(next.sent) && m.sent.After(v.lastGap)
-		return m.group == w.group && m.at == next.at && m.outcome == confirmed && isBetween && !slices.Contains(read, m)
+		return m.group == w.group && m.at == at && m.outcome == confirmed && isBetween && !slices.Contains(read, m)
 	})
 }
 
@@ -143,7 +143,7 @@ func (d *device) readPost(post chat.Message) {
 	// See the end of "Gaps" in spec logs.md.
 	mayRepeat := m.moves < g.current().moves && !slices.IsSortedFunc(v.read, func(a, b *message) int { return a.moves - b.moves })
 	w.check(mayRepeat || !slices.Contains(v.read, m), "%v has got post %s twice", d, m.text)
-	w.check(!w.skips(v, m), "%v has missed a post before %s, and is not told", d, m.text)
+	w.check(!w.skips(v, d.at, m), "%v has missed a post before %s, and is not told", d, m.text)
 	v.read = append(v.read, m)
 	if g.mustWorkFor(d) && d.at == g.current().at {
 		w.check(post.Former != g.current().has(m.from), "post %s of %v has Former = %v", m.text, m.from, post.Former)
