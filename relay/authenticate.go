@@ -55,6 +55,10 @@ type Permit struct {
 	// Files, if nil, allows reading and writing stored files only if Topics, Groups and Logs are nil too.
 	Files *FilePermissions
 
+	// Recipients, if not nil, restricts the peer's direct messages and channels to these recipients.
+	// Nil allows all, whatever the other fields are.
+	Recipients *RecipientPermissions
+
 	// TokenID, if not empty, lets operators ban the token alone; see [Ban]. It must not reveal the token.
 	TokenID string
 
@@ -230,8 +234,8 @@ func (p *Port) CheckCredentials(c Credentials) error {
 // nil, and allows everything, on a server without Authenticate.
 type authentication struct {
 	port   *Port
-	hook   authenticator          // changed only before the first claim
-	permit atomic.Pointer[Permit] // nil until the session has been admitted
+	hook   authenticator           // changed only before the first claim
+	permit *atomic.Pointer[Permit] // that of the port's identity
 
 	undecided atomic.Bool // a recheck has failed or was left out
 

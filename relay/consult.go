@@ -22,10 +22,12 @@ type identity struct {
 		Value(key any) any
 	}
 	principal atomic.Pointer[any]
+	permit    atomic.Pointer[Permit] // nil until Server.Authenticate has admitted the peer
 }
 
 func (i *identity) info() ConnInfo {
 	info := ConnInfo{ID: i.id, Dialect: i.dialect, Remote: i.conn.RemoteAddr(), Opened: i.opened, Value: i.conn.Value}
+	info.Permit = i.permit.Load()
 	if p := i.principal.Load(); p != nil {
 		info.Principal = *p
 	}

@@ -54,6 +54,9 @@ func (p *Port) SendToEndpoint(e Endpoint, m *Message) Outcome {
 	if m.From == (Address{}) {
 		return s.ledger.Refuse(CodeNotAuthenticated)
 	}
+	if !p.identity.maySendTo(m.To) {
+		return s.refuse(errRecipientDenied)
+	}
 	if hook := s.Policy.Send; hook != nil {
 		if r := ask(p, hookSend, hook, p.identity.sendInfo(m)); r != nil {
 			return s.refuse(r)

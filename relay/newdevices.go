@@ -32,15 +32,16 @@ func (d *guestDoor) admitNewDevice(ctx context.Context, key guests.Key, in host.
 		expires = ofMaker.Expires
 	}
 	return Permit{
-		Subject: "new device of " + ofMaker.Subject,
-		TokenID: ofMaker.TokenID,
-		Basis:   guestBasis,
-		Expires: expires,
-		Groups:  &GroupPermissions{Games: []string{in.Game}},
-		Topics:  new(TopicPermissions),
-		Logs:    new(LogPermissions),
-		Files:   new(FilePermissions),
-		guest:   guests.Standing{Stage: guests.NewDevice, Inviter: guests.Key(pass.Maker)},
+		Subject:    "new device of " + ofMaker.Subject,
+		TokenID:    ofMaker.TokenID,
+		Basis:      guestBasis,
+		Expires:    expires,
+		Groups:     &GroupPermissions{Games: []string{in.Game}},
+		Topics:     new(TopicPermissions),
+		Logs:       new(LogPermissions),
+		Files:      new(FilePermissions),
+		Recipients: ofMaker.Recipients,
+		guest:      guests.Standing{Stage: guests.NewDevice, Inviter: guests.Key(pass.Maker)},
 	}, nil
 }
 

@@ -81,6 +81,10 @@ type ConnInfo struct {
 
 	// Principal is that of the session's current [Grant], or nil.
 	Principal any
+
+	// Permit holds the terms on which the peer is currently admitted, and must not be modified. It is nil before
+	// [Server.Authenticate] has admitted the peer, on a server without that hook, and for a link with another relay.
+	Permit *Permit
 }
 
 // A ClaimInfo describes a session's request for an address.

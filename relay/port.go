@@ -75,7 +75,7 @@ func newPort(s *Server, c transport.Conn, b *binding, id *identity, source netip
 		p.clustered.Waiter = p.events()
 	}
 	if s.Authenticate != nil {
-		p.auth = &authentication{port: p, hook: s.Authenticate}
+		p.auth = &authentication{port: p, hook: s.Authenticate, permit: &id.permit}
 	}
 	p.reader.init(p)
 	return p

@@ -40,12 +40,13 @@ func (r *Request) Authenticate(ctx context.Context, a Address) error {
 	}
 	if s.Authenticate != nil {
 		c.Token, _ = r.identity.conn.Value(transport.TokenKey).(string)
-		_, refusal := s.authenticate(s.Authenticate, c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
+		permit, refusal := s.authenticate(s.Authenticate, c, func(hook func(context.Context, Credentials) error, c Credentials) *Refusal {
 			return consult(ctx, s, r.identity.dialect, hookAuthenticate, hook, c)
 		})
 		if refusal != nil {
 			return refusal
 		}
+		r.identity.permit.Store(permit)
 	}
 	if !r.arrived && a != (Address{}) {
 		r.arrived = true
@@ -54,10 +55,13 @@ func (r *Request) Authenticate(ctx context.Context, a Address) error {
 	return nil
 }
 
-// Send is like [Server.Deliver], but asks Policy.Send first. The dialect must have authenticated
-// m.From.
+// Send is like [Server.Deliver], but checks the request's Permit and asks Policy.Send first. The dialect must have
+// authenticated m.From.
 func (r *Request) Send(ctx context.Context, m *Message) (Outcome, error) {
 	s := r.server
+	if !r.identity.maySendTo(canonical(m.To)) {
+		return s.refuse(errRecipientDenied), nil
+	}
 	if s.refusesCleartext(m) {
 		return s.refuse(errCleartext), nil
 	}

@@ -16,6 +16,9 @@ import (
 // The final outcome for a connected recipient is Delivered, followed by a NoticeStored.
 func (p *Port) Send(m *Message) Outcome {
 	m.From = p.Address()
+	if !p.identity.maySendTo(m.To) {
+		return p.server.refuse(errRecipientDenied)
+	}
 	if p.server.refusesCleartext(m) {
 		return p.server.refuse(errCleartext)
 	}

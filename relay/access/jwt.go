@@ -33,7 +33,7 @@ type JWTConfig struct {
 
 	// DenyUnlisted lets a token use only the topics, rooms, games and blind keys that its claim "sotto"
 	// lists. Otherwise a token without that claim is unrestricted, and so are rooms, games and blind keys
-	// if the claim has no list of them.
+	// if the claim has no list of them. A token without the list "recipients" may write to everybody in either case.
 	DenyUnlisted bool
 }
 

@@ -4,13 +4,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/pubsub"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 var (
-	errPermissions = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", and of names, "rooms", "games", "blind", "logs" and "files"`)
-	errUses        = unauthenticated(`the lists "logs" and "files" of the claim "sotto" may have only "read" and "write"`)
+	errPermissions = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", ` +
+		`and of names, "rooms", "games", "blind", "logs", "files" and "recipients"`)
+	errUses       = unauthenticated(`the lists "logs" and "files" of the claim "sotto" may have only "read" and "write"`)
+	errRecipients = unauthenticated(`the list "recipients" of the claim "sotto" may have only keys of 64 hexadecimal digits, ` +
+		`and "json:NAME"`)
 )
 
 // permissionLists returns the lists of the claim "sotto" by name, or nil if there is no such claim.
@@ -73,6 +77,11 @@ func restrict(permit *relay.Permit, claims object, denyUnlisted bool) error {
 			} else {
 				permit.Files = &relay.FilePermissions{Read: read, Write: write}
 			}
+		case "recipients":
+			permit.Recipients, err = parseRecipients(list)
+			if err != nil {
+				return err
+			}
 		default:
 			invalid = true
 		}
@@ -91,4 +100,22 @@ func restrict(permit *relay.Permit, claims object, denyUnlisted bool) error {
 		permit.Groups = &relay.GroupPermissions{Rooms: names("rooms"), Games: names("games"), BlindKeys: names("blind")}
 	}
 	return nil
+}
+
+// parseRecipients reads the list "recipients". Names need a prefix, so that a mistyped key cannot pass for one.
+func parseRecipients(list []string) (*relay.RecipientPermissions, error) {
+	allowed := new(relay.RecipientPermissions)
+	for _, entry := range list {
+		name, isName := strings.CutPrefix(entry, "json:")
+		if isName && name != "" {
+			allowed.Names = append(allowed.Names, name)
+			continue
+		}
+		key, err := crypto.ParsePublicKey(strings.ToLower(entry))
+		if err != nil {
+			return nil, errRecipients
+		}
+		allowed.Keys = append(allowed.Keys, key)
+	}
+	return allowed, nil
 }
