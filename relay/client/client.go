@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -110,6 +111,7 @@ func (c *Client) awaitReady(ctx context.Context) {
 func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c := &Client{cfg: config, life: newLifetime(ctx), done: make(chan struct{}), requests: request.NewTable()}
 	cfg := &c.cfg
+	cfg.Logger = slog.New(endFilter{cfg.Logger.Handler(), c.life})
 	c.count = &counters{trace: cfg.Trace}
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
 	c.links = exchange.NewTable()
