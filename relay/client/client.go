@@ -172,7 +172,8 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		return nil, err
 	}
 	parts.Rosters, parts.Request = c.groups.driver.Logs(), c.requests.Do
-	c.letterOpener = extension.NewOpener(func(f *frame.Brep) *Letter { return openPushed(keys, f) })
+	c.letterOpener = extension.NewOpener(func(f *frame.Brep) *Letter { return openPushed(cfg, keys, f) })
+	in.clock.local = cfg.Now
 	in.ahead.logger = cfg.Logger
 	driver := c.groups.driver
 	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() }
@@ -206,6 +207,7 @@ func (c *Client) run() {
 		c.life.cancel()              // already done, unless run panics
 		c.receiver.in.close(c.Err()) // after everything that was read is in it
 		background.Wait()
+		c.receiver.in.seen.Flush()
 		c.out.CloseJournal()
 		extension.PartsOf(c).Appends.Close()
 		close(c.done)

@@ -140,6 +140,10 @@ type Config struct {
 	// [Client.SetVisible].
 	Visible bool
 
+	// SealedOnly discards all letters that are not sealed. A relay can make up an unsigned letter with any Letter.From, or
+	// repeat a signed one, so set it wherever letters are commands, and check From.
+	SealedOnly bool
+
 	// LargeLetters accepts letters of up to 128 MiB, such as the files of MERK-BREP users. The relay
 	// can then make the Client hold that much in memory. Otherwise letters over 4 MiB stay there.
 	LargeLetters bool
@@ -148,8 +152,8 @@ type Config struct {
 	// at the relay. Set it only if no other device has keys of this Identity.
 	DiscardUnreadable bool
 
-	// Now returns the time by which cards and attachments are dated and checked. If nil,
-	// time.Now is used.
+	// Now returns the time by which cards and attachments are dated and checked, and the deadlines of incoming
+	// letters are checked. If nil, time.Now is used.
 	Now func() time.Time
 
 	// StartOffline makes New return without waiting for the first login.
@@ -268,7 +272,7 @@ type Trace struct {
 	// Dropped is called for an incoming message or publication that is discarded. If it failed
 	// to verify, decrypt or parse, why usually wraps an error of package crypto. If it
 	// exceeded the read limit, why is transport.ErrTooLarge and from is zero. Other causes
-	// include a full queue and a group key that is missing, refused or could not be stored.
+	// include ErrDeadline, ErrNotSealed, a full queue and a group key that is missing, refused or could not be stored.
 	// The sender is not authenticated. If why wraps [ErrUnreadable], the sender is authenticated
 	// and the message stays at the relay.
 	Dropped func(from crypto.PublicKey, why error)
@@ -294,8 +298,8 @@ type Trace struct {
 	Settled func(to crypto.PublicKey, r Receipt, err error)
 
 	// Revoked is called when a pending message fails after Send or Settled has reported
-	// success. err is ErrExpired, ErrUnread or a *RefusedError, and r has the status reached
-	// so far. It is also called with ErrUnreadable or ErrDiscarded when a recipient says so of an
+	// success. err is ErrExpired, ErrDeadline, ErrUnread or a *RefusedError, and r has the status reached
+	// so far. It is also called with ErrUnreadable, ErrDiscarded or ErrDeadline when a recipient says so of an
 	// earlier message, even one from another Client. The ID is then only the recipient's word.
 	// If Revoked is nil, warnings are logged as for Settled.
 	Revoked func(to crypto.PublicKey, r Receipt, err error)

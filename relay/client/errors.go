@@ -38,6 +38,10 @@ var (
 	// and is not sent again.
 	ErrExpired = outbox.ErrExpired
 
+	// ErrDeadline means that the [Deadline] of a letter has passed, so that it is not handled from now on. If the letter
+	// had been sent, a handler may have begun in time. The recipient sees the error in Trace.Dropped.
+	ErrDeadline = outbox.ErrDeadline
+
 	// ErrUnread means that the message expired in the recipient's inbox at the relay.
 	ErrUnread = errors.New("client: the message has expired unread")
 
@@ -73,10 +77,14 @@ func (e *UnreadableError) Unwrap() error { return e.err }
 // relay without confirming that it was read. The sender of a sealed letter gets the same error.
 var ErrDiscarded = errors.New("client: the recipient discarded the message")
 
+// ErrNotSealed is what Trace.Dropped gets for a letter that was discarded because of Config.SealedOnly.
+var ErrNotSealed = errors.New("client: the letter is not sealed, and Config.SealedOnly is set")
+
 // ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without
 // acknowledging it. The relay keeps it in the inbox, where it counts against the quota but holds
 // up nothing, and delivers it again after the next login. A skipped letter that the relay does
 // not keep (see the package comment) is lost. [FilePolicy].Accept can return ErrLater too.
+// To get the letter again without a login, return [RetryAfter].
 var ErrLater = transfer.ErrLater
 
 // A RefusedError reports that the relay refused one message or request. The Client remains

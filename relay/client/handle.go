@@ -3,11 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 )
@@ -41,12 +43,20 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 //
 // If f returns nil, the letter is consumed and acknowledged to the relay. If f fails or
 // panics, the letter is the next one that Handle or Messages delivers, on this Client or the
-// next with this identity. The exceptions are [ErrLater] and [ErrDiscarded], after which Handle
-// continues with the following letter.
+// next with this identity. The exceptions are [RetryAfter], [ErrLater] and [ErrDiscarded], after which Handle
+// continues with another letter.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
-	o := handleOptions{workers: 1}
+	o := handleOptions{workers: 1, repeats: 1}
 	for _, set := range options {
 		set(&o)
+	}
+	if o.repeats < 1 {
+		return fmt.Errorf("client: invalid MayRepeat(%d): it must be at least 1, for the letter that is being handled", o.repeats)
+	}
+	consumer := *c.consumer
+	consumer.unwritten = o.repeats - max(o.workers, 1)
+	if consumer.unwritten > 0 {
+		defer consumer.in.seen.Flush()
 	}
 	handle := func(l *Letter) error {
 		var running atomic.Int32
@@ -55,15 +65,15 @@ func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) er
 		return f(withHandlers(ctx, &running), l)
 	}
 	if o.workers <= 1 {
-		return c.consumer.loop(ctx, nil, handle)
+		return consumer.loop(ctx, nil, handle)
 	}
-	return c.consumer.runPool(ctx, o.workers, handle)
+	return consumer.runPool(ctx, o.workers, handle)
 }
 
 // A HandleOption changes how letters are handled.
 type HandleOption func(*handleOptions)
 
-type handleOptions struct{ workers int }
+type handleOptions struct{ workers, repeats int }
 
 // Concurrently makes Handle call its function for up to n letters at once. Letters from the
 // same sender are still handled one at a time, in order. After an error, Handle starts no more
@@ -71,10 +81,17 @@ type handleOptions struct{ workers int }
 // terminates the program.
 func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.workers = n } }
 
+// MayRepeat accepts that up to n letters are handled again after a crash, including those whose handlers were running.
+// In return, their IDs share a write to the Store, within 100 ms. No letter is acknowledged before it has been handled.
+// By default, and if n is no more than the argument of [Concurrently], only the running ones can repeat.
+func MayRepeat(n int) HandleOption { return func(o *handleOptions) { o.repeats = n } }
+
 // A consumer passes queued letters to the application, and acts on the results.
 type consumer struct {
 	in     *inbound
 	sender *sender // for notices about discarded letters
+
+	unwritten int // how many consumed letters may be missing from the Store
 }
 
 // runPool calls f from several goroutines until one of them fails.
@@ -88,7 +105,8 @@ func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) err
 		running.Go(func() {
 			errs <- c.loop(ctx, pool, func(l *Letter) error {
 				err := f(l)
-				if err != nil && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded) {
+				_, isRetry := errors.AsType[retryError](err)
+				if err != nil && !isRetry && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded) {
 					errs <- err
 					stop() // before the letter is requeued
 				}
@@ -121,16 +139,29 @@ func (c *consumer) next(ctx context.Context, pool *workerPool, f func(*Letter) e
 		finish(a)
 		c.in.release(pool, a)
 	}()
-	switch err := f(a.letter); {
+	discard := func(a *arrival) { c.in.forget(a).discard() }
+	if a.late {
+		c.in.count.drop(a.letter.From, ErrDeadline)
+		c.sender.sendNotice(senderOf(&a.frame), notice{id: a.frame.ID, late: true})
+		finish = discard
+		return nil
+	}
+	letter := *a.letter // which the application may keep and modify
+	letter.Attempt = a.attempts
+	err = f(&letter)
+	delay, isRetry := errors.AsType[retryError](err)
+	switch {
 	case err == nil:
-		finish = c.in.settle
+		finish = func(a *arrival) { c.in.settle(a, c.unwritten) }
+	case isRetry:
+		finish = func(a *arrival) { c.in.postpone(a, time.Duration(delay)) }
 	case errors.Is(err, ErrLater):
-		finish = func(a *arrival) { c.in.forget(a).Skip(&a.frame) }
+		finish = func(a *arrival) { c.in.forget(a).skip() }
 	case errors.Is(err, ErrDiscarded):
 		if a.letter.Protection == ProtectionSealed {
 			c.sender.flush(c.sender.sendNotice(senderOf(&a.frame), notice{id: a.frame.ID}))
 		}
-		finish = func(a *arrival) { ackUnread(c.in.forget(a), &a.frame) }
+		finish = discard
 	default:
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -34,15 +35,32 @@ type arrival struct {
 	queued time.Time // when it arrived
 	passed bool      // it was skipped, and so is outside the relay's window; see lookahead.go
 
+	attempts int  // how often the application has had it
+	late     bool // its deadline had passed when it was last taken
+
+	// repeats counts further frames with its ID in the session's window. They are answered together with the letter. An earlier
+	// answer would remove the first frame there, so that after a crash the letter would come out of order.
+	repeats int
+
 	session *brepconn.Client // that delivered it most recently
 	frame   frame.Brep       // without the payload
 }
 
 // acknowledge tells the relay that a letter has been taken.
-func (a *arrival) acknowledge() { a.session.Ack(&a.frame) }
+func (a *arrival) acknowledge() { a.answer((*brepconn.Client).Ack) }
+
+// discard deletes a letter at the relay without confirming that it was read.
+func (a *arrival) discard() { a.answer(ackUnread) }
 
 // skip leaves a letter at the relay until the next login.
-func (a *arrival) skip() { a.session.Skip(&a.frame) }
+func (a *arrival) skip() { a.answer((*brepconn.Client).Skip) }
+
+func (a *arrival) answer(send func(*brepconn.Client, *frame.Brep)) {
+	send(a.session, &a.frame)
+	for ; a.repeats > 0; a.repeats-- {
+		send(a.session, &a.frame)
+	}
+}
 
 // An inbound queue holds the letters that the application has not consumed, and remembers those
 // that it has. One goroutine adds to it; any may call the other methods.
@@ -57,13 +75,15 @@ type inbound struct {
 	count    *counters
 	handlers *drain.Gate
 
-	mu     sync.Mutex
-	queue  []*arrival
-	bytes  int
-	ahead  lookahead
-	unread map[store.LetterKey]*arrival // queued, or being handled
-	closed error
-	more   chan struct{} // closed when take may have something; nil if nobody waits
+	mu        sync.Mutex
+	queue     []*arrival
+	bytes     int
+	ahead     lookahead
+	postponed postponed
+	clock     deadlineClock
+	unread    map[store.LetterKey]*arrival // queued, or being handled
+	closed    error
+	more      chan struct{} // closed when take may have something; nil if nobody waits
 }
 
 // A workerPool is a set of goroutines that take letters, at most one per sender at a time.
@@ -75,7 +95,27 @@ func newInbound(remembered int, count *counters, handlers *drain.Gate) *inbound 
 	return &inbound{
 		taken: make(chan struct{}, 1), count: count, handlers: handlers,
 		unread: make(map[store.LetterKey]*arrival), seen: store.NewSeen(remembered),
+		postponed: postponed{lines: make(map[crypto.PublicKey]*line)},
 	}
+}
+
+// awaitRelay holds back letters with a deadline until learnRelay is called.
+func (q *inbound) awaitRelay() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.clock.awaited = true
+}
+
+// learnRelay records the relay's time in ms, or zero, and what it stores from one sender.
+func (q *inbound) learnRelay(millis int64, quota outbox.Load) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.postponed.quota = quota
+	q.clock = deadlineClock{local: q.clock.local, heardAt: time.Now()}
+	if millis > 0 {
+		q.clock.reported = time.UnixMilli(millis)
+	}
+	q.wake()
 }
 
 // A duplicate says what to do with a frame whose letter may have arrived before.
@@ -121,29 +161,45 @@ func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client)
 	switch {
 	case a == nil:
 		return isNew
-	case a.session == s && !a.returned || a.frame.ID != f.ID:
+	case a.frame.ID != f.ID:
 		return isSpare
+	case a.session != s || a.returned:
+		a.session = s
+		a.returned = false
+		a.repeats = 0
+	case f.Type != frame.TypeSealed || !a.kept || a.repeats == windowLetters:
+		return isSpare
+	case !a.passed:
+		a.repeats++
 	}
-	a.session, a.returned = s, false
 	if a.passed {
 		a.skip()
 	}
 	return isHeld
 }
 
-// add queues a letter. If mayDrop is set and a window is queued, it returns false instead.
+// add queues a letter. If mayDrop is set and a window is queued, or if too many of its sender wait for a retry, it
+// returns false instead.
 func (q *inbound) add(a *arrival, mayDrop bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if letters, bytes := q.inWindow(); mayDrop && (letters >= windowLetters || bytes >= windowBytes) {
 		return false
 	}
+	line := q.postponed.lines[a.letter.From]
+	if line != nil && (mayDrop || a.kept) && !q.postponed.hasRoom(line, a) {
+		return false
+	}
 	if a.keyed {
 		q.unread[a.key] = a
 	}
 	a.queued = time.Now()
-	q.queue = append(q.queue, a)
 	q.account(a, 1)
+	if line != nil {
+		q.joinLine(line, a)
+		return true
+	}
+	q.queue = append(q.queue, a)
 	q.watchWindow()
 	q.wake()
 	return true
@@ -171,7 +227,7 @@ func (q *inbound) awaitRoom(ctx context.Context) error {
 }
 
 // take waits for the oldest letter whose sender is not busy in pool, which may be nil. The caller
-// passes it to settle, putBack or forget, and then to release. After close, take fails once the
+// passes it to settle, putBack, postpone or forget, and then to release. After close, take fails once the
 // queue is empty. During a shutdown it returns no letter, and waits for close.
 func (q *inbound) take(ctx context.Context, pool *workerPool) (*arrival, error) {
 	for {
@@ -197,7 +253,8 @@ func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <
 	for pool != nil && i < len(q.queue) && pool.busy[q.queue[i].letter.From] {
 		i++
 	}
-	if i == len(q.queue) || !q.handlers.Enter() {
+	awaitsClock := i < len(q.queue) && q.clock.awaited && !q.queue[i].letter.Deadline.IsZero()
+	if i == len(q.queue) || awaitsClock || !q.handlers.Enter() {
 		if i == 0 && q.closed != nil {
 			return nil, nil, q.closed
 		}
@@ -207,6 +264,8 @@ func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <
 		return nil, q.more, nil
 	}
 	a = q.queue[i]
+	a.attempts++
+	a.late = !a.letter.Deadline.IsZero() && isLate(a.letter.Deadline, q.clock.now())
 	if i == 0 {
 		q.queue[0] = nil
 		q.queue = q.queue[1:]
@@ -243,12 +302,12 @@ func (q *inbound) wake() {
 
 // settle notes that the application has taken a letter, records that, and
 // acknowledges it. If the present session has not brought it again yet, that is for
-// when it does.
-func (q *inbound) settle(a *arrival) {
+// when it does. Up to unwritten letters may be recorded later.
+func (q *inbound) settle(a *arrival, unwritten int) {
 	if a.keyed {
-		q.seen.Add(a.key) // before it leaves unread, so that classify finds it in one of the two
+		q.seen.AddSoon(a.key, unwritten) // before it leaves unread, so that classify finds it in one of the two
 	}
-	q.forget(a).Ack(&a.frame)
+	q.forget(a).acknowledge()
 }
 
 // putBack returns a letter that the application has not taken to the front of
@@ -256,32 +315,39 @@ func (q *inbound) settle(a *arrival) {
 func (q *inbound) putBack(a *arrival) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.requeue(a)
+}
+
+// requeue is putBack for a caller that holds mu. It returns false if the letter is left to the relay instead.
+func (q *inbound) requeue(a *arrival) bool {
 	if q.closed != nil && a.kept {
-		return
+		return false
 	}
 	if a.returned {
 		delete(q.unread, a.key)
-		return
+		return false
 	}
 	q.queue = slices.Insert(q.queue, 0, a)
 	q.account(a, 1)
 	q.wake()
+	return true
 }
 
-// forget drops a letter, so that it may come again, and returns the session that brought it last.
-func (q *inbound) forget(a *arrival) *brepconn.Client {
+// forget drops a letter, so that it may come again. It returns a, which the caller may now use without mu.
+func (q *inbound) forget(a *arrival) *arrival {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if a.keyed {
 		delete(q.unread, a.key)
 	}
-	return a.session
+	return a
 }
 
 // surrender drops the letters that the relay has taken back, because the session has lost the primary role.
 func (q *inbound) surrender() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.queue = append(q.queue, q.postponed.endAll()...)
 	q.queue = slices.DeleteFunc(q.queue, func(a *arrival) bool {
 		if a.kept {
 			q.account(a, -1)
@@ -292,6 +358,7 @@ func (q *inbound) surrender() {
 	for _, a := range q.unread {
 		a.returned = a.kept
 	}
+	q.wake()
 	signal(q.taken)
 }
 
@@ -299,6 +366,7 @@ func (q *inbound) surrender() {
 func (q *inbound) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.queue = append(q.queue, q.postponed.endAll()...)
 	q.queue = slices.DeleteFunc(q.queue, func(a *arrival) bool { return a.kept })
 	q.closed = err
 	q.wake()

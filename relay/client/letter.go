@@ -30,6 +30,13 @@ type Letter struct {
 	// arrived. It is never later than the arrival. The relay's time is its unverified word, and an
 	// older relay does not tell it.
 	Time time.Time
+
+	// Deadline is that of the sender's option [Deadline], or zero. It had not passed when the letter was handed over.
+	Deadline time.Time
+
+	// Attempt counts from 1 how often this Client has handed the letter over since it arrived; see [RetryAfter]. All
+	// attempts share the bytes of Data.
+	Attempt int
 }
 
 // letterTime returns the Time of a letter that has waited since a time in ms, or zero if it has not.
@@ -111,6 +118,10 @@ func isLetter(t frame.Type) bool {
 // frame.
 func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, error) {
 	c, protection, err := keys.OpenSent(f, sent)
+	var deadline time.Time
+	if err == nil && c.Type == deadlineType {
+		c, deadline, err = unwrapDeadline(c.Data)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -118,6 +129,7 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, err
 		return nil, errContentType
 	}
 	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(protection), Time: sent}
+	l.Deadline = deadline
 	if f.Type == frame.TypeSealed {
 		head, _ := frame.DecodeSealed(f.Payload) // Open has checked it
 		l.Suite = crypto.Suite(head.Suite)
@@ -129,12 +141,12 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, err
 }
 
 // openPushed returns the letter in the frame of a push, or nil unless that is valid and meant for the application.
-func openPushed(keys *e2ee.Keyring, f *frame.Brep) *Letter {
-	if !isLetter(f.Type) {
+func openPushed(cfg *Config, keys *e2ee.Keyring, f *frame.Brep) *Letter {
+	if !isLetter(f.Type) || cfg.SealedOnly && f.Type != frame.TypeSealed {
 		return nil
 	}
 	l, err := openLetter(keys, f, time.Now())
-	if err != nil || l.Type > crypto.File {
+	if err != nil || l.Type > crypto.File || isLate(l.Deadline, cfg.Now()) {
 		return nil
 	}
 	return l

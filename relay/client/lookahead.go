@@ -50,7 +50,7 @@ func (q *inbound) account(a *arrival, sign int) {
 
 // inWindow measures the queued letters that were not skipped. The caller holds mu.
 func (q *inbound) inWindow() (letters, bytes int) {
-	return len(q.queue) - q.ahead.letters, q.bytes - q.ahead.bytes
+	return len(q.queue) + q.postponed.letters - q.ahead.letters, q.bytes - q.ahead.bytes
 }
 
 // watchWindow schedules passLetters if half the window is in use. The caller holds mu.
@@ -82,14 +82,21 @@ func (q *inbound) passLetters() {
 		case time.Since(a.queued) < passAfter:
 			q.watchWindow()
 			return
-		case q.ahead.letters >= maxPassedLetters || q.ahead.bytes+len(a.letter.Data) > maxPassedBytes:
+		case !q.pass(a):
 			warn, q.ahead.warned = !q.ahead.warned, true
 			return
-		default:
-			q.account(a, -1)
-			a.passed = true
-			q.account(a, 1)
-			a.skip()
 		}
 	}
+}
+
+// pass takes a waiting letter out of the relay's window, or returns false at the limits. The caller holds mu.
+func (q *inbound) pass(a *arrival) bool {
+	if q.ahead.letters >= maxPassedLetters || q.ahead.bytes+len(a.letter.Data) > maxPassedBytes {
+		return false
+	}
+	q.account(a, -1)
+	a.passed = true
+	q.account(a, 1)
+	a.skip()
+	return true
 }

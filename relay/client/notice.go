@@ -18,6 +18,7 @@ import (
 type notice struct {
 	id   [16]byte     // of the message
 	card *crypto.Card // the recipient's current one; nil if the message was discarded
+	late bool         // it was discarded because of its deadline
 }
 
 const (
@@ -26,9 +27,13 @@ const (
 
 	reasonUnreadable = 1
 	reasonDiscarded  = 2
+	reasonLate       = 3
 )
 
 func (n notice) encode() []byte {
+	if n.late {
+		return append([]byte{reasonLate}, n.id[:]...)
+	}
 	if n.card == nil {
 		return append([]byte{reasonDiscarded}, n.id[:]...)
 	}
@@ -38,6 +43,8 @@ func (n notice) encode() []byte {
 func parseNotice(b []byte) (n notice, err error) {
 	switch {
 	case len(b) == noticeHead && b[0] == reasonDiscarded:
+	case len(b) == noticeHead && b[0] == reasonLate:
+		n.late = true
 	case len(b) > noticeHead && b[0] == reasonUnreadable:
 		n.card, err = crypto.ParseCard(b[noticeHead:])
 	default:
@@ -125,7 +132,7 @@ func (w *noticeWorker) unreadable(a *arrival) {
 			w.published = true
 		}
 		if card, _ := w.cards.keys.Current(); card != nil {
-			w.sender.sendNotice(to, notice{a.frame.ID, card})
+			w.sender.sendNotice(to, notice{id: a.frame.ID, card: card})
 		}
 		if discards && w.life.Reason() == nil {
 			ackUnread(a.session, &a.frame)
@@ -171,7 +178,7 @@ func (w *noticeWorker) consume(a *arrival, n notice) {
 	case n.card == nil:
 		a.acknowledge() // not remembered: a file can be sent and refused again under the same ID
 	default:
-		w.in.settle(a)
+		w.in.settle(a, 0)
 	}
 }
 
@@ -179,6 +186,9 @@ func (w *noticeWorker) consume(a *arrival, n notice) {
 // message is one of this Client's.
 func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n notice, overheard bool) (known bool) {
 	why := ErrDiscarded
+	if n.late {
+		why = ErrDeadline
+	}
 	if n.card != nil {
 		why = ErrUnreadable
 		card := w.sender.sealer.Contacts.Refresh(ctx, from, n.card)

@@ -155,7 +155,7 @@ func TestNoResealOnFalseNotice(t *testing.T) {
 				a := r.client(alice, withTap(wire))
 				id := send(t, a, bob, "x").ID
 				card := newCard(t, testenv.NumberedIdentity(o.cardOf), o.serial, time.Now(), cardLife)
-				r.client(testenv.NumberedIdentity(o.from), secondary).sender.sendNotice(transfer.Peer{Key: alice.Public()}, notice{id, card})
+				r.client(testenv.NumberedIdentity(o.from), secondary).sender.sendNotice(transfer.Peer{Key: alice.Public()}, notice{id: id, card: card})
 				time.Sleep(time.Minute)
 				require.Equal(t, []byte{3}, wire.sent())
 				require.Equal(t, o.from == 3, len(a.Pending()) == 1, "only the recipient can fail it")

@@ -134,6 +134,8 @@ func (p *publisher) enqueue(ctx context.Context, to subscription.Key, data []byt
 	switch {
 	case err != nil:
 		return nil, err
+	case o.needsSealing():
+		return nil, errNeedsSealing
 	case o.frameType != 0 || o.ephemeral || o.until > Handed || o.retain && to.Kind != subscription.Topic:
 		return nil, errPublishOption
 	case len(to.Name) > math.MaxUint16 || len(data) > maxPayload-2-len(to.Name):

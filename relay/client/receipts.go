@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -139,5 +140,5 @@ func (h *receiptHandler) handleRead(r *frame.Receipt) {
 // quotaOf returns what a relay stores from one sender for one recipient.
 func quotaOf(c *frame.Capabilities) outbox.Load {
 	l := &c.Limits
-	return outbox.Load{Messages: l.InboxSenderMessages, Bytes: int(min(l.InboxSenderBytes, math.MaxInt))}
+	return outbox.Load{Messages: cmp.Or(l.InboxSenderMessages, outbox.DefaultQuotaMessages), Bytes: int(min(l.InboxSenderBytes, math.MaxInt))}
 }

@@ -30,6 +30,11 @@ type receiver struct {
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
 func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
+	if r.cfg.SealedOnly && f.Type != frame.TypeSealed && r.takesAll() {
+		r.count.drop(f.Sender, ErrNotSealed)
+		ackUnread(s, f)
+		return
+	}
 	k, ok := keyOf(f)
 	if ok && r.in.dropDuplicate(s, f, k) {
 		return
@@ -67,6 +72,9 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	}
 	if !r.in.add(a, extended && !a.kept) {
 		r.count.drop(f.Sender, errNoRoom)
+		if a.kept {
+			a.skip()
+		}
 		return
 	}
 	r.count.letters.Add(1)

@@ -3,10 +3,10 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -58,7 +58,21 @@ type sendOptions struct {
 	retain    bool
 	idPrefix  string // the rest of the ID is random
 	sealer    sealer // of a publication; may be nil
+	deadline  time.Time
+	key       string
+	err       error // an option is invalid
 }
+
+// needsSealing reports whether there are options that only a sealed letter can have.
+func (o *sendOptions) needsSealing() bool { return o.err != nil || o.key != "" || !o.deadline.IsZero() }
+
+const maxKeyBytes = 1024
+
+var (
+	errInvalidKey   = errors.New("client: invalid idempotency key: it must have 1 to 1,024 bytes")
+	errNeedsSealing = errors.New("client: Deadline and IdempotencyKey are only for sealed letters, " +
+		"not for publications, Signed, Clear or a recipient in Config.Contacts")
+)
 
 func sendOptionsOf(options []SendOption) (o sendOptions) {
 	for _, set := range options {
@@ -85,6 +99,21 @@ func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true }
 
 // Quiet tells the relay not to send a push notification for the message. The mark is part of its ID.
 func Quiet() SendOption { return func(o *sendOptions) { o.quiet = true } }
+
+// IdempotencyKey lets a sealed letter be sent again, even after a crash, without being handled twice. Its ID is derived from
+// the sender's identity, the recipient and key, which has 1 to 1,024 bytes and is not sent. [Quiet] changes the ID too.
+//
+// If a letter with that ID is pending, the repeat joins it, and Trace.Settled reports only that one. Otherwise the recipient
+// drops the repeat, for as long as it remembers the ID (see Config.Remembered). So the first content and deadline win, and the
+// repeat succeeds. The ID of a letter that was discarded, or came too late, is not remembered.
+func IdempotencyKey(key string) SendOption {
+	return func(o *sendOptions) {
+		if key == "" || len(key) > maxKeyBytes {
+			o.err = errInvalidKey
+		}
+		o.key = key
+	}
+}
 
 // NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
 // Store if there is one. Send still blocks while the outbox is full or the recipient is
@@ -137,12 +166,8 @@ func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content,
 	if !o.noWait {
 		return c.sender.send(ctx, to, content, o)
 	}
-	// Before the letter is queued, the relay may fail to look up the recipient's card. An error of the Store
-	// goes to the caller, since the letter may have been written all the same.
-	policy := c.cfg.retryPolicy()
-	policy.IsTemporary = func(err error) bool { return isTemporary(err) && !errors.Is(err, store.ErrFailed) }
 	var receipt Receipt
-	err := policy.Do(ctx, new(retry.Outage), c.Done(), func() (err error) {
+	err := c.sender.retrying(ctx, func() (err error) {
 		receipt, err = c.sender.send(ctx, to, content, o)
 		return err
 	})

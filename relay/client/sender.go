@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
@@ -15,11 +16,13 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -37,12 +40,6 @@ type sender struct {
 
 // send implements Client.Send.
 func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content, o sendOptions) (Receipt, error) {
-	if err := ctx.Err(); err != nil {
-		return Receipt{}, err
-	}
-	if o.ephemeral && o.until > Handed {
-		return Receipt{}, ErrEphemeral
-	}
 	m, err := s.prepare(ctx, to, content, o)
 	if err != nil {
 		return Receipt{}, err
@@ -60,6 +57,14 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content,
 	return r, err
 }
 
+// retrying repeats an attempt to queue a letter while the relay fails to look up the recipient's card. An error of the Store
+// goes to the caller, since the letter may have been written all the same.
+func (s *sender) retrying(ctx context.Context, attempt func() error) error {
+	policy := s.cfg.retryPolicy()
+	policy.IsTemporary = func(err error) bool { return isTemporary(err) && !errors.Is(err, store.ErrFailed) }
+	return policy.Do(ctx, new(retry.Outage), s.life.Done(), attempt)
+}
+
 // isFull reports whether the relay had no room to store a message.
 func isFull(err error) bool {
 	return isRefused(err, frame.CodeQuota) || isRefused(err, frame.CodeInboxFull) || isRefused(err, frame.CodeStorageFull)
@@ -74,14 +79,14 @@ func (s *sender) post(ctx context.Context, m *outbox.Message) (Receipt, error) {
 
 // prepare checks a message and builds its frame, which is reused for every resend.
 func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Content, o sendOptions) (*outbox.Message, error) {
+	if err := cmp.Or(ctx.Err(), s.checkOptions(to, &o)); err != nil {
+		return nil, err
+	}
 	if o.frameType == 0 {
 		s.awaitFirstLogin(ctx)
 	}
 	if content.err != nil {
 		return nil, content.err
-	}
-	if o.retain {
-		return nil, errRetainLetter
 	}
 	if err := s.checkSize(ctx, to, o, len(content.Data)); err != nil {
 		return nil, err
@@ -90,10 +95,15 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 		return nil, fmt.Errorf("client: recipient: %w", err)
 	}
 	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: newMessageID(o.idPrefix, o.quiet), Sender: s.cfg.Identity.Public()}
+	if o.key != "" {
+		f.ID = wire.MarkSealed(wire.MarkQuiet(s.cfg.Identity.LetterID(to, o.key), o.quiet))
+	}
 	if o.ephemeral {
 		f.Flags |= frame.FlagEphemeral
 	}
 	m := &outbox.Message{To: to, Frame: f, Made: time.Now(), Until: outbox.Status(min(max(o.until, Handed), Read)), Awaited: !o.noWait}
+	m.Deadline = o.deadline
+	m.Keyed = o.key != ""
 	if err := s.protect(ctx, m, content.Content); err != nil {
 		return nil, err
 	}
@@ -102,6 +112,26 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	}
 	m.Transient = len(m.Frame.Payload) > maxPayload // the journal cannot hold it
 	return m, nil
+}
+
+func (s *sender) checkOptions(to crypto.PublicKey, o *sendOptions) error {
+	switch {
+	case o.err != nil:
+		return o.err
+	case o.ephemeral && o.until > Handed:
+		return ErrEphemeral
+	case o.retain:
+		return errRetainLetter
+	case !o.needsSealing():
+		return nil
+	}
+	if _, manual := s.sealer.ManualKey(to); manual || o.frameType != 0 {
+		return errNeedsSealing
+	}
+	if isLate(o.deadline, time.Now()) {
+		return ErrDeadline
+	}
+	return nil
 }
 
 // checkSize lets only the messages that MERK-BREP clients can read exceed maxPayload, since those
@@ -131,7 +161,13 @@ func (s *sender) awaitFirstLogin(ctx context.Context) {
 
 // protect fills in the frame's payload and signature, and its type if that was left open. It
 // keeps the content of a sealed message, in case it has to be sealed again.
-func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content) error {
+func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content) (err error) {
+	if !m.Deadline.IsZero() {
+		content, err = wrapDeadline(content, m.Deadline)
+		if err != nil {
+			return err
+		}
+	}
 	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content)
 	if err != nil {
 		return cardError(m.To, err, s.skew)
@@ -142,7 +178,7 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 		if content.Type != crypto.FilePart { // the caller may change it
 			content.Data = bytes.Clone(content.Data)
 		}
-		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Content: content, Serial: serial}
+		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Deadline: m.Deadline, Content: content, Serial: serial}
 	}
 	return nil
 }
@@ -156,6 +192,7 @@ func (s *sender) reseal(ctx context.Context, o *outbox.Original, card *crypto.Ca
 		return err
 	}
 	m := &outbox.Message{To: o.To, Frame: f, Made: o.Made, Original: &again, Transient: o.Content.Type == crypto.FilePart}
+	m.Deadline = o.Deadline
 	if err := s.out.Replace(ctx, m); err != nil {
 		s.cfg.Trace.StoreFailed(err)
 	}

@@ -144,6 +144,7 @@ func (s *session) firstRequest() []byte {
 // that reads, so a wrong clock is known before it makes a later request fail.
 func (s *session) askCapabilities(ctx context.Context) *request.Call {
 	asked := s.cfg.Now()
+	s.receiver.in.awaitRelay()
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
 	call, _ := s.requests.Post(s.firstRequest(), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
@@ -151,11 +152,13 @@ func (s *session) askCapabilities(ctx context.Context) *request.Call {
 			link.Dialed = *d
 		}
 		var relayTime int64
+		var quota outbox.Load
 		if caps, err := parseCapabilities(r, err); err == nil {
 			relayTime = caps.Time
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)
-			s.out.SetQuota(quotaOf(caps))
+			quota = quotaOf(caps)
+			s.out.SetQuota(quota)
 			s.compareClocks(asked, caps.Time)
 			link.Supported = slices.Contains(caps.Features, "channels")
 			link.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
@@ -165,6 +168,7 @@ func (s *session) askCapabilities(ctx context.Context) *request.Call {
 			s.link.Features, s.link.Unavailable = caps.Features, caps.Unavailable
 			s.link.Supported, s.link.MaxPayload = slices.Contains(caps.Features, logs.Feature), min(link.MaxPayload, maxPayload)
 		}
+		s.receiver.in.learnRelay(relayTime, quota)
 		s.channels.Connect(link)
 		s.links.Connect(s.link)
 		s.receiver.groups.driver.Login().Connected(s.link, relayTime)
@@ -260,6 +264,10 @@ func (s *session) writeMessages(ctx context.Context) {
 			return
 		}
 		if _, ok := s.out.Recipient(f.ID); !ok { // it has ended during the wait
+			continue
+		}
+		if isLate(m.Deadline, time.Now()) {
+			s.out.Fail(f.ID, ErrDeadline)
 			continue
 		}
 		current, _ := s.role.get()

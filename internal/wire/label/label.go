@@ -47,6 +47,7 @@ const (
 	JSONProof      = "sotto json proof v1\x00"
 	KeyFrame       = "sotto key frame v1\x00"
 	LastingKey     = "sotto lasting key v1\x00"
+	LetterID       = "sotto letter id v1\x00"
 	LinkDownload   = "sotto get link v1\x00"
 	Log            = "sotto log v1\x00"
 	LogKey         = "sotto log key v1\x00"

@@ -36,14 +36,14 @@ func (o *Outbox) Expire() {
 		var next time.Time
 		for e := o.all.Front(); e != nil; {
 			m, after := e.Value.(*Message), e.Next()
-			end := m.Made.Add(RetryTime)
+			end, why := m.end()
 			switch {
-			case !end.After(now):
-				o.fail(e, ErrExpired)
+			case !end.After(now) && m.ready: // otherwise its record could be erased before it is written
+				o.fail(e, why)
 			case m.isQuiet(now) && m.Frame.Type != frame.TypeSealed:
 				o.release(e)
 			default:
-				if m.quietAt.After(now) {
+				if m.quietAt.After(now) && m.quietAt.Before(end) {
 					end = m.quietAt
 				}
 				if next.IsZero() || end.Before(next) {

@@ -18,12 +18,80 @@ func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 	defer o.mu.Unlock()
 	o.journal = journal
 	for _, e := range entries {
-		o.append(&Message{
-			To: e.To, Frame: e.Frame, Made: e.Made, Until: Status(e.Until),
+		o.restore(&Message{
+			To: e.To, Frame: e.Frame, Made: e.Made, Deadline: e.Deadline, Until: Status(e.Until),
 			settled: make(chan struct{}), number: e.Number, ready: true,
 		})
 	}
 	return nil
+}
+
+// restore appends a message from the journal. Of two with one ID, the first wins, unless it has ended or was sealed again.
+func (o *Outbox) restore(m *Message) {
+	if e := o.byID[m.Frame.ID]; e != nil {
+		first := e.Value.(*Message)
+		if end, _ := first.end(); end.After(time.Now()) && !m.isResealed() {
+			o.erase(m)
+			return
+		}
+		o.remove(e)
+		o.lanes.withdraw(first)
+	}
+	o.append(m)
+}
+
+func (o *Outbox) belongsInJournal(m *Message) bool {
+	return o.journal != nil && !m.IsEphemeral() && !m.Transient
+}
+
+// EnqueueBatch writes messages to the journal together, and then adds each like Enqueue. It returns how many it has added.
+func (o *Outbox) EnqueueBatch(ctx context.Context, batch []*Message) (added int, err error) {
+	var journaled []*Message
+	for _, m := range batch {
+		m.ready = true
+		if o.belongsInJournal(m) {
+			m.number = o.journal.Next()
+			journaled = append(journaled, m)
+		}
+	}
+	err = context.Cause(o.life)
+	if err == nil && len(journaled) > 0 {
+		err = o.record(ctx, journaled...)
+	}
+	for err == nil && added < len(batch) {
+		err = o.Enqueue(ctx, batch[added])
+		if err == nil {
+			added++
+		}
+	}
+	o.abandon(batch[added:])
+	return added, err
+}
+
+// abandon erases messages that may be in the journal, but were never added.
+func (o *Outbox) abandon(messages []*Message) {
+	var numbers []uint64
+	for _, m := range messages {
+		if m.number != 0 {
+			numbers = append(numbers, m.number)
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(numbers) > 0 && o.life.Err() == nil {
+		o.journal.Erase(numbers...)
+	}
+}
+
+// erase removes a message from the journal, if it is there.
+func (o *Outbox) erase(m *Message) {
+	switch {
+	case m.number == 0:
+	case m.mayRepeat():
+		o.journal.EraseSoon(m.number)
+	default:
+		o.journal.Erase(m.number)
+	}
 }
 
 // CloseJournal waits for the journal's background work. It is called after Close.
@@ -33,8 +101,8 @@ func (o *Outbox) CloseJournal() {
 	}
 }
 
-// record writes a message to the journal. It gives up store.Timeout after Close.
-func (o *Outbox) record(ctx context.Context, m *Message) error {
+// record writes messages to the journal. It gives up store.Timeout after Close.
+func (o *Outbox) record(ctx context.Context, messages ...*Message) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(o.life, func() {
@@ -43,7 +111,13 @@ func (o *Outbox) record(ctx context.Context, m *Message) error {
 		t.Stop()
 	})
 	defer stop()
-	err := o.journal.Put(ctx, &store.Entry{Number: m.number, To: m.To, Made: m.Made, Until: uint8(m.Until), Frame: m.Frame})
+	entries := make([]*store.Entry, len(messages))
+	for i, m := range messages {
+		entries[i] = &store.Entry{
+			Number: m.number, To: m.To, Made: m.Made, Deadline: m.Deadline, Until: uint8(m.Until), Frame: m.Frame,
+		}
+	}
+	err := o.journal.Put(ctx, entries...)
 	if closed := context.Cause(o.life); err != nil && closed != nil && context.Cause(ctx) == closed {
 		return closed
 	}
@@ -54,6 +128,7 @@ func (o *Outbox) record(ctx context.Context, m *Message) error {
 func (o *Outbox) recorded(m *Message, err error) {
 	o.update(func() {
 		m.ready = true
+		o.wakeJoiners(m)
 		if e := o.byID[m.Frame.ID]; e != nil && err != nil {
 			m.reported = true // Enqueue returns the error
 			o.remove(e)

@@ -18,11 +18,14 @@ const (
 	probeInterval = 3 * time.Second
 
 	minSweep = 1024 // lanes
+
+	// DefaultQuotaMessages applies at a relay that does not tell its quota.
+	DefaultQuotaMessages = 1000
 )
 
 var (
 	// defaultQuota is what a relay stores from one sender for one recipient, unless it says otherwise.
-	defaultQuota = Load{Messages: 1000, Bytes: 32 << 20}
+	defaultQuota = Load{Messages: DefaultQuotaMessages, Bytes: 32 << 20}
 
 	// readerWindow keeps a reading recipient busy, since its relay delivers no more at a time. It leaves
 	// the rest of the inbox to other senders, and the rest of the quota to this one after a restart.

@@ -36,6 +36,8 @@ type Message struct {
 	Until   Status // the receipt to wait for
 	Awaited bool   // the result goes to Await instead of Config.Settled
 
+	Deadline   time.Time // from which it is not sent, or zero
+	Keyed      bool      // another message may have the same ID; see join.go
 	Transient  bool      // not for the journal, because its sender does not outlive the client
 	StoreFirst bool      // sent with frame.FlagStore
 	NotStored  error     // why an earlier attempt with StoreFirst was refused, or nil
@@ -63,6 +65,9 @@ type Message struct {
 
 	deferred    bool // on this connection, which a relay does only once; see Defer
 	lastAttempt bool // it has been held through a whole outage; see lane.backOff
+
+	joins   *Message // the message with the same ID that it waits for, or has joined
+	watched bool     // such a message may be waiting for this one
 }
 
 // A stage is the progress of a message on the current connection.
@@ -115,6 +120,18 @@ func (m *Message) isFinal() bool {
 // good, and its recipient drops duplicates.
 func (m *Message) mayRepeat() bool {
 	return m.best == Read || m.isFinal() && m.safe && m.Frame.Type == frame.TypeSealed
+}
+
+func (m *Message) isLate(now time.Time) bool { return !m.Deadline.IsZero() && !m.Deadline.After(now) }
+
+// end returns when m fails, and why. A letter that the relay has, and whose success is reported, outlasts its deadline:
+// it may be in a handler, and otherwise the recipient will say that it was late.
+func (m *Message) end() (time.Time, error) {
+	expiry := m.Made.Add(RetryTime)
+	if m.Deadline.IsZero() || m.Deadline.After(expiry) || m.stage == kept && m.reported {
+		return expiry, ErrExpired
+	}
+	return m.Deadline, ErrDeadline
 }
 
 func (m *Message) isQuiet(now time.Time) bool { return !m.quietAt.IsZero() && !m.quietAt.After(now) }

@@ -24,6 +24,7 @@ import (
 // Errors that package client exports and documents.
 var (
 	ErrExpired   = errors.New("client: no receipt for 7 days")
+	ErrDeadline  = errors.New("client: the deadline of the letter has passed")
 	ErrCancelled = errors.New("client: message cancelled")
 )
 
@@ -130,12 +131,13 @@ func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 	if m.Awaited && m.isFlowControlled() {
 		m.wasHeld = make(chan struct{}, 1)
 	}
+	isRecorded := m.ready // by EnqueueBatch
 	for {
 		w, err := o.tryAdd(ctx, m)
 		switch {
 		case err != nil:
 			return err
-		case w.changed == nil && m.number == 0:
+		case w.changed == nil && (m.number == 0 || isRecorded):
 			return nil
 		case w.changed == nil:
 			err := o.record(ctx, m)
@@ -151,9 +153,13 @@ func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 // tryAdd adds a message, or returns what to wait for.
 func (o *Outbox) tryAdd(ctx context.Context, m *Message) (w wait, err error) {
 	o.update(func() {
+		err = context.Cause(o.life)
+		handled := err != nil
+		if !handled && m.Keyed {
+			w, handled = o.join(m)
+		}
 		switch {
-		case o.life.Err() != nil:
-			err = context.Cause(o.life)
+		case handled:
 		case o.byID[m.Frame.ID] != nil:
 			err = errDuplicate
 		default:
@@ -168,7 +174,7 @@ func (o *Outbox) tryAdd(ctx context.Context, m *Message) (w wait, err error) {
 // admit appends a new message. If that belongs in the journal, it gets a number and is held back
 // until it is recorded.
 func (o *Outbox) admit(m *Message) {
-	if o.journal != nil && !m.IsEphemeral() && !m.Transient {
+	if o.belongsInJournal(m) && !m.ready {
 		m.number = o.journal.Next()
 	} else {
 		m.ready = true
@@ -185,7 +191,8 @@ func (o *Outbox) append(m *Message) {
 	if o.unsent == nil {
 		o.unsent = e
 	}
-	o.expireAt(m.Made.Add(RetryTime))
+	end, _ := m.end()
+	o.expireAt(end)
 	o.signal()
 }
 
@@ -391,13 +398,7 @@ func (o *Outbox) remove(e *list.Element) {
 	}
 	o.lanes.leave(m)
 	o.cfg.Queue.Done(&m.item, nil)
-	switch {
-	case m.number == 0:
-	case m.mayRepeat():
-		o.journal.EraseSoon(m.number)
-	default:
-		o.journal.Erase(m.number)
-	}
+	o.erase(m)
 	o.wake()
 }
 

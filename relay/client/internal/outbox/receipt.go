@@ -19,6 +19,7 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 			o.cfg.Queue.Done(&m.item, nil)
 		}
 		m.best = max(m.best, s)
+		o.wakeJoiners(m)
 		m.safe = m.safe || s == Read || s == Stored && o.durable
 		if m.stage == inFlight {
 			o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))

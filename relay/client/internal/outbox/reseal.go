@@ -16,6 +16,7 @@ type Original struct {
 	To       crypto.PublicKey
 	ID       [16]byte
 	Made     time.Time
+	Deadline time.Time
 	Content  crypto.Content
 	Serial   uint64 // of the card that it was last sealed to; zero for the derived key
 	Resealed bool
@@ -31,6 +32,9 @@ type originals struct {
 func (s *originals) add(o *Original, limit Load) {
 	if s.byID == nil {
 		s.byID = make(map[[16]byte]*list.Element)
+	}
+	if s.byID[o.ID] != nil { // o is a repeat, and the first content wins
+		return
 	}
 	s.byID[o.ID] = s.order.PushBack(o)
 	s.bytes += len(o.Content.Data)

@@ -25,7 +25,13 @@ func (o *Outbox) sleep(ctx context.Context, m *Message, w wait) error {
 		timeout = time.After(w.limit)
 		defer o.chargeSince(ctx, time.Now(), w.recipient)
 	}
+	var late <-chan time.Time
+	if !m.Deadline.IsZero() {
+		late = time.After(time.Until(m.Deadline))
+	}
 	select {
+	case <-late:
+		return ErrDeadline
 	case <-w.changed:
 	case <-timeout:
 	case <-m.settled:

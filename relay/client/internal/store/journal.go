@@ -3,43 +3,19 @@ package store
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 )
-
-// A journal record has the key number u64, and the value
-// version u8 ‖ recipient 32 ‖ creation time u64 ms ‖ awaited receipt u8 ‖ frame.
-const (
-	journalVersion = 1
-	journalHead    = 1 + 32 + 8 + 1
-)
-
-// The receipts that an Entry can await. They are the values of client.Status.
-const (
-	UntilHanded = 2
-	UntilStored = 3
-	UntilRead   = 4
-)
-
-// MaxPayload is the largest payload of an Entry.
-const MaxPayload = 4 << 20
 
 // eraseDelay is how long EraseSoon waits for more entries.
 const eraseDelay = 100 * time.Millisecond
 
-// An Entry is an outgoing message that has no final receipt yet.
-type Entry struct {
-	Number uint64 // from Journal.Next
-	To     crypto.PublicKey
-	Made   time.Time
-	Until  uint8
-	Frame  frame.Brep
-}
+// trimDelay is how long an entry may stay in a shared record after EraseSoon. Most records are deleted whole before that.
+const trimDelay = time.Second
 
 // A Journal persists the messages of an outbox, in order.
 type Journal struct {
@@ -56,20 +32,30 @@ type Journal struct {
 	erasing  bool        // the eraser is running
 	deferred []string    // keys that wait for others before they become stale
 	timer    *time.Timer // ends that wait
+
+	shared   map[uint64]*sharedRecord // by the numbers of their entries
+	outdated []*sharedRecord          // to be written again
+	trimmer  *time.Timer              // runs trim, or nil
+}
+
+// A sharedRecord holds several entries, and is deleted with the last of them. It is guarded by Journal.mu.
+type sharedRecord struct {
+	key     string
+	entries []*Entry // those that are not erased
+	written int      // how many the Store has, or will have after a rewrite that is due
 }
 
 // OpenJournal returns the journal and its entries, oldest first.
 func (s *Store) OpenJournal(ctx context.Context) (*Journal, []Entry, error) {
-	j := &Journal{bucket: s.bucket(OutboxBucket)}
-	var entries []Entry
+	j := &Journal{bucket: s.bucket(OutboxBucket), shared: make(map[uint64]*sharedRecord)}
+	var records [][]*Entry
 	err := j.bucket.load(ctx, func(item inbox.Item) error {
 		if len(item.Key) == 8 { // even if it cannot be decoded, so that it is not overwritten
 			j.last.Store(binary.BigEndian.Uint64([]byte(item.Key)))
 		}
-		e, err := decodeEntry(item, s.Identity.Public())
+		record, err := decodeEntries(item, s.Identity.Public())
 		if err == nil {
-			e.Made = notFuture(e.Made, time.Now())
-			entries = append(entries, e)
+			records = append(records, record)
 		}
 		return err
 	})
@@ -77,6 +63,17 @@ func (s *Store) OpenJournal(ctx context.Context) (*Journal, []Entry, error) {
 		return nil, nil, err
 	}
 	j.last.Store(startNumber(j.last.Load()))
+	var entries []Entry
+	for _, record := range records {
+		for i, e := range record {
+			if i > 0 {
+				e.Number = j.Next()
+			}
+			e.Made = notFuture(e.Made, time.Now())
+			entries = append(entries, *e)
+		}
+		j.share(record)
+	}
 	j.ctx, j.cancel = context.WithCancel(context.Background())
 	return j, entries, nil
 }
@@ -84,16 +81,60 @@ func (s *Store) OpenJournal(ctx context.Context) (*Journal, []Entry, error) {
 // Next returns an unused number that is higher than all earlier ones.
 func (j *Journal) Next() uint64 { return j.last.Add(1) }
 
-// Put writes an entry.
-func (j *Journal) Put(ctx context.Context, e *Entry) error {
-	return wrap(j.bucket.state.Put(ctx, j.bucket.name, numberKey(e.Number), e.encode()))
+// Put writes one or more entries as one record. They must not change afterwards.
+func (j *Journal) Put(ctx context.Context, entries ...*Entry) error {
+	j.share(entries)
+	return wrap(j.bucket.state.Put(ctx, j.bucket.name, numberKey(entries[0].Number), encodeEntries(entries)))
 }
 
-// Erase deletes an entry in the background. It does not block.
-func (j *Journal) Erase(number uint64) {
+// share notes that entries are in one record, which has the number of the first.
+func (j *Journal) share(entries []*Entry) {
+	if len(entries) == 1 {
+		return
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.stale = append(j.stale, numberKey(number))
+	r := &sharedRecord{key: numberKey(entries[0].Number), entries: slices.Clone(entries), written: len(entries)}
+	for _, e := range entries {
+		j.shared[e.Number] = r
+	}
+}
+
+// remove returns the key of an entry's record if that can be deleted now, and otherwise the record. The caller holds mu.
+func (j *Journal) remove(number uint64) (key string, rest *sharedRecord) {
+	r := j.shared[number]
+	if r == nil {
+		return numberKey(number), nil
+	}
+	delete(j.shared, number)
+	i := slices.IndexFunc(r.entries, func(e *Entry) bool { return e.Number == number })
+	r.entries = slices.Delete(r.entries, i, i+1)
+	if len(r.entries) == 0 {
+		return r.key, nil
+	}
+	return "", r
+}
+
+// rewrite has the eraser write a record without its erased entries. The caller holds mu.
+func (j *Journal) rewrite(r *sharedRecord) {
+	r.written = len(r.entries)
+	if !slices.Contains(j.outdated, r) {
+		j.outdated = append(j.outdated, r)
+	}
+}
+
+// Erase deletes entries in the background. It does not block.
+func (j *Journal) Erase(numbers ...uint64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, number := range numbers {
+		key, rest := j.remove(number)
+		if rest != nil {
+			j.rewrite(rest)
+		} else {
+			j.stale = append(j.stale, key)
+		}
+	}
 	j.startErasing()
 }
 
@@ -102,7 +143,14 @@ func (j *Journal) Erase(number uint64) {
 func (j *Journal) EraseSoon(number uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.deferred = append(j.deferred, numberKey(number))
+	key, rest := j.remove(number)
+	if rest != nil {
+		if j.trimmer == nil {
+			j.trimmer = time.AfterFunc(trimDelay, j.trim)
+		}
+		return
+	}
+	j.deferred = append(j.deferred, key)
 	switch len(j.deferred) {
 	case 1:
 		j.timer = time.AfterFunc(eraseDelay, j.eraseDeferred)
@@ -111,19 +159,35 @@ func (j *Journal) EraseSoon(number uint64) {
 	}
 }
 
+// trim erases all that EraseSoon has left.
+func (j *Journal) trim() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.trimmer != nil {
+		j.trimmer.Stop()
+		j.trimmer = nil
+	}
+	for _, r := range j.shared {
+		if len(r.entries) < r.written {
+			j.rewrite(r)
+		}
+	}
+	j.startErasing()
+}
+
 func (j *Journal) eraseDeferred() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.startErasing()
 }
 
-// startErasing has all stale and deferred keys deleted. The caller holds mu.
+// startErasing has all stale and deferred keys deleted, and outdated records written. The caller holds mu.
 func (j *Journal) startErasing() {
 	if len(j.deferred) > 0 {
 		j.timer.Stop()
 		j.stale, j.deferred = append(j.stale, j.deferred...), j.deferred[:0]
 	}
-	if !j.erasing && len(j.stale) > 0 {
+	if !j.erasing && len(j.stale)+len(j.outdated) > 0 {
 		j.erasing = true
 		j.eraser.Go(j.eraseStale)
 	}
@@ -134,12 +198,19 @@ func (j *Journal) eraseStale() {
 		j.mu.Lock()
 		if j.ctx.Err() != nil { // Close has given up, and the last batch has reported that
 			j.stale = nil
+			j.outdated = nil
 		}
 		keys := takeBatch(&j.stale)
-		j.erasing = len(keys) > 0
+		outdated := j.outdated
+		j.outdated = nil
+		hasWork := len(keys)+len(outdated) > 0
+		j.erasing = hasWork
 		j.mu.Unlock()
-		if len(keys) == 0 {
+		if !hasWork {
 			return
+		}
+		for _, r := range outdated {
+			j.writeRest(r)
 		}
 		if j.beforeErase != nil {
 			j.beforeErase()
@@ -148,47 +219,22 @@ func (j *Journal) eraseStale() {
 	}
 }
 
+// writeRest runs on the eraser, so it cannot overtake the deletion of the record.
+func (j *Journal) writeRest(r *sharedRecord) {
+	j.mu.Lock()
+	entries := slices.Clone(r.entries)
+	j.mu.Unlock()
+	if len(entries) > 0 && j.ctx.Err() == nil {
+		j.bucket.tryPut(r.key, encodeEntries(entries))
+	}
+}
+
 // Close waits for background deletions, and cancels them after Timeout. Erase and EraseSoon must
 // not be called afterwards.
 func (j *Journal) Close() {
-	j.eraseDeferred()
+	j.trim()
 	t := time.AfterFunc(Timeout, j.cancel)
 	j.eraser.Wait()
 	t.Stop()
 	j.cancel()
-}
-
-func (e *Entry) encode() []byte {
-	b := append(make([]byte, 0, journalHead+e.Frame.Size()), journalVersion)
-	b = append(b, e.To[:]...)
-	b = binary.BigEndian.AppendUint64(b, uint64(e.Made.UnixMilli()))
-	return e.Frame.Append(append(b, e.Until))
-}
-
-func decodeEntry(item inbox.Item, sender crypto.PublicKey) (Entry, error) {
-	b := item.Value
-	if len(item.Key) != 8 || len(b) < journalHead || b[0] != journalVersion {
-		return Entry{}, ErrRecord
-	}
-	f, err := frame.DecodeBrep(b[journalHead:])
-	e := Entry{
-		Number: binary.BigEndian.Uint64([]byte(item.Key)),
-		To:     crypto.PublicKey(b[1:33]),
-		Made:   time.UnixMilli(int64(binary.BigEndian.Uint64(b[33:]))),
-		Until:  b[41],
-		Frame:  f,
-	}
-	if err != nil || e.Number == 0 || e.Until < UntilHanded || e.Until > UntilRead || !isJournalFrame(&f, sender) {
-		return Entry{}, ErrRecord
-	}
-	return e, nil
-}
-
-// isJournalFrame reports whether a client with this key could have put f into its journal.
-func isJournalFrame(f *frame.Brep, sender crypto.PublicKey) bool {
-	switch f.Type {
-	case frame.TypeData, frame.TypeSignedData, frame.TypeEncryptedData, frame.TypeSealed:
-		return f.Sender == sender && f.ID != [16]byte{} && f.Flags&^frame.FlagStore == frame.FlagReceipt && len(f.Payload) <= MaxPayload
-	}
-	return false
 }

@@ -15,6 +15,9 @@ import (
 // Letters that are consumed at the same time share a record, and thus a write.
 const letterKeySize = 32 + 16
 
+// seenDelay is how long AddSoon collects letters for one write.
+const seenDelay = 100 * time.Millisecond
+
 // A LetterKey identifies a letter and its duplicates.
 type LetterKey struct {
 	Sender [32]byte
@@ -26,11 +29,13 @@ type Seen struct {
 	bucket  *bucket       // nil if nothing is persisted
 	writing chan struct{} // lock held during a write; taken before mu
 
-	mu      sync.Mutex
-	letters *ttlcache.Cache[LetterKey, *seenRecord] // the record is nil if it was not written
-	next    *seenBatch                              // the letters that wait to be written, or nil
-	last    int64                                   // time in the key of the latest record
-	stale   []string                                // keys to delete with the next write
+	mu        sync.Mutex
+	letters   *ttlcache.Cache[LetterKey, *seenRecord] // the record is nil if it was not written
+	next      *seenBatch                              // the letters that wait to be written, or nil
+	deferred  *seenBatch                              // the latest with a timer, or nil
+	unwritten int                                     // the letters in next and in the batch that is being written
+	last      int64                                   // time in the key of the latest record
+	stale     []string                                // keys to delete with the next write
 }
 
 // A seenRecord is deleted when all of its letters have been forgotten.
@@ -40,9 +45,9 @@ type seenRecord struct {
 }
 
 type seenBatch struct {
-	value  []byte
-	done   chan struct{} // closed after the write
-	record *seenRecord   // set before done is closed; nil if the write failed
+	value []byte
+	done  chan struct{} // closed after the write
+	timer *time.Timer   // writes it unless a caller does; may be nil
 }
 
 // NewSeen returns a Seen that keeps up to capacity letters in memory only.
@@ -81,10 +86,7 @@ func (s *Seen) restore(item inbox.Item, now time.Time) error {
 		s.stale = append(s.stale, item.Key)
 		return nil
 	}
-	record := &seenRecord{item.Key, n}
-	for b := range slices.Chunk(item.Value, letterKeySize) {
-		s.letters.Put(LetterKey{[32]byte(b), [16]byte(b[32:])}, record, expires)
-	}
+	s.remember(item.Value, &seenRecord{item.Key, n}, expires)
 	return nil
 }
 
@@ -99,34 +101,56 @@ func (s *Seen) Has(k LetterKey) bool {
 
 // Add remembers a letter, after waiting until it is written. If that fails, the error is
 // reported and the letter is remembered in memory.
-func (s *Seen) Add(k LetterKey) {
-	var record *seenRecord
-	if s.bucket != nil {
-		record = s.persist(k)
+func (s *Seen) Add(k LetterKey) { s.AddSoon(k, 0) }
+
+// AddSoon is like Add, but does not wait if that leaves no more than the given number of letters unwritten.
+func (s *Seen) AddSoon(k LetterKey, unwritten int) {
+	if batch := s.collect(k, unwritten); batch != nil {
+		s.await(batch)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.letters.Put(k, record, time.Now().Add(Retention))
 }
 
-// persist adds a letter to the next batch and waits for its write, which one of the waiting
-// callers performs for all.
-func (s *Seen) persist(k LetterKey) *seenRecord {
+// collect adds a letter to the next batch, and returns that if the caller has to wait for it.
+func (s *Seen) collect(k LetterKey, unwritten int) *seenBatch {
 	s.mu.Lock()
-	if s.next == nil {
-		s.next = &seenBatch{done: make(chan struct{})}
+	defer s.mu.Unlock()
+	if s.bucket != nil {
+		if s.next == nil {
+			s.next = &seenBatch{done: make(chan struct{})}
+		}
+		batch := s.next
+		batch.value = append(append(batch.value, k.Sender[:]...), k.ID[:]...)
+		s.unwritten++
+		if s.unwritten > unwritten {
+			return batch
+		}
+		if batch.timer == nil {
+			batch.timer = time.AfterFunc(seenDelay, func() { s.await(batch) })
+			s.deferred = batch
+		}
 	}
-	batch := s.next
-	batch.value = append(append(batch.value, k.Sender[:]...), k.ID[:]...)
-	s.mu.Unlock()
+	s.letters.Put(k, nil, time.Now().Add(Retention))
+	return nil
+}
 
+// await waits for the write of a batch, which one of the waiting callers performs for all.
+func (s *Seen) await(batch *seenBatch) {
 	select {
 	case <-batch.done:
 	case s.writing <- struct{}{}:
 		s.write(batch)
 		<-s.writing
 	}
-	return batch.record
+}
+
+// Flush waits until the letters for which AddSoon has not waited are written.
+func (s *Seen) Flush() {
+	s.mu.Lock()
+	batch := s.deferred
+	s.mu.Unlock()
+	if batch != nil {
+		s.await(batch)
+	}
 }
 
 // write writes a batch, unless another caller has. The caller holds s.writing.
@@ -137,6 +161,9 @@ func (s *Seen) write(batch *seenBatch) {
 		return
 	}
 	s.next = nil
+	if batch.timer != nil {
+		batch.timer.Stop()
+	}
 	s.last = max(s.last+1, time.Now().UnixNano())
 	key, stale := numberKey(uint64(s.last)), takeBatch(&s.stale)
 	s.mu.Unlock()
@@ -145,9 +172,22 @@ func (s *Seen) write(batch *seenBatch) {
 	if len(stale) > 0 {
 		deleting.Go(func() { s.bucket.tryDelete(context.Background(), stale...) })
 	}
+	var record *seenRecord
 	if s.bucket.tryPut(key, batch.value) {
-		batch.record = &seenRecord{key, len(batch.value) / letterKeySize}
+		record = &seenRecord{key, len(batch.value) / letterKeySize}
 	}
 	deleting.Wait()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.remember(batch.value, record, time.Now().Add(Retention))
+	s.unwritten -= len(batch.value) / letterKeySize
 	close(batch.done)
+}
+
+// remember puts the letters in the value of a record into the cache.
+func (s *Seen) remember(value []byte, record *seenRecord, expires time.Time) {
+	for b := range slices.Chunk(value, letterKeySize) {
+		s.letters.Put(LetterKey{[32]byte(b), [16]byte(b[32:])}, record, expires)
+	}
 }
