@@ -59,7 +59,8 @@
 //
 // # Delivery
 //
-// Each message gets a random ID and is encoded once. In an extended session (with a relay that
+// Each message gets an ID, random unless it has an [IdempotencyKey], and is encoded once.
+// In an extended session (with a relay that
 // speaks handshake v2) it is pending until it is [Stored] by a relay that declares itself
 // durable, or until it is [Read]. With Until(Read), only the latter counts. Pending messages
 // are resent after every reconnect, in order and before newer ones, for up to 7 days. The
@@ -93,8 +94,9 @@
 // were running are delivered again. That is one letter, or several with [Concurrently] or
 // concurrent loops. To achieve this, Send writes each message to the Store, and a consumed
 // letter is recorded there before it is acknowledged and before the next is handled. That
-// costs one write each; letters that are handled concurrently can share one. Settled messages
-// leave the Store within 0.1 s; after a crash in that time they are sent again. Without a Store,
+// costs one write each; letters that are handled concurrently can share one, and so can those of
+// [Client.SendBatch] and [MayRepeat]. Settled messages leave the Store within 0.1 s, or a second for
+// a part of a batch; after a crash in that time they are sent again. Without a Store,
 // pending messages are lost with the Client, and the next Client gets a letter again if its
 // acknowledgement did not reach the relay.
 //

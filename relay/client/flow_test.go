@@ -411,7 +411,7 @@ func TestAllocs(t *testing.T) {
 		c.receiver.receive(s, f, time.Time{})
 		require.NoError(t, c.consumer.next(t.Context(), nil, func(*Letter) error { return nil }))
 	})
-	require.LessOrEqual(t, got, 5.0, "the letter, its data, its arrival, the queue, what is remembered")
+	require.LessOrEqual(t, got, 6.0, "the letter, the handler's copy, its data, its arrival, the queue, what is remembered")
 	f.ID = [16]byte{1}
 	require.Zero(t, testing.AllocsPerRun(1000, func() { c.receiver.receive(s, f, time.Time{}) }), "a repeat")
 }

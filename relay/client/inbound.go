@@ -38,8 +38,8 @@ type arrival struct {
 	attempts int  // how often the application has had it
 	late     bool // its deadline had passed when it was last taken
 
-	// repeats counts further frames with its ID in the session's window. They are answered together with the letter. An earlier
-	// answer would remove the first frame there, so that after a crash the letter would come out of order.
+	// repeats counts the frames in the session's window that were sealed anew under its ID. They are answered together with the
+	// letter. An earlier answer would remove the first frame there, so that after a crash the repeat would come instead.
 	repeats int
 
 	session *brepconn.Client // that delivered it most recently
@@ -95,7 +95,7 @@ func newInbound(remembered int, count *counters, handlers *drain.Gate) *inbound 
 	return &inbound{
 		taken: make(chan struct{}, 1), count: count, handlers: handlers,
 		unread: make(map[store.LetterKey]*arrival), seen: store.NewSeen(remembered),
-		postponed: postponed{lines: make(map[crypto.PublicKey]*line)},
+		postponed: postponed{lines: make(map[crypto.PublicKey]*retryLine)},
 	}
 }
 
@@ -167,7 +167,7 @@ func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client)
 		a.session = s
 		a.returned = false
 		a.repeats = 0
-	case f.Type != frame.TypeSealed || !a.kept || a.repeats == windowLetters:
+	case f.Type != frame.TypeSealed || f.Signature == a.frame.Signature || !a.kept || a.repeats == windowLetters:
 		return isSpare
 	case !a.passed:
 		a.repeats++

@@ -179,6 +179,7 @@ func TestStartOfflineSealsAfterLogin(t *testing.T) {
 
 func FuzzNotice(f *testing.F) {
 	f.Add(notice{id: [16]byte{1}}.encode())
+	f.Add(notice{id: [16]byte{1}, late: true}.encode())
 	f.Add(notice{card: newCard(f, testenv.NumberedIdentity(1), 1, time.Unix(1e9, 0), cardLife)}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if n, err := parseNotice(b); err == nil {

@@ -32,12 +32,12 @@ var maxLineForUnkept = outbox.Load{Messages: windowLetters / 8, Bytes: windowByt
 
 // postponed holds the letters that wait for a retry, in a line for each sender. It is guarded by inbound.mu.
 type postponed struct {
-	lines   map[crypto.PublicKey]*line
+	lines   map[crypto.PublicKey]*retryLine
 	letters int         // in all lines
 	quota   outbox.Load // what the relay stores from one sender; zero is unknown or unlimited
 }
 
-type line struct {
+type retryLine struct {
 	letters []*arrival
 	bytes   int
 	timer   *time.Timer // ends the wait
@@ -46,7 +46,7 @@ type line struct {
 
 // hasRoom reports whether a may join a line. A relay hands over any number of letters, but refuses to their sender those that
 // are skipped beyond its quota. The margin is for what it stores regardless of the quota when a session ends.
-func (p *postponed) hasRoom(l *line, a *arrival) bool {
+func (p *postponed) hasRoom(l *retryLine, a *arrival) bool {
 	switch {
 	case !a.kept:
 		return len(l.letters) < maxLineForUnkept.Messages && l.bytes < maxLineForUnkept.Bytes
@@ -56,7 +56,7 @@ func (p *postponed) hasRoom(l *line, a *arrival) bool {
 	return p.quota.Bytes <= 0 || l.bytes-maxPassedBytes/4 < p.quota.Bytes
 }
 
-func (p *postponed) add(l *line, a *arrival) {
+func (p *postponed) add(l *retryLine, a *arrival) {
 	l.letters = append(l.letters, a)
 	l.bytes += len(a.letter.Data)
 	p.letters++
@@ -93,7 +93,7 @@ func (q *inbound) postpone(a *arrival, delay time.Duration) {
 	}
 	sender := a.letter.From
 	q.queue = append(q.queue, q.postponed.end(sender)...) // another call of Handle may have begun a line
-	l := new(line)
+	l := new(retryLine)
 	l.timer = time.AfterFunc(delay, func() { q.resume(sender, l) })
 	q.postponed.lines[sender] = l
 	isFromSender := func(a *arrival) bool { return a.letter.From == sender }
@@ -108,14 +108,14 @@ func (q *inbound) postpone(a *arrival, delay time.Duration) {
 
 // joinLine makes a letter wait. It leaves the window unless an earlier one could not, since the relay would then store
 // them out of order. The caller holds mu.
-func (q *inbound) joinLine(l *line, a *arrival) {
+func (q *inbound) joinLine(l *retryLine, a *arrival) {
 	q.postponed.add(l, a)
 	if a.kept && !a.passed && !l.blocked {
 		l.blocked = !q.pass(a)
 	}
 }
 
-func (q *inbound) resume(sender crypto.PublicKey, l *line) {
+func (q *inbound) resume(sender crypto.PublicKey, l *retryLine) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.postponed.lines[sender] == l {

@@ -61,6 +61,7 @@ func TestProtections(t *testing.T) {
 			if o.want.Protection == ProtectionSealed {
 				o.want.Suite = crypto.SuiteXWing
 			}
+			o.want.Attempt = 1
 			require.Equal(t, &o.want, next(t, o.to), o.name)
 		}
 		var v struct{ N int }

@@ -79,7 +79,7 @@ func TestJournalKeepsOrderAndSkipsUnknownVersions(t *testing.T) {
 	}
 	j.Close()
 	newer := want[0].encode()
-	newer[0] = journalVersion + 1
+	newer[0] = listVersion + 1
 	s.put(t, OutboxBucket, numberKey(1<<63), newer)
 
 	j, got, err := s.OpenJournal(t.Context())
