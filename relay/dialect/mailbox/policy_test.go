@@ -67,6 +67,22 @@ func TestSendPolicyCoversBlobs(t *testing.T) {
 	})
 }
 
+func TestPermitRestrictsRecipients(t *testing.T) {
+	bubble(t, func(r *rig) {
+		r.server.Authenticate = func(context.Context, relay.Credentials) (relay.Permit, error) {
+			return relay.Permit{Subject: "alice", Recipients: &relay.RecipientPermissions{Keys: [][32]byte{r.bob.Public()}}}, nil
+		}
+		r.server.Policy.Send = func(_ context.Context, i relay.SendInfo) error {
+			assert.Equal(t, "alice", i.Conn.Permit.Subject)
+			return nil
+		}
+	}, func(t *testing.T, r *rig) {
+		r.store(r.alice, r.alice.Public(), "x").requireRefused(t, http.StatusForbidden)
+		assert.Empty(t, r.pending(r.alice))
+		r.mustStore(r.alice, r.bob.Public(), "y")
+	})
+}
+
 // An opaqueWriter is middleware that offers no way to reach the connection.
 type opaqueWriter struct{ w http.ResponseWriter }
 

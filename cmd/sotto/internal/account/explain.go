@@ -261,7 +261,8 @@ func ExplainDelivery(err error) error {
 	case code == frame.CodeOverloaded:
 		return fmt.Errorf("the relay is overloaded (%s); send it again later", reason)
 	case code == frame.CodeDenied:
-		return fmt.Errorf("the relay has refused it (%s): the recipient has blocked you, or the relay's policy forbids the message", reason)
+		return fmt.Errorf("the relay has refused it (%s): the recipient has blocked you, "+
+			"or your token or the relay's policy forbids the message", reason)
 	}
 	return err
 }

@@ -82,7 +82,8 @@ func (o *Options) explainChannel(ctx context.Context, err error) error {
 	case errors.Is(err, channel.ErrPeerClosed):
 		return errors.New("the peer closed the connection before it had received everything")
 	case refused != nil && refused.Code == frame.CodeDenied:
-		return fmt.Errorf("the relay at %s has refused the connection: the peer has blocked you, or the relay's policy forbids it", o.Address)
+		return fmt.Errorf("the relay at %s has refused the connection: the peer has blocked you, "+
+			"or your token or the relay's policy forbids it", o.Address)
 	}
 	if wrapped, ok := errors.AsType[*net.OpError](err); ok && wrapped.Net == (channel.Addr{}).Network() {
 		err = wrapped.Err // Explain would take it for a failure to reach the relay
