@@ -87,6 +87,7 @@ func TestCompletionFollowsTheCommandLine(t *testing.T) {
 var tabCases = [][2]string{
 	{"sotto do", "sotto doctor "},
 	{"sotto admin inbox pu", "sotto admin inbox purge "},
+	{"sotto recv --ex", "sotto recv --exec "},
 	{"sotto recv --fol", "sotto recv --follow "},
 	{"sotto serve --preset br", "sotto serve --preset brainstorm "},
 	{"sotto serve --listen=ws://localhost:1 --preset=cr", "sotto serve --listen=ws://localhost:1 --preset=crow "},

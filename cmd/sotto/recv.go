@@ -13,15 +13,20 @@ import (
 
 func recvCommand() *cli.Command {
 	return &cli.Command{
-		Name:    "recv",
-		Summary: "receive messages and files",
+		Name:      "recv",
+		Summary:   "receive messages and files",
+		ArgsUsage: "[PROGRAM [ARG…]]",
 		Examples: []cli.Example{
 			{Comment: "Print the waiting messages, and exit.", Line: "sotto recv"},
 			{Comment: "Keep receiving, and save files in the folder received.", Line: "sotto recv --follow --dir received"},
+			{Comment: "Run a program for each message, and again if it fails.", Line: "sotto recv --follow --exec -- tee -a messages.json"},
 		},
 		Description: "Prints your waiting messages, and exits once none has arrived for the --idle time and\n" +
 			"none is on its way. The relay keeps each message until it has been printed or saved.\n" +
 			"Writing to a pipe counts as printing, even if the other program never reads it.\n\n" +
+			"Scripts should use --exec, which runs PROGRAM without a shell. If that fails, the message stays, and\n" +
+			"recv exits with 1, or with --follow tries again later. Put -- before a PROGRAM that has flags.\n" +
+			"Anybody can write to you, so check \"from\", and that \"protection\" is \"sealed\".\n\n" +
 			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
 			"was sealed, how it was protected. If it has waited for five minutes, the relay's time of\n" +
 			"storing it follows. Control characters are escaped and continuation lines are indented.\n\n" +
@@ -34,6 +39,7 @@ func recvCommand() *cli.Command {
 			"It also admits those who have your links to groups; see sotto group --help.",
 		Flags: clientFlags(
 			cli.Bool("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),
+			execFlag(),
 			cli.Bool("discard", "delete mail that cannot be saved or read from the relay, and incomplete files from --dir").Rare(),
 			cli.String("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),
@@ -46,11 +52,11 @@ func recvCommand() *cli.Command {
 }
 
 func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
-	if err := misplacedCode(cmd.Args().Slice()); err != nil {
-		return nil, err
-	}
-	if cmd.Args().Present() {
-		return nil, fmt.Errorf("recv takes no arguments; remove %q", cmd.Args().First())
+	if cmd.Args().Present() && !cmd.Bool("exec") {
+		if err := misplacedCode(cmd.Args().Slice()); err != nil {
+			return nil, err
+		}
+		return nil, fmt.Errorf("recv takes no arguments without --exec; remove %q", cmd.Args().First())
 	}
 	a, err := parseAccount(cmd)
 	if err != nil {
@@ -65,6 +71,9 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 		Idle:    cmd.Duration("idle"),
 		Timeout: cmd.Duration("timeout"),
 		JSON:    cmd.Bool("json"),
+	}
+	if o.Exec, err = parseProgram(cmd, a); err != nil {
+		return nil, err
 	}
 	group.Attend(a, o.Book, true)
 	if o.MaxFile, err = input.Size(cmd.String("max-file")); err != nil {

@@ -78,6 +78,26 @@ func TestScriptExamples(t *testing.T) {
 		script += " sh -c " + shellWord(settingIn(t, "yaml", "run: ")) + " 2>&1" + readAll
 		assert.Equal(t, "team: messages stored: 1\ndeploy[bot]|Build 7 has failed\nFAIL: TestX\n", run(t, script))
 	})
+	t.Run("Python", func(t *testing.T) {
+		requireTool(t, "python3")
+		commands := strings.Replace(snippet(t, "docs/scripts.md", "sh norun"), "--follow", "--idle 100ms", 1)
+		script := "echo " + shellWord(snippet(t, "docs/scripts.md", "python")) + ` >bot.py
+OWNER=$(sotto id --json | jq -r .address)
+bot=$(sotto id --identity bot.key --json | jq -r .address)
+sotto id --identity eve.key >/dev/null
+{
+sotto send "$bot" -m ping --identity eve.key
+sotto send "$bot" -m ping --clear
+sotto send "$bot" -m ping --signed
+sotto send "$bot" bot.py
+sotto send "$bot" -m ping
+` + commands + `
+} >/dev/null
+sotto recv --identity bot.key --idle 100ms
+sotto recv --json --idle 100ms | jq -r --arg bot "$bot" '.text, .from == $bot'
+`
+		assert.Equal(t, "pong\ntrue\n", run(t, script))
+	})
 	t.Run("bot", func(t *testing.T) {
 		bot := "bash -c " + shellWord(snippet(t, "docs/scripts.md", "bash")) + " || echo died\n"
 		script := `member() { env XDG_CONFIG_HOME="$PWD/$1" sotto "${@:2}" 2>/dev/null; }

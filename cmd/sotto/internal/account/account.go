@@ -88,5 +88,6 @@ type Receiver struct {
 	Files             *client.FilePolicy
 	Unreadable        func(from crypto.PublicKey, why *client.UnreadableError)
 	DiscardUnreadable bool
-	RoleChanged       func() // the session has become the primary one, or has ceased to be
+	Late              func(from crypto.PublicKey) // a letter was discarded because of its deadline
+	RoleChanged       func()                      // the session has become the primary one, or has ceased to be
 }

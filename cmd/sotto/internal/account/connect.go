@@ -204,6 +204,10 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				a.Receiver.Unreadable(from, unreadable)
 				return
 			}
+			if errors.Is(why, client.ErrDeadline) && a.Receiver != nil {
+				a.Receiver.Late(from)
+				return
+			}
 			if errors.Is(why, client.ErrNoGroupKey) { // whose remedy is for programmers
 				warnOfGroupKey()
 				return

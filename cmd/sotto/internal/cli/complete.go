@@ -125,7 +125,7 @@ func (c *Command) completeArg(index int, typed string) (result completion) {
 }
 
 // pathKinds maps the placeholders of paths to values of completion.paths.
-var pathKinds = map[string]string{"FILE": "files", "PATH": "files", "DIR": "dirs"}
+var pathKinds = map[string]string{"FILE": "files", "PATH": "files", "PROGRAM": "files", "ARG": "files", "DIR": "dirs"}
 
 func (f *Flag) complete(typed string) completion {
 	c := completion{paths: pathKinds[f.placeholder()]}

@@ -23,6 +23,7 @@ type Console struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	RawStdout      io.Writer // Stdout without its lock, for the line editor and for connect
+	RawStderr      io.Writer // Stderr without its lock, for other programs to inherit
 	StdoutFile     *os.File  // nil unless Stdout is a regular file
 	IsTerminal     bool      // Stderr is a terminal
 	MayBeRaw       bool      // another program, such as ssh, may put that terminal in raw mode
@@ -41,7 +42,7 @@ type Console struct {
 func New(stdin io.Reader, stdout, stderr io.Writer) *Console {
 	c := &Console{
 		Stdin: stdin, Stdout: &syncWriter{w: stdout}, Stderr: &syncWriter{w: stderr},
-		RawStdout: stdout, StdoutFile: regularFile(stdout), IsTerminal: terminal.Is(stderr),
+		RawStdout: stdout, RawStderr: stderr, StdoutFile: regularFile(stdout), IsTerminal: terminal.Is(stderr),
 		LookupEnv: os.LookupEnv, UserConfigDir: os.UserConfigDir,
 		status: statusLine{terminal: stderr, isPlain: !terminal.EnableEscapes(stderr)},
 	}

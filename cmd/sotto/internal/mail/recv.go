@@ -34,6 +34,7 @@ type RecvOptions struct {
 	Folder          // its Dir is empty for the default
 	Idle, Timeout   time.Duration
 	JSON            bool
+	Exec            *Program // nil to print the letters
 }
 
 // Recv prints the messages and saves the files that arrive.
@@ -43,7 +44,11 @@ type receiver struct {
 	*RecvOptions
 	downloads downloads
 	left      leftovers
-	handled   atomic.Uint64 // letters
+	handled   atomic.Uint64 // letters, including those discarded as late
+	handling  atomic.Bool
+
+	// Only a signal ends interrupt. A program must not be cut short because recv logs in again.
+	interrupt context.Context
 
 	roleChanges chan struct{}
 
@@ -52,12 +57,13 @@ type receiver struct {
 }
 
 func (r *receiver) run(ctx context.Context) error {
+	r.interrupt = ctx
 	r.findDir()
 	r.roleChanges = make(chan struct{}, 1)
 	r.downloads.progress = console.Progress{Console: r.Console, JSON: r.JSON}
 	r.Receiver = &account.Receiver{
 		Files:      &client.FilePolicy{Accept: r.accept, Event: r.handleFileEvent, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.Discard},
-		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard, RoleChanged: r.roleChanged,
+		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard, RoleChanged: r.roleChanged, Late: r.reportLate,
 	}
 	if r.Follow {
 		err := r.RunUntilInterrupted(ctx, r.follow)
@@ -151,6 +157,8 @@ func (r *receiver) drain(ctx context.Context, c *client.Client) error {
 // handleLetters handles letters until that fails or the client or ctx ends, and returns the reason.
 func (r *receiver) handleLetters(ctx context.Context, c *client.Client) error {
 	return r.Explain(ctx, c.Handle(ctx, func(_ context.Context, l *client.Letter) error {
+		r.handling.Store(true)
+		defer r.handling.Store(false)
 		defer r.handled.Add(1)
 		r.Watchdog.Reset()
 		r.left.opened(account.KeyOfMail(l.From, l.ID))
@@ -158,7 +166,12 @@ func (r *receiver) handleLetters(ctx context.Context, c *client.Client) error {
 	}))
 }
 
-// handleLetter saves and prints a letter. If it returns nil, the relay may delete its copy.
+func (r *receiver) reportLate(from crypto.PublicKey) {
+	r.Console.Warnf("a message from %s was discarded, because its deadline has passed", r.Book.ByKey(from).Full())
+	r.handled.Add(1)
+}
+
+// handleLetter saves a letter's file, and prints the letter or runs the program. If it returns nil, the relay may delete its copy.
 func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	path := ""
 	if l.Type == crypto.File {
@@ -172,6 +185,9 @@ func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	case err != nil:
 		r.reportSkipped(account.KeyOfMail(l.From, l.ID), l.Name, false, err)
 		return client.ErrLater
+	}
+	if r.Exec != nil {
+		return r.execute(l, path)
 	}
 	if r.Console.IsTerminal && !r.JSON {
 		r.introduce(l.From)
@@ -200,15 +216,13 @@ func (r *receiver) introduce(from crypto.PublicKey) {
 // show prints a letter. For a file, path is where it was saved.
 func (r *receiver) show(l *client.Letter, path string) error {
 	r.Console.ClearStatus()
+	if r.JSON {
+		return console.WriteJSON(r.Console.Stdout, r.recordOf(l, path))
+	}
 	from := r.Book.ByKey(l.From)
 	claimed := ""
-	if (l.Protection == client.ProtectionClear || l.Protection == client.ProtectionUnsigned) && from.Name != "" { // any relay could have written it
+	if isUnverified(l) && from.Name != "" {
 		from.Name, claimed = "", ", unverified, in the name of "+from.Name
-	}
-	if r.JSON {
-		rec := newRecord(l, path)
-		rec.Contact = from.Name
-		return console.WriteJSON(r.Console.Stdout, rec)
 	}
 	if l.Suite == crypto.SuiteX25519 {
 		r.Console.Warnf("the next message is sealed without post-quantum protection, because its sender found no card of yours")
@@ -223,6 +237,11 @@ func (r *receiver) show(l *client.Letter, path string) error {
 	}
 	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s%s: %s\n", from.Label(), protection, waitingSince(l.Time), text)
 	return err
+}
+
+// isUnverified reports whether any relay could have written a letter.
+func isUnverified(l *client.Letter) bool {
+	return l.Protection == client.ProtectionClear || l.Protection == client.ProtectionUnsigned
 }
 
 // waitingSince returns what to print after the sender of mail with this time.
@@ -247,8 +266,19 @@ type record struct {
 	Path       string `json:"path,omitempty"`
 	Bytes      int64  `json:"bytes"`
 
-	Suite crypto.Suite `json:"suite,omitempty"`
-	Time  time.Time    `json:"time,omitzero"`
+	Suite    crypto.Suite `json:"suite,omitempty"`
+	Time     time.Time    `json:"time,omitzero"`
+	Deadline time.Time    `json:"deadline,omitzero"`
+	Attempt  int          `json:"attempt,omitempty"` // only for a Program
+}
+
+// recordOf is newRecord with the name of the contact, if that is known to be the sender.
+func (r *receiver) recordOf(l *client.Letter, path string) *record {
+	rec := newRecord(l, path)
+	if !isUnverified(l) {
+		rec.Contact = r.Book.ByKey(l.From).Name
+	}
+	return rec
 }
 
 func newRecord(l *client.Letter, path string) *record {
@@ -259,6 +289,7 @@ func newRecord(l *client.Letter, path string) *record {
 		Bytes:      int64(len(l.Data)),
 		Suite:      l.Suite,
 		Time:       console.JSONTime(l.Time.Truncate(time.Millisecond)),
+		Deadline:   console.JSONTime(l.Deadline),
 	}
 	switch l.Type {
 	case crypto.File:

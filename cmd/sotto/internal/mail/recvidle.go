@@ -34,10 +34,14 @@ func (r *receiver) awaitIdle(ctx context.Context, c *client.Client) error {
 	for account.NextPoll(ctx) {
 		r.Watchdog.Reset() // --timeout applies only while the relay owes an answer
 		quiet += account.PollInterval
-		if now := r.activity(c); now != last || now.handled < now.stats.Letters {
+		if now := r.activity(c); now != last || r.handling.Load() {
 			last, quiet = now, 0
 		}
 		if quiet < r.Idle {
+			continue
+		}
+		// Letters that the relay has taken back for another device are never handled, so this wait has a limit.
+		if last.handled < last.stats.Letters && quiet < r.Timeout {
 			continue
 		}
 		if r.downloads.expectsParts() && quiet/partTimeouts < r.Timeout {

@@ -46,7 +46,11 @@ func (d *download) isAbandoned() bool { return d.resumed && d.events == 1 }
 
 // accept implements client.FilePolicy.Accept.
 func (r *receiver) accept(ctx context.Context, o client.FileOffer) (string, error) {
-	switch err := r.checkRoom(ctx, o); {
+	var err error = errPartsWithExec
+	if r.Exec == nil {
+		err = r.checkRoom(ctx, o)
+	}
+	switch {
 	case err != nil && o.Stored && !r.Discard:
 		return "", errors.Join(client.ErrLater, err)
 	case err != nil:
