@@ -116,16 +116,22 @@ func (o sottoClients) connect(t *trial, id *crypto.Identity) (*client.Client, er
 	return c, c.PublishCard(t.ctx)
 }
 
-func (p letterPair) messages(received func([]byte)) (func([]byte) error, error) {
+// handleLetters passes the content of each letter to received, until the trial ends.
+func handleLetters(t *trial, c *client.Client, received func([]byte), options ...client.HandleOption) {
+	handle := func(_ context.Context, l *client.Letter) error {
+		received(l.Data)
+		return nil
+	}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		p.t.fail(p.receiver.Handle(p.t.ctx, func(_ context.Context, l *client.Letter) error {
-			received(l.Data)
-			return nil
-		}))
+		t.fail(c.Handle(t.ctx, handle, options...))
 	}()
-	p.t.cleanup(func() { <-ended }) // before the Store is closed
+	t.cleanup(func() { <-ended }) // before the Store is closed
+}
+
+func (p letterPair) messages(received func([]byte)) (func([]byte) error, error) {
+	handleLetters(p.t, p.receiver, received)
 	return func(b []byte) error {
 		_, err := p.sender.Send(p.t.ctx, p.to, client.Raw(b), client.NoWait())
 		return err

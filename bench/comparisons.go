@@ -35,6 +35,8 @@ var (
 	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
 	groupTable   = &table{"groups", "What membership costs", "", ""}
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
+	jobTable     = &table{"", "Jobs", "clients", "JetStream"}
+	jobCostTable = &table{"", "What stores cost a sender of batches", "clients", "storeless"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
 	postTable    = &table{"", "What a post costs", "", ""}
@@ -42,7 +44,7 @@ var (
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
-		clientTable, storeTable, shareTable, fileTable, pushTable, directTable,
+		clientTable, storeTable, jobTable, jobCostTable, shareTable, fileTable, pushTable, directTable,
 		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
 		deviceTable, ntfyTable, postTable, privateTable,
 	}
@@ -109,6 +111,21 @@ var comparisons = []comparison{
 
 	{storeTable, "messages/s", messages(sottoClients{openStore: diskStore}.openLetters), []row{
 		{"store, letters", messages(sottoClients{openStore: stateStore}.openLetters)},
+	}},
+
+	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAsync)), []row{
+		{"jobs, batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
+		{"jobs, one by one", singleJobs.through(sottoJobs{submit: sendNoWait, recordEach: true}.open)},
+	}},
+	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAtomic)), []row{
+		{"jobs, against atomic batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
+	}},
+	{jobTable, "jobs/s", manyProducers.through(natsJobs(publishEach)), []row{
+		{"jobs, 64 producers", manyProducers.through(sottoJobs{submit: sendEach()}.open)},
+		{"jobs, 64 producers, until stored", manyProducers.through(sottoJobs{submit: sendUntilStored}.open)},
+	}},
+	{jobCostTable, "messages/s", batchedLetters.through(sottoJobs{submit: sendAll, noData: true, noStores: true}.open), []row{
+		{"letters, batches with stores", batchedLetters.through(sottoJobs{submit: sendAll, noData: true}.open)},
 	}},
 
 	{shareTable, "files/s", tarSmallFiles, []row{

@@ -8,7 +8,7 @@
 // libraries, those named share* measure sotto share, direct.go measures direct paths, groups.go measures
 // the traffic of a group's members, those named log* measure the logs of groups, those named chat* measure
 // posts to many groups, history.go measures a relay that stores many entries, and readers.go one that has little
-// memory and many readers.
+// memory and many readers. The files named job* measure letters as a work queue.
 package main
 
 import (

@@ -46,7 +46,7 @@ func value(s sample) float64 { return s.value }
 
 // cpuOf returns the CPU time that the table shows.
 func (t *table) cpuOf(s sample) float64 {
-	if t == clientTable {
+	if t.cpu == "clients" {
 		return s.clientCPU
 	}
 	return s.serverCPU
