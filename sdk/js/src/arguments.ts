@@ -1,9 +1,12 @@
 // The checks for the arguments of a Client's methods.
 
+import { utf8 } from './bytes.js';
 import {
   aBoolean, aFlag, aFunction, aGroup, anAmount, aSignal, aString, check, checkClientOptions, checkOptions, oneOf, orFalsy,
   type Rule,
 } from './check.js';
+import { isWellFormed } from './crypto/content.js';
+import { isDeadline } from './crypto/deadline.js';
 import { malformed } from './errors.js';
 import type { ChangeOptions, Group } from './groups/group.js';
 import type { ClientOptions } from './options.js';
@@ -34,19 +37,43 @@ export const aSerial: Rule = {
   test: (value) => /^\d{1,20}$/.test(String(value)) && BigInt(String(value)) < 2n ** 64n,
 };
 
+const aDeadline: Rule = {
+  wanted: 'a valid Date between 1970 and the year 9999',
+  test: (value) => typeof (value as Date).getTime === 'function' && isDeadline((value as Date).getTime()),
+};
+
+const anIdempotencyKey: Rule = {
+  wanted: 'a well-formed string of 1 to 1,024 bytes in UTF-8',
+  test: (value) => typeof value === 'string' && value !== '' && isWellFormed(value) && utf8(value).length <= 1024,
+};
+
+const aRepeatLimit: Rule = {
+  wanted: 'a whole number from 1 to 10,000',
+  test: (value) => typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= 10_000,
+};
+
+export const aDelay: Rule = {
+  wanted: 'a number of milliseconds from 0 to 7 days',
+  test: (value) => typeof value === 'number' && value >= 0 && value <= 7 * 24 * 3600 * 1000,
+};
+
 export function checkConfiguration(options: ClientOptions): void {
   checkClientOptions(options);
   check('the option url', options.url, aServerList);
   checkOptions(options, {
     secondary: aFlag, standby: aFlag, sharedIdentity: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction), retryTimeout: anAmount,
+    sealedOnly: aFlag, mayRepeat: aRepeatLimit,
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');
   if (options.secondary && options.standby) throw malformed('set either the option secondary or standby, not both');
 }
 
 export function checkSend(options: SendOptions): void {
-  checkOptions(options, { protection: orFalsy(aProtection), until: aStatus, ephemeral: aFlag, quiet: aFlag, signal: aSignal });
+  checkOptions(options, {
+    protection: orFalsy(aProtection), until: aStatus, ephemeral: aFlag, quiet: aFlag, signal: aSignal,
+    deadline: aDeadline, idempotencyKey: anIdempotencyKey,
+  });
 }
 
 export function checkSendFile(file: Blob, options: SendFileOptions): void {

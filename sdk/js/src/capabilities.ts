@@ -48,19 +48,25 @@ export class Capabilities {
   /** How far the local clock is ahead of the relay's at least, in ms. */
   skew = 0;
   answer: Answer = {};
+  /** False from a login until its answer, which has the relay's time. Letters can arrive in between. */
+  hasTime = false;
   private setKnown!: () => void;
   private readonly known = new Promise<void>((resolve) => (this.setKnown = resolve));
+  private origin = -Infinity; // the relay's time when performance.now() was 0
 
   constructor(private readonly onAnswer: (answer: Answer) => void) {}
 
   /** Returns the first request after a login, which also asks for notices of rosters. For `ordered`, see Resender. */
   request(ordered: boolean): Ask {
     const asked = Date.now();
+    this.hasTime = false;
     const settle = (answer: Answer = {}) => {
       const { time } = answer;
       // The relay read its clock at some moment between the request and the answer.
       this.skew = typeof time === 'number' ? Math.round(Math.min(Math.max(time, asked), Date.now()) - time) : 0;
+      this.origin = typeof time === 'number' ? time - performance.now() : -Infinity;
       this.answer = answer;
+      this.hasTime = true;
       this.setKnown();
       this.onAnswer(answer);
     };
@@ -72,11 +78,22 @@ export class Capabilities {
     this.setKnown();
   }
 
+  /** Returns the ms until a deadline, by the later of the local clock and the relay's. */
+  timeUntil(deadline: Date | undefined): number {
+    if (deadline === undefined) return Infinity;
+    return deadline.getTime() - Math.max(Date.now(), this.origin + performance.now());
+  }
+
   /** Returns the size of the largest file that a sender can leave at the relay, or 0 if that is not possible. */
   async fileRoom(): Promise<number> {
     await this.known;
     const overhead = 1.04; // padding and sealing of a full part
     return knowsSkipping(this.answer) ? limitOf(this.answer, 'inbox_sender_bytes') / overhead : 0;
+  }
+
+  /** What the relay stores from one sender for one recipient. */
+  get senderQuota(): { messages: number; bytes: number } {
+    return { messages: limitOf(this.answer, 'inbox_sender_messages'), bytes: limitOf(this.answer, 'inbox_sender_bytes') };
   }
 
   /** The difference between the clocks, if it is large enough to report. */

@@ -4,7 +4,7 @@ import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
-import { aBoolean, aFunction, aGroup, aList, aString, check, checkSignal, optional, withMethod } from './check.js';
+import { aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkSignal, optional, withMethod } from './check.js';
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';
@@ -43,7 +43,8 @@ import { Records } from './records.js';
 import { type Answer, Requests } from './requests.js';
 import { Retry } from './retry.js';
 import { Role } from './role.js';
-import { type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
+import { Seen } from './seen.js';
+import { type Outgoing, type Receipt, receiptOf, Sender, type SendOptions } from './sender.js';
 import type { SendFileOptions, SendPart } from './sending.js';
 import { isPrivate, type Server, Servers } from './servers.js';
 import type { Session, WebSocketClass } from './session.js';
@@ -108,7 +109,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly filesIn: FileReceiver;
   private readonly lateReceipts: LateReceipts | undefined;
   private readonly known: Servers;
-  private readonly listening: (() => void)[] = []; // wait for a listener of messages
+  private readonly listening: (() => void)[] = []; // wait for a listener of messages, or for the relay's time
   private running: Promise<SottoError> | undefined;
   private session: Session | undefined;
   private sessionSignal: AbortSignal | undefined;
@@ -167,9 +168,10 @@ export class Client extends Emitter<ClientEvents> {
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
-      storage, prefix: of('seen'), onError,
-      acks: this.acks, role: this.role,
+      seen: new Seen({ storage, prefix: of('seen'), batchPrefix: of('seenbatch'), mayRepeat: options.mayRepeat ?? 0, onError }),
+      acks: this.acks, role: this.role, onError,
       looksAhead: () => options.acceptFile !== undefined || this.groupKeys.consent.isPossible || this.groups.length > 0,
+      senderQuota: () => this.relay.senderQuota,
       open: (f, secondary) => this.receiver.open(f, secondary),
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
@@ -243,6 +245,7 @@ export class Client extends Emitter<ClientEvents> {
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
       patience, lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
+      relay: this.relay, sealedOnly: Boolean(options.sealedOnly),
       hasSent: (id) => this.outbox.find(id) !== undefined,
       onLetter: (letter) => this.deliver(letter),
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
@@ -335,7 +338,7 @@ export class Client extends Emitter<ClientEvents> {
     this.links.close(why);
     this.publications.close();
     this.matches.close(why);
-    this.outbox.close(why);
+    const stored = this.outbox.close(why);
     this.inbox.close();
     this.filesOut.close(why);
     this.filesIn.close();
@@ -344,6 +347,7 @@ export class Client extends Emitter<ClientEvents> {
     this.relay.giveUp();
     this.role.close();
     this.emit('disconnected', { error: why, retryIn: undefined });
+    await untilAborted(stored, AbortSignal.timeout(1000)).catch(() => undefined); // a storage that hangs must not block `close`
     return why;
   }
 
@@ -418,6 +422,32 @@ export class Client extends Emitter<ClientEvents> {
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
     checkSend(options);
     return this.work.sends.enter(() => this.sender.send(readKey(to), contentOf(body), options));
+  }
+
+  /**
+   * Sends messages as `send` does with `{ until: 'queued' }`, but with one write of the storage for up to 256 of them. Follow
+   * them with `flush`, or the events `receipt` and `refused`. After an invalid argument, none is sent. If one fails otherwise, it
+   * rejects with the first error and the others are still sent, so give each an `idempotencyKey` if you repeat batches.
+   */
+  async sendBatch(messages: Outgoing[], signal?: AbortSignal): Promise<Receipt[]> {
+    check('the messages', messages, aList);
+    checkSignal(signal);
+    const letters = Array.from(messages, (message) => {
+      check('each message', message, anObject);
+      const { to, body, ...options } = message;
+      checkSend(options);
+      return { to: readKey(to), content: contentOf(body), options };
+    });
+    return this.work.sends.enter(() => this.sender.sendBatch(letters, signal));
+  }
+
+  /**
+   * Passes a message to the listeners again after `delay` ms, at most 7 days, with the next `attempt`. Meanwhile it stays at the
+   * relay, its sender's later messages wait, and those of others go on. At its deadline it is discarded. Call it from a `message`
+   * listener.
+   */
+  retryAfter(letter: Letter, delay: number): void {
+    this.receiver.retryAfter(letter, delay);
   }
 
   /**
@@ -916,6 +946,7 @@ export class Client extends Emitter<ClientEvents> {
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
     this.sender.lanes.adopt(answer);
+    for (const wake of this.listening.splice(0)) wake();
     if (this.session !== undefined) this.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
     if (!knowsPresence(answer)) this.forgetPresence();
     if (knowsSkipping(answer)) this.session?.download.announce(0);
@@ -935,14 +966,17 @@ export class Client extends Emitter<ClientEvents> {
     else console.warn(`sotto: ${warning.message}`);
   }
 
-  private async deliver(letter: Letter): Promise<void> {
+  private async deliver(letter: Letter): Promise<'handled' | 'late'> {
     await this.login; // no message precedes the event `connected`
     const { handlers } = this.work;
-    while (this.listenersOf('message').length === 0 || handlers.closed.aborted) {
+    const lacksTime = () => letter.deadline !== undefined && !this.relay.hasTime;
+    while (this.listenersOf('message').length === 0 || handlers.closed.aborted || lacksTime()) {
       await new Promise<void>((resolve) => this.listening.push(resolve));
     }
+    if (this.relay.timeUntil(letter.deadline) <= 0) return 'late';
     const callListeners = () => Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
     await handlers.run(() => this.sender.queues.listen(letter.from, callListeners));
+    return 'handled';
   }
 }
 

@@ -7,22 +7,19 @@ import { ContentType } from './crypto/content.js';
 import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
 import { isAboutGroup } from './groups/letters.js';
+import { InboxLanes, type Job } from './inboxlanes.js';
 import type { Opened } from './letter.js';
 import { LookAhead } from './lookahead.js';
-import { pauseIfBusy } from './pause.js';
 import type { Role } from './role.js';
+import type { Seen } from './seen.js';
 import type { Session } from './session.js';
-import type { Storage } from './storage.js';
 import { Flag, type Frame, newFrame, Type } from './wire/frame.js';
 
 /** For so many ms a client that closes waits for its storage. */
 const finishTime = 1000;
 
-/** 7 days in which a sender tries and 7 in an inbox. */
-const rememberTime = 14 * 24 * 3600 * 1000;
-
-/** How many letters are remembered, to drop repeats. */
-const rememberMost = 50_000;
+/** Of how many letters the attempts are counted. It is more than can wait at a time. */
+const attemptsMost = 20_000;
 
 /** More than this waits only if a relay does not keep to its window of 256 and 8 MiB. */
 const unreadMost = 512;
@@ -44,28 +41,29 @@ export interface Delivery {
   settle(outcome: Outcome): Promise<void>;
   /** Lets the next letter of its lane be handed over, while this one still waits. */
   proceed?(): void;
+  /** Starts at 1, and grows with each retry. */
+  attempt?: number;
+  /** Set this instead of settling the letter, to have it handed over again after so many ms. */
+  retryAfter?: number;
 }
 
 interface Arrival extends Delivery {
   session: Session; // where it came, the last time
+  attempt: number;
+  copies: number; // how often the session's window holds it
+  mayRepeat: boolean; // its key is written in a batch
   outcome?: Outcome;
   returned?: boolean; // the relay took it back with the primary role while it was being handled
 }
 
-/** A letter that waits in a lane. */
-interface Job {
-  run(): Promise<void>;
-  /** Forgets the letter, if the relay keeps it. */
-  drop?: (() => void) | undefined;
-}
-
 export interface InboxOptions {
-  storage: Storage;
-  prefix: string; // of names in the storage
+  seen: Seen;
   acks: Acks;
   role: Role;
   /** Reports whether a group key or a file may be behind the unread letters. */
   looksAhead(): boolean;
+  /** Returns what the relay stores from one sender. */
+  senderQuota(): { messages: number; bytes: number };
   /** Returns undefined for a letter that is to stay with the relay, and 'discard' for one that nobody needs. */
   open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined>;
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
@@ -75,27 +73,24 @@ export interface InboxOptions {
 }
 
 export class Inbox {
-  private readonly seen = new Map<string, number>(); // when it was taken, oldest first
   private readonly unread = new Map<string, Arrival>();
   private waiting = 0; // letters, with those that have no key
   private waitingBytes = 0;
-  private readonly lanes = new Map<string, Job[]>();
+  private places = 0;
+  private readonly lanes = new InboxLanes();
+  private readonly attempts = new Map<string, number>(); // by key, since a standby client drops its letters with each connection
   readonly ahead = new LookAhead<Arrival>(
     () => this.options.looksAhead(),
-    (a) => this.options.acks.skip(a.frame, a.session),
+    (a) => this.skip(a),
     () => this.options.onError(new SottoError('overloaded', "unread messages are holding up files and group keys; consume them with a listener for 'message'")),
   );
   private readonly settling = new Set<Promise<void>>();
-  private closed = false;
 
   constructor(private readonly options: InboxOptions) {}
 
   /** Reads what an earlier client has taken. */
-  async load(): Promise<void> {
-    const { storage, prefix } = this.options;
-    const kept = (await storage.list(prefix)) as [string, number][];
-    for (const [name, at] of kept.sort((a, b) => a[1] - b[1])) this.seen.set(name.slice(prefix.length), at);
-    this.forget();
+  load(): Promise<void> {
+    return this.options.seen.load();
   }
 
   /** Takes a frame that carries a letter, in the order in which they came. */
@@ -105,13 +100,7 @@ export class Inbox {
     const repeat = this.ackOfRepeat(key, frame);
     if (repeat !== undefined) return acks.add(repeat, session);
     const before = this.unread.get(key);
-    if (before !== undefined) {
-      // The relay holds it twice, and one hold is left to each.
-      if (before.session === session && !before.returned) return acks.add(unsigned(frame), session);
-      before.returned = false;
-      before.session = session; // acknowledged there, when it is taken
-      return this.ahead.again(before);
-    }
+    if (before !== undefined) return this.receiveAgain(before, frame, session);
     // The relay keeps it, or has no window and drops it.
     if (this.isFull) return;
     let opened: Opened | 'discard' | undefined;
@@ -128,13 +117,35 @@ export class Inbox {
       await acks.add(unsigned(frame), session);
       return acks.flush(); // at once, since a copy that is sealed again has the same id
     }
-    const a = this.arrival(isRepeatable(opened) ? '' : key, frame, session);
-    if (a.key !== '') this.unread.set(key, a);
+    this.queue(this.arrival(isRepeatable(opened) ? '' : key, frame, session), opened);
+  }
+
+  /** Takes a repeat of a letter that has not been handled yet. */
+  private async receiveAgain(a: Arrival, frame: Frame, session: Session): Promise<void> {
+    if (!isKept(frame)) return;
+    if (a.session !== session || a.returned) {
+      a.returned = false;
+      a.session = session; // acknowledged there, when it is taken
+      a.copies = 0;
+    } else if (frame.type !== Type.sealed) {
+      // The relay holds it twice, and one hold is left to each.
+      return this.options.acks.add(unsigned(frame), session);
+    }
+    // An ACK names only the sender and the id. For a repeat with an idempotency key, it could delete the first letter too.
+    a.copies = Math.min(a.copies + 1, unreadMost);
+    a.frame.flags &= ~Flag.ephemeral;
+    this.ahead.again(a);
+  }
+
+  private queue(a: Arrival, opened: Opened): void {
+    const { key, frame, session } = a;
+    if (key !== '') this.unread.set(key, a);
     const { length } = opened.content.data;
     this.waiting++;
     this.waitingBytes += length;
-    const { role } = this.options;
+    const { role, seen } = this.options;
     const lane = laneOf(frame, opened);
+    a.mayRepeat = lane === 'application' && seen.writesBatches;
     if (lane === 'application' && isKept(frame)) this.ahead.add(a, length);
     const contested = role.contested && !session.secondary && a.key !== '' && isKept(frame);
     const release = () => {
@@ -146,30 +157,58 @@ export class Inbox {
       this.unread.delete(a.key);
       release();
     };
-    const drop = isKept(frame) ? forget : undefined;
     const handle = async (): Promise<void> => {
       if (!contested) await this.hand(a, opened);
-      else if (!(await role.alone(key, () => this.handUnlessTaken(a, opened)))) {
+      else if (!(await role.alone(key, a.mayRepeat, () => this.handUnlessTaken(a, opened)))) {
         // A frozen tab is in the middle of it. Later letters go ahead.
-        return void role.untilFree(key).then(() => this.queue(lane, { run: untilProceeding, drop }));
+        return void role.untilFree(key).then(() => this.lanes.add(job));
       }
-      release();
+      if (a.retryAfter === undefined) release();
+      else this.retry(a, job);
     };
-    const untilProceeding = () => new Promise<void>((resolve) => {
-      a.proceed = resolve;
-      void handle().finally(resolve);
-    });
-    this.queue(lane, { run: untilProceeding, drop });
+    const handleWithinLimit = async (): Promise<void> => {
+      await seen.begin();
+      try {
+        if (a.returned && job.drop !== undefined) job.drop();
+        else if (this.lanes.isPaused(job)) this.lanes.add(job);
+        else if (!this.lanes.closed) await handle();
+      } finally {
+        seen.end();
+      }
+    };
+    const job: Job = {
+      lane, sender: hex(frame.sender), size: length, place: this.places++,
+      run: () => new Promise<void>((resolve) => {
+        a.proceed = resolve;
+        void (a.mayRepeat ? handleWithinLimit() : handle()).finally(resolve);
+      }),
+      setAside: () => {
+        const stays = this.ahead.takeOut(a, length) || isKept(frame);
+        if (!stays) forget(); // no window limits ephemeral letters, so they would crowd out the others
+        return stays;
+      },
+      drop: isKept(frame) ? forget : undefined,
+    };
+    if (!this.lanes.exceeds(job, this.options.senderQuota())) return this.lanes.add(job);
+    // The relay cannot store it either, and tells the sender. So one stalled sender does not take the room of all.
+    forget();
+    this.skip(a);
+  }
+
+  /** Makes a letter, and its sender's later ones, wait for the next attempt. */
+  private retry(a: Arrival, job: Job): void {
+    this.lanes.pause(job, a.retryAfter!);
+    delete a.retryAfter;
+    a.attempt++;
+    if (a.key !== '') this.attempts.set(a.key, a.attempt);
+    if (this.attempts.size > attemptsMost) this.attempts.delete(this.attempts.keys().next().value!);
+    if (a.returned && job.drop !== undefined) job.drop();
+    else this.lanes.add(job);
   }
 
   /** Drops the letters that have not been handed over, because the relay may now give them to another session. */
   surrender(): void {
-    for (const jobs of this.lanes.values()) {
-      for (const job of jobs.splice(0)) {
-        if (job.drop === undefined) jobs.push(job);
-        else job.drop();
-      }
-    }
+    this.lanes.dropKept();
     for (const a of this.unread.values()) a.returned = true;
   }
 
@@ -180,25 +219,23 @@ export class Inbox {
 
   /** Returns the frame to acknowledge if a letter has been taken or discarded before. */
   private ackOfRepeat(key: string, frame: Frame): Frame | undefined {
-    if (this.seen.has(key + discarded)) return unsigned(frame);
+    const { seen } = this.options;
+    if (seen.has(key + discarded)) return unsigned(frame);
     // ENCRYPTED_DATA comes again under any id: the signature is not to be had for another.
-    if (frame.type === Type.encryptedData) return this.seen.has(key) ? unsigned(frame) : undefined;
+    if (frame.type === Type.encryptedData) return seen.has(key) ? unsigned(frame) : undefined;
     // Older storage has only the ids of unsealed letters.
-    return this.seen.has(key) || this.seen.has(hex(frame.sender) + hex(frame.id)) ? frame : undefined;
+    return seen.has(key) || seen.has(hex(frame.sender) + hex(frame.id)) ? frame : undefined;
   }
 
   /** Hands a letter over, unless another tab has become primary or has handled it already. */
   private async handUnlessTaken(a: Arrival, opened: Opened): Promise<void> {
-    const { storage, prefix, role, acks } = this.options;
+    const { seen, role } = this.options;
     const keys = role.hadRival ? [a.key, a.key + discarded] : [];
-    const [primary] = await Promise.all([role.isStillPrimary(), ...keys.map(async (key) => {
-      const at = await storage.get(prefix + key).catch(() => undefined); // a failing storage must not stop the mail
-      if (typeof at === 'number') this.seen.set(key, at);
-    })]);
+    const [primary] = await Promise.all([role.isStillPrimary(), ...keys.map((key) => seen.reload(key))]);
     const repeat = this.ackOfRepeat(a.key, a.frame);
     if (repeat === undefined) return primary && !role.secondary ? this.hand(a, opened) : a.settle('skip');
     this.unread.delete(a.key);
-    await acks.add(repeat, a.session);
+    await this.acknowledge(a, repeat);
   }
 
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */
@@ -209,7 +246,8 @@ export class Inbox {
       this.settling.add(done);
       return done;
     };
-    const a: Arrival = { key, frame, session, settle, waited: time !== undefined };
+    const attempt = this.attempts.get(key) ?? 1;
+    const a: Arrival = { key, frame, session, settle, attempt, waited: time !== undefined, copies: 1, mayRepeat: false };
     return a;
   }
 
@@ -222,56 +260,36 @@ export class Inbox {
       this.options.onError(asError(err));
     }
     // Closing ends a notice's wait for a receipt, so the next client needs the notice again.
-    if (this.closed && opened.content.type === ContentType.notice) return;
-    if (a.outcome === undefined) await a.settle(outcome);
+    if (this.lanes.closed && opened.content.type === ContentType.notice) return;
+    if (a.outcome === undefined && a.retryAfter === undefined) await a.settle(outcome);
   }
 
   private async settle(a: Arrival, outcome: Outcome): Promise<void> {
     a.outcome = outcome;
-    if (outcome !== 'skip' && a.key !== '') await this.note(outcome === 'take' ? a.key : a.key + discarded);
+    if (outcome !== 'skip' && a.key !== '') {
+      const key = outcome === 'take' ? a.key : a.key + discarded;
+      this.attempts.delete(a.key);
+      if (a.mayRepeat && !this.lanes.closed) this.options.seen.addToBatch(key);
+      else await this.options.seen.add(key);
+    }
     if (this.unread.get(a.key) === a) this.unread.delete(a.key);
-    if (outcome === 'skip') this.options.acks.skip(a.frame, a.session);
-    else await this.options.acks.add(outcome === 'take' ? a.frame : unsigned(a.frame), a.session);
+    if (outcome === 'skip') this.skip(a);
+    else await this.acknowledge(a, outcome === 'take' ? a.frame : unsigned(a.frame));
   }
 
-  private async note(key: string): Promise<void> {
-    const now = Date.now();
-    this.seen.set(key, now);
-    this.forget();
-    await this.options.storage.set(this.options.prefix + key, now).catch((err: unknown) => {
-      this.options.onError(asError(err)); // remembered as long as we live
-    });
+  private skip(a: Arrival): void {
+    for (; a.copies > 0; a.copies--) this.options.acks.skip(a.frame, a.session);
   }
 
-  private forget(): void {
-    const oldest = Date.now() - rememberTime;
-    for (const [key, at] of this.seen) {
-      if (at > oldest && this.seen.size <= rememberMost) return;
-      this.seen.delete(key);
-      this.options.storage.delete(this.options.prefix + key).catch(() => undefined); // it is too old next time, too
-    }
+  /** Acknowledges each copy in the window, or else the one that was skipped. */
+  private async acknowledge(a: Arrival, frame: Frame): Promise<void> {
+    const count = Math.max(1, a.copies);
+    for (let i = 0; i < count; i++) await this.options.acks.add(frame, a.session);
   }
 
-  private queue(lane: string, job: Job): void {
-    const waiting = this.lanes.get(lane);
-    if (waiting !== undefined) {
-      waiting.push(job);
-      return;
-    }
-    const todo = [job];
-    this.lanes.set(lane, todo);
-    void (async () => {
-      for (let next; !this.closed && (next = todo.shift()) !== undefined; ) {
-        await next.run();
-        await pauseIfBusy();
-      }
-      this.lanes.delete(lane);
-    })();
-  }
-
-  /** Whether a letter is being handled. */
+  /** Whether a letter is being handled, or its key has yet to be written. */
   get busy(): boolean {
-    return this.waiting > 0;
+    return this.waiting > 0 || this.options.seen.hasUnwritten;
   }
 
   /** Hands over no more letters, and waits briefly until those whose listeners have returned are acknowledged. */
@@ -280,13 +298,13 @@ export class Inbox {
     await new Promise((resolve) => setTimeout(resolve)); // a listener may have returned just now
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, finishTime);
-      void Promise.allSettled(this.settling).then(() => resolve(clearTimeout(timer)));
+      void Promise.allSettled([...this.settling, this.options.seen.flush()]).then(() => resolve(clearTimeout(timer)));
     });
   }
 
   /** Hands nothing more over. What was not taken stays with the relay. */
   close(): void {
-    this.closed = true;
+    this.lanes.close();
     this.ahead.close();
   }
 }
@@ -312,7 +330,7 @@ async function keyOf(f: Frame): Promise<string> {
 
 /** A notice of discarding is never a duplicate, because a transfer id can be reused. Nor is a letter about links, whose repeats share an id. */
 function isRepeatable({ content }: Opened): boolean {
-  return content.type === ContentType.link || (content.type === ContentType.notice && decodeNotice(content.data).reason === 'discarded');
+  return content.type === ContentType.link || (content.type === ContentType.notice && decodeNotice(content.data).reason !== 'unreadable');
 }
 
 /**

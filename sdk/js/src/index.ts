@@ -23,7 +23,7 @@ export type { Status } from './outbox.js';
 export type { Presence, Watch } from './presence.js';
 export type { Gap, GroupOption, JoinedRoom, Publication, Room } from './publications.js';
 export type { RoomEvents } from './roster.js';
-export type { Receipt, SendOptions } from './sender.js';
+export type { Outgoing, Receipt, SendOptions } from './sender.js';
 export type { Server } from './servers.js';
 export type { WebSocketClass, WebSocketLike } from './session.js';
 export { IndexedDBStorage, MemoryStorage, type Storage, WebStorage } from './storage.js';

@@ -115,6 +115,12 @@ export class Lanes {
     return (this.lanes.get(to)?.waiters.length ?? 0) > 0;
   }
 
+  /** Reports whether a letter is waiting to be sent again, because the recipient had no room. */
+  isHeld(p: Pending): boolean {
+    const lane = this.letters.get(p)?.lane;
+    return lane !== undefined && (lane.released === p || lane.held.includes(p));
+  }
+
   private get online(): boolean {
     return this.connection?.aborted === false;
   }

@@ -3,6 +3,7 @@
 import { type Bytes, equal, fromUTF8, hex, utf8 } from './bytes.js';
 import { aString, check, copyBytes } from './check.js';
 import { type Content, ContentType, isWellFormed } from './crypto/content.js';
+import { decodeDeadline } from './crypto/deadline.js';
 import { decrypt } from './crypto/encrypted.js';
 import type { Identity, Key } from './crypto/identity.js';
 import { openSealed, type OpenKey, type Suite } from './crypto/seal.js';
@@ -81,6 +82,10 @@ export class Letter {
     /** The suite of a `sealed` message. Only 3 is post-quantum. */
     readonly suite?: Suite,
     time = new Date(),
+    /** The sender's deadline, which had not passed when the listeners were called. */
+    readonly deadline?: Date,
+    /** Starts at 1, and grows with each `retryAfter`. A new Client starts again. */
+    readonly attempt = 1,
   ) {
     this.time = time;
   }
@@ -116,17 +121,18 @@ export interface Opened {
   content: Content;
   protection: Protection;
   suite?: Suite;
+  deadline?: number; // in ms since 1970
 }
 
 /** Opens and verifies a frame for which isLetter holds. The result shares nothing with it. */
 export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): Promise<Opened> {
   const f = { ...frame, payload: frame.payload.slice() };
   switch (f.type) {
-    case Type.sealed:
-      return {
-        content: await openSealed(self.public, f.sender, f.id, f.signature, f.payload, keys), protection: 'sealed',
-        suite: decodeSealed(f.payload).suite as Suite,
-      };
+    case Type.sealed: {
+      const content = await openSealed(self.public, f.sender, f.id, f.signature, f.payload, keys);
+      const unwrapped = content.type === ContentType.deadline ? decodeDeadline(content.data) : undefined;
+      return { content, protection: 'sealed', suite: decodeSealed(f.payload).suite as Suite, ...unwrapped };
+    }
     case Type.encryptedData:
       return { content: await decrypt(self, f.sender, f.signature, f.payload), protection: 'encrypted' };
     case Type.signedData: {
@@ -140,6 +146,8 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
 }
 
 /** Returns the letter in what a frame said. */
-export function letterOf(f: Frame, opened: Opened): Letter {
-  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite, new Date(f.time ?? Date.now()));
+export function letterOf(f: Frame, opened: Opened, attempt = 1): Letter {
+  const time = new Date(f.time ?? Date.now());
+  const deadline = opened.deadline === undefined ? undefined : new Date(opened.deadline);
+  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite, time, deadline, attempt);
 }

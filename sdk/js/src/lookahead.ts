@@ -1,4 +1,5 @@
 // Lets group keys and files pass letters that the application has not read (spec groups.md, "Publications").
+// Letters that wait for a retry leave the window in the same way.
 
 /** Half of the relay's window. */
 const busyCount = 128;
@@ -33,9 +34,26 @@ export class LookAhead<T> {
     this.schedule();
   }
 
-  /** Notes that the relay has delivered a letter again, after a login. */
+  /** Notes that the relay has delivered a letter again. */
   again(letter: T): void {
     if (this.outside.has(letter)) this.skip(letter);
+  }
+
+  /** Takes a letter out of the window at once, and returns false if the limit does not allow that. */
+  takeOut(letter: T, size: number): boolean {
+    const { skipped } = this;
+    if (this.outside.has(letter)) return true;
+    if (skipped.count >= maxCount || skipped.bytes + size > maxBytes) {
+      if (!this.warned) this.onFull();
+      this.warned = true;
+      return false;
+    }
+    this.remove(letter);
+    this.outside.set(letter, size);
+    skipped.count++;
+    skipped.bytes += size;
+    this.skip(letter);
+    return true;
   }
 
   remove(letter: T): void {
@@ -66,19 +84,8 @@ export class LookAhead<T> {
 
   private makeRoom(): void {
     this.timer = undefined;
-    const { skipped } = this;
     for (const [letter, { size, since }] of this.window) {
-      if (performance.now() - since < patience) break;
-      if (skipped.count >= maxCount || skipped.bytes + size > maxBytes) {
-        if (!this.warned) this.onFull();
-        this.warned = true;
-        break;
-      }
-      this.remove(letter);
-      this.outside.set(letter, size);
-      skipped.count++;
-      skipped.bytes += size;
-      this.skip(letter);
+      if (performance.now() - since < patience || !this.takeOut(letter, size)) break;
     }
     this.schedule();
   }

@@ -4,6 +4,7 @@ import { type Bytes, hex } from './bytes.js';
 import type { Contacts } from './contacts.js';
 import { type Key, keyBytes } from './crypto/identity.js';
 import { encodeNotice, type Notice, noticeID } from './crypto/notice.js';
+import { deadlineError } from './deadline.js';
 import { asError, SottoError } from './errors.js';
 import { isDispensable } from './groups/letters.js';
 import type { Keyring } from './keyring.js';
@@ -40,11 +41,11 @@ export class Notices {
 
   private async queue(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean): Promise<void> {
     const { keyring, sender } = this.options;
-    const content = encodeNotice(reason === 'discarded' ? { reason, id } : { reason, id, card: (await keyring.announced()).encoded });
+    const content = encodeNotice(reason !== 'unreadable' ? { reason, id } : { reason, id, card: (await keyring.announced()).encoded });
     // Nothing else is awaited first: the sender reseals in the order of the notices.
     await Promise.all([
       reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false }),
-      sender.send(to, content, { until: 'queued' }, { id: noticeID(keyBytes(to), content.data), keep: reason === 'discarded' }),
+      sender.send(to, content, { until: 'queued' }, { id: noticeID(keyBytes(to), content.data), keep: reason !== 'unreadable' }),
     ]);
   }
 
@@ -61,9 +62,7 @@ export class Notices {
     const { contacts, outbox, sender, onFailure } = this.options;
     const p = outbox.find(notice.id);
     if (p !== undefined && receiptOf(p).to !== from) return;
-    let error = notice.reason === 'discarded'
-      ? new SottoError('cancelled', 'the recipient discarded the message')
-      : new SottoError('unknown-key', 'the recipient no longer has the key that the message was sealed to; send it again');
+    let error = errorOf(notice);
     try {
       if (notice.reason === 'unreadable') {
         const { offered, newest } = await contacts.update(from, notice.card, p !== undefined);
@@ -76,6 +75,12 @@ export class Notices {
     if (p !== undefined) outbox.fail(p, error);
     else if (!isDispensable(notice.id)) onFailure({ id: hex(notice.id), to: from, status: 'stored', error });
   }
+}
+
+function errorOf({ reason }: Notice): SottoError {
+  if (reason === 'discarded') return new SottoError('cancelled', 'the recipient discarded the message');
+  if (reason === 'late') return deadlineError('the recipient discarded the message, because its deadline had passed');
+  return new SottoError('unknown-key', 'the recipient no longer has the key that the message was sealed to; send it again');
 }
 
 /** Reports whether a notice is about a copy of the message that has been replaced already. */

@@ -57,6 +57,17 @@ export interface ClientOptions {
    * receipt, it waits for a sender who is away. Default: false.
    */
   lateReceipts?: boolean;
+  /**
+   * Discards every message that is not sealed, with an `error` event whose detail is `not-sealed`. A relay can make up an
+   * unsigned message from any sender, and repeat a signed one. Default: false.
+   */
+  sealedOnly?: boolean;
+  /**
+   * Accepts that up to so many messages, including those being handled, reach the listeners again after a crash or in another
+   * tab. The ids of handled messages are then stored in batches, which is much faster. From 1 to 10,000. By default, each
+   * id is stored before its message is acknowledged.
+   */
+  mayRepeat?: number;
   /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
   WebSocket?: WebSocketClass;
   /**

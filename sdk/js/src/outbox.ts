@@ -4,7 +4,9 @@
 import { onAbort } from './abort.js';
 import { type Bytes, hex } from './bytes.js';
 import type { Content } from './crypto/content.js';
+import { atDeadline } from './deadline.js';
 import { asError, SottoError } from './errors.js';
+import { OutboxStore, type StoredMessage } from './outboxstore.js';
 import type { Storage } from './storage.js';
 import { decodeFrame, encodeFrame, type Frame } from './wire/frame.js';
 import type { Queued } from './work.js';
@@ -50,7 +52,10 @@ export interface Pending {
   requeued?: Queued; // see Sender.requeue
   status: Status;
   error?: SottoError; // why it ended
-  name?: string; // in the storage
+  number?: number; // its place in the storage, if it is to be kept there
+  deadline?: number; // ms since 1970
+  cancelDeadline?: () => void;
+  isShared?: boolean; // several calls have sent it, with one idempotency key
   reported: boolean; // sent by the application, which gets events for it
   watchers: Set<() => void>; // called when status or error is another
   sealing?: Sealing;
@@ -59,6 +64,8 @@ export interface Pending {
   /** Whether a relay without a disk may be trusted with it, so that it takes no room here for days. */
   expendable?: boolean;
 }
+
+type Traits = Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy' | 'deadline'>>;
 
 /** What it takes to seal a message again. The content is never stored. */
 export interface Sealing {
@@ -70,6 +77,9 @@ export interface Sealing {
 export class Outbox {
   /** Gets the messages that are taken over from the storage. */
   onRestored: ((p: Pending) => void) | undefined;
+  /** Gets the messages that are still to be sent at their deadline. */
+  onDeadline: ((p: Pending) => void) | undefined;
+  private readonly store: OutboxStore<Pending>;
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
   private unsent: Pending[] = []; // what was not given to this connection yet
@@ -77,7 +87,6 @@ export class Outbox {
   private resealableBytes = 0;
   private bytes = 0;
   private places = 0;
-  private next = 0; // number of the next one in the storage
   private room: (() => void)[] = []; // called when there is more of it
   private wake: (() => void) | undefined; // called when there is something unsent
   private loaded: Promise<void> | undefined;
@@ -85,12 +94,14 @@ export class Outbox {
 
   /** Messages are kept under names that begin with prefix. */
   constructor(
-    private readonly storage: Storage, private readonly prefix: string,
+    private readonly storage: Storage, prefix: string,
     private readonly maxMessages: number, private readonly maxBytes: number,
     private readonly onError: (err: SottoError) => void = () => undefined,
     /** Called when the status or error of a `reported` message changes. */
     private readonly onReport: (p: Pending) => void = () => undefined,
-  ) {}
+  ) {
+    this.store = new OutboxStore(storage, prefix, encode);
+  }
 
   /** How many messages are on their way, and their bytes. */
   get size(): { messages: number; bytes: number } {
@@ -103,23 +114,20 @@ export class Outbox {
   }
 
   /** Takes over the stored messages that are not known yet, such as those of a tab that has closed. */
-  async read(): Promise<void> {
-    for (const [name, value] of await this.storage.list(this.prefix)) {
-      this.next = Math.max(this.next, parseInt(name.slice(this.prefix.length), 10) + 1 || 0);
+  read(): Promise<void> {
+    return this.store.read((stored) => {
       try {
-        const { frame, made, reported, resealedTo } = value as { frame: Bytes; made: number; reported: boolean; resealedTo?: string };
-        const p: Pending = { frame: decodeFrame(frame), made, place: 0, status: 'queued', name, reported, watchers: new Set() };
-        if (resealedTo !== undefined) {
-          p.sealing = { serial: BigInt(resealedTo), resealed: true };
-          p.awaitingReceipt = [];
-        }
-        if (this.find(p.frame.id) !== undefined) continue;
+        const p = decode(stored);
+        this.expireIfLate(p.frame.id);
+        if (this.find(p.frame.id) !== undefined) return undefined;
         this.put(p);
         this.onRestored?.(p);
+        return p;
       } catch (err) {
         this.onError(asError(err)); // it is damaged; the others go out
+        return undefined;
       }
-    }
+    });
   }
 
   /** Resolves when there is more room. */
@@ -133,31 +141,67 @@ export class Outbox {
     return undefined;
   }
 
-  /** Takes a message, and waits for room if there is none. One of any size passes when it is alone. */
+  /**
+   * Takes a message, and waits for room if there is none. One of any size passes when it is alone. If keep is `later`, the
+   * caller passes the result to `save`.
+   */
   async add(
-    frame: Frame, keep: boolean, signal?: AbortSignal,
-    traits: Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy'>> = {},
+    frame: Frame, keep: boolean | 'later', signal?: AbortSignal, traits: Traits = {},
     waitForRoom = () => untilAborted(this.nextRoom(), signal),
   ): Promise<Pending> {
     await this.load();
     const size = frame.payload.length;
-    while (this.error === undefined && this.all.size > 0 &&
+    while (this.error === undefined && this.all.size > 0 && !this.isPending(frame.id) &&
       (this.all.size >= this.maxMessages || this.bytes + size > this.maxBytes)) {
       await waitForRoom();
     }
     if (this.error !== undefined) throw this.error;
     signal?.throwIfAborted();
-    const same = this.all.get(hex(frame.id)); // a repeated notice
-    if (same !== undefined) return same;
-    const p: Pending = { frame, made: Date.now(), place: 0, status: 'queued', reported: false, watchers: new Set(), ...traits };
-    this.put(p);
-    try {
-      if (keep) await this.save(p);
-    } catch (err) {
-      this.fail(p, asError(err)); // a storage that is full, say
-      throw err;
+    this.expireIfLate(frame.id);
+    const p = this.join(frame.id, traits) ?? this.create(frame, keep !== false, traits);
+    if (keep === true) await this.save([p]);
+    return p;
+  }
+
+  /** Returns the pending message that a notice, or a letter with an idempotency key, repeats. */
+  private join(id: Bytes, traits: Traits): Pending | undefined {
+    const p = this.all.get(hex(id));
+    if (p === undefined) return undefined;
+    p.isShared = true;
+    if (!traits.isAwaited) {
+      // This caller relies on the client to repeat the message after a temporary failure.
+      p.isAwaited = false;
+      delete p.awaitedBy;
     }
     return p;
+  }
+
+  private create(frame: Frame, keep: boolean, traits: Traits): Pending {
+    const number = keep ? this.store.nextNumber() : undefined;
+    const fields = { frame, number, made: Date.now(), place: 0, status: 'queued' as const, reported: false, ...traits };
+    const settled = this.done.get(hex(frame.id));
+    if (settled?.reported) {
+      // The relay may have dropped the first letter since, so the repeat is sent. Calls that wait for the first get its receipts.
+      const sealing = settled.sealing?.content && { ...settled.sealing, resealed: false }; // the first content wins
+      this.forget(settled);
+      this.enqueue(Object.assign(settled, fields, { sealing, isShared: true }));
+      return settled;
+    }
+    const p: Pending = { ...fields, watchers: new Set() };
+    this.put(p);
+    return p;
+  }
+
+  /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do they. */
+  async save(messages: Pending[]): Promise<void> {
+    const kept = messages.filter((p) => p.number !== undefined && this.has(p));
+    const fresh = kept.filter((p) => !this.store.has(p)); // the others were written by the calls that they repeat
+    try {
+      await this.store.save(kept);
+    } catch (err) {
+      for (const p of fresh) this.fail(p, asError(err));
+      throw err;
+    }
   }
 
   /**
@@ -173,18 +217,10 @@ export class Outbox {
     p.sealing = sealing;
     p.awaitingReceipt ??= [];
     this.enqueue(p);
+    if (p.number === undefined) return;
+    p.number = this.store.nextNumber();
     // The message has been accepted, so it goes out even if the storage fails.
-    if (p.name !== undefined) await this.save(p).catch((err: unknown) => this.onError(asError(err)));
-  }
-
-  private async save(p: Pending): Promise<void> {
-    // Another page may be taking over, and count as we do.
-    const name = (p.name = `${this.prefix}${String(this.next++).padStart(12, '0')}-${hex(p.frame.id.subarray(0, 4))}`);
-    await this.storage.set(name, {
-      frame: encodeFrame(p.frame), made: p.made, reported: p.reported,
-      ...(p.sealing?.resealed && { resealedTo: String(p.sealing.serial) }),
-    });
-    if (!this.has(p)) await this.storage.delete(name).catch(() => undefined); // it has ended meanwhile
+    await this.store.save([p]).catch((err: unknown) => this.onError(asError(err)));
   }
 
   private put(p: Pending): void {
@@ -194,6 +230,7 @@ export class Outbox {
 
   private enqueue(p: Pending): void {
     p.place = ++this.places;
+    if (p.deadline !== undefined && !this.closed) p.cancelDeadline = atDeadline(p.deadline, () => this.onDeadline?.(p));
     this.all.set(hex(p.frame.id), p);
     this.bytes += p.frame.payload.length;
     this.unsent.push(p);
@@ -240,12 +277,16 @@ export class Outbox {
 
   /** Says whether the next client with this storage would find a message. */
   outlasts(p: Pending): boolean {
-    return p.name !== undefined && this.storage.persistent;
+    return this.store.has(p) && this.storage.persistent;
   }
 
   /** Says whether a message is still to be sent. */
   has(p: Pending): boolean {
-    return this.all.has(hex(p.frame.id));
+    return this.all.get(hex(p.frame.id)) === p;
+  }
+
+  isPending(id: Bytes): boolean {
+    return this.all.has(hex(id));
   }
 
   /** Notes how far a message has come. It is sent again until it is settled. */
@@ -273,7 +314,8 @@ export class Outbox {
   /** Removes a settled message, and returns whether it was one. */
   private forget(p: Pending): boolean {
     if (p.sealing !== undefined) this.dropContent(p.sealing);
-    return this.done.delete(hex(p.frame.id));
+    const id = hex(p.frame.id);
+    return this.done.get(id) === p && this.done.delete(id);
   }
 
   private dropContent(sealing: Sealing): void {
@@ -290,11 +332,19 @@ export class Outbox {
   }
 
   private remove(p: Pending): boolean {
-    if (!this.all.delete(hex(p.frame.id))) return false;
+    if (!this.has(p)) return false;
+    this.all.delete(hex(p.frame.id));
+    p.cancelDeadline?.();
     this.bytes -= p.frame.payload.length;
-    if (p.name !== undefined) this.storage.delete(p.name).catch(() => undefined); // it is sent once more, then
+    this.store.remove(p);
     for (const wake of this.room.splice(0)) wake();
     return true;
+  }
+
+  /** Ends a pending message whose deadline has passed, without waiting for its timer. */
+  expireIfLate(id: Bytes): void {
+    const p = this.all.get(hex(id));
+    if (p?.deadline !== undefined && Date.now() >= p.deadline) this.onDeadline?.(p);
   }
 
   /** Ends what has been tried for too long. */
@@ -305,14 +355,30 @@ export class Outbox {
   }
 
   /** Takes nothing more. What is kept in the storage is left to the next client. */
-  close(err: SottoError): void {
+  close(err: SottoError): Promise<void> {
     this.error = err;
-    for (const p of [...this.all.values(), ...this.done.values()]) {
-      delete p.name;
-      this.fail(p, err);
-    }
+    const stored = this.store.close();
+    for (const p of [...this.all.values(), ...this.done.values()]) this.fail(p, err);
     for (const wake of this.room.splice(0)) wake();
+    return stored;
   }
+}
+
+function encode({ number, frame, made, reported, sealing, deadline }: Pending): StoredMessage {
+  return {
+    number: number!, frame: encodeFrame(frame), made, reported,
+    ...(sealing?.resealed && { resealedTo: String(sealing.serial) }),
+    ...(deadline !== undefined && { deadline }),
+  };
+}
+
+function decode({ frame, resealedTo, ...fields }: StoredMessage): Pending {
+  const p: Pending = { ...fields, frame: decodeFrame(frame), place: 0, status: 'queued', watchers: new Set() };
+  if (resealedTo !== undefined) {
+    p.sealing = { serial: BigInt(resealedTo), resealed: true };
+    p.awaitingReceipt = [];
+  }
+  return p;
 }
 
 function endReceiptWait(p: Pending): void {

@@ -14,10 +14,12 @@
  * - `loses-history`: the change of a group needs the option `acceptLoss`
  * - `several-links`: a text contains more than one link
  * - `card-expired`: the contact has probably been away for so long that its card has expired
+ * - `deadline`: the deadline of a message has passed
+ * - `not-sealed`: a message was discarded because of the option `sealedOnly`
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
-  | 'no-logs' | 'loses-history' | 'several-links' | 'card-expired';
+  | 'no-logs' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed';
 
 const denials = new Map<string, ErrorDetail>([
   ['banned by the operator', 'banned'],

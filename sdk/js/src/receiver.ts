@@ -1,13 +1,16 @@
 // Opens incoming messages and passes each to the part of the client that handles its content.
 
 import { isKept } from './acks.js';
+import { aDelay } from './arguments.js';
 import { type Bytes, equal, fromUTF8, hex } from './bytes.js';
+import type { Capabilities } from './capabilities.js';
 import { check, withMethod } from './check.js';
 import { ContentType, isControl } from './crypto/content.js';
 import { decodeControl, decodePart } from './crypto/filepart.js';
 import { GroupKey } from './crypto/group.js';
 import type { Identity, Key } from './crypto/identity.js';
 import { decodeNotice } from './crypto/notice.js';
+import { deadlineError } from './deadline.js';
 import { asError, malformed, SottoError } from './errors.js';
 import type { FileReceiver } from './filereceive.js';
 import type { FileSender } from './filesend.js';
@@ -30,7 +33,7 @@ const maxUnfinished = 32;
 
 /** What the listeners of a letter have asked for. */
 interface Handling {
-  choice: Outcome;
+  choice: Outcome | { retryAfter: number };
   work: Promise<unknown>[];
 }
 
@@ -52,9 +55,12 @@ export interface ReceiverOptions {
   groups: Groups;
   patience: Patience;
   lateReceipts: LateReceipts | undefined;
+  relay: Capabilities;
+  sealedOnly: boolean;
   /** Reports whether this client has sent the message with this id. */
   hasSent(id: Bytes): boolean;
-  onLetter(letter: Letter): Promise<void>;
+  /** Calls the listeners, unless the letter is late by the time that they can be called. */
+  onLetter(letter: Letter): Promise<'handled' | 'late'>;
   onLateReceipt(from: Key, id: string): void;
   onUnreadable(message: Unreadable): void;
   onError(err: SottoError): void;
@@ -69,6 +75,10 @@ export class Receiver {
   /** Opens a frame. It returns undefined for one that must stay at the relay, and throws for an invalid one. */
   async open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined> {
     if (secondary) return this.openReply(f).catch(() => undefined);
+    if (this.options.sealedOnly && f.type !== Type.sealed) {
+      const message = `a message that claims to be from ${hex(f.sender)} was discarded, because it is not sealed`;
+      throw new SottoError('denied', message, false, 'not-sealed');
+    }
     let opened: Opened;
     try {
       opened = await this.decrypt(f);
@@ -152,7 +162,7 @@ export class Receiver {
         return notices.receive(from, notice);
       }
       default:
-        return this.deliverLetter(delivery, letterOf(delivery.frame, opened));
+        return this.deliverLetter(delivery, letterOf(delivery.frame, opened, delivery.attempt));
     }
   }
 
@@ -171,12 +181,18 @@ export class Receiver {
     const handling: Handling = { choice: 'take', work: [] };
     this.handlings.set(letter, handling);
     try {
-      await this.options.onLetter(letter);
+      if ((await this.options.onLetter(letter)) === 'late') return await this.discardLate(delivery, letter);
       if (handling.work.length > 0) {
         if (this.handlings.size < maxUnfinished) delivery.proceed?.();
         await Promise.all(handling.work);
       }
       const { choice } = handling;
+      if (typeof choice === 'object') {
+        // A timer can fire up to 1 ms early, which would cause another attempt just before the deadline.
+        const untilLate = Math.max(0, Math.ceil(this.options.relay.timeUntil(letter.deadline)) + 1);
+        delivery.retryAfter = Math.min(choice.retryAfter, untilLate);
+        return;
+      }
       if (choice === 'discard' && letter.protection === 'sealed') {
         this.options.notices.send(letter.from, delivery.frame.id, 'discarded', wantsReply(delivery.frame));
       }
@@ -187,9 +203,20 @@ export class Receiver {
     }
   }
 
+  private discardLate(delivery: Delivery, { id, from }: Letter): Promise<void> {
+    this.options.notices.send(from, delivery.frame.id, 'late', wantsReply(delivery.frame));
+    this.options.onError(deadlineError(`the message ${id} from ${from} was discarded, because its deadline has passed`));
+    return delivery.settle('discard');
+  }
+
   /** Decides what becomes of a letter when its listeners have returned. */
   choose(letter: Letter, choice: 'skip' | 'discard'): void {
     this.handlingOf(letter, choice).choice = choice;
+  }
+
+  retryAfter(letter: Letter, delay: number): void {
+    check('the delay', delay, aDelay);
+    this.handlingOf(letter, 'retryAfter').choice = { retryAfter: delay };
   }
 
   acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {

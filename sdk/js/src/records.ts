@@ -76,6 +76,14 @@ const pushLogs = listOf(object({ id: bytes(32), group: isString, name: isString,
 
 const pushLists = object({ logs: listOf(isString), muted: listOf(isString) });
 
+const outboxFields = { frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) };
+
+const isOutboxMessage = object(outboxFields);
+
+const isOutboxBatch = object({
+  version: (v) => v === 2, messages: listOf(object({ ...outboxFields, number: isNumber, deadline: optional(isNumber) })),
+});
+
 interface Format {
   check: Check;
   /** For a pinned key, the method that removes it. An unreadable pin must not look like a first contact. */
@@ -103,7 +111,7 @@ const formats: Record<string, Format> = {
   json: { check: bytes(32), unpin: 'forget' },
   link: { check: isLink },
   mapchange: { check: object({ version: (v) => v === 1, time: isNumber, text: isString }) },
-  outbox: { check: object({ frame: bytes(), made: isNumber, reported: optional(isBoolean), resealedTo: optional(isString) }) },
+  outbox: { check: (v) => isOutboxMessage(v) || isOutboxBatch(v) },
   push: { check: object({ version: (v) => v === 1, title: isString, url: isString, muted: listOf(isString), logs: pushLogs }) },
   pushdevice: { check: object({ version: (v) => v === 1, id: bytes(16) }) },
   pushgroup: {
@@ -122,6 +130,7 @@ const formats: Record<string, Format> = {
   record: { check: object({ version: (v) => v === 1, recordVersion: isString, sealed: bytes() }) },
   relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },
   seen: { check: isNumber, dispensable: true },
+  seenbatch: { check: object({ version: (v) => v === 1, at: isNumber, keys: listOf(isString) }), dispensable: true },
   servers: {
     check: object({
       selected: isString,

@@ -57,6 +57,11 @@ export class Resender {
     for (const other of this.inFlight) if (!this.outbox.has(other)) this.inFlight.delete(other); // it was given up
   }
 
+  /** Notes that a message has left the outbox without a receipt or an error. */
+  abandoned(p: Pending): void {
+    this.holdOf(p)?.wake();
+  }
+
   /** Takes a receipt, and reports whether it is a refusal after which the message is sent again. */
   receipt(p: Pending, refusal: SottoError | undefined): boolean {
     // Of a settled publication, not even the name is left.

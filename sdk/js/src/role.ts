@@ -88,13 +88,14 @@ export class Role {
 
   /**
    * Runs f and returns true, unless another tab is handling the message with this key. Waiting for
-   * that tab is of use only if the storage then tells what it has done.
+   * that tab is of use only if the storage then tells what it has done. A message that may repeat needs no lock.
    */
-  async alone(key: string, f: () => Promise<void>): Promise<boolean> {
+  async alone(key: string, mayRepeat: boolean, f: () => Promise<void>): Promise<boolean> {
     const done = new AbortController();
     this.handling++;
     try {
-      if (this.sharesStorage && !(await hold(`${this.lock}/message/${key}`, { ifAvailable: true }, done.signal))) return false;
+      const needsLock = this.sharesStorage && !mayRepeat;
+      if (needsLock && !(await hold(`${this.lock}/message/${key}`, { ifAvailable: true }, done.signal))) return false;
       await f();
       return true;
     } finally {

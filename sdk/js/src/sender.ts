@@ -6,14 +6,18 @@ import type { ChannelPort } from './channelport.js';
 import type { Contacts } from './contacts.js';
 import { type Card, sealKeyOf } from './crypto/card.js';
 import { type Content, ContentType, isControl } from './crypto/content.js';
+import { encodeDeadline } from './crypto/deadline.js';
 import { encrypt } from './crypto/encrypted.js';
 import { checkedKeyBytes, type Identity, type Key, newID } from './crypto/identity.js';
+import { LetterIDs } from './crypto/letterid.js';
 import { derivedSealKey, seal, type Suite } from './crypto/seal.js';
 import { signContent } from './crypto/signed.js';
 import { isSigned } from './crypto/verify.js';
+import { atDeadline, beforeDeadline, deadlineError } from './deadline.js';
 import { malformed, SottoError } from './errors.js';
 import { isDispensable } from './groups/letters.js';
 import { Lanes } from './lanes.js';
+import type { Body } from './letter.js';
 import { Outbox, type Pending, reaches, type Sealing, type Status, untilAborted } from './outbox.js';
 import { type Pacer, sleep } from './pacer.js';
 import type { Patience } from './patience.js';
@@ -50,8 +54,27 @@ export interface SendOptions {
   ephemeral?: boolean;
   /** The message causes no push notification. The relay sees this mark. */
   quiet?: boolean;
-  /** Aborting ends the wait and stops retransmission. The message may still arrive. */
+  /**
+   * From this time on, the message is not sent, and its recipient discards it. It then fails with the code `expired` and the
+   * detail `deadline`. The message must be sealed. Recipients of earlier releases leave it at the relay.
+   */
+  deadline?: Date;
+  /**
+   * Gives all messages with this key, recipient and value of `quiet` the same id, so that the recipient handles only the
+   * first, for as long as its storage remembers ids. It has 1 to 1,024 bytes, and the message must be sealed.
+   */
+  idempotencyKey?: string;
+  /**
+   * Aborting ends the wait and stops retransmission, unless another call shares the idempotency key.
+   * The message may still arrive.
+   */
   signal?: AbortSignal;
+}
+
+/** A message for `Client.sendBatch`. */
+export interface Outgoing extends Omit<SendOptions, 'until' | 'signal'> {
+  to: Key;
+  body: Body;
 }
 
 /** The delivery status of an outgoing message. */
@@ -65,8 +88,8 @@ export interface Receipt {
 
 /** The options for messages that the client sends on its own behalf. */
 export interface Handling {
-  /** Whether the storage keeps the message while it is pending. Default: unless it is ephemeral. */
-  keep?: boolean;
+  /** Whether the storage keeps the message while it is pending; see `Outbox.add`. Default: unless it is ephemeral. */
+  keep?: boolean | 'later';
   /** Sends it as a reply, to the recipient's secondary sessions. */
   reply?: boolean;
   /** Seals it to the key derived from the recipient's identity, which needs no card. */
@@ -77,6 +100,14 @@ export interface Handling {
   id?: Promise<Bytes>;
   /** Called when the status or the error changes, also after `send` has resolved. */
   watch?(p: Pick<Pending, 'status' | 'error'>): void;
+}
+
+/** A message that has not been sealed yet. */
+interface Draft {
+  to: Key;
+  recipient: Bytes;
+  content: Content;
+  deadline: number | undefined;
 }
 
 export interface SenderOptions {
@@ -100,6 +131,7 @@ export class Sender {
   readonly lanes: Lanes;
   readonly queues: SendQueues;
   private readonly resender: Resender;
+  private readonly ids: LetterIDs;
   private askLimit = false; // a relay has closed a connection with too-large
 
   constructor(private readonly options: SenderOptions) {
@@ -107,6 +139,8 @@ export class Sender {
     this.queues = new SendQueues(this.lanes);
     this.resender = new Resender(options.outbox, options.patience, options.isRestoring);
     options.outbox.onRestored = (p) => this.track(p, options.work.queue.add());
+    options.outbox.onDeadline = (p) => this.expire(p);
+    this.ids = new LetterIDs(options.identity);
   }
 
   /**
@@ -114,35 +148,85 @@ export class Sender {
    * in order.
    */
   async send(to: Key, content: Content, o: SendOptions, how: Handling = {}): Promise<Receipt> {
-    const recipient = checkedKeyBytes(to);
-    // Controls must not wait behind the letters that they may unblock.
-    const queued = this.enqueue(isControl(content) ? `controls ${to}` : to, async (turn) => {
-      await pauseIfBusy();
-      o.signal?.throwIfAborted();
-      const id = markQuiet((await how.id) ?? newID(), o.quiet ?? isControl(content));
-      const { frame, sealing } = await this.prepare(to, recipient, content, markID(id, true), o, how);
-      const reported = content.type <= ContentType.file;
-      const isAwaited = reported && o.until !== 'queued';
-      if (reported && isLasting(frame)) {
-        const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
-        if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
-      }
-      const added = await this.options.outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
-        sealing, reported, expendable: how.expendable ?? content.type === ContentType.notice,
-        isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
-      }, () => this.lanes.waitForRoom(turn, o.signal));
-      this.lanes.track(added);
-      if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
-      if (o.signal?.aborted) this.options.outbox.fail(added, givenUp());
-      return added;
-    });
-    const p = await untilAborted(queued, o.signal).catch((err: unknown) => {
-      queued.then((added) => this.options.outbox.fail(added, givenUp()), () => undefined); // it may have just been queued
-      throw err;
-    });
-    await this.reach(p, o.until ?? 'handed', o.signal);
+    this.checkSealed(to, o);
+    const p = await this.queue(to, content, o, how);
+    await this.reach(p, o.until ?? 'handed', o.signal, o.deadline?.getTime());
     p.isAwaited = false;
     return receiptOf(p);
+  }
+
+  /** Queues letters, and then stores them together. One that fails does not stop the others. */
+  async sendBatch(letters: { to: Key; content: Content; options: SendOptions }[], signal?: AbortSignal): Promise<Receipt[]> {
+    for (const { to, options } of letters) this.checkSealed(to, options);
+    const results = await Promise.allSettled(letters.map(({ to, content, options }) =>
+      this.queue(to, content, { ...options, until: 'queued', signal }, { keep: options.ephemeral ? false : 'later' })));
+    const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    await this.options.outbox.save(queued);
+    for (const result of results) {
+      if (result.status === 'rejected') throw result.reason;
+      if (result.value.error !== undefined) throw result.value.error;
+    }
+    return queued.map(receiptOf);
+  }
+
+  /** Throws if a message will not be sealed, although its options need that. */
+  private checkSealed(to: Key, o: SendOptions): void {
+    if (!o.deadline && !o.idempotencyKey) return;
+    const rule = `a message with the option ${o.deadline ? 'deadline' : 'idempotencyKey'} must be sealed`;
+    if (o.protection === 'signed' || o.protection === 'clear') throw malformed(`${rule}; leave out the option protection`);
+    if (this.options.x25519(to) !== undefined) throw malformed(`${rule}, so it cannot go to a contact in the option x25519`);
+  }
+
+  /** Puts a message into the outbox, in its turn. */
+  private queue(to: Key, content: Content, o: SendOptions, how: Handling): Promise<Pending> {
+    const deadline = o.deadline?.getTime();
+    return beforeDeadline(deadline, o.signal, (signal) => {
+      const draft = { to, recipient: checkedKeyBytes(to), content, deadline };
+      const options = { ...o, signal };
+      // Controls must not wait behind the letters that they may unblock.
+      const queued = this.enqueue(isControl(content) ? `controls ${to}` : to, (turn) => this.add(draft, options, how, turn));
+      return untilAborted(queued, signal).catch((err: unknown) => {
+        queued.then((added) => this.giveUp(added), () => undefined); // it may have just been queued
+        throw err;
+      });
+    });
+  }
+
+  private async add({ to, recipient, content, deadline }: Draft, o: SendOptions, how: Handling, turn: Turn): Promise<Pending> {
+    const { outbox } = this.options;
+    await pauseIfBusy();
+    o.signal?.throwIfAborted();
+    const chosen = await (o.idempotencyKey ? this.ids.derive(recipient, o.idempotencyKey) : how.id);
+    const id = markID(markQuiet(chosen ?? newID(), o.quiet ?? isControl(content)), true);
+    const wrapped = deadline === undefined ? content : encodeDeadline(deadline, content);
+    const { frame, sealing } = await this.prepare(to, recipient, wrapped, id, o, how);
+    const reported = content.type <= ContentType.file;
+    const isAwaited = reported && o.until !== 'queued';
+    if (reported && isLasting(frame) && !outbox.isPending(id)) {
+      const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
+      if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
+    }
+    const added = await outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
+      sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
+      isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
+    }, () => this.lanes.waitForRoom(turn, o.signal));
+    this.lanes.track(added);
+    if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
+    if (o.signal?.aborted) this.giveUp(added);
+    return added;
+  }
+
+  private giveUp(p: Pending): void {
+    if (!p.isShared) this.options.outbox.fail(p, new SottoError('aborted', 'sending was aborted'));
+  }
+
+  /** Stops sending a letter at its deadline. It does not fail if it has succeeded, and only lacks a better receipt. */
+  private expire(p: Pending): void {
+    const { outbox } = this.options;
+    const isUndelivered = p.status === 'queued' || p.requeued || p.awaitingReceipt || this.lanes.isHeld(p);
+    if (isUndelivered || p.isAwaited) return outbox.fail(p, unconfirmed());
+    outbox.settle(p);
+    this.resender.abandoned(p);
   }
 
   /** Calls add in its turn. The message that it puts into the outbox counts as queued from now on. */
@@ -160,7 +244,7 @@ export class Sender {
 
   /** Ends an item of the work's queue when its message has got beyond a status, or has failed. */
   private track(p: Pending, item: Queued, status: Status = 'queued'): void {
-    item.stored = this.options.outbox.outlasts(p);
+    item.isStored = () => this.options.outbox.outlasts(p);
     item.unattended = p.reported && !p.isAwaited;
     item.isOwn = !p.reported && isLetter(p.frame.type);
     const watch = () => {
@@ -230,7 +314,8 @@ export class Sender {
     return true;
   }
 
-  private async reach(p: Pending, until: Status, signal?: AbortSignal): Promise<void> {
+  private async reach(p: Pending, until: Status, signal?: AbortSignal, deadline?: number): Promise<void> {
+    let cancelDeadline: (() => void) | undefined;
     let watch!: () => void;
     const reached = new Promise<void>((resolve, reject) => {
       watch = () => {
@@ -239,13 +324,16 @@ export class Sender {
       };
       p.watchers.add(watch);
       watch(); // it may have happened already
+      // A letter that the relay has stored is no longer in the outbox, whose timer would end the wait.
+      if (deadline !== undefined) cancelDeadline = atDeadline(deadline, () => reject(unconfirmed()));
     });
     try {
       await untilAborted(reached, signal);
     } catch (err) {
-      if (signal?.aborted) this.options.outbox.fail(p, givenUp());
+      if (signal?.aborted) this.giveUp(p);
       throw err;
     } finally {
+      cancelDeadline?.();
       p.watchers.delete(watch);
     }
   }
@@ -277,6 +365,7 @@ export class Sender {
         outbox.resend(p);
         continue;
       }
+      if (p.deadline !== undefined) outbox.expireIfLate(p.frame.id);
       if (!outbox.has(p) || !this.lanes.maySend(p) || !this.resender.maySend(p)) continue;
       const marked = session.confirmedSecondary && isLasting(p.frame);
       session.send(marked ? { ...p.frame, flags: p.frame.flags | Flag.secondary } : p.frame);
@@ -362,7 +451,7 @@ function flagsOf(o: SendOptions, how: Handling): number {
   return Flag.receipt | (o.until === 'stored' ? Flag.storeFirst : 0);
 }
 
-const givenUp = () => new SottoError('aborted', 'sending was aborted');
+const unconfirmed = () => deadlineError('the message was not confirmed before its deadline; it may have been handled in time');
 
 export function receiptOf(p: Pending): Receipt {
   const { type, id, payload } = p.frame;

@@ -66,7 +66,7 @@ export class Finisher {
     this.leftAtStop = this.left();
     this.life.abort(reason);
     const { items } = this.work.queue;
-    const dropped = [...items].filter((item) => item.unattended && !item.stored).length;
+    const dropped = [...items].filter((item) => item.unattended && !item.isStored()).length;
     items.clear();
     if (dropped === 0 || this.shuttingDown !== undefined) return;
     const message = `the client has stopped, and dropped queued messages (${dropped}); flush and shutdown wait for them`;
@@ -95,7 +95,7 @@ export class Finisher {
 
   private left(): Left {
     const { handlers, sends, callers, queue } = this.work;
-    const stored = [...queue.items].filter((item) => item.stored).length;
+    const stored = [...queue.items].filter((item) => item.isStored()).length;
     const running = (handlers.running + sends.running) || callers.running;
     return { running, stored, dropped: queue.items.size - stored };
   }

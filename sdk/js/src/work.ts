@@ -39,8 +39,8 @@ export class Gate {
 
 /** A letter, publication or log entry that the relay has not answered. */
 export interface Queued {
-  /** The next client with the same storage would send it. */
-  stored: boolean;
+  /** Reports whether the next client with the same storage would send it. */
+  isStored(): boolean;
   /** It is the application's, and no call is waiting that would report its failure. */
   unattended: boolean;
   /** The client has sent it on its own behalf, and copes with its failure. */
@@ -54,7 +54,7 @@ export class Queue {
   private readonly watchers = new Set<(ended: Queued) => void>();
 
   add(): Queued {
-    const item = { stored: false, unattended: false };
+    const item = { isStored: () => false, unattended: false };
     this.items.add(item);
     return item;
   }

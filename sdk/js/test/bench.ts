@@ -97,6 +97,7 @@ async function measureLetters(): Promise<Map<string, number[][]>> {
       (v) => v.lettersIn(browser, batch, seconds),
       (v) => v.backlog(browser, backlog, 'MemoryStorage'),
       (v) => v.backlog(browser, backlog, 'IndexedDBStorage'),
+      (v) => v.backlog(browser, backlog, 'IndexedDBStorage', 100),
     ));
   }
   return rows;

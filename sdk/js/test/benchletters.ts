@@ -40,9 +40,9 @@ async function connectPair(sotto: typeof sdk, options: { url: string; WebSocket?
 }
 
 /** Logs in, and receives so many letters. It returns the client. */
-async function receive(sotto: typeof sdk, url: string, seed: number[], indexedDB: boolean, count: number) {
+async function receive(sotto: typeof sdk, url: string, seed: number[], indexedDB: boolean, count: number, mayRepeat?: number) {
   const storage = indexedDB ? new sotto.IndexedDBStorage(seed.join()) : new sotto.MemoryStorage();
-  const client = new sotto.Client({ url, storage, identity: await sotto.Identity.fromSeed(Uint8Array.from(seed)) });
+  const client = new sotto.Client({ url, storage, mayRepeat, identity: await sotto.Identity.fromSeed(Uint8Array.from(seed)) });
   const received = new Promise<void>((resolve, reject) => {
     client.on('message', () => --count === 0 && resolve());
     client.on('error', reject);
@@ -98,9 +98,10 @@ export class Version {
   }
 
   /** Measures a new page from the creation of its client to the last of the letters that were stored for it. */
-  async backlog(browser: Browser, count: number, storage: 'MemoryStorage' | 'IndexedDBStorage'): Promise<Figures> {
+  async backlog(browser: Browser, count: number, storage: 'MemoryStorage' | 'IndexedDBStorage', mayRepeat?: number): Promise<Figures> {
     const seed = [...crypto.getRandomValues(new Uint8Array(32))];
-    const login = (letters: number) => `(${receive})(sotto, '${this.relay.url}', [${seed}], ${storage === 'IndexedDBStorage'}, ${letters})`;
+    const login = (letters: number) =>
+      `(${receive})(sotto, '${this.relay.url}', [${seed}], ${storage === 'IndexedDBStorage'}, ${letters}, ${mayRepeat})`;
     let page = await browser.open(this.script);
     const key = await page.evaluate<string>(`${login(0)}.then(async (client) => {
       await client.cardSerial();
@@ -116,7 +117,8 @@ export class Version {
     page = await browser.open(this.script);
     const { ms, longest } = await page.evaluate<Timing>(`(${timed})(async () => void (await ${login(count)}))`);
     await page.close();
-    const name = `${browser.name}, backlog of ${count.toLocaleString('en')}, \`${storage}\``;
+    const option = mayRepeat === undefined ? '' : `, \`mayRepeat: ${mayRepeat}\``;
+    const name = `${browser.name}, backlog of ${count.toLocaleString('en')}, \`${storage}\`${option}`;
     return { [`${name}, ms`]: ms, [`${name}, longest task, ms`]: longest };
   }
 }

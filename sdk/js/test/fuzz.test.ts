@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { createHash } from 'node:crypto';
 import { base64url, type Bytes, concat, hex, u16, u32, u64, utf8 } from '../src/bytes.js';
 import { ContentType, decodeContent, encodeContent } from '../src/crypto/content.js';
+import { decodeDeadline, encodeDeadline } from '../src/crypto/deadline.js';
 import { decodeControl, decodePart, encodeControl, encodePart } from '../src/crypto/filepart.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { Identity } from '../src/crypto/identity.js';
@@ -104,9 +105,17 @@ const decoders: Record<string, Decoder> = {
     encode: (b) => encodeControl(decodeControl(b)).data,
   },
   notice: {
-    seeds: [concat(Uint8Array.of(1), id, utf8('card')), concat(Uint8Array.of(2), id)],
+    seeds: [concat(Uint8Array.of(1), id, utf8('card')), concat(Uint8Array.of(2), id), concat(Uint8Array.of(3), id)],
     decode: decodeNotice,
     encode: (b) => encodeNotice(decodeNotice(b)).data,
+  },
+  deadline: {
+    seeds: [encodeDeadline(2e12, { type: ContentType.file, name: 'a', data: id }).data],
+    decode: decodeDeadline,
+    encode: (b) => {
+      const decoded = decodeDeadline(b);
+      return decoded && encodeDeadline(decoded.deadline, decoded.content).data;
+    },
   },
   formerCards: { seeds: [utf8('[1,["0a","0b",5]]')], decode: decodeFormerCards },
   groupKey: { seeds: [new Uint8Array(52).fill(3)], decode: (b) => new GroupKey(b), encode: (b) => new GroupKey(b).encode() },

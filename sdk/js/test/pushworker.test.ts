@@ -47,6 +47,19 @@ async function subscribe(client: Client, storage: Disk, logs: { group: string; n
   await storage.set(`push/${client.key}`, { version: 1, title: 'Stored', url: `${scope}#all`, muted: [], ...(await readChoice(client, { logs }, scope)) });
 }
 
+test('it shows no late letter, and with sealedOnly no signed one', async (t) => {
+  const { client: ann, last } = await sender();
+  const { client: bob, storage } = await subscriber();
+  const worker = fakeWorker(storage, { sealedOnly: true });
+  const deadline = new Date(Date.now() + 3600_000);
+  const command = pushOf(await last(ann.send(bob.key, 'unlock', { deadline })));
+  assert.equal((await worker.push(command)).body, 'unlock');
+  await worker.push(pushOf(await last(ann.send(bob.key, 'signed', { protection: 'signed' }))));
+  t.mock.method(Date, 'now', () => deadline.getTime());
+  await worker.push(command);
+  assert.deepEqual([worker.messages.length, worker.hints.length], [1, 2]);
+});
+
 test('it opens authentic letters to its identity, and no others', async (t) => {
   const [{ client: ann, last }, { client: bob, worker }, { client: cat }] = [await sender(), await subscriber(), await subscriber()];
   const early = await last(ann.send(bob.key, 'to the derived key'));

@@ -101,6 +101,18 @@ test('the example of stored files does what it says', async (t) => {
   assert.equal(await (await fetch(img.src)).text(), 'pixels');
 });
 
+test('the example of jobs does what it says', async (t) => {
+  const [producer, worker] = [await newClient(relay), await newClient(relay, { sealedOnly: true, mayRepeat: 100 })];
+  t.after(() => Promise.all([producer.close(), worker.close()]));
+  const code = /```js\n([^]*?)```/.exec(readFileSync(new URL('docs/jobs.md', sdk), 'utf8'))![1]!;
+  const module = `export default async (producer, worker, orders, ship) => {${code}};`;
+  const { default: example } = await import(`data:text/javascript,${encodeURIComponent(module)}`);
+  const shipped: unknown[] = [];
+  await example(producer, worker, [{ id: 1 }, { id: 1 }, { id: 2 }], (order: unknown) => shipped.push(order));
+  await until(() => shipped.length >= 2);
+  assert.deepEqual(shipped, [{ id: 1 }, { id: 2 }]);
+});
+
 test('the examples of the guides on logs and documents do what they say', async (t) => {
   const guides = ['logs', 'documents'].map((page) => readFileSync(new URL(`../../docs/${page}.md`, sdk), 'utf8')).join('');
   const code = [...guides.matchAll(/```js\n([^]*?)```/g)].map((block) => block[1]).join('');

@@ -5,7 +5,7 @@ import { malformed } from '../errors.js';
 
 /** The first byte of what is signed or encrypted. Those from filePart up occur in SEALED only. */
 export const ContentType = {
-  raw: 0, text: 1, json: 2, file: 3, filePart: 4, fileControl: 5, groupKey: 6, notice: 7, roster: 8, link: 9,
+  raw: 0, text: 1, json: 2, file: 3, filePart: 4, fileControl: 5, groupKey: 6, notice: 7, roster: 8, link: 9, deadline: 10,
 } as const;
 
 export interface Content {

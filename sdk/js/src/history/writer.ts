@@ -229,7 +229,7 @@ export class Writer {
     const record = deletion ? { version: 2, body, deletion } : quiet ? { version: 3, body, quiet: true } : { version: 1, body };
     const write = async (): Promise<void> => {
       await (keep ? storage.set(name, record) : storage.delete(name));
-      p.item.stored = keep;
+      p.item.isStored = () => keep;
     };
     p.saved = (p.saved?.then(write) ?? write()).catch((err: unknown) => onError(asError(err)));
   }

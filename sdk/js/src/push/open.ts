@@ -97,10 +97,11 @@ export class Opener {
   constructor(private readonly identity: Identity, private readonly storage: Storage, private readonly record: PushRecord | undefined) {}
 
   /** Returns undefined, or rejects, unless the push has an authentic message for the user. */
-  async open(data: PushData): Promise<PushMessage | undefined> {
+  async open(data: PushData, sealedOnly = false): Promise<PushMessage | undefined> {
     const encoded = typeof data.frame === 'string' ? fromBase64url(data.frame) : undefined;
     if (encoded === undefined) return undefined;
     const f = decodeFrame(encoded);
+    if (sealedOnly && isLetter(f.type) && f.type !== Type.sealed) return undefined;
     const content = await (isLetter(f.type) ? this.openLetter(f) : this.openEntry(f, encoded));
     return content && { ...content, from: hex(f.sender), count: hintOf(data).count };
   }
@@ -110,7 +111,8 @@ export class Opener {
     // A secondary keyring makes and erases no cards.
     const keyring = new Keyring(identity, storage, `card/${identity.key}/`, new Requests(() => undefined), () => undefined, { secondary: true });
     const opened = await openFrame(identity, f.type === Type.sealed ? await keyring.openKeys(decodeSealed(f.payload).keyID) : [], f);
-    const { content, protection } = opened;
+    const { content, protection, deadline = Infinity } = opened;
+    if (Date.now() >= deadline) return undefined;
     if (protection !== 'sealed' && protection !== 'signed') return undefined;
     if (content.type <= ContentType.file) {
       const letter = letterOf(f, opened);

@@ -1,6 +1,6 @@
 // The service worker's part: one notification for each push, and its click.
 
-import { aFunction, aStorage, aString, check, checkOptions, withMethod } from '../check.js';
+import { aFlag, aFunction, aStorage, aString, check, checkOptions, withMethod } from '../check.js';
 import type { Identity } from '../crypto/identity.js';
 import { loadIdentity } from '../identitystore.js';
 import { Records } from '../records.js';
@@ -22,12 +22,14 @@ export interface HandlePushOptions {
   storage: Storage;
   /** The name under which the identity is stored. Default: "identity". */
   identityName?: string;
+  /** Treats a letter that is only signed as invalid, like the client's option of this name. Default: false. */
+  sealedOnly?: boolean;
   /**
    * Chooses the notification for a verified message. If it throws, or has not answered 5 s after the push (15 s with
    * `connect`), only the title is shown.
    */
   show(message: PushMessage): Shown | Promise<Shown>;
-  /** Likewise for a message that is too long for a push, whose key or log the page has not stored yet, or that is invalid. */
+  /** Likewise for a message that is invalid, late or too long for a push, or whose key or log the page has not stored yet. */
   fallback?(hint: PushHint): Shown | Promise<Shown>;
   /** From `connectWhenNeeded`. Without it, new groups, new keys and a dropped subscription wait until the page is opened. */
   connect?: WorkerConnection;
@@ -84,7 +86,9 @@ const ignore = (): undefined => undefined;
  * the top level of the service worker. The page later receives the message as usual.
  */
 export function handlePush(options: HandlePushOptions): void {
-  checkOptions(options, { identityName: aString, fallback: aFunction, connect: withMethod('onPush', 'from connectWhenNeeded') });
+  checkOptions(options, {
+    identityName: aString, sealedOnly: aFlag, fallback: aFunction, connect: withMethod('onPush', 'from connectWhenNeeded'),
+  });
   check('the option storage', options.storage, aStorage);
   check('the option show', options.show, aFunction);
   const scope = globalThis as unknown as Scope;
@@ -105,7 +109,7 @@ async function notify({ registration }: Scope, options: HandlePushOptions, event
     const record = identity && ((await storage.get(recordName(identity.key))) as PushRecord | undefined);
     if (record) Object.assign(plain, { title: record.title, url: record.url });
     const opener = identity && new Opener(identity, storage, record);
-    let message = await opener?.open(data).catch(ignore);
+    let message = await opener?.open(data, options.sealedOnly).catch(ignore);
     if (identity && record && options.connect) {
       const push = { registration, options, identity, data, message, invitation: opener!.invitation, event };
       message = await options.connect.onPush(push).catch(() => message);

@@ -1,4 +1,4 @@
-// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, links.test.ts, putfile.test.ts and shutdown.test.ts.
+// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, jobsgo.test.ts, links.test.ts, putfile.test.ts and shutdown.test.ts.
 // Its arguments are the URL of a relay and the only key that it allows, and optionally its seed in hex. It prints its own key,
 // and runs until its standard input ends.
 package main
@@ -78,6 +78,11 @@ func (p peer) handle(ctx context.Context, from crypto.PublicKey, request []byte)
 		return []byte("finished"), nil
 	case "group":
 		return group(ctx, p.client, argument)
+	case "job":
+		return sendJob(ctx, p.client, argument)
+	case "work":
+		go work(p.client)
+		return nil, nil
 	case "put":
 		return putFile(ctx, p.client, argument)
 	case "open":
