@@ -1,5 +1,5 @@
 import { Acks } from './acks.js';
-import { aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
+import { aDelay, aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './capabilities.js';
@@ -447,6 +447,7 @@ export class Client extends Emitter<ClientEvents> {
    * listener.
    */
   retryAfter(letter: Letter, delay: number): void {
+    check('the delay', delay, aDelay);
     this.receiver.retryAfter(letter, delay);
   }
 

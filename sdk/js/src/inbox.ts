@@ -2,7 +2,7 @@
 // the application has taken it (spec native.md, "Delivery").
 
 import { type Acks, isKept } from './acks.js';
-import { concat, hex, isZero, sha256, utf8 } from './bytes.js';
+import { concat, equal, hex, isZero, sha256, utf8 } from './bytes.js';
 import { ContentType } from './crypto/content.js';
 import { decodeNotice } from './crypto/notice.js';
 import { asError, SottoError } from './errors.js';
@@ -127,11 +127,12 @@ export class Inbox {
       a.returned = false;
       a.session = session; // acknowledged there, when it is taken
       a.copies = 0;
-    } else if (frame.type !== Type.sealed) {
+    } else if (frame.type !== Type.sealed || equal(frame.signature, a.frame.signature)) {
       // The relay holds it twice, and one hold is left to each.
       return this.options.acks.add(unsigned(frame), session);
     }
-    // An ACK names only the sender and the id. For a repeat with an idempotency key, it could delete the first letter too.
+    // A repeat with an idempotency key is not acknowledged yet. An ACK names only the sender and the id, so it could delete
+    // the first letter instead.
     a.copies = Math.min(a.copies + 1, unreadMost);
     a.frame.flags &= ~Flag.ephemeral;
     this.ahead.again(a);
@@ -197,13 +198,12 @@ export class Inbox {
 
   /** Makes a letter, and its sender's later ones, wait for the next attempt. */
   private retry(a: Arrival, job: Job): void {
-    this.lanes.pause(job, a.retryAfter!);
-    delete a.retryAfter;
     a.attempt++;
     if (a.key !== '') this.attempts.set(a.key, a.attempt);
     if (this.attempts.size > attemptsMost) this.attempts.delete(this.attempts.keys().next().value!);
     if (a.returned && job.drop !== undefined) job.drop();
-    else this.lanes.add(job);
+    else this.lanes.pause(job, a.retryAfter!);
+    delete a.retryAfter;
   }
 
   /** Drops the letters that have not been handed over, because the relay may now give them to another session. */
@@ -239,8 +239,10 @@ export class Inbox {
   }
 
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */
-  private arrival(key: string, { type, flags, id, sender, time }: Frame, session: Session): Arrival {
-    const frame = newFrame(type, { flags, id: id.slice(), sender: sender.slice(), time: time ?? Date.now() });
+  private arrival(key: string, { type, flags, id, sender, signature, time }: Frame, session: Session): Arrival {
+    const frame = newFrame(type, {
+      flags, id: id.slice(), sender: sender.slice(), signature: signature.slice(), time: time ?? Date.now(),
+    });
     const settle = (outcome: Outcome) => {
       const done = this.settle(a, outcome).finally(() => this.settling.delete(done));
       this.settling.add(done);
@@ -330,7 +332,8 @@ async function keyOf(f: Frame): Promise<string> {
 
 /** A notice of discarding is never a duplicate, because a transfer id can be reused. Nor is a letter about links, whose repeats share an id. */
 function isRepeatable({ content }: Opened): boolean {
-  return content.type === ContentType.link || (content.type === ContentType.notice && decodeNotice(content.data).reason !== 'unreadable');
+  if (content.type === ContentType.notice) return decodeNotice(content.data).reason !== 'unreadable';
+  return content.type === ContentType.link;
 }
 
 /**

@@ -42,12 +42,13 @@ export class InboxLanes {
     }
   }
 
-  /** Holds back the jobs that have the sender and lane of this one for so many ms, including those that are added later. */
+  /** Runs a job again after so many ms, and holds back the others with its sender and lane until then. */
   pause(job: Job, delay: number): void {
     if (this.closed) return;
     const name = pauseName(job);
     const pause: Pause = this.pauses.get(name) ?? { jobs: [], timers: new Set() };
     this.pauses.set(name, pause);
+    this.add(job); // first, because the relay stores skipped letters in the order of skipping
     for (const other of this.lanes.get(job.lane)?.splice(0) ?? []) this.add(other);
     const timer = setTimeout(() => {
       pause.timers.delete(timer);

@@ -41,7 +41,8 @@ export class Notices {
 
   private async queue(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean): Promise<void> {
     const { keyring, sender } = this.options;
-    const content = encodeNotice(reason !== 'unreadable' ? { reason, id } : { reason, id, card: (await keyring.announced()).encoded });
+    const notice = reason === 'unreadable' ? { reason, id, card: (await keyring.announced()).encoded } : { reason, id };
+    const content = encodeNotice(notice);
     // Nothing else is awaited first: the sender reseals in the order of the notices.
     await Promise.all([
       reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false }),

@@ -1,7 +1,6 @@
 // Opens incoming messages and passes each to the part of the client that handles its content.
 
 import { isKept } from './acks.js';
-import { aDelay } from './arguments.js';
 import { type Bytes, equal, fromUTF8, hex } from './bytes.js';
 import type { Capabilities } from './capabilities.js';
 import { check, withMethod } from './check.js';
@@ -215,7 +214,6 @@ export class Receiver {
   }
 
   retryAfter(letter: Letter, delay: number): void {
-    check('the delay', delay, aDelay);
     this.handlingOf(letter, 'retryAfter').choice = { retryAfter: delay };
   }
 

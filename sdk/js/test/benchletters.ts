@@ -98,7 +98,9 @@ export class Version {
   }
 
   /** Measures a new page from the creation of its client to the last of the letters that were stored for it. */
-  async backlog(browser: Browser, count: number, storage: 'MemoryStorage' | 'IndexedDBStorage', mayRepeat?: number): Promise<Figures> {
+  async backlog(
+    browser: Browser, count: number, storage: 'MemoryStorage' | 'IndexedDBStorage', mayRepeat?: number,
+  ): Promise<Figures> {
     const seed = [...crypto.getRandomValues(new Uint8Array(32))];
     const login = (letters: number) =>
       `(${receive})(sotto, '${this.relay.url}', [${seed}], ${storage === 'IndexedDBStorage'}, ${letters}, ${mayRepeat})`;

@@ -236,7 +236,7 @@ for (const options of [{}, { standby: true, mayRepeat: 10 }]) {
     const [stalled, other] = [await newClient(real), await newClient(real)];
     const worker = idleClient(real, { identity: await Identity.generate(), ...options });
     const jobs = numbers(270); // more than the relay's window
-    await stalled.sendBatch(jobs.map((body) => ({ to: worker.key, body })));
+    await stalled.sendBatch(jobs.map((body) => ({ to: worker.key, body, protection: 'clear' })));
     await stalled.flush();
     const handled: string[] = [];
     const attempts: number[] = [];
@@ -260,18 +260,19 @@ for (const options of [{}, { standby: true, mayRepeat: 10 }]) {
   });
 }
 
-test('shutdown leaves a letter that waits for a retry to the next client', async () => {
+test('shutdown leaves the letters that wait for a retry to the next client, in order', async () => {
   const identity = await Identity.generate();
   const [producer, worker] = [await newClient(real), await newClient(real, { identity })];
+  await producer.send(worker.key, 'first');
+  await producer.send(worker.key, 'second');
+  await worker.capabilities(); // is answered after both
   worker.on('message', (letter) => worker.retryAfter(letter, hour));
   const tried = collect(worker, 'message');
-  await producer.send(worker.key, 'first', { idempotencyKey: 'a', until: 'stored' });
   await until(() => tried.length > 0);
-  await producer.send(worker.key, 'repeat', { idempotencyKey: 'a' });
   await worker.shutdown();
   const letters = collect(await newClient(real, { identity }), 'message');
-  await producer.send(worker.key, 'last', { until: 'read' });
-  assert.deepEqual(letters.map((l) => [l.text, l.attempt]), [['first', 1], ['last', 1]]);
+  await until(() => letters.length === 2);
+  assert.deepEqual(letters.map((l) => [l.text, l.attempt]), [['first', 1], ['second', 1]]);
 });
 
 test('sealedOnly discards all other letters, and confirms none of them', async () => {

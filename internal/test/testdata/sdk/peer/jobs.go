@@ -16,7 +16,7 @@ func sendJob(ctx context.Context, c *client.Client, argument string) ([]byte, er
 	var millis int64
 	must(fmt.Sscan(argument, &to, &key, &millis))
 	_, err := c.Send(ctx, must(crypto.ParsePublicKey(to)), client.Text(key),
-		client.IdempotencyKey(key), client.Deadline(time.UnixMilli(millis)), client.Until(client.Acknowledged))
+		client.IdempotencyKey(key), client.Deadline(time.UnixMilli(millis)), client.Until(client.Read))
 	if errors.Is(err, client.ErrDeadline) {
 		return []byte("late"), nil
 	}
@@ -26,7 +26,7 @@ func sendJob(ctx context.Context, c *client.Client, argument string) ([]byte, er
 // work answers each letter with its text and its deadline in ms.
 func work(c *client.Client) {
 	_ = c.Handle(context.Background(), func(ctx context.Context, l *client.Letter) error {
-		_, err := c.Send(ctx, l.From, client.Text(fmt.Sprintf("%s %d", l.Content.Data, l.Deadline.UnixMilli())))
+		_, err := c.Send(ctx, l.From, client.Text(fmt.Sprintf("%s %d", l.Data, l.Deadline.UnixMilli())))
 		return err
 	})
 }
