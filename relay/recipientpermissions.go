@@ -1,6 +1,10 @@
 package relay
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/sotto-relay/sotto/internal/wire/reason"
+)
 
 // RecipientPermissions lists those to whom a peer may send direct messages and channel frames. Empty lists allow nobody,
 // not even the peer's own address. They do not restrict what the peer receives, or whose presence it watches.
@@ -12,7 +16,7 @@ type RecipientPermissions struct {
 	Names []string   // in every other realm, such as RealmJSON; there are no wildcards
 }
 
-var errRecipientDenied = &Refusal{Code: CodeDenied, Reason: "the token does not allow this recipient"}
+var errRecipientDenied = &Refusal{Code: CodeDenied, Reason: reason.RecipientDenied}
 
 func (r *RecipientPermissions) lists(to Address) bool {
 	if to.Realm != RealmBrep && to.Realm != RealmMailbox {

@@ -17,7 +17,7 @@ import (
 
 // execFlag is a switch, so that -- may stand between it and the program.
 func execFlag() cli.Flag {
-	const usage = "run PROGRAM for each message, with its JSON as input; the message stays unless that exits with 0"
+	const usage = "run `PROGRAM` for each message, with its JSON as input; the message stays unless that exits with 0"
 	return cli.Parsed("exec", false, usage, func(text string) (bool, error) {
 		on, err := input.Bool(text)
 		if err != nil {

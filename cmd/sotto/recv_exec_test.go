@@ -78,7 +78,7 @@ func TestExecSavesAFileOnce(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		ann.succeeds("send", bob.address, fileWith(t, "content"))
-		bob.fails("recv", "--exec", "false")
+		assert.NotContains(t, bob.fails("recv", "--exec", "false").errOut, "--exec=false")
 		assert.Empty(t, bob.files())
 		assert.Contains(t, bob.succeeds("recv", "--exec", "cat").out, filepath.Join(bob.dir, "file"))
 		bob.has("file", []byte("content"))

@@ -400,3 +400,18 @@ func TestAccessFlagsInSeveralPlaces(t *testing.T) {
 		assert.Contains(t, result.errOut, want)
 	}
 }
+
+func TestJWTWithRecipients(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	home(t)
+	r := runRelay(t, "--jwt-secret", fileWith(t, jwtSecret))
+	identity, own := person(t)
+	_, backend := person(t)
+	token := hs256(`{"exp":4102444800,"sotto":{"recipients":["` + backend + `"]}}`)
+	env := environment{"SOTTO_RELAY": r.url, "SOTTO_IDENTITY": identity, "SOTTO_TOKEN": token}
+	startIn(t, env, "send", backend, "-m", "hello").exits(0)
+	refused := startIn(t, env, "send", own, "-m", "hello").exits(cli.ExitFailed)
+	assert.Contains(t, refused.errOut, "the token does not allow this recipient")
+	assert.Contains(t, startIn(t, env, "doctor", r.url).exits(0).out, "only listed recipients")
+}

@@ -199,6 +199,7 @@ func TestWrongUsage(t *testing.T) {
 		{"mesh peers --timeout 0s", "must be greater than 0"},
 		{"mesh find --timeout -1s " + to, "must be greater than 0"},
 		{"recv --exec", "requires a PROGRAM"},
+		{"recv --exec sh -c true", "put -- before the program"},
 		{"recv --exec=cat", "write --exec PROGRAM"},
 		{"recv --exec no-such-program", `cannot run "no-such-program"`},
 		{"recv --idle 0s", "greater than 0"},

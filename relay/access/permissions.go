@@ -13,8 +13,8 @@ var (
 	errPermissions = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", ` +
 		`and of names, "rooms", "games", "blind", "logs", "files" and "recipients"`)
 	errUses       = unauthenticated(`the lists "logs" and "files" of the claim "sotto" may have only "read" and "write"`)
-	errRecipients = unauthenticated(`the list "recipients" of the claim "sotto" may have only keys of 64 hexadecimal digits, ` +
-		`and "json:NAME"`)
+	errRecipients = unauthenticated(`"recipients" in the claim "sotto" must be a list of keys in 64 hexadecimal digits, ` +
+		`or of "json:NAME"`)
 )
 
 // permissionLists returns the lists of the claim "sotto" by name, or nil if there is no such claim.
@@ -40,6 +40,9 @@ func permissionLists(claims object) (map[string][]string, error) {
 	for name, member := range members {
 		elements, isArray := member.([]any)
 		if !isArray && member != nil {
+			if name == "recipients" {
+				return nil, errRecipients
+			}
 			return nil, errPermissions
 		}
 		lists[name] = nil

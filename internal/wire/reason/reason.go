@@ -27,3 +27,6 @@ const (
 	Applicant = "you can only ask to join until the maker of your invitation link has let you in"
 	NewDevice = "a device code admits you only to link this device"
 )
+
+// RecipientDenied refuses a message to somebody whom the sender's permit does not list.
+const RecipientDenied = "the token does not allow this recipient"

@@ -69,12 +69,22 @@ func explainUsage(cmd *urfave.Command, err error) error {
 			match = negated + "=false"
 		}
 		err = fmt.Errorf("%w; the closest match is --%s", err, match)
+		if runsProgram(cmd) {
+			err = fmt.Errorf("%w; if the flag is the program's, put -- before the program", err)
+		}
 	}
 	text := strings.Replace(err.Error(), " for flag -", " for --", 1)
 	if strings.HasSuffix(text, "?") {
 		return fmt.Errorf("%s See %s --help", text, cmd.FullName())
 	}
 	return fmt.Errorf("%s; see %s --help", text, cmd.FullName())
+}
+
+// runsProgram reports whether a switch has made the arguments another program's command line.
+func runsProgram(cmd *urfave.Command) bool {
+	return slices.ContainsFunc(cmd.Metadata[commandKey].(*Command).Flags, func(f Flag) bool {
+		return f.placeholder() == "PROGRAM" && cmd.Bool(f.Name)
+	})
 }
 
 func isSwitch(cmd *urfave.Command, name string) bool {
@@ -84,6 +94,9 @@ func isSwitch(cmd *urfave.Command, name string) bool {
 // explainSwitch adds advice to err if args have a switch that is followed by a value, as in "--direct false".
 // A single character, such as f or 1, is more likely a real argument.
 func explainSwitch(cmd *urfave.Command, args []string, err error) error {
+	if runsProgram(cmd) {
+		return err
+	}
 	for i, next := range args[1:] {
 		name, isFlag := strings.CutPrefix(args[i], "--")
 		value, notBool := input.Bool(next)

@@ -34,6 +34,7 @@ type doctor struct {
 	proxy             *url.URL // nil if connections are direct
 	sender, recipient *Client
 	capabilities      *frame.Capabilities // nil if they are unknown
+	cannotSend        bool                // the token does not allow our temporary keys as recipients
 }
 
 // A Finding is the result of a check.
@@ -81,6 +82,7 @@ type check struct {
 func (d *doctor) checks() []check {
 	notTLS := func(d *doctor) bool { return !d.IsTLS() }
 	notWeb := func(d *doctor) bool { return !d.IsWeb() }
+	cannotSend := func(d *doctor) bool { return d.cannotSend }
 	return []check{
 		{name: "name", run: (*doctor).checkName, stop: true},
 		{name: "connect", run: (*doctor).checkConnect, stop: true},
@@ -91,9 +93,9 @@ func (d *doctor) checks() []check {
 		{name: "login", run: (*doctor).checkLogin, stop: true},
 		{name: "key", run: (*doctor).checkKey},
 		{name: "live", run: (*doctor).checkLive},
-		{name: "inbox", run: (*doctor).checkInbox},
+		{name: "inbox", run: (*doctor).checkInbox, skip: cannotSend},
 		{name: "request", run: (*doctor).checkRequest},
-		{name: "ack", run: (*doctor).checkAck},
+		{name: "ack", run: (*doctor).checkAck, skip: cannotSend},
 		{name: "card", run: (*doctor).checkCard},
 		{name: "topic", run: (*doctor).checkTopic},
 		{name: "logs", run: (*doctor).checkLogs, skip: (*doctor).lacksLogs},

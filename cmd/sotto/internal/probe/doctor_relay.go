@@ -13,6 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -78,6 +80,10 @@ func (d *doctor) checkLive(ctx context.Context) (status, text, advice string) {
 	var took []time.Duration
 	for range tries {
 		elapsed, err := d.sender.roundTrip(ctx)
+		if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Reason == reason.RecipientDenied {
+			d.cannotSend = true
+			return statusWarn, "the token permits only listed recipients, so messages are not checked", "no harm if that is intended"
+		}
 		if err != nil {
 			return statusFail, "a message to oneself: " + err.Error(), "see the relay's log; does a policy forbid it?"
 		}
