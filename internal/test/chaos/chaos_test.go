@@ -36,6 +36,10 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if description, ok := os.LookupEnv(jobsEnv); ok {
+		fmt.Fprintln(os.Stderr, jobsMain(description))
+		os.Exit(1)
+	}
 	goleak.VerifyTestMain(m)
 }
 
