@@ -1,0 +1,44 @@
+package mesh
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	relayclient "github.com/sotto-relay/sotto/relay/client"
+)
+
+// Letters wait at one relay, and their recipient logs in at another when the deadline of the first has passed.
+func TestDeadlineAcrossRelays(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", ""), w.start("b", "a")
+		settle()
+		revoked := make(chan error, 8)
+		ann := a.user(testenv.NumberedIdentity(1), func(c *relayclient.Config) {
+			c.Trace = &relayclient.Trace{Revoked: func(_ crypto.PublicKey, _ relayclient.Receipt, err error) { revoked <- err }}
+		})
+		bob := testenv.NumberedIdentity(2)
+		send := func(text string, lifetime time.Duration) {
+			r, err := ann.Send(t.Context(), bob.Public(), relayclient.Text(text), relayclient.Deadline(time.Now().Add(lifetime)))
+			require.NoError(t, err)
+			require.Equal(t, relayclient.Stored, r.Status)
+		}
+		send("unlock", time.Minute)
+		send("lock", time.Hour)
+		time.Sleep(time.Minute)
+
+		// By Bob's own clock, both letters are in time.
+		there := b.user(bob, func(c *relayclient.Config) {
+			c.Now = func() time.Time { return time.Now().Add(-time.Minute) }
+		})
+		require.Equal(t, "lock", letter(t, there))
+		settle()
+		require.NotEmpty(t, revoked)
+		require.ErrorIs(t, <-revoked, relayclient.ErrDeadline)
+		require.Zero(t, a.stored()+b.stored())
+		w.balanced()
+	})
+}
