@@ -47,8 +47,9 @@ func newPolicy(in *injector) relay.Policy {
 
 // accounts is a node.Access that admits every token until it is revoked.
 type accounts struct {
-	in      *injector
-	revoked sync.Map
+	in         *injector
+	revoked    sync.Map
+	recipients map[string]*relay.RecipientPermissions // by token; set before the relay starts
 }
 
 func (a *accounts) Authenticate(_ context.Context, c relay.Credentials) (relay.Permit, error) {
@@ -67,5 +68,5 @@ func (a *accounts) check(hook, token string) (relay.Permit, error) {
 	if _, isRevoked := a.revoked.Load(token); isRevoked || token == "" {
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeNotAuthenticated}
 	}
-	return relay.Permit{Subject: token, Sponsor: token}, nil
+	return relay.Permit{Subject: token, Sponsor: token, Recipients: a.recipients[token]}, nil
 }

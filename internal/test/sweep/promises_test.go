@@ -20,17 +20,28 @@ type stream struct {
 
 // send passes a new text to a call, and records whether that has accepted it.
 func (s *stream) send(call func(text string) error) error {
-	s.mu.Lock()
-	text := fmt.Sprint(len(s.offered) + 1)
-	s.offered = append(s.offered, text)
-	s.mu.Unlock()
+	text := s.offer()
 	if err := call(text); err != nil {
 		return err
 	}
+	s.accept(text)
+	return nil
+}
+
+// offer returns a new text, which may arrive from now on.
+func (s *stream) offer() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.accepted = append(s.accepted, text)
-	return nil
+	text := fmt.Sprint(len(s.offered) + 1)
+	s.offered = append(s.offered, text)
+	return text
+}
+
+// accept records that the texts must arrive.
+func (s *stream) accept(texts ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.accepted = append(s.accepted, texts...)
 }
 
 func (s *stream) receive(text string) {
@@ -94,6 +105,8 @@ func (p *promises) broken(overtaken int) (all []error) {
 		switch {
 		case !isOfApplication && errors.Is(err.(error), client.ErrUnreadable):
 			// A group's key is delivered again after a failure, perhaps to a new device, which gets it from the roster instead.
+		case !isOfApplication && errors.Is(err.(error), client.ErrDeadline):
+			// This is the hopeless job.
 		case overtaken == 0:
 			all = append(all, fmt.Errorf("a message has failed after it was accepted: %v", err))
 		default:

@@ -46,6 +46,7 @@ var steps = []struct {
 }{
 	{"start", (*scenario).start},
 	{"letters", (*scenario).exchangeLetters},
+	{"jobs", (*scenario).submitJobs},
 	{"topics", (*scenario).useTopics},
 	{"group", (*scenario).makeGroup},
 	{"file", (*scenario).storeFile},
@@ -83,11 +84,12 @@ func runScenario(w *world) {
 }
 
 func (s *scenario) start() {
+	s.accounts.recipients = map[string]*relay.RecipientPermissions{s.bob.token: {Keys: [][32]byte{s.alice.key(), s.guest.key()}}}
 	s.startRelay()
-	for _, p := range []*person{s.alice, s.bob} {
-		p.start()
-		p.readLetters()
-	}
+	s.alice.start()
+	s.alice.work()
+	s.bob.start()
+	s.bob.readLetters()
 }
 
 func (s *scenario) exchangeLetters() {
@@ -357,7 +359,7 @@ func (s *scenario) comeBack() {
 	s.post(1)
 	s.alice.stop()
 	s.alice.start()
-	s.alice.readLetters()
+	s.alice.work()
 	s.group = s.groupOf(s.alice)
 	s.chat = s.openChat(s.alice)
 	setting := get(s.world, "read a record", func(ctx context.Context) ([]byte, error) {

@@ -198,7 +198,7 @@ func (p *person) login(ctx context.Context) (*client.Client, error) {
 		}
 	}
 	return client.New(ctx, &client.Config{
-		Identity: p.identity, Dial: w.dial, Token: p.token, Store: p.store, Visible: true,
+		Identity: p.identity, Dial: w.dial, Token: p.token, Store: p.store, Visible: true, SealedOnly: true,
 		AcceptGroup: func(context.Context, client.Invitation) bool { return true },
 		Logger:      w.log.With("who", p.name),
 		Trace:       &client.Trace{Settled: report, Revoked: report},

@@ -127,7 +127,7 @@ func (d *device) send(to *person) error {
 	if to.formerCard != nil && time.Since(to.cardChanged) <= day {
 		m.sealedTo = to.formerCard
 	}
-	receipt, err := d.client.Send(w.ctx(), to.key(), client.Text(m.text), client.Until(client.Stored))
+	receipt, err := d.submit(m)
 	w.note("  letter %s: error %v", m.text, err)
 	m.id = receipt.ID
 	m.outcome = outcomeOf(err)

@@ -116,7 +116,7 @@ func (h *host) start() {
 		config.Limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxTTL: w.lifetimes.letter}}
 	}
 	if h.isPrivate {
-		config.Access = familyAccess{}
+		config.Access = newFamilyAccess(w.people)
 		config.Guests = true
 	}
 	n, err := node.New(config)
@@ -210,18 +210,29 @@ func (w *world) restoreRelay() {
 
 const familyToken = "family"
 
-// familyAccess admits the holders of familyToken, and their guests.
-type familyAccess struct{}
+// linkingIdentity is that of a new device until it is linked. It is fixed, so that it can be an allowed recipient.
+var linkingIdentity = testenv.NumberedIdentity(200)
+
+// familyAccess admits the holders of familyToken, and their guests. They may write only to one another.
+type familyAccess struct{ family *relay.RecipientPermissions }
+
+func newFamilyAccess(people []*person) familyAccess {
+	family := &relay.RecipientPermissions{Keys: [][32]byte{linkingIdentity.Public()}}
+	for _, p := range people {
+		family.Keys = append(family.Keys, p.key())
+	}
+	return familyAccess{family}
+}
 
 func (a familyAccess) Authenticate(ctx context.Context, c relay.Credentials) (relay.Permit, error) {
 	return a.AuthenticateSponsor(ctx, c.Token)
 }
 
-func (familyAccess) AuthenticateSponsor(_ context.Context, token string) (relay.Permit, error) {
+func (a familyAccess) AuthenticateSponsor(_ context.Context, token string) (relay.Permit, error) {
 	if token != familyToken {
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeNotAuthenticated}
 	}
-	return relay.Permit{Subject: token, Sponsor: token}, nil
+	return relay.Permit{Subject: token, Sponsor: token, Recipients: a.family}, nil
 }
 
 func (familyAccess) CheckPush(context.Context, relay.PushInfo) error { return nil }

@@ -62,6 +62,7 @@ type message struct {
 	id       [16]byte
 	sealedTo *device // if not nil, only this device may have the letter's key
 	received time.Time
+	deadline time.Time // may be zero
 
 	group   *group // of a post
 	roster  int    // the latest that its author or the relay knew
@@ -70,7 +71,11 @@ type message struct {
 }
 
 func (m *message) isPromised(lifetime time.Duration) bool {
-	return m.outcome == confirmed && within(m.sent, lifetime)
+	return m.outcome == confirmed && within(m.sent, lifetime) && !m.isLate()
+}
+
+func (m *message) isLate() bool {
+	return !m.deadline.IsZero() && !within(m.sent, m.deadline.Sub(m.sent))
 }
 
 // mayBeReadBy reports whether p has been a member at any time since a post was written. A removal counts once the author or

@@ -115,12 +115,7 @@ func (d *device) connect(h *host) {
 		return
 	}
 	d.reader.Go(func() {
-		err := c.Handle(context.Background(), func(_ context.Context, letter *client.Letter) error {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.letters = append(d.letters, letter.Text())
-			return nil
-		})
+		err := d.readLetters(c)
 		w.check(errors.Is(err, client.ErrClosed) || !d.isAdmitted(), "the client of %v has ended: %v", d, err)
 	})
 	if h == w.home && d.isAdmitted() {
@@ -133,6 +128,7 @@ func (d *device) config(h *host) *client.Config {
 	config := &client.Config{
 		Identity: d.identity, Dial: h.dial, Address: h.url(), Relay: &key, Secondary: d.isSecondary, SharedIdentity: d.isShared,
 		AcceptGroup: func(context.Context, client.Invitation) bool { return true },
+		SealedOnly:  true,
 	}
 	config.GroupsOnly = h == d.world.abroad && !d.isSecondary // as the program does
 	if h.isPrivate {
@@ -211,6 +207,7 @@ func (w *world) linkDevice() {
 	go func() { handedOver <- offer.HandOver(w.ctx(), agree) }()
 
 	temporary := w.stranger(offer.Code().Pass())
+	temporary.identity = linkingIdentity
 	temporary.connect(w.home)
 	defer temporary.disconnect()
 	keep := func(id *crypto.Identity) error {

@@ -69,6 +69,12 @@ func (w *world) isJustified(warning warning) bool {
 		isBesideDropped := strings.Contains(text, "sealed to a key that this Client does not have")
 		return isBesideDropped || warning.device.hasQueuedPost && strings.Contains(text, "queued before the restart has failed")
 	}
+	if errors.Is(warning.err, client.ErrDeadline) {
+		return slices.ContainsFunc(w.messages, func(m *message) bool {
+			isRecipient := warning.source == "Dropped" && m.to == warning.device.person // which is not told the ID
+			return m.isLate() && (isRecipient || m.id == warning.id)
+		})
+	}
 	i := slices.IndexFunc(w.messages, func(m *message) bool { return m.id == warning.id && m.id != [16]byte{} })
 	if i < 0 {
 		return false
@@ -76,7 +82,8 @@ func (w *world) isJustified(warning warning) bool {
 	letter := w.messages[i]
 	if errors.Is(warning.err, client.ErrUnreadable) {
 		isRepeat := !letter.received.IsZero() && letter.received.Before(w.home.restored)
-		return isRepeat || letter.sealedTo != nil && letter.to.deviceCount > 1
+		wasDiscarded := letter.isLate() && letter.deadline.Before(w.home.restored) // and has come back likewise
+		return isRepeat || wasDiscarded || letter.sealedTo != nil && letter.to.deviceCount > 1
 	}
 	return errors.Is(warning.err, client.ErrUnread) && !letter.isPromised(w.lifetimes.letter)
 }
