@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/subtle"
+	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
@@ -12,13 +13,13 @@ import (
 // the client to try again.
 type access struct {
 	db      *database
-	backend crypto.PublicKey
+	backend backendKeys
 }
 
 // Authenticate admits the backend, and enrolled devices that have their token. The relay has already checked the key.
 func (a access) Authenticate(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 	key := keyOf(c.Address)
-	if key == a.backend {
+	if slices.ContainsFunc(a.backend, func(id *crypto.Identity) bool { return id.Public() == key }) {
 		return relay.Permit{}, nil
 	}
 	token, err := a.db.tokenOf(key)
@@ -28,23 +29,9 @@ func (a access) Authenticate(_ context.Context, c relay.Credentials) (relay.Perm
 	if token == "" || subtle.ConstantTimeCompare([]byte(token), []byte(c.Token)) != 1 {
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "unknown device or wrong token"}
 	}
-	return relay.Permit{}, nil
-}
-
-// checkLetter allows letters only between the backend and an enrolled device.
-func (a access) checkLetter(_ context.Context, letter relay.SendInfo) error {
-	device, other := keyOf(letter.From), keyOf(letter.To)
-	if device == a.backend {
-		device, other = other, device
-	}
-	token, err := a.db.tokenOf(device)
-	if err != nil {
-		return err
-	}
-	if token == "" || other != a.backend {
-		return &relay.Refusal{Code: relay.CodeDenied, Reason: "letters are allowed only between the backend and its devices"}
-	}
-	return nil
+	// A stolen device cannot write to the others.
+	onlyBackend := &relay.RecipientPermissions{Keys: [][32]byte{a.backend.serving(key)}}
+	return relay.Permit{Recipients: onlyBackend}, nil
 }
 
 // keyOf returns the key that an address stands for, or the zero key if it belongs to another dialect.

@@ -12,32 +12,46 @@ import (
 	"github.com/sotto-relay/sotto/cluster/postgres"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox/disk"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/state"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
-// A backendConfig is the same for all replicas.
-type backendConfig struct {
-	relay, backend *crypto.Identity
-	db             *database
-	postgresURL    string // if empty, there is one replica, which keeps waiting letters on its disk
+// commandLifetime keeps a device that has been offline from acting on an old command.
+const commandLifetime = 10 * time.Minute
+
+// backendKeys has a key for each replica. The letters to one key have one consumer, which keeps them in order, so
+// replicas share the load by dividing the devices among their keys.
+type backendKeys []*crypto.Identity
+
+// serving returns the key with which a device exchanges letters.
+func (keys backendKeys) serving(device crypto.PublicKey) crypto.PublicKey {
+	return keys[int(device[0])%len(keys)].Public()
 }
 
-// A backend is one replica of the service: a relay, and a client of it that saves readings and sends commands.
+// A backendConfig is the same for all replicas.
+type backendConfig struct {
+	relay       *crypto.Identity
+	keys        backendKeys
+	db          *database
+	postgresURL string // if empty, there is one replica, which keeps waiting letters on its disk
+}
+
+// A backend is one replica of the service: a relay, and clients of it that save readings and send commands.
+// It gets the letters to its own key, and stands by for the keys of the other replicas.
 type backend struct {
 	db      *database
 	node    *node.Node
-	client  *client.Client
+	keys    backendKeys
+	clients map[crypto.PublicKey]*client.Client
 	closers []io.Closer // in the order in which they were opened
 }
 
-func startBackend(ctx context.Context, cfg backendConfig, dir string) (*backend, error) {
-	b := &backend{db: cfg.db}
+func startBackend(ctx context.Context, cfg backendConfig, replica int, dir string) (*backend, error) {
+	b := &backend{db: cfg.db, keys: cfg.keys, clients: make(map[crypto.PublicKey]*client.Client)}
 	err := b.startRelay(ctx, cfg, dir)
 	if err == nil {
-		err = b.startClient(ctx, cfg, dir)
+		err = b.startClients(ctx, cfg.keys[replica].Public(), dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.close())
@@ -46,8 +60,7 @@ func startBackend(ctx context.Context, cfg backendConfig, dir string) (*backend,
 }
 
 func (b *backend) startRelay(ctx context.Context, cfg backendConfig, dir string) error {
-	login := access{db: cfg.db, backend: cfg.backend.Public()}
-	config := node.Config{Identity: cfg.relay, Access: login, Policy: relay.Policy{Send: login.checkLetter}}
+	config := node.Config{Identity: cfg.relay, Access: access{db: cfg.db, backend: cfg.keys}}
 	if cfg.postgresURL == "" {
 		store, err := disk.Open(filepath.Join(dir, "relay"), nil)
 		if err != nil {
@@ -72,45 +85,51 @@ func (b *backend) startRelay(ctx context.Context, cfg backendConfig, dir string)
 	return nil
 }
 
-func (b *backend) startClient(ctx context.Context, cfg backendConfig, dir string) error {
+func (b *backend) startClients(ctx context.Context, own crypto.PublicKey, dir string) error {
 	store, err := state.Open(filepath.Join(dir, "client"))
 	if err != nil {
 		return err
 	}
 	b.closers = append(b.closers, store)
-	b.client, err = client.New(ctx, &client.Config{
-		Identity:       cfg.backend,
-		Dial:           b.node.Dialer("brep"),
-		Store:          store,
-		SharedIdentity: true, // one replica gets the letters, and another takes over when it stops
-	})
-	if err != nil {
-		return err
+	for _, id := range b.keys {
+		c, err := client.New(ctx, &client.Config{
+			Identity:       id,
+			Dial:           b.node.Dialer("brep"),
+			Store:          store,
+			SealedOnly:     true, // so that Letter.From is authentic
+			SharedIdentity: true, // one replica gets the letters, and another takes over when it stops
+		})
+		if err != nil {
+			return err
+		}
+		b.clients[id.Public()] = c
+		b.closers = append(b.closers, c)
+		go handleLetters(ctx, c, b.saveReading)
 	}
-	go handleLetters(ctx, b.client, b.saveReading)
-	return nil
+	return b.clients[own].ClaimPrimary(ctx) // from the replica that has stood in
 }
 
-// saveReading waits for the database if necessary. The relay keeps the letter until it has returned.
-func (b *backend) saveReading(ctx context.Context, letter *client.Letter) error {
+// saveReading tries again while the database is down. The device's later readings wait, and the relay keeps them all.
+func (b *backend) saveReading(_ context.Context, letter *client.Letter) error {
 	var r reading
 	err := json.Unmarshal(letter.Data, &r)
-	if err != nil || letter.Protection != client.ProtectionSealed {
+	if err != nil {
 		return client.ErrDiscarded
 	}
-	for b.db.insert(letter.From, r) != nil {
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	err = b.db.insert(letter.From, r)
+	if errors.Is(err, errUnknownDevice) {
+		return client.ErrDiscarded
+	}
+	if err != nil {
+		return client.RetryAfter(min(time.Duration(letter.Attempt)*250*time.Millisecond, time.Minute))
 	}
 	return nil
 }
 
 // sendCommand returns when the command is on disk. The device need not be online.
 func (b *backend) sendCommand(ctx context.Context, device crypto.PublicKey, command string) error {
-	_, err := b.client.Send(ctx, device, client.Text(command), client.NoWait())
+	c := b.clients[b.keys.serving(device)] // one that stands by can send too
+	_, err := c.Send(ctx, device, client.Text(command), client.Deadline(time.Now().Add(commandLifetime)), client.NoWait())
 	return err
 }
 
@@ -120,9 +139,14 @@ func (b *backend) revoke(device crypto.PublicKey) error {
 	return b.node.Reload()
 }
 
-// shutdown stops the client first, which needs the relay to finish its work, and the stores last.
+// shutdown stops the clients first, which need the relay to finish their work, and the stores last.
 func (b *backend) shutdown(ctx context.Context) error {
-	return errors.Join(b.client.Shutdown(ctx), b.node.Shutdown(ctx), b.close())
+	var errs []error
+	for _, c := range b.clients {
+		errs = append(errs, c.Shutdown(ctx))
+	}
+	errs = append(errs, b.node.Shutdown(ctx), b.close())
+	return errors.Join(errs...)
 }
 
 func (b *backend) close() error {

@@ -9,7 +9,10 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-var errDatabaseDown = errors.New("the fleet's database is down")
+var (
+	errDatabaseDown  = errors.New("the fleet's database is down")
+	errUnknownDevice = errors.New("the device is not enrolled")
+)
 
 // A database stands for the service's own tables, which all replicas share. It can be made to fail.
 type database struct {
@@ -60,6 +63,9 @@ func (db *database) insert(device crypto.PublicKey, r reading) error {
 	defer db.mu.Unlock()
 	if db.down {
 		return errDatabaseDown
+	}
+	if db.tokens[device] == "" {
+		return errUnknownDevice
 	}
 	if !slices.Contains(db.readings[device], r) {
 		db.readings[device] = append(db.readings[device], r)

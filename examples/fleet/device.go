@@ -44,7 +44,10 @@ func startDevice(ctx context.Context, cfg deviceConfig, dir string) (*device, er
 	if err != nil {
 		return nil, err
 	}
-	options := &dial.Options{Token: cfg.token, Configure: func(c *client.Config) { c.Store = store }}
+	options := &dial.Options{Token: cfg.token, Configure: func(c *client.Config) {
+		c.Store = store
+		c.SealedOnly = true // or the relay could make up a command from the backend
+	}}
 	c, err := dial.Connect(ctx, cfg.url, cfg.identity, options)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
@@ -66,7 +69,7 @@ func (d *device) sendReading(ctx context.Context) error {
 }
 
 func (d *device) runCommand(_ context.Context, letter *client.Letter) error {
-	if letter.Protection != client.ProtectionSealed || letter.From != d.backend {
+	if letter.From != d.backend {
 		return client.ErrDiscarded
 	}
 	d.mu.Lock()

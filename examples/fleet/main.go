@@ -5,7 +5,8 @@
 //	go run ./examples/fleet
 //	go run ./examples/fleet -postgres postgres://localhost/test
 //
-// With PostgreSQL it runs two replicas. It then creates the schema sotto_fleet, and the file fleet-relay.key in the
+// With PostgreSQL it runs two replicas. Each serves a part of the devices under a key of its own, and takes over the
+// other's key while that is down. The program then creates the schema sotto_fleet, and the file fleet-relay.key in the
 // current directory, because a cluster must keep its identity.
 package main
 
@@ -64,9 +65,12 @@ func run(ctx context.Context, out io.Writer, o options) error {
 	if err != nil {
 		return err
 	}
-	config.backend, err = crypto.GenerateIdentity()
-	if err != nil {
-		return err
+	config.keys = make(backendKeys, replicas)
+	for i := range config.keys {
+		config.keys[i], err = crypto.GenerateIdentity()
+		if err != nil {
+			return err
+		}
 	}
 
 	f := &fleet{config: config, dir: dir}

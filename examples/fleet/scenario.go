@@ -80,6 +80,13 @@ func (s *scenario) restart(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if len(s.replicas) > 1 {
+			err = s.awaitArrival(ctx)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(s.out, "replica %d is down: its standby has taken over\n", i)
+		}
 		err = s.startReplica(ctx, i)
 		if err != nil {
 			return err
