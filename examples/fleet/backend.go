@@ -133,10 +133,20 @@ func (b *backend) sendCommand(ctx context.Context, device crypto.PublicKey, comm
 	return err
 }
 
-// revoke disconnects a device, at whichever replica it is.
-func (b *backend) revoke(device crypto.PublicKey) error {
+// revoke disconnects a device, at whichever replica it is. Soon after an outage, the replicas may not reach each other yet.
+func (b *backend) revoke(ctx context.Context, device crypto.PublicKey) error {
 	b.db.revoke(device)
-	return b.node.Reload()
+	for {
+		err := b.node.Reload()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return err
+		}
+	}
 }
 
 // shutdown stops the clients first, which need the relay to finish their work, and the stores last.

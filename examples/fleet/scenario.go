@@ -105,7 +105,7 @@ func (s *scenario) failDatabase(ctx context.Context) error {
 
 func (s *scenario) revokeDevice(ctx context.Context) error {
 	revoked := s.devices[0]
-	err := s.replicas[0].Load().revoke(revoked.client.Key())
+	err := s.replicas[0].Load().revoke(ctx, revoked.client.Key())
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,8 @@ func (s *scenario) revokeDevice(ctx context.Context) error {
 		return fmt.Errorf("the device is still running: %w", ctx.Err())
 	}
 	s.devices = s.devices[1:]
-	err = revoked.shutdown(ctx)
+	_ = revoked.client.Close() // Shutdown would fail if the receipt of a reading is still missing
+	err = revoked.store.Close()
 	if err != nil {
 		return err
 	}
