@@ -93,7 +93,8 @@ export class Capabilities {
 
   /** What the relay stores from one sender for one recipient. */
   get senderQuota(): { messages: number; bytes: number } {
-    return { messages: limitOf(this.answer, 'inbox_sender_messages'), bytes: limitOf(this.answer, 'inbox_sender_bytes') };
+    const messages = limitOf(this.answer, 'inbox_sender_messages'); // absent if it is 1,000
+    return { messages: messages === Infinity ? 1000 : messages, bytes: limitOf(this.answer, 'inbox_sender_bytes') };
   }
 
   /** The difference between the clocks, if it is large enough to report. */

@@ -22,6 +22,9 @@ interface Pause {
   timers: Set<ReturnType<typeof setTimeout>>; // several if the letters were being handled at the same time
 }
 
+/** Beyond its quota, a relay stores what was on its way when a session ended. Those letters must keep their place too. */
+const margin = { messages: 4096, bytes: 16 << 20 };
+
 const pauseName = (job: Job): string => job.sender + job.lane;
 
 /** Runs the jobs of each lane one at a time. The Inbox limits their number. */
@@ -64,10 +67,12 @@ export class InboxLanes {
     return this.pauses.has(pauseName(job));
   }
 
-  /** Reports whether a job would join a pause that has this much already. Ephemeral letters are counted separately. */
-  exceeds(job: Job, limit: { messages: number; bytes: number }): boolean {
+  /** Reports whether a job would join a pause that has more than the relay stores. Ephemeral letters are counted separately. */
+  exceeds(job: Job, quota: { messages: number; bytes: number }): boolean {
     const alike = this.pauses.get(pauseName(job))?.jobs.filter((other) => !other.drop === !job.drop) ?? [];
-    return alike.length >= limit.messages || alike.reduce((sum, { size }) => sum + size, 0) >= limit.bytes;
+    const bytes = alike.reduce((sum, { size }) => sum + size, 0);
+    if (job.drop === undefined) return alike.length >= quota.messages || bytes >= margin.bytes / 2;
+    return alike.length >= quota.messages + margin.messages || bytes >= quota.bytes + margin.bytes;
   }
 
   /** Drops the waiting letters that the relay keeps. */

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, before, mock, test, type TestContext } from 'node:test';
+import { InboxLanes } from '../src/inboxlanes.js';
 import { markID } from '../src/acks.js';
 import { hex, random, utf8 } from '../src/bytes.js';
 import { type Content, ContentType } from '../src/crypto/content.js';
@@ -217,7 +218,22 @@ test('a retry comes after its delay, and the wait ends at the deadline', async (
   assert.deepEqual(detailsOf(errors), ['deadline']);
 });
 
-test('no more letters of a stalled sender wait than the relay would store', async (t) => {
+test('one sender has a limited share of the letters that wait', () => {
+  for (const [size, limit] of [[1, 5096], [1 << 20, 48]] as const) {
+    const lanes = new InboxLanes();
+    const job = { lane: 'application', sender: 'a', size, place: 0, run: async () => {}, setAside: () => true, drop: () => {} };
+    const quota = { messages: 1000, bytes: 32 << 20 };
+    lanes.pause(job, 1000);
+    for (let i = 2; i < limit; i++) lanes.add(job);
+    assert.equal(lanes.exceeds(job, quota), false);
+    lanes.add(job);
+    assert.equal(lanes.exceeds(job, quota), true);
+    assert.equal(lanes.exceeds({ ...job, sender: 'b' }, quota), false);
+    lanes.close();
+  }
+});
+
+test('letters that the relay has stored beyond its quota keep their place behind a retry', async (t) => {
   mockTime();
   const { client, conn, deliver, answer } = await connected(t);
   await answer({ limits: { inbox_sender_messages: 2 } });
@@ -227,8 +243,8 @@ test('no more letters of a stalled sender wait than the relay would store', asyn
   await conn.frame(Type.skip, 2);
   await pass(1);
   await deliver(text('last'));
-  await settled(() => letters.length >= 4);
-  assert.deepEqual(letters.map((l) => l.text), ['0', '0', '1', 'last']);
+  await settled(() => letters.length >= 5);
+  assert.deepEqual(letters.map((l) => l.text), ['0', '0', '1', '2', 'last']);
 });
 
 for (const options of [{}, { standby: true, mayRepeat: 10 }]) {
