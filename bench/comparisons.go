@@ -120,6 +120,9 @@ var comparisons = []comparison{
 	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAtomic)), []row{
 		{"jobs, against atomic batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
 	}},
+	{jobTable, "jobs/s", manyGoroutines.through(natsJobs(publishEach)), []row{
+		{"jobs, 64 goroutines", manyGoroutines.through(sottoJobs{submit: sendEach()}.open)},
+	}},
 	{jobTable, "jobs/s", manyProducers.through(natsJobs(publishEach)), []row{
 		{"jobs, 64 producers", manyProducers.through(sottoJobs{submit: sendEach()}.open)},
 		{"jobs, 64 producers, until stored", manyProducers.through(sottoJobs{submit: sendUntilStored}.open)},

@@ -16,12 +16,14 @@ type jobLoad struct {
 	producers int   // at most 256
 	batch     int64 // jobs in one call
 	window    int64 // of each producer: jobs that it has submitted, and the worker has not handled
+	oneClient bool  // the producers share it
 }
 
 var (
 	batchedJobs    = jobLoad{producers: 1, batch: 256, window: 1024}
 	singleJobs     = jobLoad{producers: 1, batch: 1, window: 1024}
 	manyProducers  = jobLoad{producers: 64, batch: 1, window: 16}
+	manyGoroutines = jobLoad{producers: 64, batch: 1, window: 16, oneClient: true}
 	batchedLetters = jobLoad{producers: 1, batch: 64, window: messagesPending}
 )
 
@@ -49,6 +51,10 @@ func (l jobLoad) through(open func(*trial) (workQueue, error)) measurement {
 		}
 		submits := make([]func([]message) error, l.producers)
 		for i := range submits {
+			if i > 0 && l.oneClient {
+				submits[i] = submits[0]
+				continue
+			}
 			submits[i], err = q.producer(i)
 			if err != nil {
 				return sample{}, err
