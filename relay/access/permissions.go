@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	errPermissions = unauthenticated(`the claim "sotto" must have only lists of topic filters, "publish" and "subscribe", ` +
-		`and of names, "rooms", "games", "blind", "logs", "files" and "recipients"`)
+	errPermissions = unauthenticated(`the claim "sotto" must have only valid lists: ` +
+		`publish, subscribe, rooms, games, blind, logs, files, recipients`)
 	errUses       = unauthenticated(`the lists "logs" and "files" of the claim "sotto" may have only "read" and "write"`)
 	errRecipients = unauthenticated(`"recipients" in the claim "sotto" must be a list of keys in 64 hexadecimal digits, ` +
 		`or of "json:NAME"`)

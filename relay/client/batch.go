@@ -23,6 +23,7 @@ type Outgoing struct {
 
 // SendBatch is like a call of [Client.Send] with [NoWait] for each letter, but up to 256 letters or 1 MiB share one write
 // to the Store. It returns when all are queued. Their results go to Trace.Settled, and [Client.Flush] waits for the relay.
+// Once a letter has failed because its recipient's inbox is full, so do those for that recipient that have not been sent yet.
 //
 // A batch is not a transaction. At the first letter that cannot be queued, SendBatch returns the error, and the receipts of those
 // before it. If the Client has ended or the Store has failed, the next Client may still send some of the others. With
@@ -33,8 +34,12 @@ func (c *Client) SendBatch(ctx context.Context, letters []Outgoing) ([]Receipt, 
 	}
 	defer c.work.Sends.Leave()
 	receipts := make([]Receipt, 0, len(letters))
+	batch := make(outbox.Batch)
 	for len(receipts) < len(letters) {
 		part, prepareErr := c.sender.preparePart(ctx, letters[len(receipts):])
+		for _, m := range part {
+			m.Batch = batch
+		}
 		queued, err := c.out.EnqueueBatch(ctx, part)
 		for _, m := range part[:queued] {
 			receipts = append(receipts, Receipt{ID: m.Frame.ID, Status: Queued})

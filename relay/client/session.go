@@ -263,11 +263,7 @@ func (s *session) writeMessages(ctx context.Context) {
 		if s.pacer.wait(ctx, &f) != nil {
 			return
 		}
-		if _, ok := s.out.Recipient(f.ID); !ok { // it has ended during the wait
-			continue
-		}
-		if isLate(m.Deadline, time.Now()) {
-			s.out.Fail(f.ID, ErrDeadline)
+		if !s.out.MaySend(m) { // after the wait
 			continue
 		}
 		current, _ := s.role.get()

@@ -56,7 +56,7 @@ func Example_batch() {
 	}
 	_, err = producer.SendBatch(ctx, jobs)
 	check(err)
-	check(producer.Flush(ctx)) // after an error, send the batch again later
+	check(producer.Flush(ctx))
 
 	for range 99 {
 		<-done

@@ -86,6 +86,9 @@ func (rc *recipient) putBackDone(s *Session, l *sendq.Leftover, result inbox.Res
 	switch {
 	case result.Repeat:
 		counts.Move(ledger.Storing, ledger.DroppedDuplicate, 1)
+		if original != sendq.Written { // the sender of a repeat waits for its own receipt
+			rc.notifySender(s, l, msg.NoticeStored, msg.CodeNone)
+		}
 	case result.Err == nil:
 		counts.Move(ledger.Storing, ledger.Stored, 1)
 		if original != sendq.Written {

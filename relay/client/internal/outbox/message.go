@@ -38,6 +38,7 @@ type Message struct {
 
 	Deadline   time.Time // from which it is not sent, or zero
 	Keyed      bool      // another message may have the same ID; see join.go
+	Batch      Batch     // may be nil
 	Transient  bool      // not for the journal, because its sender does not outlive the client
 	StoreFirst bool      // sent with frame.FlagStore
 	NotStored  error     // why an earlier attempt with StoreFirst was refused, or nil

@@ -62,11 +62,15 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 			o.hold(m)
 			m.refusal, l.crowded, l.retryAt = err, true, now.Add(retryInterval)
 			o.expireAt(l.retryAt)
+			return
 		default:
 			o.fail(e, err)
 			for len(l.held) > 0 {
 				o.fail(o.byID[l.held[0].Frame.ID], err)
 			}
+		}
+		if m.Batch != nil {
+			m.Batch[m.To] = err
 		}
 	})
 }
