@@ -135,6 +135,9 @@ func TestReleaseAsMember(t *testing.T) {
 
 		require.NoError(t, admins.Remove(m.ctx, old))
 		m.until("the owner's roster", func() bool { return len(g.Members()) == 1 })
+		if slices.Contains(withRosters, path.Base(t.Name())) { // late news of the removal would end its next subscription
+			m.until("the removal", func() bool { return m.do("epoch") == "0" })
+		}
 		require.NoError(t, admins.Add(m.ctx, old))
 		m.talk(admin, admins)
 		require.Equal(t, "0 letters, 0 dropped", m.do("stats"))
