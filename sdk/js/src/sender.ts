@@ -1,5 +1,6 @@
 // What we send, from content to receipt.
 
+import { BatchOrder } from './batchorder.js';
 import { markID } from './acks.js';
 import { type Bytes, concat, equal, hex } from './bytes.js';
 import type { ChannelPort } from './channelport.js';
@@ -155,11 +156,18 @@ export class Sender {
     return receiptOf(p);
   }
 
-  /** Queues letters, and then stores them together. One that fails does not stop the others. */
+  /** Queues letters, and then stores them together. One that fails does not stop the others, except as in `BatchOrder`. */
   async sendBatch(letters: { to: Key; content: Content; options: SendOptions }[], signal?: AbortSignal): Promise<Receipt[]> {
     for (const { to, options } of letters) this.checkSealed(to, options);
-    const results = await Promise.allSettled(letters.map(({ to, content, options }) =>
-      this.queue(to, content, { ...options, until: 'queued', signal }, { keep: options.ephemeral ? false : 'later' })));
+    const orders = new Map<Key, BatchOrder>();
+    const results = await Promise.allSettled(letters.map(async ({ to, content, options }) => {
+      const order = orders.get(to) ?? new BatchOrder(this.options.outbox, signal);
+      orders.set(to, order);
+      const keep = options.ephemeral ? false : 'later';
+      const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, { keep });
+      order.add(p);
+      return p;
+    }));
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     await this.options.outbox.save(queued);
     for (const result of results) {
