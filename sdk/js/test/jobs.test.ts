@@ -375,6 +375,7 @@ test('nothing overtakes a letter of its batch that a full inbox has refused', as
   const { client, conn, refused, queue } = await connected(t, { pending: { messages: 2 } });
   const batch = client.sendBatch(numbers(20).map((body) => ({ to: peer.key, body })));
   await conn.frame(Type.sealed, 1);
+  await new Promise(setImmediate); // a real relay cannot answer within the task that has sent a frame
   const first = await conn.frame(Type.sealed);
   conn.receipt(first.id, ReceiptStatus.refused, Uint8Array.of(0, 9));
   await assert.rejects(batch, { code: 'quota' });
