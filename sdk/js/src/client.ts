@@ -173,6 +173,7 @@ export class Client extends Emitter<ClientEvents> {
       looksAhead: () => options.acceptFile !== undefined || this.groupKeys.consent.isPossible || this.groups.length > 0,
       senderQuota: () => this.relay.senderQuota,
       open: (f, secondary) => this.receiver.open(f, secondary),
+      discardAgain: (f) => this.receiver.discardAgain(f),
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
     this.publications = new Publications({

@@ -68,6 +68,8 @@ export interface InboxOptions {
   open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined>;
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
   deliver(delivery: Delivery, opened: Opened): Promise<void>;
+  /** Called for the repeat of a sealed message that was discarded. */
+  discardAgain(f: Frame): Promise<void>;
   /** A message did not become a letter, or was left with the relay. */
   onError(err: SottoError): void;
 }
@@ -98,6 +100,7 @@ export class Inbox {
     const key = await keyOf(frame);
     const { acks } = this.options;
     const repeat = this.ackOfRepeat(key, frame);
+    if (frame.type === Type.sealed && this.options.seen.has(key + discarded)) await this.options.discardAgain(frame);
     if (repeat !== undefined) return acks.add(repeat, session);
     const before = this.unread.get(key);
     if (before !== undefined) return this.receiveAgain(before, frame, session);

@@ -208,6 +208,13 @@ export class Receiver {
     return delivery.settle('discard');
   }
 
+  /** Tells the sender of a repeat that its letter was discarded. With an idempotency key, a new call is waiting for that. */
+  async discardAgain(f: Frame): Promise<void> {
+    const opened = await this.decrypt(f).catch(() => undefined);
+    if (opened === undefined || opened.content.type > ContentType.file) return;
+    this.options.notices.send(hex(f.sender), f.id, 'discarded', wantsReply(f));
+  }
+
   /** Decides what becomes of a letter when its listeners have returned. */
   choose(letter: Letter, choice: 'skip' | 'discard'): void {
     this.handlingOf(letter, choice).choice = choice;

@@ -383,3 +383,18 @@ test('nothing overtakes a letter of its batch that a full inbox has refused', as
   const next = await queue();
   assert.equal(hex((await conn.frame(Type.sealed, 2)).id), next);
 });
+
+test('the sender of a discarded letter is told again when it repeats the key', async () => {
+  const [producer, worker] = [await newClient(real), await newClient(real)];
+  const letters = collect(worker, 'message');
+  worker.on('message', (letter) => (letter.text === 'unwanted' ? worker.discard(letter) : undefined));
+  const send = (body: string) =>
+    producer.send(worker.key, body, { idempotencyKey: body, until: 'read', signal: AbortSignal.timeout(30_000) });
+  await assert.rejects(send('unwanted'), /discarded/);
+  // These follow the letter and the notice, so the relay is done with both.
+  await send('wanted');
+  producer.on('message', () => undefined);
+  await worker.send(producer.key, 'answer', { until: 'read' });
+  await assert.rejects(send('unwanted'), /discarded/);
+  assert.deepEqual(letters.map((l) => l.text), ['unwanted', 'wanted']);
+});
