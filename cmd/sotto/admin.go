@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ func adminCommand() *cli.Command {
 		Flags: []cli.Flag{
 			cli.String("admin", "", "the socket `FILE` that the relay was given as serve --admin"),
 			cli.Bool("json", "print JSON, one object per line"),
-			cli.Duration("timeout", 30*time.Second, "give up if the relay has not answered after this `TIME`; a backup may take longer").Rare(),
+			cli.Duration("timeout", 30*time.Second, "give up if the relay has not answered after this `TIME`; backups and bulk erasures may take longer").Rare(),
 		},
 		Commands: []*cli.Command{{
 			Name: "sessions", Summary: "list the connections, oldest first", ArgsUsage: "[WHO]",
@@ -140,22 +141,7 @@ func adminCommand() *cli.Command {
 			Examples: []cli.Example{
 				{Comment: "Show how much room stored files take.", Line: "sotto admin files list --admin admin.sock"},
 			},
-			Commands: []*cli.Command{{
-				Name: "list", Aliases: []string{"ls"}, Summary: "add up the stored files, in total and by source",
-				Examples: []cli.Example{
-					{Comment: "Show the ten network addresses that have stored the most.", Line: "sotto admin files list --max 10 --admin admin.sock"},
-				},
-				Flags:  []cli.Flag{maxFlag},
-				Action: adminAction((*manage.Admin).ListFiles),
-			}, {
-				Name: "erase", Summary: "erase a reported file, or all files of a source", ArgsUsage: "LINK",
-				Examples: []cli.Example{
-					{Comment: "Erase what one address has uploaded.", Line: "sotto admin files erase source:203.0.113.7 --admin admin.sock"},
-				},
-				Description: "LINK is a link or a reference; the file's key in it is not passed to the relay. source:ADDRESS, or a\n" +
-					"source as list prints it, stands for all of its files. Sources are recorded only on a public relay.",
-				Action: adminAction((*manage.Admin).EraseFiles),
-			}},
+			Commands: fileCommands(maxFlag),
 		}, {
 			Name: "top", Summary: "show live rates, drops by reason, and the limits that are being hit",
 			Examples: []cli.Example{
@@ -185,6 +171,33 @@ func adminCommand() *cli.Command {
 	}
 }
 
+func fileCommands(maxFlag cli.Flag) []*cli.Command {
+	sinceFlag := cli.String("since", "", "only what KEY has uploaded since this `TIME`, such as '2026-03-14 18:30' or 3d").NoEnv()
+	return []*cli.Command{{
+		Name: "list", Aliases: []string{"ls"}, Summary: "add up the stored files, or list those of one key", ArgsUsage: "[KEY]",
+		Examples: []cli.Example{
+			{Comment: "Show the ten who have stored the most.", Line: "sotto admin files list --max 10 --admin admin.sock"},
+		},
+		Description: "A public relay adds up files by source. A private one adds them up by the uploader's key, and can\n" +
+			"list the files of a KEY, oldest first.",
+		Flags:  []cli.Flag{sinceFlag, maxFlag},
+		Action: adminAction((*manage.Admin).ListFiles),
+	}, {
+		Name: "erase", Summary: "erase one file, or the files of a key or a source", ArgsUsage: "WHAT",
+		Examples: []cli.Example{
+			{Comment: "Erase what one address has uploaded.", Line: "sotto admin files erase source:203.0.113.7 --admin admin.sock"},
+		},
+		Description: "WHAT is a file's id from list, or its link or reference, whose secret is not passed to the relay.\n" +
+			"On a private relay, a KEY stands for all that it has uploaded; ban it first. On a public one,\n" +
+			"source:ADDRESS does, or a source as list prints it.",
+		Flags:  []cli.Flag{sinceFlag},
+		Action: adminAction((*manage.Admin).EraseFiles),
+	}}
+}
+
+// untimedCommands can take any time, so they apply --timeout only to single steps.
+var untimedCommands = []string{"sotto admin top", "sotto admin backup", "sotto admin files erase"}
+
 func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Action {
 	return func(cmd *cli.Context) (func(context.Context) error, error) {
 		if runtime.GOOS == "windows" {
@@ -192,7 +205,7 @@ func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Acti
 		}
 		a, err := parseAdmin(cmd)
 		return func(ctx context.Context) error {
-			err := a.Run(ctx, subcommand, cmd.Name == "top" || cmd.Name == "backup")
+			err := a.Run(ctx, subcommand, slices.Contains(untimedCommands, cmd.FullName()))
 			if errors.As(err, new(manage.UsageError)) {
 				return cli.Usage(err)
 			}
@@ -209,7 +222,8 @@ var errNoAdminOnWindows = errors.New("sotto admin does not work on Windows, " +
 func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 	a = &manage.Admin{
 		Report: parseReport(cmd), Console: cmd.Console, Relay: admin.Client{Socket: cmd.String("admin")},
-		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
+		Since: optional[string](cmd, "since"),
+		Max:   cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
 		DiscardUnreadable: cmd.Bool("discard-unreadable"), Interval: cmd.Duration("interval"), Count: cmd.Int("count"),
 		Keep: optional[int](cmd, "keep"),
 	}

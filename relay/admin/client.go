@@ -109,6 +109,16 @@ func (c Client) EraseFiles(ctx context.Context, what string) (ErasedFiles, error
 	return call[ErasedFiles](ctx, c, "erase-files", what)
 }
 
+// Uploads calls [Admin.Uploads].
+func (c Client) Uploads(ctx context.Context, filter UploadFilter, n int) (UploadList, error) {
+	return call[UploadList](ctx, c, "uploads", uploadsRequest{filter, n})
+}
+
+// EraseUploads calls [Admin.EraseUploads].
+func (c Client) EraseUploads(ctx context.Context, filter UploadFilter) (ErasedFiles, error) {
+	return call[ErasedFiles](ctx, c, "erase-uploads", filter)
+}
+
 // Logs calls [Admin.Logs].
 func (c Client) Logs(ctx context.Context, n int) (LogList, error) {
 	return call[LogList](ctx, c, "logs", n)

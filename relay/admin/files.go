@@ -25,6 +25,12 @@ type FileList struct {
 
 	Sources []FileSource // the largest first
 	Total   int          // of the sources, including those that were left out
+
+	// These are set only by a private relay.
+	Uploaders      []FileUploader `json:",omitempty"` // the largest first
+	TotalUploaders int            `json:",omitempty"` // including those that were left out
+	UnknownFiles   int            `json:",omitempty"` // the files that have no known uploader
+	UnknownBytes   int64          `json:",omitempty"`
 }
 
 // A FileSource is what one network address has stored.
@@ -42,8 +48,8 @@ func (a *Admin) fileKeeper() (*filestore.Keeper, error) {
 	return nil, errors.New("the relay has no store for files; a cluster needs --files")
 }
 
-// Files adds up the stored files, and lists up to n of their sources, which are recorded only on a public
-// relay. n is like SessionQuery.Max. What other nodes of a cluster have changed can take a minute to show.
+// Files adds up the stored files, and lists up to n of their sources on a public relay, or of their uploaders on a
+// private one. n is like SessionQuery.Max. What other nodes of a cluster have changed can take a minute to show.
 func (a *Admin) Files(ctx context.Context, n int) (FileList, error) {
 	keeper, err := a.fileKeeper()
 	if err = cmp.Or(checkMax(n), err); err != nil {
@@ -60,7 +66,11 @@ func (a *Admin) Files(ctx context.Context, n int) (FileList, error) {
 		sources = append(sources, FileSource{id, usage.Files, usage.Bytes, addresses[id]})
 	}
 	slices.SortFunc(sources, func(x, y FileSource) int { return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.ID, y.ID)) })
-	return FileList{total.Files, total.Bytes, room, first(sources, n), len(sources)}, err
+	list := FileList{Files: total.Files, Bytes: total.Bytes, Room: room, Sources: first(sources, n), Total: len(sources)}
+	if err == nil && keeper.NotesUploaders() {
+		err = list.addUploaders(ctx, keeper, n)
+	}
+	return list, err
 }
 
 // CheckFiles counts the stored files that have all of their segments with the right sizes, and those that do not,
@@ -69,14 +79,20 @@ func CheckFiles(ctx context.Context, state inbox.State, files blob.Store) (whole
 	return filestore.Check(ctx, state, files)
 }
 
-// ErasedFiles is the result of [Admin.EraseFiles].
+// ErasedFiles is the result of [Admin.EraseFiles] and [Admin.EraseUploads].
 type ErasedFiles struct {
 	Files  int
 	Source string // that has uploaded them, as in a FileSource; empty if none is recorded
+
+	UnknownFiles int `json:",omitempty"` // that EraseUploads has kept because they have no known uploader
 }
 
+var errNoSources = errors.New("nothing was erased, because a relay that is private or has its limits off does not record " +
+	"addresses; give a file's link or, at a private relay, a key from sotto admin files list")
+
 // EraseFiles erases the stored file whose id is given as 32 hexadecimal digits, or all files of a source. That
-// is given as "source:" and an IP address or a pseudonym. A single file that the relay does not have is an error.
+// is given as "source:" and an IP address or a pseudonym. A single file that the relay does not have is an error,
+// and so is a source without files at a relay that records none.
 func (a *Admin) EraseFiles(ctx context.Context, what string) (erased ErasedFiles, err error) {
 	keeper, err := a.fileKeeper()
 	if err != nil {
@@ -90,7 +106,10 @@ func (a *Admin) EraseFiles(ctx context.Context, what string) (erased ErasedFiles
 		}
 		_, _ = hex.Decode(source[:], []byte(strings.TrimPrefix(what, sourcePrefix)))
 		if source != (filestore.Source{}) { // which stands for all files without one
-			erased.Files, err = keeper.EraseSource(ctx, source)
+			erased.Files, err = keeper.EraseFunc(ctx, func(f filestore.File) bool { return f.Source == source })
+		}
+		if err == nil && erased.Files == 0 && !host.OfServer(a.srv).LimitSources {
+			return erased, errNoSources
 		}
 	} else if id, notHex := hex.DecodeString(what); notHex != nil || len(id) != len(fileframe.ID{}) {
 		return erased, errors.New("expected the 32 hexadecimal digits of a file's id, or source: and an address")

@@ -21,6 +21,11 @@ const (
 	maxRequestBytes = 64 << 10
 )
 
+type uploadsRequest struct {
+	Filter UploadFilter
+	Max    int
+}
+
 type banRequest struct {
 	Target   Target
 	Duration time.Duration
@@ -57,6 +62,10 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "erase-log", a.EraseLog)
 	route(mux, "files", a.Files)
 	route(mux, "erase-files", a.EraseFiles)
+	route(mux, "uploads", func(ctx context.Context, r uploadsRequest) (UploadList, error) {
+		return a.Uploads(ctx, r.Filter, r.Max)
+	})
+	route(mux, "erase-uploads", a.EraseUploads)
 	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
 	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8
 		if !filepath.IsAbs(string(dir)) {

@@ -90,7 +90,7 @@ func (w *world) itemsAllowed(bucket string, files int) int {
 		}
 	case "file-folder":
 		return 1
-	case "files":
+	case "files", "file-uploaders":
 		return files
 	}
 	return 0

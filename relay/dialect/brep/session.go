@@ -126,7 +126,7 @@ func (s *session) receiveFile(f *frame.Brep) {
 	}
 	parts := s.parts()
 	if parts.files == nil {
-		parts.files = filesession.New(s.port, s.dialect.Identity)
+		parts.files = filesession.New(s.port, s.dialect.Identity, s.key)
 	}
 	parts.files.Receive(f)
 }

@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"strings"
@@ -109,7 +110,8 @@ func (c *cleaner) pass() {
 	}
 	c.nextSweep = time.Now().Add(sweepEvery)
 	c.records.config.Tasks.Go(func() {
-		c.failed(c.sweepMarks())
+		c.failed(c.sweepBucket(linkBucket))
+		c.failed(c.sweepBucket(noteBucket))
 		c.failed(c.sweep())
 	})
 }
@@ -157,6 +159,11 @@ func (c *cleaner) clean(id fileframe.ID) error {
 	if err := c.deleteSegments(ctx, old.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
 		return err
 	}
+	for _, bucket := range []string{linkBucket, noteBucket} { // first, so that the next pass repeats this after a failure
+		if err := c.deleteIfGone(ctx, bucket, id); err != nil {
+			return err
+		}
+	}
 	_, err = c.records.update(ctx, id, func(r *record) error {
 		switch {
 		case *r != old:
@@ -167,10 +174,47 @@ func (c *cleaner) clean(id fileframe.ID) error {
 		}
 		return nil
 	})
-	if err != nil {
+	return err
+}
+
+// deleteIfGone deletes a file's mark or note, if it has one and is gone. It takes the record's lock, because a new upload
+// has its note before it has a record.
+func (c *cleaner) deleteIfGone(ctx context.Context, bucket string, id fileframe.ID) error {
+	state, key := c.records.config.State, string(id[:])
+	_, exists, err := state.Get(ctx, bucket, key)
+	if !exists || err != nil {
 		return err
 	}
-	return c.deleteMark(ctx, id)
+	return c.records.locks.Do(ctx, state, recordBucket, key, func(ctx context.Context) error {
+		r, err := c.records.get(ctx, id)
+		if err != nil || !r.isGone() {
+			return err
+		}
+		return state.Delete(ctx, bucket, key)
+	})
+}
+
+// sweepBucket deletes the marks or notes that a failure or an older release has left behind.
+func (c *cleaner) sweepBucket(bucket string) error {
+	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
+	defer cancel()
+	state := c.records.config.State
+	records := newCursor(state.Range(ctx, recordBucket, ""))
+	defer records.stop()
+	for item, err := range state.Range(ctx, bucket, "") {
+		r, _ := decodeRecord(records.seek(item.Key)) // if that fails, deleteIfGone finds out why
+		if err := cmp.Or(err, records.err); err != nil {
+			return err
+		}
+		if len(item.Key) != len(fileframe.ID{}) || !r.isGone() {
+			continue
+		}
+		err = c.deleteIfGone(ctx, bucket, fileframe.ID([]byte(item.Key)))
+		if err != nil && err != errRecord { // counting reports such a record
+			return err
+		}
+	}
+	return nil
 }
 
 // sweep deletes the segments in this relay's folder that belong to no file. A crash can leave those, and so does

@@ -32,6 +32,8 @@ type Config struct {
 
 	DoubtsClock func() bool // while it returns true, expired files are kept
 
+	NoteUploaders bool // set at a private relay
+
 	FileBytes  int64 // of one file's content
 	StoreBytes int64 // zero if it follows from the Store
 	TTL        time.Duration
@@ -94,7 +96,8 @@ func (k *Keeper) Failed(err error) {
 }
 
 // Create begins an upload, if a file of the given size would fit now. That room is not set aside.
-func (k *Keeper) Create(ctx context.Context, id fileframe.ID, source Source, size int64) error {
+func (k *Keeper) Create(ctx context.Context, id fileframe.ID, by Uploader, size int64) error {
+	source := by.Source
 	if err := k.config.checkSize(size); err != nil {
 		return err
 	}
@@ -113,7 +116,10 @@ func (k *Keeper) Create(ctx context.Context, id fileframe.ID, source Source, siz
 			return errTaken
 		}
 		*r = record{uploading, time.Now().Add(abandonAfter).Unix(), min(size, minStep), folder, source}
-		return k.records.ledger.change(source, Usage{}, k.config.fits(source, recordCost+size))
+		if err := k.records.ledger.change(source, Usage{}, k.config.fits(source, recordCost+size)); err != nil {
+			return err
+		}
+		return k.putNote(ctx, id, by.Key)
 	})
 	return err
 }
@@ -196,7 +202,11 @@ func (k *Keeper) settling() (context.Context, context.CancelFunc) {
 
 // Finish completes an upload, and returns when the file expires, in Unix seconds. ttl is in seconds too. isLink
 // marks the file as a link, unless it is already complete.
-func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64, isLink bool) (expires int64, err error) {
+//
+// Whoever completes an upload chooses its lifetime and whether it is public, and so replaces its note.
+func (k *Keeper) Finish(
+	ctx context.Context, id fileframe.ID, by Uploader, size, ttl int64, isLink bool,
+) (expires int64, err error) {
 	r, err := k.records.get(ctx, id)
 	if err == nil && r.is(uploading) {
 		err = checkSegments(ctx, k.config.Store, r.folderOf(id), size)
@@ -216,6 +226,9 @@ func (k *Keeper) Finish(ctx context.Context, id fileframe.ID, size, ttl int64, i
 			return nil
 		case r.is(uploading) && checked && size <= r.size:
 			r.stage, r.size, r.expires = complete, size, time.Now().Add(time.Second-1).Unix()+ttl
+			if err := k.putNote(ctx, id, by.Key); err != nil {
+				return err
+			}
 			if isLink { // before the record, so that no failure leaves a complete file without its mark
 				return k.config.State.Put(ctx, linkBucket, string(id[:]), r.linkMark())
 			}
@@ -325,23 +338,6 @@ func (k *Keeper) Erase(ctx context.Context, id fileframe.ID) (_ Source, again bo
 		k.cleaner.add(id)
 	}
 	return r.source, again, err
-}
-
-// EraseSource erases the files of a source, and returns how many it has erased.
-func (k *Keeper) EraseSource(ctx context.Context, source Source) (n int, err error) {
-	for item, err := range k.config.State.Range(ctx, recordBucket, "") {
-		if err != nil {
-			return n, err
-		}
-		if id, r, err := decodeItem(item); err != nil || r.source != source || r.isGone() {
-			continue
-		} else if _, _, err := k.Erase(ctx, id); err == nil {
-			n++
-		} else if err != ErrNotFound {
-			return n, err
-		}
-	}
-	return n, nil
 }
 
 // Totals returns the usage of all files, and their limit in bytes. In a cluster, what other nodes have

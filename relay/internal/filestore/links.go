@@ -38,36 +38,3 @@ func (k *Keeper) LinkSize(ctx context.Context, id fileframe.ID) (int64, error) {
 	}
 	return r.size, nil
 }
-
-// deleteMark deletes the mark of a file, if it has one and is gone.
-func (c *cleaner) deleteMark(ctx context.Context, id fileframe.ID) error {
-	state := c.records.config.State
-	_, isMarked, err := state.Get(ctx, linkBucket, string(id[:]))
-	if !isMarked || err != nil {
-		return err
-	}
-	r, err := c.records.get(ctx, id)
-	if err != nil || !r.isGone() {
-		return err
-	}
-	return state.Delete(ctx, linkBucket, string(id[:]))
-}
-
-// sweepMarks deletes the marks that a crash or an older release has left behind.
-func (c *cleaner) sweepMarks() error {
-	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
-	defer cancel()
-	for item, err := range c.records.config.State.Range(ctx, linkBucket, "") {
-		if err != nil {
-			return err
-		}
-		if len(item.Key) != len(fileframe.ID{}) {
-			continue
-		}
-		err = c.deleteMark(ctx, fileframe.ID([]byte(item.Key)))
-		if err != nil && err != errRecord { // counting reports such a record
-			return err
-		}
-	}
-	return nil
-}

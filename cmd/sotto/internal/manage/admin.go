@@ -32,6 +32,7 @@ type Admin struct {
 	For               *string       // of ban; nil for a permanent one
 	DiscardUnreadable bool          // of bans
 	By                string        // of logs list
+	Since             *string       // of files; nil for all
 	Interval          time.Duration // of top
 	Count             int           // of top
 	Keep              *int          // of backup; nil for a single one

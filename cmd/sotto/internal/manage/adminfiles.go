@@ -3,55 +3,180 @@ package manage
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
+	"time"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
-// ListFiles lists the total of the stored files, and what each source has stored.
+var (
+	fileID    = regexp.MustCompile(`^[0-9a-f]{32}$`)
+	keyRealm  = regexp.MustCompile(`(?i)^(brep|mailbox):`)
+	keyDigits = regexp.MustCompile(`^(brep:|mailbox:)?[0-9a-f]*$`)
+
+	errSinceNeedsKey = UsageError{errors.New("--since applies only to the files of a KEY")}
+)
+
+// ListFiles lists the total of the stored files and what each source or uploader has stored, or the files of one uploader.
 func (a *Admin) ListFiles(ctx context.Context) error {
+	if a.Arg != nil {
+		return a.listUploads(ctx)
+	}
+	if a.Since != nil {
+		return errSinceNeedsKey
+	}
 	list, err := a.Relay.Files(ctx, a.Max)
 	if err != nil {
 		return err
 	}
-	defer a.noteOmitted(len(list.Sources), list.Total)
+	defer a.noteOmitted(len(list.Sources)+len(list.Uploaders), list.Total+list.TotalUploaders)
 	type row struct {
 		ID      string       `json:"id"`
 		Files   int          `json:"files"`
 		Bytes   int64        `json:"bytes"`
 		Room    int64        `json:"room,omitempty"`
 		Address netip.Prefix `json:"address,omitzero"`
+		Contact string       `json:"contact,omitempty"`
 	}
-	all := admin.FileSource{ID: "all", Files: list.Files, Bytes: list.Bytes}
-	return table(a.Report, "ID\tFILES\tBYTES\tROOM\tCONNECTED FROM", append([]admin.FileSource{all}, list.Sources...), func(s admin.FileSource) (any, string) {
-		r, room := row{s.ID, s.Files, s.Bytes, 0, s.Address}, ""
-		if s == all {
-			r.Room, room = list.Room, fmt.Sprint(list.Room)
+	rows := []row{{ID: "all", Files: list.Files, Bytes: list.Bytes, Room: list.Room}}
+	for _, s := range list.Sources {
+		rows = append(rows, row{ID: s.ID, Files: s.Files, Bytes: s.Bytes, Address: s.Address})
+	}
+	for _, u := range list.Uploaders {
+		rows = append(rows, row{ID: u.Key.String(), Files: u.Files, Bytes: u.Bytes, Contact: a.nameOf(relay.KeyAddress(u.Key))})
+	}
+	if list.UnknownFiles > 0 {
+		rows = append(rows, row{ID: "unknown", Files: list.UnknownFiles, Bytes: list.UnknownBytes})
+	}
+	return table(a.Report, "ID\tFILES\tBYTES\tROOM\tCONNECTED FROM", rows, func(r row) (any, string) {
+		room := "-"
+		if r.ID == "all" {
+			room = fmt.Sprint(r.Room)
 		}
-		return r, fmt.Sprintf("%s\t%d\t%d\t%s\t%s", s.ID, s.Files, s.Bytes, cell(room), cell(string(s.Address.AppendTo(nil))))
+		address := cell(string(r.Address.AppendTo(nil)))
+		return r, fmt.Sprintf("%s\t%d\t%d\t%s\t%s", r.ID, r.Files, r.Bytes, room, address) + nameCell(r.Contact)
 	})
 }
 
-// EraseFiles erases the file of a link, or the files of a source.
-func (a *Admin) EraseFiles(ctx context.Context) error {
-	what := input.Word(*a.Arg)
-	if !strings.HasPrefix(what, "source:") {
-		ref, err := fileref.Parse(input.Unquote(*a.Arg)) // here, so that the file's key does not reach the relay
-		if err != nil {
-			return UsageError{fmt.Errorf("expected a link or source:ADDRESS: %w", err)}
+func (a *Admin) listUploads(ctx context.Context) error {
+	key, err := a.uploader()
+	if err != nil {
+		return UsageError{fmt.Errorf("KEY: %w", err)}
+	}
+	since, err := a.since()
+	if err != nil {
+		return err
+	}
+	list, err := a.Relay.Uploads(ctx, admin.UploadFilter{Uploader: key, Since: since}, a.Max)
+	if err != nil {
+		return err
+	}
+	defer a.noteUnknownFiles(list.UnknownFiles)
+	defer a.noteOmitted(len(list.Uploads), list.Total)
+	type row struct {
+		ID     string    `json:"id"`
+		Time   time.Time `json:"time"`
+		Bytes  int64     `json:"bytes"`
+		Status string    `json:"status"`
+	}
+	return table(a.Report, "ID\tTIME\tBYTES\tSTATUS", list.Uploads, func(u admin.Upload) (any, string) {
+		r := row{ID: u.ID, Time: u.Time.UTC(), Bytes: u.Bytes, Status: "stored"}
+		switch {
+		case u.Unfinished:
+			r.Status = "unfinished"
+		case u.PublicLink:
+			r.Status = "public-link"
 		}
-		what = hex.EncodeToString(ref.ID[:])
+		return r, fmt.Sprintf("%s\t%s\t%d\t%s", r.ID, stamp(r.Time), r.Bytes, r.Status)
+	})
+}
+
+// uploader returns the argument KEY.
+func (a *Admin) uploader() (crypto.PublicKey, error) {
+	contact, err := a.Book.Resolve(keyRealm.ReplaceAllString(input.Token(*a.Arg), ""))
+	return contact.Key, err
+}
+
+// since returns the value of --since, or the zero time. An empty value is an error, since it must not select everything.
+func (a *Admin) since() (time.Time, error) {
+	if a.Since == nil {
+		return time.Time{}, nil
+	}
+	now := time.Now()
+	since, err := input.Time(*a.Since, now)
+	if err == nil && since.After(now) {
+		err = fmt.Errorf("%s is in the future; check the date and the time zone", stamp(since))
+	}
+	if err != nil {
+		return time.Time{}, UsageError{fmt.Errorf("--since: %w", err)}
+	}
+	return since.UTC(), nil
+}
+
+func (a *Admin) noteUnknownFiles(n int) {
+	if n > 0 {
+		a.Console.Warnf("warning: %d files have no known uploader, and are left out; only their links identify them", n)
+	}
+}
+
+// EraseFiles erases one file, or the files of a source or an uploader. Timeout applies only to the first.
+func (a *Admin) EraseFiles(ctx context.Context) error {
+	word := input.Word(*a.Arg)
+	if strings.HasPrefix(word, "source:") || fileID.MatchString(word) {
+		return a.eraseFileOrSource(ctx, word)
+	}
+	ref, linkErr := fileref.Parse(input.Unquote(*a.Arg)) // here, so that the file's key does not reach the relay
+	if linkErr == nil {
+		return a.eraseFileOrSource(ctx, hex.EncodeToString(ref.ID[:]))
+	}
+	key, err := a.uploader()
+	if err == nil {
+		return a.eraseUploads(ctx, key)
+	}
+	if _, notName := account.ParseName(*a.Arg); notName != nil && !keyDigits.MatchString(word) {
+		err = linkErr
+	}
+	return UsageError{fmt.Errorf("expected a link, a file's id of 32 digits, a key or source:ADDRESS: %w", err)}
+}
+
+func (a *Admin) eraseFileOrSource(ctx context.Context, what string) error {
+	if a.Since != nil {
+		return errSinceNeedsKey
+	}
+	isFile := fileID.MatchString(what)
+	if isFile {
+		limited, cancel := context.WithTimeout(ctx, a.Timeout)
+		defer cancel()
+		ctx = limited
 	}
 	erased, err := a.Relay.EraseFiles(ctx, what)
 	if err != nil {
 		return err
 	}
-	if erased.Source != "" && !strings.HasPrefix(what, "source:") {
+	if isFile && erased.Source != "" {
 		a.Console.Warnf("the file was uploaded by %s; give that instead of the link to erase its other files", erased.Source)
 	}
+	return a.deleted(erased.Files, "files")
+}
+
+func (a *Admin) eraseUploads(ctx context.Context, key crypto.PublicKey) error {
+	since, err := a.since()
+	if err != nil {
+		return err
+	}
+	erased, err := a.Relay.EraseUploads(ctx, admin.UploadFilter{Uploader: key, Since: since})
+	if err != nil {
+		return err
+	}
+	defer a.noteUnknownFiles(erased.UnknownFiles)
 	return a.deleted(erased.Files, "files")
 }

@@ -51,7 +51,7 @@ type Session struct {
 	files  *host.Files
 	conn   host.Conn
 	relay  crypto.PublicKey
-	source filestore.Source
+	peer   filestore.Uploader
 	loads  *budget.Pool // only a semaphore; the memory is held in files.Downloads
 	ahead  *readAhead
 
@@ -70,16 +70,16 @@ type request struct {
 	segment *segment    // only for a SEGMENT
 }
 
-// New returns the session of a port, given the relay's identity.
-func New(port *relay.Port, identity *crypto.Identity) *Session {
+// New returns the session of a port, given the relay's identity and the peer's key.
+func New(port *relay.Port, identity *crypto.Identity, key crypto.PublicKey) *Session {
 	server, conn := host.Of(port)
 	s := &Session{
-		server: server, files: server.Files, conn: conn, relay: identity.Public(),
+		server: server, files: server.Files, conn: conn, relay: identity.Public(), peer: filestore.Uploader{Key: key},
 		loads: budget.New(maxLoadBytes, nil).NewPool(budget.PoolOptions{Limit: maxLoadBytes}),
 		ahead: newReadAhead(server, conn), requests: make(map[[16]byte]*request),
 	}
 	if server.LimitSources && conn.Source().IsValid() {
-		s.source = filestore.Source(logsource.Of(identity, conn.Source()))
+		s.peer.Source = filestore.Source(logsource.Of(identity, conn.Source()))
 	}
 	return s
 }
@@ -158,12 +158,12 @@ func (s *Session) serve(r *request) {
 	var err error
 	switch r.Op {
 	case fileframe.Create:
-		err = s.call(func(ctx context.Context) error { return s.files.Create(ctx, r.file, s.source, r.Size) })
+		err = s.call(func(ctx context.Context) error { return s.files.Create(ctx, r.file, s.peer, r.Size) })
 	case fileframe.Segment:
 		err = s.store(r)
 	case fileframe.Finish, fileframe.FinishLink:
 		err = s.call(func(ctx context.Context) error {
-			expires, err := s.files.Finish(ctx, r.file, r.Size, r.TTL, r.Op == fileframe.FinishLink)
+			expires, err := s.files.Finish(ctx, r.file, s.peer, r.Size, r.TTL, r.Op == fileframe.FinishLink)
 			result = binary.BigEndian.AppendUint64(nil, uint64(expires))
 			return err
 		})
