@@ -135,6 +135,12 @@ func (d *guestDoor) admit(ctx context.Context, key guests.Key, passID string) (P
 }
 
 func (d *guestDoor) permitOfEntry(ctx context.Context, key guests.Key) (Permit, error) {
+	if former, ok := d.table.FormerStanding(key); ok { // its sponsor may have been restored
+		permit, err := d.permit(ctx, key, former)
+		if err != guests.ErrEnded {
+			return permit, err
+		}
+	}
 	standing, err := d.table.Standing(key)
 	if err != nil {
 		return Permit{}, err
@@ -222,7 +228,8 @@ func (d *guestDoor) checkPush(ctx context.Context, info PushInfo) error {
 	}
 	key, _ := info.To.Key()
 	permit, err := d.permitOfEntry(ctx, key)
-	if err == guests.ErrStranger || permit.guest.Stage == guests.Applicant {
+	isBanned := d.server.admission.Bans().HasPermit(permit.Subject, permit.TokenID)
+	if err == guests.ErrStranger || permit.guest.Stage == guests.Applicant || isBanned {
 		return &Refusal{Code: CodeDenied}
 	}
 	return guestRefusal(err)

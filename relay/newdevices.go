@@ -53,8 +53,10 @@ func (d *guestDoor) permitOfMaker(ctx context.Context, pass guests.DevicePass) (
 		return Permit{}, guests.ErrEnded
 	case pass.Sponsor != "":
 		return d.checkSponsor(ctx, pass.Sponsor, maker)
-	case d.table.StageOf(maker) == guests.Applicant:
+	}
+	permit, err := d.permitOfEntry(ctx, maker)
+	if permit.guest.Stage == guests.Applicant {
 		return Permit{}, guests.ErrEnded
 	}
-	return d.permitOfEntry(ctx, maker)
+	return permit, err
 }

@@ -51,7 +51,9 @@ func (s *Server) allowsPush(ctx context.Context, to push.Key, a *push.Admission,
 		return false, fmt.Errorf("the bans cannot be read: %w", err)
 	}
 	info := PushInfo{To: KeyAddress(to)}
-	if bans.HasAddress(info.To) || a != nil && bans.HasPermit(a.Subject, a.TokenID) {
+	// A guest may have been moved away from the token of its last login, so checkPush looks at its present one.
+	isGuest := a != nil && a.Basis == guestBasis && s.Authenticate != nil
+	if bans.HasAddress(info.To) || a != nil && !isGuest && bans.HasPermit(a.Subject, a.TokenID) {
 		return false, nil
 	}
 	if a != nil {
@@ -62,7 +64,7 @@ func (s *Server) allowsPush(ctx context.Context, to push.Key, a *push.Admission,
 		info.Log = Address{Realm: RealmLog, Name: string(m.Log)}
 	}
 	var r *Refusal
-	if a != nil && a.Basis == guestBasis && s.Authenticate != nil {
+	if isGuest {
 		r = consult(ctx, s, "brep", hookSponsor, s.guests.checkPush, info)
 	}
 	if r == nil {

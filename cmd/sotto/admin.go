@@ -60,7 +60,7 @@ func adminCommand() *cli.Command {
 			Examples: []cli.Example{
 				{Comment: "Ban a network for a week.", Line: "sotto admin ban 192.0.2.0/24 --for 7d --admin admin.sock"},
 			},
-			Description: targetHelp,
+			Description: targetHelp + "\n\nBanning a token, or a listed or promoted key, also locks out its guests.",
 			Flags:       []cli.Flag{cli.String("for", "", "lift the ban after this `TIME`, such as 12h or 7d (default: never)")},
 			Action:      adminAction((*manage.Admin).Ban),
 		}, {
@@ -222,8 +222,9 @@ var errNoAdminOnWindows = errors.New("sotto admin does not work on Windows, " +
 func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 	a = &manage.Admin{
 		Report: parseReport(cmd), Console: cmd.Console, Relay: admin.Client{Socket: cmd.String("admin")},
-		Since: optional[string](cmd, "since"),
-		Max:   cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
+		Since:  optional[string](cmd, "since"),
+		Before: optional[string](cmd, "before"), To: optional[string](cmd, "to"),
+		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
 		DiscardUnreadable: cmd.Bool("discard-unreadable"), Interval: cmd.Duration("interval"), Count: cmd.Int("count"),
 		Keep: optional[int](cmd, "keep"),
 	}
@@ -268,7 +269,7 @@ func guestCommands() []*cli.Command {
 		},
 		Action: adminAction((*manage.Admin).PromoteGuest),
 	}, {
-		Name: "move", Summary: "restore the ended guests of an inviter who has a new token", ArgsUsage: "INVITER",
+		Name: "move", Summary: "restore the ended guests of an inviter who has a new token or key", ArgsUsage: "INVITER",
 		Examples: []cli.Example{
 			{
 				Comment: "Count the guests of $KEY against the last token in a file.",
@@ -276,7 +277,12 @@ func guestCommands() []*cli.Command {
 			},
 		},
 		Description: "INVITER is a key from the column INVITED BY. Standard input has its new token, which the relay\n" +
-			"must already admit, or nothing if the key is listed or promoted.",
+			"must already admit, or nothing if the key is listed or promoted.\n\n" +
+			"If the key was stolen, give --before, or the thief's guests return too.",
+		Flags: []cli.Flag{
+			cli.String("before", "", "move only those who were admitted before this `TIME`, such as 2027-01-31 or 12h").NoEnv(),
+			cli.String("to", "", "the inviter's new `KEY`").NoEnv(),
+		},
 		Action: adminAction((*manage.Admin).MoveGuests),
 	}}
 }

@@ -81,7 +81,12 @@ func (c Client) PromoteGuest(ctx context.Context, key crypto.PublicKey) error {
 
 // MoveGuests calls [Admin.MoveGuests].
 func (c Client) MoveGuests(ctx context.Context, inviter crypto.PublicKey, token string) (moved int, err error) {
-	return call[int](ctx, c, "move-guests", moveRequest{inviter, token})
+	return c.RestoreGuests(ctx, GuestMove{Inviter: inviter, Token: token})
+}
+
+// RestoreGuests calls [Admin.RestoreGuests].
+func (c Client) RestoreGuests(ctx context.Context, m GuestMove) (moved int, err error) {
+	return call[int](ctx, c, "move-guests", m)
 }
 
 // Inboxes calls [Admin.Inboxes].

@@ -61,7 +61,8 @@ func (a *Admin) Guests(ctx context.Context) ([]Guest, error) {
 	}
 	var all []Guest
 	for key, e := range entries {
-		if e.Stage == guests.Applicant {
+		e = e.WithoutPass()
+		if e.Stage == "" {
 			continue
 		}
 		g := Guest{Key: key, Inviter: crypto.PublicKey(e.Inviter), Since: time.Unix(e.Since, 0), Promoted: e.Stage == guests.User}
@@ -90,28 +91,48 @@ func (a *Admin) PromoteGuest(ctx context.Context, key crypto.PublicKey) error {
 	return a.changeGuest(ctx, key, (*guests.Table).Promote, "admin: promoted a guest")
 }
 
-// MoveGuests restores the ended guests that a key has invited, for example after its token was replaced. They are then counted
-// against the credential with which that key would log in now: the token, which is empty for a listed or promoted key.
-// It returns how many it has moved, also after an error.
+// A GuestMove selects the ended guests of one inviter, and names their new sponsor.
+type GuestMove struct {
+	Inviter crypto.PublicKey
+
+	// Before, unless it is zero, leaves out the guests that were admitted at this time or later, as by a thief of the key.
+	Before time.Time `json:",omitzero"`
+
+	// To, unless it is zero, replaces Inviter as their inviter.
+	To crypto.PublicKey `json:",omitzero"`
+
+	// Token is that with which their inviter logs in from now on. It is empty for a listed or promoted key.
+	Token string
+}
+
+func (m GuestMove) selects(g Guest) bool {
+	isInTime := m.Before.IsZero() || g.Since.Unix() < m.Before.Unix() // Since has only whole seconds
+	return g.Inviter == m.Inviter && g.Ended && isInTime
+}
+
+// MoveGuests is [Admin.RestoreGuests] for all ended guests of an inviter who has kept its key.
 func (a *Admin) MoveGuests(ctx context.Context, inviter crypto.PublicKey, token string) (moved int, err error) {
+	return a.RestoreGuests(ctx, GuestMove{Inviter: inviter, Token: token})
+}
+
+// RestoreGuests admits ended guests again, after their inviter's token or key was replaced. They are then counted against
+// the credential with which the inviter would log in now. It returns how many it has moved, also after an error.
+func (a *Admin) RestoreGuests(ctx context.Context, m GuestMove) (moved int, err error) {
 	table, err := a.guests()
 	if err != nil {
 		return 0, err
 	}
-	sponsor, err := table.SponsorOf(ctx, inviter, token)
+	inviter := cmp.Or(m.To, m.Inviter)
+	sponsor, err := newSponsor(ctx, table, inviter, m.Token)
 	if err != nil {
-		return 0, fmt.Errorf("the inviter could not log in with that token: %s; list it, and reload the relay",
-			relay.AsRefusal(err).Sentence())
-	}
-	if sponsor == "" {
-		return 0, errors.New("only a listed key or token can have guests; give the inviter's new token")
+		return 0, err
 	}
 	all, err := a.Guests(ctx)
 	for _, g := range all {
-		if g.Inviter != inviter || !g.Ended {
+		if !m.selects(g) {
 			continue
 		}
-		err = table.Move(ctx, g.Key, sponsor)
+		err = table.Move(ctx, g.Key, sponsor, inviter)
 		if err != nil {
 			err = fmt.Errorf("only %d guests were moved: %w", moved, err)
 			break
@@ -122,6 +143,27 @@ func (a *Admin) MoveGuests(ctx context.Context, inviter crypto.PublicKey, token 
 		a.log.Info("admin: moved guests to another sponsor", "inviter", inviter.String(), "guests", moved)
 	}
 	return moved, err
+}
+
+// newSponsor returns the sponsor that an inviter would get by logging in with a token, if that can have guests.
+func newSponsor(ctx context.Context, table *host.Guests, inviter crypto.PublicKey, token string) (string, error) {
+	const giveKey = "if the inviter has a new key, give that with --to or GuestMove.To"
+	sponsor, err := table.SponsorOf(ctx, inviter, token)
+	switch {
+	case err != nil && token == "":
+		return "", fmt.Errorf("the inviter could not log in without a token: %s; give its token, or %s",
+			relay.AsRefusal(err).Sentence(), giveKey)
+	case err != nil:
+		return "", fmt.Errorf("the inviter could not log in with that token: %s; list it, and reload the relay",
+			relay.AsRefusal(err).Sentence())
+	case sponsor == "":
+		return "", errors.New("only a listed key or token can have guests; give the inviter's new token, or promote the inviter")
+	}
+	_, err = table.Sponsor(ctx, guests.Entry{Sponsor: sponsor, Inviter: inviter[:]})
+	if err == guests.ErrEnded {
+		return "", errors.New("the key or token that would be their sponsor is banned; " + giveKey)
+	}
+	return sponsor, err
 }
 
 type guestChange func(*guests.Table, context.Context, guests.Key) error

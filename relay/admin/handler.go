@@ -31,11 +31,6 @@ type banRequest struct {
 	Duration time.Duration
 }
 
-type moveRequest struct {
-	Inviter crypto.PublicKey
-	Token   string
-}
-
 // handler serves the operations to a [Client]. It authenticates nobody.
 func (a *Admin) handler() http.Handler {
 	mux := http.NewServeMux()
@@ -53,7 +48,7 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "promote-guest", func(ctx context.Context, key crypto.PublicKey) (struct{}, error) {
 		return struct{}{}, a.PromoteGuest(ctx, key)
 	})
-	route(mux, "move-guests", func(ctx context.Context, r moveRequest) (int, error) { return a.MoveGuests(ctx, r.Inviter, r.Token) })
+	route(mux, "move-guests", a.RestoreGuests)
 	route(mux, "inboxes", a.Inboxes)
 	route(mux, "messages", a.Messages)
 	route(mux, "purge", a.Purge)

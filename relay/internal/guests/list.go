@@ -89,10 +89,10 @@ func add(counts map[string]int, name string, n int) {
 }
 
 func (l *list) count(e Entry, n int) {
-	switch e.Stage {
-	case Applicant:
+	if e.Stage == Applicant {
 		add(l.applicantsOf, e.Pass, n)
-	case Guest:
+	}
+	if e.WithoutPass().Stage == Guest {
 		add(l.guestsOf, e.Sponsor, n)
 	}
 }
@@ -169,6 +169,17 @@ func (l *list) offer(key Key, id string, now time.Time) (Standing, error) {
 	return s, nil
 }
 
+// present returns the entry of a key that has presented a pass.
+func (l *list) present(key Key, id string, now time.Time) Entry {
+	e := l.entries[key].WithoutPass()
+	if e.Stage != Guest {
+		e = Entry{Format: format, Since: now.Unix()}
+	}
+	e.Stage = Applicant
+	e.Pass = id
+	return e
+}
+
 // checkRoom returns why a sponsor's new pass would admit nobody, or nil.
 func (l *list) checkRoom(sponsor string) error {
 	switch {
@@ -214,9 +225,9 @@ func (l *list) accept(maker Key, id string, key Key, now time.Time) (Entry, erro
 	return Entry{Format: format, Stage: Guest, Sponsor: p.Sponsor, Inviter: p.Maker, Since: now.Unix()}, nil
 }
 
-// move returns the entry of a guest with another sponsor.
-func (l *list) move(key Key, sponsor string) (Entry, error) {
-	e := l.entries[key]
+// move returns the entry of a guest with another sponsor and inviter.
+func (l *list) move(key Key, sponsor string, inviter Key) (Entry, error) {
+	e := l.entries[key].WithoutPass()
 	switch {
 	case e.Stage != Guest:
 		return Entry{}, ErrStranger
@@ -224,6 +235,7 @@ func (l *list) move(key Key, sponsor string) (Entry, error) {
 		return Entry{}, ErrGuestLimit
 	}
 	e.Sponsor = sponsor
+	e.Inviter = inviter[:]
 	return e, nil
 }
 

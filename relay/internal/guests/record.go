@@ -31,14 +31,29 @@ const (
 // IsRestricted reports whether a session of this stage may do only what its pass is for.
 func (s Stage) IsRestricted() bool { return s == Applicant || s == NewDevice }
 
-// An Entry is what is stored of a key.
+// An Entry is what is stored of a key. An ended guest that presents a pass becomes an applicant, but keeps its Sponsor,
+// Inviter and Since, so that it can still be restored if nobody answers it.
 type Entry struct {
 	Format  int    `json:"v"`
 	Stage   Stage  `json:"stage"`
 	Pass    string `json:"pass,omitempty"`    // of an applicant
 	Sponsor string `json:"sponsor,omitempty"` // of a guest; see relay.Permit.Sponsor
-	Inviter []byte `json:"inviter,omitempty"` // the key of the pass's maker, unless this is an applicant
+	Inviter []byte `json:"inviter,omitempty"` // of a guest or a user: the key of its pass's maker
 	Since   int64  `json:"since"`             // Unix time
+}
+
+// WithoutPass returns the entry that an applicant had before it presented a pass, which is zero for a newcomer.
+// Any other entry is returned as it is.
+func (e Entry) WithoutPass() Entry {
+	if e.Stage != Applicant {
+		return e
+	}
+	if e.Sponsor == "" || len(e.Inviter) != len(Key{}) {
+		return Entry{}
+	}
+	e.Stage = Guest
+	e.Pass = ""
+	return e
 }
 
 // A PassState is one of those that spec guests.md lists.

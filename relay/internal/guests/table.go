@@ -145,6 +145,15 @@ func (t *Table) Standing(key Key) (Standing, error) {
 	return view(t, func(l *list, now time.Time) (Standing, error) { return l.standing(key, now) })
 }
 
+// FormerStanding returns the standing that an applicant had as a guest, if it was one.
+func (t *Table) FormerStanding(key Key) (_ Standing, ok bool) {
+	e, _ := t.entry(key) // zero after an error, which Standing reports
+	if e.Stage != Applicant || e.WithoutPass().Stage != Guest {
+		return Standing{}, false
+	}
+	return Standing{Stage: Guest, Sponsor: e.Sponsor, Inviter: Key(e.Inviter)}, true
+}
+
 // Offer returns the standing that a key would get by presenting the pass with an ID.
 func (t *Table) Offer(key Key, id string) (Standing, error) {
 	return view(t, func(l *list, now time.Time) (Standing, error) { return l.offer(key, id, now) })
@@ -153,10 +162,12 @@ func (t *Table) Offer(key Key, id string) (Standing, error) {
 // Present makes a key an applicant of a pass. seen is the key's stage before the caller decided on that. If it has
 // changed since, Present does nothing, so that it never undoes an addition.
 func (t *Table) Present(ctx context.Context, key Key, id string, seen Stage) error {
+	var applicant Entry
 	isNeeded := func(l *list, now time.Time) (bool, error) {
 		if e := l.entries[key]; e.Pass == id || e.Stage != seen {
 			return false, nil
 		}
+		applicant = l.present(key, id, now)
 		_, err := l.offer(key, id, now)
 		return err == nil, err
 	}
@@ -169,7 +180,7 @@ func (t *Table) Present(ctx context.Context, key Key, id string, seen Stage) err
 		if !needed {
 			return err
 		}
-		return t.write(ctx, KeyBucket, string(key[:]), Entry{Format: format, Stage: Applicant, Pass: id, Since: time.Now().Unix()})
+		return t.write(ctx, KeyBucket, string(key[:]), applicant)
 	})
 }
 
@@ -234,14 +245,15 @@ func (t *Table) Remove(ctx context.Context, key Key) error {
 	})
 }
 
-// Promote makes a guest a User. The error is ErrStranger for an applicant or an unknown key.
+// Promote makes a guest a User. The error is ErrStranger for a key that has never been a guest.
 func (t *Table) Promote(ctx context.Context, key Key) error {
 	return t.change(ctx, func(ctx context.Context) error {
 		e, err := t.entry(key)
 		if err != nil {
 			return err
 		}
-		if e.Stage == Applicant {
+		e = e.WithoutPass()
+		if e.Stage == "" {
 			return ErrStranger
 		}
 		e.Stage, e.Sponsor = User, ""
@@ -249,10 +261,10 @@ func (t *Table) Promote(ctx context.Context, key Key) error {
 	})
 }
 
-// Move counts a guest against another sponsor. The error is ErrStranger unless it is a guest, or ErrGuestLimit.
-func (t *Table) Move(ctx context.Context, key Key, sponsor string) error {
+// Move gives a guest another sponsor and inviter. The error is ErrStranger unless it is a guest, or ErrGuestLimit.
+func (t *Table) Move(ctx context.Context, key Key, sponsor string, inviter Key) error {
 	return t.change(ctx, func(ctx context.Context) error {
-		e, err := view(t, func(l *list, _ time.Time) (Entry, error) { return l.move(key, sponsor) })
+		e, err := view(t, func(l *list, _ time.Time) (Entry, error) { return l.move(key, sponsor, inviter) })
 		if err != nil {
 			return err
 		}
@@ -287,7 +299,7 @@ func (t *Table) Sweep(ctx context.Context) error {
 			return nil
 		}
 		for _, key := range applicants {
-			err := t.write(ctx, KeyBucket, string(key[:]), nil)
+			err := t.forgetApplicant(ctx, key)
 			if err != nil {
 				return err
 			}
@@ -300,4 +312,17 @@ func (t *Table) Sweep(ctx context.Context) error {
 		}
 		return t.deleteDevicePasses(ctx, devices)
 	})
+}
+
+// forgetApplicant gives a key the entry that it had before it presented a pass, if any.
+func (t *Table) forgetApplicant(ctx context.Context, key Key) error {
+	e, err := t.entry(key)
+	if err != nil {
+		return err
+	}
+	former := e.WithoutPass()
+	if former.Stage == "" {
+		return t.write(ctx, KeyBucket, string(key[:]), nil)
+	}
+	return t.write(ctx, KeyBucket, string(key[:]), former)
 }

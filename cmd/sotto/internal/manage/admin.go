@@ -30,6 +30,7 @@ type Admin struct {
 
 	Dialect, Subject  string        // of sessions
 	For               *string       // of ban; nil for a permanent one
+	Before, To        *string       // of guests move
 	DiscardUnreadable bool          // of bans
 	By                string        // of logs list
 	Since             *string       // of files; nil for all
@@ -234,10 +235,12 @@ func (a *Admin) Ban(ctx context.Context) error {
 	if err := a.checkUnambiguous(ctx, who, true); err != nil {
 		return err
 	}
+	endedBefore := a.countEndedGuests(ctx)
 	result, err := a.Relay.Ban(ctx, who, d)
 	if err != nil {
 		return err
 	}
+	defer a.warnOfEndedGuests(ctx, endedBefore)
 	if result.Kicked.Sessions == 0 && (who.Subject != "" || who.TokenID != "") {
 		a.Console.Warnf("no session had exactly that subject or token; if one should have, compare it with sotto admin sessions --json")
 	}
