@@ -1,6 +1,7 @@
 // Chromium at a private relay.
 
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -60,7 +61,8 @@ test('one link lets a fresh browser into a private relay, and then admits nobody
   const token = 's3cret-0123456789abcdef';
   const tokens = join(scratch(), 'tokens');
   writeFileSync(tokens, token, { mode: 0o600 });
-  const relay = new Relay(buildSotto(), ['--tokens', tokens, '--guests']);
+  const socket = join(scratch(), 'admin');
+  const relay = new Relay(buildSotto(), ['--tokens', tokens, '--guests', '--admin', socket]);
   const [chromium] = await Promise.all([launch(), relay.start()]);
   t.after(() => chromium.close().then(() => relay.stop()));
   const visit = async (url) => {
@@ -92,4 +94,20 @@ test('one link lets a fresh browser into a private relay, and then admits nobody
   const late = await visit(link);
   await late.getByText('The invitation link has been used up; ask for a new one.').waitFor();
   await late.getByRole('button', { name: 'Join', exact: true }).waitFor({ state: 'hidden' });
+
+  await ann.getByLabel('Pairing link or key').fill(await late.locator('#access .mono').textContent());
+  await ann.keyboard.press('Enter');
+  await ann.getByText('Somebody who cannot use it yet also needs an invitation link').waitFor();
+
+  // As after a restore, the relay forgets a guest who is still a member.
+  const guests = (...args) => execFileSync(relay.program, ['admin', '--admin', socket, '--json', 'guests', ...args]);
+  guests('remove', JSON.parse(guests('list')).key);
+  await bob.reload();
+  await bob.getByText('no longer knows you').waitFor();
+  await click(ann, 'Make a link');
+  await bob.goto(await ann.getByRole('status', { name: 'Invitation link' }).filter({ hasNotText: link }).textContent());
+  await click(bob, 'Join');
+  await bob.getByLabel('Message', { exact: true }).fill('back again');
+  await bob.keyboard.press('Enter');
+  await ann.getByText('back again').first().waitFor({ state: 'attached' });
 });

@@ -4,6 +4,9 @@ import type { App } from '../app.js';
 import { h } from '../dom.js';
 import { messageOf, sentenceOf } from '../text.js';
 
+const formerGuest = 'This relay is private, and no longer knows you. It may have been restored from a backup. ' +
+  'Open a new invitation link, or enter an access token.';
+
 export class AccessForm {
   readonly element: HTMLElement;
   private readonly reason = h('p', { class: 'problem', role: 'alert' });
@@ -33,6 +36,7 @@ export class AccessForm {
     else if (code === 'denied') this.reason.textContent = `This relay does not let you in (${messageOf(app.why)}).`;
     else if (app.refusesInvitation) this.reason.textContent = sentenceOf(app.why);
     else if (hadToken) this.reason.textContent = 'This relay does not accept your token. It may be mistyped, expired or revoked; enter another one.';
+    else if (app.groups.list().length > 0) this.reason.textContent = formerGuest;
     else if (app.isShared) this.reason.textContent = 'This relay is private. Enter the access token that your other device uses.';
     else this.reason.textContent = 'This relay is private. Open an invitation link, or enter an access token from its operator.';
   }

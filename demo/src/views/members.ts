@@ -9,6 +9,8 @@ import { duration, shortKey } from '../text.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
 import { LinksView } from './links.js';
 
+const notAdmitted = 'This relay is private. Somebody who cannot use it yet also needs an invitation link or an access token.';
+
 export class MembersView {
   readonly element: HTMLElement;
   private readonly count = h('h3', { tabindex: -1 });
@@ -19,6 +21,7 @@ export class MembersView {
   private readonly namesakes: () => Set<Key>;
   private readonly others = h('p', { class: 'muted small' }, 'Only the owner and admins can add and remove people.');
   private readonly lifetime = h('p', { class: 'muted small' });
+  private readonly warning = h('p', { class: 'small', role: 'status' });
   private readonly links: LinksView;
   private readonly tools: HTMLElement;
   private drawn = '';
@@ -31,7 +34,7 @@ export class MembersView {
       h('form', { class: 'stack', submit: (e: Event) => this.addByLink(e) },
         h('h3', {}, 'Add people directly'), this.contacts,
         h('label', { for: 'member-key' }, 'Pairing link or key'),
-        h('div', { class: 'composer-row' }, this.who, h('button', { class: 'quiet' }, 'Add'))));
+        h('div', { class: 'composer-row' }, this.who, h('button', { class: 'quiet' }, 'Add')), this.warning));
     this.element = h('div', { class: 'pane stack', tabindex: 0, role: 'group', 'aria-label': 'People' },
       this.links.requests, this.count, this.lifetime, this.members, this.problem, this.others, this.tools);
   }
@@ -110,6 +113,14 @@ export class MembersView {
   private async add(key: Key): Promise<void> {
     await this.app.groups.invite(this.chat, key);
     announce('Member added');
+    void this.isRelayPrivate().then((isPrivate) => (this.warning.textContent = isPrivate ? notAdmitted : ''));
+  }
+
+  /** Only a private relay says whether it admits guests. */
+  private async isRelayPrivate(): Promise<boolean> {
+    const answer = await this.app.client.capabilities().catch(() => ({}));
+    const { features, unavailable } = answer as { features?: string[]; unavailable?: Record<string, string> };
+    return features?.includes('guests') === true || unavailable?.guests !== undefined;
   }
 
   private async attempt(change: () => Promise<unknown>): Promise<void> {

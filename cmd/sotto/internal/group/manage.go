@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
@@ -287,9 +288,22 @@ func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 		if err == nil {
 			s.Console.Warnf("a user of another relay must run sotto group join %s --relay %s",
 				s.record.Group, console.ShellWord(s.account.Address))
+			s.warnIfPrivate(ctx)
 		}
 		return err
 	})
+}
+
+// warnIfPrivate says that a key which was added to a group may be unable to log in. A relay does not tell whom it admits.
+func (s *session) warnIfPrivate(ctx context.Context) {
+	const problem = "warning: the relay is private, and this does not let anybody into it; whoever cannot log in yet needs "
+	capabilities, err := s.client.Capabilities(ctx)
+	switch {
+	case err == nil && slices.Contains(capabilities.Features, passwire.PassesFeature):
+		s.Console.Warnf(problem+"a link from sotto group invite %s", s.name())
+	case err == nil && capabilities.Unavailable[passwire.PassesFeature] != "", s.account.HasToken():
+		s.Console.Warnf(problem + "access from its operator")
+	}
 }
 
 // Remove removes a member. With acceptsLoss, it does so even if the group's key is missing.
