@@ -57,6 +57,13 @@ func deviceCommand() *cli.Command {
 			Flags:  identityFlags(replace),
 			Action: cli.Do(parseRestore, device.Restore),
 		}, {
+			Name: "silence", Summary: "end the notifications of your other devices until their next login",
+			Examples: []cli.Example{{Comment: "Keep new messages off the screen of a lost phone.", Line: "sotto device silence"}},
+			Description: "This does not stop a thief who can unlock the device: opening the page there logs in again, as you.\n" +
+				"A page that is still running also goes on showing messages. Run it for each relay that you use.",
+			Flags:  clientFlags(timeoutFlag()),
+			Action: cli.Do(parseSilence, device.Silence),
+		}, {
 			Name: "shared", Summary: "show or set whether other devices use your identity", ArgsUsage: "[on|off]",
 			Examples: []cli.Example{
 				{Comment: "Show the setting.", Line: "sotto device shared"},
@@ -157,6 +164,19 @@ func parseRestore(cmd *cli.Context) (*device.Options, error) {
 	}
 	o, err := parseDevice(cmd)
 	o.Replace = cmd.Bool("replace")
+	return o, err
+}
+
+func parseSilence(cmd *cli.Context) (o *device.SilenceOptions, err error) {
+	if cmd.Args().Present() {
+		return nil, errors.New("silence takes no arguments; it applies to all other devices of your identity")
+	}
+	o = &device.SilenceOptions{Options: device.Options{JSON: cmd.Bool("json")}}
+	o.Account, err = parseAccount(cmd)
+	if err != nil {
+		return nil, err
+	}
+	o.Timeout, err = timeout(cmd)
 	return o, err
 }
 

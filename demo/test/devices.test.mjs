@@ -382,6 +382,20 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     assert.deepEqual([await textsOf(ann), await textsOf(fresh)], [['erased', 'afterwards'], ['afterwards']]);
   });
 
+  test('a lost phone is silenced from another device', async (t) => {
+    const phone = await come(t, 'Ann');
+    const key = await recoveryKeyOf(phone);
+    await turnOn(phone, 0);
+    await phone.context.close();
+
+    const laptop = await recover(t, key);
+    await laptop.go('me');
+    const question = laptop.page.waitForEvent('dialog');
+    await laptop.click('Silence my other devices');
+    assert.match((await question).message(), /does not stop a thief/);
+    await laptop.page.getByText('One device is silenced.').waitFor();
+  });
+
   test('a letter is acknowledged only after its copy is stored', async (t) => {
     const [ann, bot] = await Promise.all([come(t, 'Ann'), programAt(t, sdk, relay)]);
     await recoveryKeyOf(ann);

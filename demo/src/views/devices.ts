@@ -1,6 +1,8 @@
-// The card under “Me” with which this device gives its identity to a new one. See newdevice.ts for the other side.
+// The card under “Me” with which this device gives its identity to a new one, or silences the others.
+// See newdevice.ts for the new device's side.
 
 import { type Offer, offerIdentity, type Question, UnconfirmedError } from '../../../sdk/js/src/pairing/index.js';
+import { silenceOthers } from '../../../sdk/js/src/push/index.js';
 import type { App } from '../app.js';
 import { button, copyButton, h } from '../dom.js';
 import { sentenceOf, time } from '../text.js';
@@ -17,6 +19,9 @@ export const sharingCost = 'Once you link a device or take the recovery key, the
 const unexportable = 'This identity cannot be linked to another device. An early version of this page made it with a key ' +
   'that the browser never hands out.';
 
+const silenceQuestion = 'Stop the notifications on your other devices, until this page is next opened there? ' +
+  'This does not stop a thief who can unlock the device. For that you need a new identity.';
+
 export class DevicesCard {
   readonly element: HTMLElement;
   private readonly step = h('div', { class: 'stack' });
@@ -24,6 +29,7 @@ export class DevicesCard {
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly start = button('Link a device', () => this.link(), { class: 'primary' });
   private readonly cancel = button('Cancel', () => this.finish(this.outcome, ''), { class: 'quiet' });
+  private readonly silence = button('Silence my other devices', () => this.silenceOthers(), { class: 'quiet' });
   private offering: AbortController | undefined;
 
   constructor(private readonly app: App) {
@@ -42,6 +48,18 @@ export class DevicesCard {
     if (!this.app.identity.extractable) return this.step.replaceChildren(h('p', { class: 'muted small' }, unexportable));
     this.step.replaceChildren(
       h('p', { class: 'muted small' }, 'Have the same chats, contacts and groups on your phone and your laptop.'), this.start);
+    if (this.app.isShared) this.step.append(this.silence);
+  }
+
+  private async silenceOthers(): Promise<void> {
+    if (!confirm(silenceQuestion)) return;
+    try {
+      const count = await silenceOthers(await this.app.groups.connectedClient());
+      const subject = count === 1 ? 'One device is' : `${count} devices are`;
+      this.finish(this.outcome, count === 0 ? 'No other device gets notifications from this relay.' : `${subject} silenced.`);
+    } catch (err) {
+      this.finish(this.problem, sentenceOf(err));
+    }
   }
 
   private async link(): Promise<void> {

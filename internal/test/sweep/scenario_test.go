@@ -169,6 +169,10 @@ func (s *scenario) makeGroup() {
 		subscription := push.Subscription{Endpoint: "https://push.example/bob", Logs: []*history.Log{chat}}
 		return push.Subscribe(ctx, s.bob.Client, subscription)
 	})
+	s.do("silence other devices", func(ctx context.Context) error { // Bob's own pushes must go on
+		_, err := push.SilenceOthers(ctx, s.bob.Client)
+		return err
+	})
 	s.awaitArrival()
 	s.do("delete an entry", func(ctx context.Context) error { return s.chat.Delete(ctx, s.deleted) })
 }

@@ -14,6 +14,10 @@ import (
 func (d *device) arriveAtHome() {
 	w := d.world
 	w.must("subscribe to pushes", push.Subscribe(w.ctx(), d.client, push.Subscription{Endpoint: "https://push.example/" + d.name}))
+	if d.index == 0 { // this device must still get pushes, and so must the others after their next login
+		_, err := push.SilenceOthers(w.ctx(), d.client)
+		w.must("silence the other devices", err)
+	}
 	d.checkSetting()
 
 	account := d.account()

@@ -11,10 +11,11 @@ import (
 
 // Names in capabilities and requests.
 const (
-	Feature    = "push"
-	PutVerb    = "put_push"
-	DeleteVerb = "delete_push"
-	ListsVerb  = "change_push_lists"
+	Feature     = "push"
+	PutVerb     = "put_push"
+	DeleteVerb  = "delete_push"
+	ListsVerb   = "change_push_lists"
+	SilenceVerb = "silence_others"
 )
 
 // Limits of a put_push.
@@ -105,10 +106,10 @@ func DecodeListChange(request []byte) (*ListChange, error) {
 	return c, nil
 }
 
-// A Sender holds the fields by which capabilities and delete_push name the device that sends them.
+// A Sender holds the fields by which capabilities, delete_push and silence_others name the device that sends them.
 type Sender struct {
 	Device       Bytes `json:"device,omitempty"`
-	EndpointHash Bytes `json:"endpoint_hash,omitempty"` // SHA-256; only in delete_push
+	EndpointHash Bytes `json:"endpoint_hash,omitempty"` // SHA-256; not in capabilities
 }
 
 // HasEndpoint reports whether EndpointHash is that of an endpoint.

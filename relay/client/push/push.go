@@ -99,11 +99,38 @@ func Unsubscribe(ctx context.Context, c *client.Client) error {
 	if sender.Device == nil && parts.Standby {
 		return nil
 	}
+	return request(ctx, parts, encodeSender(pushwire.DeleteVerb, sender))
+}
+
+// SilenceOthers ends the pushes of the identity's other devices at this relay, and returns how many of them have a
+// subscription. Each gets pushes again after its next login as a primary or standby session. This keeps new messages off
+// the screen of a lost phone, but does not stop anybody who can unlock it.
+//
+// A Client that names no device silences its own subscription too, until it calls [Subscribe] again. The error matches
+// [errors.ErrUnsupported] if the relay is of an earlier release.
+func SilenceOthers(ctx context.Context, c *client.Client) (devices int, err error) {
+	parts := extension.PartsOf(c)
+	response, err := parts.Request(ctx, encodeSender(pushwire.SilenceVerb, parts.Device.Sender()))
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
+		return 0, fmt.Errorf("push: %w: the relay cannot silence devices; ask its operator to upgrade it", errors.ErrUnsupported)
+	}
+	if err != nil {
+		return 0, err
+	}
+	var answer struct{ Silenced int }
+	err = json.Unmarshal(response.Payload, &answer)
+	if err != nil {
+		return 0, fmt.Errorf("push: the relay's answer is invalid: %w", err)
+	}
+	return answer.Silenced, nil
+}
+
+func encodeSender(verb string, sender pushwire.Sender) []byte {
 	body, _ := json.Marshal(struct { // all its fields can be encoded
 		Verb string `json:"t"`
 		pushwire.Sender
-	}{pushwire.DeleteVerb, sender})
-	return request(ctx, parts, body)
+	}{verb, sender})
+	return body
 }
 
 func request(ctx context.Context, parts *extension.Parts, body []byte) error {

@@ -105,6 +105,8 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.changePushLists
 	case pushwire.DeleteVerb:
 		return requestHandler.deletePush
+	case pushwire.SilenceVerb:
+		return requestHandler.silenceOthers
 	case recordwire.ListVerb:
 		return requestHandler.listRecords
 	case recordwire.GetVerb:

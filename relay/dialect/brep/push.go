@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 
@@ -99,6 +100,11 @@ func (h requestHandler) greetDevice(ctx context.Context, q *request) error {
 	}
 	device := deviceOf(sender.Device)
 	h.renewPush(ctx, device)
+	if h.reader != nil && device != h.parts().device {
+		if err := h.pushes().Table.Resume(ctx, h.key, device); err != nil {
+			h.stateFailed(err)
+		}
+	}
 	return h.setDevice(device)
 }
 
@@ -125,6 +131,7 @@ func (h requestHandler) putPush(ctx context.Context, q *request) error {
 	device := deviceOf(put.Device)
 	err = p.Table.Put(ctx, h.key, &push.Put{
 		Subscription: s, Device: device, Logs: logs, Muted: split(put.Muted), Source: h.pushSource(), Admission: conn.Admission(),
+		Resumes: h.reader != nil,
 	})
 	if err != nil {
 		return h.pushRefusal(err)
@@ -171,6 +178,8 @@ func (h requestHandler) pushRefusal(err error) error {
 	switch {
 	case errors.Is(err, push.ErrGone):
 		return &relay.Refusal{Code: relay.CodeExpired, Reason: err.Error()}
+	case errors.Is(err, push.ErrSilenced):
+		return &relay.Refusal{Code: relay.CodeDenied, Reason: err.Error()}
 	case errors.Is(err, push.ErrFull):
 		h.port.Limited("PushBytes")
 		return &relay.Refusal{Code: relay.CodeQuota, Reason: err.Error()}
@@ -212,6 +221,19 @@ func (h requestHandler) deletePush(ctx context.Context, q *request) error {
 		return h.stateRefusal(err)
 	}
 	return h.done(q)
+}
+
+func (h requestHandler) silenceOthers(ctx context.Context, q *request) error {
+	sender, err := pushwire.DecodeSender(q.payload)
+	if err != nil {
+		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}
+	}
+	n, err := h.pushTable().SilenceOthers(ctx, h.key, deviceOf(sender.Device), sender.HasEndpoint)
+	if err != nil {
+		return h.stateRefusal(err)
+	}
+	h.respond(q, fmt.Appendf(nil, `{"t":%q,"silenced":%d}`, pushwire.SilenceVerb, n))
+	return nil
 }
 
 func (h requestHandler) erasePush(ctx context.Context) error { return h.pushTable().Erase(ctx, h.key) }

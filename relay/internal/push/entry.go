@@ -26,7 +26,8 @@ type Source = [8]byte
 
 // The states of a record.
 const (
-	gone = "gone" // its pushes wait until it has another endpoint
+	gone     = "gone"     // its pushes wait until it has another endpoint
+	silenced = "silenced" // by another device of the key; nothing waits for it
 
 	// Only release b8e068f6 writes and obeys this one. A login ends it, for the sake of such nodes in a cluster.
 	suspended = "suspended"
@@ -57,6 +58,8 @@ type record struct {
 
 func (r *record) age() time.Duration { return time.Since(time.Unix(r.Renewed, 0)) }
 func (r *record) isExpired() bool    { return r.age() > lifetime }
+
+func (r *record) isSilenced() bool { return r != nil && r.State == silenced }
 
 // getsEntries is false for a device whose token does not let it read logs. The subscription without a device is exempt, since
 // any session of the key renews it.

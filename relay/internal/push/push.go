@@ -103,5 +103,6 @@ var (
 	ErrGone      = errors.New("the push service no longer knows this endpoint; subscribe again to get a new one")
 	ErrFull      = errors.New("the relay has no room for another push subscription from this network address")
 
+	ErrSilenced  = errors.New("another device has silenced this one; log in with a primary or standby session to end that")
 	ErrListsFull = errors.New("the devices of this identity list more than 1,024 logs or 256 muted keys together; remove some")
 )

@@ -156,7 +156,7 @@ func (s *Scheduler) step(to Target, sub *subscriber) {
 		return
 	}
 	now, r := time.Now(), s.Table.record(to)
-	if r == nil {
+	if r == nil || r.isSilenced() {
 		s.forget(to, sub)
 		return
 	}
@@ -226,7 +226,7 @@ func (s *Scheduler) send(to Target, sub *subscriber, endpoint string) {
 	s.mu.Lock()
 	e := s.Table.get(to.place())
 	r := e.inSlot(to.Slot)
-	if sub.isEmpty() || r == nil || r.Endpoint != endpoint {
+	if sub.isEmpty() || r == nil || r.isSilenced() || r.Endpoint != endpoint {
 		s.mu.Unlock()
 		return
 	}

@@ -150,7 +150,7 @@ func (t *Table) recipients(p place, m *Message) (all []*record) {
 	for _, r := range e.Records {
 		// A device that has since subscribed through an earlier client or node must not get each push twice.
 		isReplaced := unnamed.withEndpoint(r.Endpoint) != nil
-		if !isReplaced && (m.Log == nil || r.getsEntries()) {
+		if !isReplaced && !r.isSilenced() && (m.Log == nil || r.getsEntries()) {
 			all = append(all, r)
 		}
 	}
@@ -171,10 +171,14 @@ type Put struct {
 	Logs, Muted [][32]byte
 	Source      Source
 	Admission   Admission
+
+	// Resumes lets it replace a silenced subscription. It is false for the sessions that a locked phone's service worker
+	// opens by itself.
+	Resumes bool
 }
 
 // Put replaces the subscription of a device, and any other of the key with the same endpoint. Without a device, it replaces
-// only the subscription that names none. It fails with ErrGone, ErrFull, ErrListsFull or an error of the State.
+// only the subscription that names none. It fails with ErrSilenced, ErrGone, ErrFull, ErrListsFull or an error of the State.
 func (t *Table) Put(ctx context.Context, key Key, put *Put) error {
 	r := &record{
 		Subscription: put.Subscription, Device: put.Device, Logs: digests(put.Logs), Muted: digests(put.Muted),
@@ -182,7 +186,11 @@ func (t *Table) Put(ctx context.Context, key Key, put *Put) error {
 	}
 	return t.change(ctx, key, func(s *stored) error {
 		for _, e := range []*entry{s.unnamed, s.named} {
-			if same := e.withEndpoint(r.Endpoint); same != nil && same.State == gone {
+			same := e.withEndpoint(r.Endpoint)
+			if !put.Resumes && (same.isSilenced() || e.ofDevice(r.Device).isSilenced()) {
+				return ErrSilenced
+			}
+			if same != nil && same.State == gone {
 				return ErrGone
 			}
 		}
@@ -297,6 +305,36 @@ func (t *Table) Delete(ctx context.Context, key Key, device Device, isOwn func(e
 	})
 }
 
+// SilenceOthers ends the pushes of a key's subscriptions, except those of a device and those for whose endpoint isOwn
+// returns true. It returns their number, including any that were silenced before.
+func (t *Table) SilenceOthers(ctx context.Context, key Key, device Device, isOwn func(endpoint string) bool) (n int, err error) {
+	err = t.change(ctx, key, func(s *stored) error {
+		own := s.named.ofDevice(device)
+		others := slices.DeleteFunc(slices.Concat(s.named.records(), s.unnamed.records()), func(r *record) bool {
+			return own != nil && own.Endpoint == r.Endpoint || isOwn(r.Endpoint)
+		})
+		for _, r := range others {
+			r.State = silenced
+		}
+		n = len(others)
+		return nil
+	})
+	return n, err
+}
+
+// Resume ends the silence of a device. That of the subscription which names none ends only with Put.
+func (t *Table) Resume(ctx context.Context, key Key, device Device) error {
+	if !t.get(place{key, true}).ofDevice(device).isSilenced() {
+		return nil
+	}
+	return t.change(ctx, key, func(s *stored) error {
+		if r := s.named.ofDevice(device); r.isSilenced() {
+			r.State = ""
+		}
+		return nil
+	})
+}
+
 // Erase removes all subscriptions of a key, including unreadable ones.
 func (t *Table) Erase(ctx context.Context, key Key) error {
 	return t.locks.Do(ctx, t.state, Bucket, string(key[:]), func(ctx context.Context) error {
@@ -337,7 +375,7 @@ func (t *Table) Renew(ctx context.Context, key Key, device Device, a *Admission)
 // setGone ends the pushes of a subscription, if that still has the endpoint.
 func (t *Table) setGone(ctx context.Context, to Target, endpoint string) error {
 	return t.change(ctx, to.Key, func(s *stored) error {
-		if r := (*s.at(to.place())).withEndpoint(endpoint); r != nil {
+		if r := (*s.at(to.place())).withEndpoint(endpoint); r != nil && !r.isSilenced() {
 			r.State = gone
 		}
 		return nil

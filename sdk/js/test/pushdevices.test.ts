@@ -6,7 +6,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { DeviceLog } from '../src/devices/index.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, Identity, saveIdentity } from '../src/index.js';
-import { disablePush, enablePush, resumePush, updatePush } from '../src/push/index.js';
+import { disablePush, enablePush, resumePush, silenceOthers, updatePush } from '../src/push/index.js';
 import { loadFullSDK } from './bundle.js';
 import { Disk } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
@@ -171,4 +171,20 @@ test('a relay of b8e068f6 pushes to the device that has subscribed last', async 
   const [phone, laptop] = [await subscribedDevice(), await subscribedDevice()];
   await ann.send(key, 'as ever', { until: 'stored' });
   assert.deepEqual([await laptop.notified(), phone.pushes()], ['as ever', []]);
+  await assert.rejects(silenceOthers(ann), { code: 'unsupported-version' });
+});
+
+test('a silenced phone gets no pushes until its page is opened', async (t) => {
+  const { ann, key, subscribedDevice } = await setUp(t);
+  const phone = await subscribedDevice();
+  const laptop = await subscribedDevice();
+  const onLaptop = await laptop.open();
+  assert.equal(await silenceOthers(onLaptop), 1);
+  await onLaptop.close();
+  await ann.send(key, 'lost', { until: 'stored' });
+  assert.equal(await laptop.notified(), 'lost');
+
+  await (await phone.open()).close();
+  await ann.send(key, 'found', { until: 'stored' });
+  assert.equal(await phone.notified(), 'found');
 });

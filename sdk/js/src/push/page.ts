@@ -1,13 +1,14 @@
 // Notifications, as a page turns them on and off.
 
+import { base64url } from '../bytes.js';
 import { aFunction, check, withMethod } from '../check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
-import { malformed, SottoError } from '../errors.js';
+import { asError, malformed, SottoError } from '../errors.js';
 import type { Off } from '../events.js';
 import { type PushLog, type PushOptions, readChoice } from './choice.js';
 import { defaultTitle } from './record.js';
-import { noPush, permission, Subscriber } from './subscriber.js';
+import { type DeviceRecord, deviceRecordName, noPush, permission, Subscriber } from './subscriber.js';
 import type { PushNotification } from './worker.js';
 
 /** The state of this identity's notifications in this browser. */
@@ -84,6 +85,24 @@ export async function updatePush(client: Client, registration: ServiceWorkerRegi
 /** Ends this browser's subscription, but no other, and forgets the options. It also works while the client is offline. */
 export async function disablePush(client: Client, registration: ServiceWorkerRegistration): Promise<void> {
   await subscriberOf(client, registration).disable();
+}
+
+/**
+ * Ends the pushes of the identity's other devices at this relay, and resolves to how many of them have a subscription. Each
+ * gets pushes again when its page next logs in. This keeps new messages off the screen of a lost phone, but does not stop
+ * anybody who can unlock it. It rejects with `unsupported-version` if the relay is of an earlier release.
+ */
+export async function silenceOthers(client: Client, signal?: AbortSignal): Promise<number> {
+  check('the client', client?.logPort, withMethod('retry', 'a Client'));
+  const own = (await client.logPort.storage.get(deviceRecordName(client))) as DeviceRecord | undefined;
+  try {
+    const { silenced } = await client.requests.ask('silence_others', { device: own && base64url(own.id) }, signal);
+    if (typeof silenced !== 'number') throw malformed("the relay's answer lacks the number of devices");
+    return silenced;
+  } catch (err) {
+    if (asError(err).code !== 'unknown-verb') throw err;
+    throw new SottoError('unsupported-version', 'the relay cannot silence devices; ask its operator to upgrade it');
+  }
 }
 
 /** Returns the state without waiting for the relay. */

@@ -22,10 +22,12 @@ export const permission = (): NotificationPermission | undefined => globalThis.N
 export const noPush = (link?: LogLink): SottoError => unsupported('the relay sends no notifications', link?.whyNot('push'));
 
 /** The id that tells this storage's subscription from those of the identity's other devices. It outlasts `disablePush`. */
-interface DeviceRecord {
+export interface DeviceRecord {
   version: 1;
   id: Bytes;
 }
+
+export const deviceRecordName = (client: Client): string => `pushdevice/${client.key}`;
 
 function union(logs: SubscribedLog[], more: SubscribedLog[]): SubscribedLog[] {
   const added = more.filter((log) => !logs.some(({ id }) => equal(id, log.id)));
@@ -42,7 +44,7 @@ export class Subscriber {
 
   constructor(private readonly client: Client, public registration: ServiceWorkerRegistration) {
     this.name = recordName(client.key);
-    this.deviceName = `pushdevice/${client.key}`;
+    this.deviceName = deviceRecordName(client);
     this.fetched = new FetchedGroups(client.logPort.storage, client.key);
     this.sharedLists = new SharedLists(client.logPort.storage, client.key);
   }
