@@ -172,7 +172,7 @@ func adminCommand() *cli.Command {
 }
 
 func fileCommands(maxFlag cli.Flag) []*cli.Command {
-	sinceFlag := cli.String("since", "", "only what KEY has uploaded since this `TIME`, such as '2026-03-14 18:30' or 3d").NoEnv()
+	sinceFlag := cli.String("since", "", "only the files that were uploaded since this `TIME`, such as '2026-03-14 18:30' or 3d").NoEnv()
 	return []*cli.Command{{
 		Name: "list", Aliases: []string{"ls"}, Summary: "add up the stored files, or list those of one key", ArgsUsage: "[KEY]",
 		Examples: []cli.Example{

@@ -24,13 +24,14 @@ type FileUploader struct {
 
 // An UploadFilter selects the stored files and unfinished uploads of one key. Only a private relay notes uploaders.
 type UploadFilter struct {
-	Uploader crypto.PublicKey
-	Since    time.Time `json:",omitzero"` // leaves out the files whose Time is earlier
+	Uploader crypto.PublicKey `json:",omitzero"` // zero lists those of all keys, but cannot be used to erase them
+	Since    time.Time        `json:",omitzero"` // leaves out the files whose Time is earlier
 }
 
 // An Upload is a stored file whose uploader is known.
 type Upload struct {
-	ID         string    // as [Admin.EraseFiles] takes it
+	ID         string // as [Admin.EraseFiles] takes it
+	Uploader   crypto.PublicKey
 	Time       time.Time // when the upload was completed or, if it is unfinished, begun
 	Bytes      int64     // what it counts against the quotas
 	Unfinished bool
@@ -57,7 +58,8 @@ func (s *uploadSelector) selects(f filestore.File) bool {
 		s.unknown++
 		return false
 	}
-	return f.Uploader == s.Uploader && f.Time.UnixMilli() >= s.Since.UnixMilli()
+	isByUploader := s.Uploader == crypto.PublicKey{} || f.Uploader == s.Uploader
+	return isByUploader && f.Time.UnixMilli() >= s.Since.UnixMilli()
 }
 
 // Uploads lists up to n of the files that a filter selects. n is like SessionQuery.Max, and bounds the memory that this takes.
@@ -77,7 +79,8 @@ func (a *Admin) Uploads(ctx context.Context, filter UploadFilter, n int) (Upload
 		}
 		list.Total++
 		list.Uploads = append(list.Uploads, Upload{
-			ID: hex.EncodeToString(f.ID[:]), Time: f.Time, Bytes: f.Bytes, Unfinished: f.Unfinished, PublicLink: f.IsLink,
+			ID: hex.EncodeToString(f.ID[:]), Uploader: f.Uploader, Time: f.Time,
+			Bytes: f.Bytes, Unfinished: f.Unfinished, PublicLink: f.IsLink,
 		})
 		if len(list.Uploads) == 2*cmp.Or(n, DefaultMax) {
 			list.Uploads = oldestUploads(list.Uploads, n)
@@ -99,6 +102,9 @@ func oldestUploads(all []Upload, n int) []Upload {
 // EraseUploads erases the files that a filter selects. Ban the key first, since a file that it uploads meanwhile may be
 // missed. After an error, another call erases the rest.
 func (a *Admin) EraseUploads(ctx context.Context, filter UploadFilter) (ErasedFiles, error) {
+	if filter.Uploader == (crypto.PublicKey{}) {
+		return ErasedFiles{}, errors.New("give the key whose files are to be erased")
+	}
 	keeper, err := a.fileKeeper()
 	if err != nil {
 		return ErasedFiles{}, err

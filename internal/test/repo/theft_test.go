@@ -3,7 +3,9 @@
 package repo
 
 import (
+	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -207,12 +209,14 @@ func (th *theft) replaceToken() {
 	}
 }
 
+// cleanUpRelay knows of the strangers only what the operator sees.
 func (th *theft) cleanUpRelay() {
-	lists := th.operator.must(th.blocks["look"])
-	for _, u := range th.strangers {
-		require.Contains(th, lists, u.key)
-		th.variables["STRANGER"] = u.key
-		th.operator.must(th.blocks["ban stranger"])
+	known := []string{th.phone.key, th.gran.key, th.kid.key}
+	for _, key := range regexp.MustCompile(`[0-9a-f]{64}`).FindAllString(th.operator.must(th.blocks["look"]), -1) {
+		if !slices.Contains(known, key) {
+			th.variables["STRANGER"] = key
+			th.operator.must(th.blocks["ban stranger"])
+		}
 	}
 }
 

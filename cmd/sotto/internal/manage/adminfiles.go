@@ -26,13 +26,10 @@ var (
 	errSinceNeedsKey = UsageError{errors.New("--since applies only to the files of a KEY")}
 )
 
-// ListFiles lists the total of the stored files and what each source or uploader has stored, or the files of one uploader.
+// ListFiles lists the total of the stored files and what each source or uploader has stored, or else single files.
 func (a *Admin) ListFiles(ctx context.Context) error {
-	if a.Arg != nil {
+	if a.Arg != nil || a.Since != nil {
 		return a.listUploads(ctx)
-	}
-	if a.Since != nil {
-		return errSinceNeedsKey
 	}
 	list, err := a.Relay.Files(ctx, a.Max)
 	if err != nil {
@@ -83,25 +80,29 @@ func (a *Admin) listUploads(ctx context.Context) error {
 	defer a.noteUnknownFiles(list.UnknownFiles)
 	defer a.noteOmitted(len(list.Uploads), list.Total)
 	type row struct {
-		ID     string    `json:"id"`
-		Time   time.Time `json:"time"`
-		Bytes  int64     `json:"bytes"`
-		Status string    `json:"status"`
+		ID       string           `json:"id"`
+		Time     time.Time        `json:"time"`
+		Bytes    int64            `json:"bytes"`
+		Status   string           `json:"status"`
+		Uploader crypto.PublicKey `json:"uploader"`
 	}
-	return table(a.Report, "ID\tTIME\tBYTES\tSTATUS", list.Uploads, func(u admin.Upload) (any, string) {
-		r := row{ID: u.ID, Time: u.Time.UTC(), Bytes: u.Bytes, Status: "stored"}
+	return table(a.Report, "ID\tTIME\tBYTES\tSTATUS\tUPLOADER", list.Uploads, func(u admin.Upload) (any, string) {
+		r := row{ID: u.ID, Time: u.Time.UTC(), Bytes: u.Bytes, Status: "stored", Uploader: u.Uploader}
 		switch {
 		case u.Unfinished:
 			r.Status = "unfinished"
 		case u.PublicLink:
 			r.Status = "public-link"
 		}
-		return r, fmt.Sprintf("%s\t%s\t%d\t%s", r.ID, stamp(r.Time), r.Bytes, r.Status)
+		return r, fmt.Sprintf("%s\t%s\t%d\t%s\t%v", r.ID, stamp(r.Time), r.Bytes, r.Status, r.Uploader)
 	})
 }
 
-// uploader returns the argument KEY.
+// uploader returns the argument KEY, which is zero if there is none.
 func (a *Admin) uploader() (crypto.PublicKey, error) {
+	if a.Arg == nil {
+		return crypto.PublicKey{}, nil
+	}
 	contact, err := a.Book.Resolve(keyRealm.ReplaceAllString(input.Token(*a.Arg), ""))
 	return contact.Key, err
 }
