@@ -143,6 +143,12 @@ func adminCommand() *cli.Command {
 			},
 			Commands: fileCommands(maxFlag),
 		}, {
+			Name: "records", Summary: "list or erase the records that identities keep for their devices",
+			Examples: []cli.Example{
+				{Comment: "Show how much room records take.", Line: "sotto admin records list --admin admin.sock"},
+			},
+			Commands: recordCommands(maxFlag),
+		}, {
 			Name: "top", Summary: "show live rates, drops by reason, and the limits that are being hit",
 			Examples: []cli.Example{
 				{Comment: "Show a new report every second.", Line: "sotto admin top --admin admin.sock"},
@@ -195,8 +201,31 @@ func fileCommands(maxFlag cli.Flag) []*cli.Command {
 	}}
 }
 
+func recordCommands(maxFlag cli.Flag) []*cli.Command {
+	return []*cli.Command{{
+		Name: "list", Aliases: []string{"ls"}, Summary: "add up the records, in total and by IPv4 address or IPv6 /48",
+		Examples: []cli.Example{
+			{Comment: "Show the ten who have stored the most.", Line: "sotto admin records list --max 10 --admin admin.sock"},
+		},
+		Flags:  []cli.Flag{maxFlag},
+		Action: adminAction((*manage.Admin).ListRecords),
+	}, {
+		Name: "erase", Summary: "erase the records of a source, or of all new keys", ArgsUsage: "ID",
+		Examples: []cli.Example{
+			{
+				Comment: "Undo a flood from one network that began two hours ago.",
+				Line:    "sotto admin records erase source:2001:db8:7::/48 --since 2h --admin admin.sock",
+			},
+		},
+		Description: "ID is a source as list prints it, source:ADDRESS, or all, which requires --since. A device that\n" +
+			"has copies of erased records restores them at its next login, unless it is banned.",
+		Flags:  []cli.Flag{cli.String("since", "", "spare the keys that had records before this `TIME`, such as 2h").NoEnv()},
+		Action: adminAction((*manage.Admin).EraseRecords),
+	}}
+}
+
 // untimedCommands can take any time, so they apply --timeout only to single steps.
-var untimedCommands = []string{"sotto admin top", "sotto admin backup", "sotto admin files erase"}
+var untimedCommands = []string{"sotto admin top", "sotto admin backup", "sotto admin files erase", "sotto admin records erase"}
 
 func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Action {
 	return func(cmd *cli.Context) (func(context.Context) error, error) {

@@ -124,6 +124,16 @@ func (c Client) EraseUploads(ctx context.Context, filter UploadFilter) (ErasedFi
 	return call[ErasedFiles](ctx, c, "erase-uploads", filter)
 }
 
+// Records calls [Admin.Records].
+func (c Client) Records(ctx context.Context, n int) (RecordList, error) {
+	return call[RecordList](ctx, c, "records", n)
+}
+
+// EraseRecords calls [Admin.EraseRecords].
+func (c Client) EraseRecords(ctx context.Context, filter RecordFilter) (keys int, err error) {
+	return call[int](ctx, c, "erase-records", filter)
+}
+
 // Logs calls [Admin.Logs].
 func (c Client) Logs(ctx context.Context, n int) (LogList, error) {
 	return call[LogList](ctx, c, "logs", n)

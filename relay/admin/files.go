@@ -87,8 +87,7 @@ type ErasedFiles struct {
 	UnknownFiles int `json:",omitempty"` // that EraseUploads has kept because they have no known uploader
 }
 
-var errNoSources = errors.New("nothing was erased, because a relay that is private or has its limits off does not record " +
-	"addresses; give a file's link or, at a private relay, a key from sotto admin files list")
+var errNoSources = errors.New("nothing was erased, because a relay that is private or has its limits off does not record addresses")
 
 // EraseFiles erases the stored file whose id is given as 32 hexadecimal digits, or all files of a source. That
 // is given as "source:" and an IP address or a pseudonym. A single file that the relay does not have is an error,
@@ -109,7 +108,7 @@ func (a *Admin) EraseFiles(ctx context.Context, what string) (erased ErasedFiles
 			erased.Files, err = keeper.EraseFunc(ctx, func(f filestore.File) bool { return f.Source == source })
 		}
 		if err == nil && erased.Files == 0 && !host.OfServer(a.srv).LimitSources {
-			return erased, errNoSources
+			return erased, fmt.Errorf("%w; give a link or, at a private relay, a key from sotto admin files list", errNoSources)
 		}
 	} else if id, notHex := hex.DecodeString(what); notHex != nil || len(id) != len(fileframe.ID{}) {
 		return erased, errors.New("expected the 32 hexadecimal digits of a file's id, or source: and an address")

@@ -61,6 +61,8 @@ func (a *Admin) handler() http.Handler {
 		return a.Uploads(ctx, r.Filter, r.Max)
 	})
 	route(mux, "erase-uploads", a.EraseUploads)
+	route(mux, "records", a.Records)
+	route(mux, "erase-records", a.EraseRecords)
 	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
 	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8
 		if !filepath.IsAbs(string(dir)) {

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logsource"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
+	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 )
 
 const ownerPrefix, sourcePrefix = "owner:", "source:"
@@ -123,7 +124,7 @@ func (a *Admin) divideBySource(ctx context.Context, all map[logs.ID]Log) (shares
 
 func sourceID(s logspace.Source) string { return sourcePrefix + hex.EncodeToString(s[:]) }
 
-// connectedSources returns the sources of the sessions, by their IDs.
+// connectedSources returns the sources of the sessions and their IPv6 networks, by their IDs.
 func (a *Admin) connectedSources(ctx context.Context) (map[string]netip.Prefix, error) {
 	if a.config.Identity == nil {
 		return nil, nil
@@ -132,8 +133,12 @@ func (a *Admin) connectedSources(ctx context.Context) (map[string]netip.Prefix, 
 	sources, seen := make(map[string]netip.Prefix), make(map[netip.Prefix]bool)
 	for _, s := range list.Sessions {
 		remote, _ := netip.ParseAddrPort(s.Remote)
-		if source := sourceOf(remote.Addr()); source.IsValid() && !seen[source] {
-			sources[sourceID(logsource.Of(a.config.Identity, source))], seen[source] = source, true
+		source := sourceOf(remote.Addr())
+		for _, prefix := range []netip.Prefix{source, recordstore.NetworkOf(source)} {
+			if prefix.IsValid() && !seen[prefix] {
+				seen[prefix] = true
+				sources[sourceID(logsource.Of(a.config.Identity, prefix))] = prefix
+			}
 		}
 	}
 	return sources, err

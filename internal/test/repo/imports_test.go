@@ -77,7 +77,7 @@ var allowed = []struct {
 	{[]string{"relay/webhook", "relay/webpush"}, []string{"relay", "crypto"}},
 	{[]string{"relay/webpush", "relay/internal/clustered", "relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/push"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/internal/logsource"}},
-	{[]string{"relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/recordstore"}},
+	{[]string{"relay/internal/host", "relay/dialect/brep", "relay/admin"}, []string{"relay/internal/recordstore"}},
 	{[]string{"relay/internal/host", "relay/dialect/brep", "relay/admin"}, []string{"relay/internal/guests"}},
 	{[]string{"relay/client/internal/records"}, []string{
 		"frame", "crypto", "relay/client/internal/exchange", "relay/client/internal/request", "relay/client/internal/store",

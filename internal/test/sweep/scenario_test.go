@@ -60,8 +60,10 @@ var steps = []struct {
 	{"return", (*scenario).comeBack},
 	{"device", (*scenario).changeDevice},
 	{"removal", (*scenario).remove},
+	{"erasure", (*scenario).eraseAsOperator},
 	{"move", (*scenario).moveAndReturn},
 	{"idle", (*scenario).idle},
+	{"clearing", (*scenario).clearRecords},
 }
 
 func runScenario(w *world) {
@@ -315,6 +317,10 @@ func (s *scenario) checkWhatWasKept() {
 
 	content := get(s.world, "read the file", s.readFile)
 	s.check(string(content) == "content", "the file has %q", content)
+	stored := get(s.world, "list the files", func(ctx context.Context) (admin.FileList, error) {
+		return s.node.Load().Admin().Files(ctx, 0)
+	})
+	s.check(stored.UnknownFiles == 0 && len(stored.Uploaders) == 1, "the operator sees the files %+v", stored)
 
 	chat := s.openChat(s.guest)
 	page := get(s.world, "read the end of the log", func(ctx context.Context) (*history.Page, error) {
@@ -392,6 +398,19 @@ func (s *scenario) remove() {
 	s.guest.stop()
 
 	s.do("erase the file", func(ctx context.Context) error { return files.Erase(ctx, s.alice.Client, s.file.Token()) })
+	s.checkFileIsErased()
+}
+
+func (s *scenario) eraseAsOperator() {
+	operator := s.node.Load().Admin()
+	s.storeFile()
+	get(s.world, "erase a key's files", func(ctx context.Context) (admin.ErasedFiles, error) {
+		return operator.EraseUploads(ctx, admin.UploadFilter{Uploader: s.alice.key()})
+	})
+	s.checkFileIsErased()
+}
+
+func (s *scenario) checkFileIsErased() {
 	err := s.try(func(ctx context.Context) error {
 		_, err := s.readFile(ctx)
 		return err
@@ -401,3 +420,12 @@ func (s *scenario) remove() {
 
 // idle lets the relay do its periodic work.
 func (s *scenario) idle() { time.Sleep(time.Minute) }
+
+func (s *scenario) clearRecords() {
+	operator := s.node.Load().Admin()
+	get(s.world, "erase records", func(ctx context.Context) (int, error) {
+		return operator.EraseRecords(ctx, admin.RecordFilter{Since: time.Now().AddDate(-1, 0, 0)})
+	})
+	left, err := operator.Records(context.Background(), 0)
+	s.check(err == nil && left.Keys == 0, "%d keys still have records, with error %v", left.Keys, err)
+}

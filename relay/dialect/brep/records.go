@@ -98,7 +98,7 @@ func (h requestHandler) putRecord(ctx context.Context, q *request) error {
 		return nil
 	case recordstore.ErrQuota:
 		return &relay.Refusal{Code: relay.CodeQuota, Reason: err.Error()}
-	case recordstore.ErrFull, recordstore.ErrShare:
+	case recordstore.ErrFull, recordstore.ErrShare, recordstore.ErrNetworkShare:
 		h.port.Limited("RecordBytes")
 		return &relay.Refusal{Code: relay.CodeStorageFull, Reason: err.Error()}
 	}
@@ -118,6 +118,9 @@ func (h requestHandler) recordWriter() recordstore.Writer {
 	server, _ := host.Of(h.port)
 	if server.LimitSources && source.IsValid() {
 		w.Source = logsource.Of(h.dialect.Identity, source)
+		if network := recordstore.NetworkOf(source); network.IsValid() {
+			w.Network = logsource.Of(h.dialect.Identity, network)
+		}
 	}
 	if h.optional != nil && h.optional.records != nil {
 		w.Listener = &h.optional.records.Listener

@@ -31,6 +31,10 @@ type index struct {
 	Source  Source                  `json:"source"`
 	Renewed int64                   `json:"renewed"` // Unix time
 	Records map[recordwire.ID]entry `json:"records"`
+
+	// Releases up to d6342203 ignore these, and drop them when they write the index.
+	Network Source `json:"network,omitzero"`
+	Created int64  `json:"created,omitzero"` // Unix time
 }
 
 type entry struct {
@@ -57,7 +61,7 @@ func (x *index) size() (n int) {
 }
 
 func (x *index) summary() summary {
-	s := summary{serial: x.Serial, source: x.Source, renewed: x.Renewed}
+	s := summary{serial: x.Serial, source: x.Source, network: x.Network, created: x.Created, renewed: x.Renewed}
 	if len(x.Records) > 0 {
 		s.cost = int64(keyOverhead + len(x.Records)*recordOverhead + x.size())
 	}
@@ -68,6 +72,8 @@ func (x *index) summary() summary {
 type summary struct {
 	serial  uint64
 	source  Source
+	network Source
+	created int64
 	renewed int64
 	cost    int64
 }

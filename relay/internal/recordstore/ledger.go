@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// sourceShare is the part of the room that the other sources have left which one source may take.
-const sourceShare = 16
+// One source may take a sixteenth of the room that the other sources have left, and one network an eighth.
+const sourceShare, networkShare = 16, 8
 
 // A Listener is a session that is told when other sessions change its key's records.
 type Listener struct {
@@ -24,7 +24,7 @@ type ledger struct {
 	mu        sync.Mutex
 	keys      map[Key]summary
 	used      int64
-	sources   map[Source]int64
+	sources   map[Source]int64 // also the networks, whose pseudonyms differ from those of their sources
 	listeners map[Key][]*Listener
 }
 
@@ -50,8 +50,8 @@ func (l *ledger) set(key Key, s summary) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.keys[key]
-	l.charge(old.source, -old.cost)
-	l.charge(s.source, s.cost)
+	l.charge(old, -old.cost)
+	l.charge(s, s.cost)
 	if s == (summary{}) {
 		delete(l.keys, key)
 		return
@@ -65,29 +65,36 @@ func (l *ledger) set(key Key, s summary) {
 }
 
 // charge is called with mu held.
-func (l *ledger) charge(source Source, cost int64) {
+func (l *ledger) charge(s summary, cost int64) {
 	l.used += cost
-	l.sources[source] += cost
-	if l.sources[source] == 0 {
-		delete(l.sources, source)
+	for _, source := range []Source{s.source, s.network} {
+		l.sources[source] += cost
+		if l.sources[source] == 0 {
+			delete(l.sources, source)
+		}
 	}
 }
 
-// checkRoom returns an error unless a key's index may grow from old to next. A source's first key is limited
-// only by the room that is left.
+// checkRoom returns an error unless a key's index may grow from old to next. The share of a source or a network does not
+// limit its first key.
 func (l *ledger) checkRoom(old, next summary) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	free := l.limit - (l.used - old.cost)
-	others := l.sources[next.source] // the source's other keys
-	if old.source == next.source {
-		others -= old.cost
+	exceeds := func(source Source, share int64) bool {
+		others := l.sources[source] // its other keys
+		if source == old.source || source == old.network {
+			others -= old.cost
+		}
+		return source != Source{} && others > 0 && others+next.cost > (free+others)/share
 	}
 	switch {
 	case next.cost > free:
 		return ErrFull
-	case next.source != Source{} && others > 0 && others+next.cost > (free+others)/sourceShare:
+	case exceeds(next.source, sourceShare):
 		return ErrShare
+	case exceeds(next.network, networkShare):
+		return ErrNetworkShare
 	}
 	return nil
 }
@@ -130,6 +137,15 @@ func (l *ledger) due(lifetime time.Duration) (expired, connected []Key) {
 		}
 	}
 	return expired, connected
+}
+
+// each calls visit for each key, with mu held.
+func (l *ledger) each(visit func(Key, summary)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, s := range l.keys {
+		visit(key, s)
+	}
 }
 
 func (l *ledger) totals() (keys int, bytes int64) {

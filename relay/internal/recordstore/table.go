@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -25,12 +26,20 @@ type Key = [32]byte
 // A Source is the pseudonym of a network address. Zero has no limit of its own.
 type Source = [8]byte
 
+// NetworkOf returns the /48 of an IPv6 source, since one customer of a provider often has all of that. For any other source,
+// the result is not valid.
+func NetworkOf(source netip.Prefix) netip.Prefix {
+	return netip.PrefixFrom(source.Addr(), 48).Masked()
+}
+
 // Errors of Put. Their texts are meant for the peer.
 var (
 	ErrConflict = errors.New("the record has another version")
 	ErrQuota    = errors.New("a key can have at most 64 records, with 256 KiB in all")
 	ErrFull     = errors.New("the relay has no room for more records; its operator can raise the limit record-bytes")
 	ErrShare    = errors.New("this address has used its share of the room for records; the operator can raise record-bytes")
+
+	ErrNetworkShare = errors.New("this IPv6 /48 has used its share of the room for records; the operator can raise record-bytes")
 )
 
 // A Table holds the records of all keys. It is safe for concurrent use, after Load has been called.
@@ -119,6 +128,7 @@ func (t *Table) Get(ctx context.Context, key Key, id recordwire.ID) (v recordwir
 type Writer struct {
 	Key      Key
 	Source   Source
+	Network  Source               // the pseudonym of NetworkOf, or zero
 	Listener *Listener            // may be nil
 	MayAdd   func(bytes int) bool // whether the State has room for the session's source
 }
@@ -166,6 +176,9 @@ func (t *Table) enter(x *index, w Writer, put *recordwire.Message) error {
 	old := x.summary()
 	x.Serial++
 	x.Renewed = time.Now().Unix()
+	if len(x.Records) == 0 {
+		x.Created = x.Renewed
+	}
 	x.Records[put.ID] = entry{Version: put.Version, Size: len(put.Data)}
 	if len(put.Data) == 0 {
 		delete(x.Records, put.ID)
@@ -178,6 +191,7 @@ func (t *Table) enter(x *index, w Writer, put *recordwire.Message) error {
 		return ErrQuota
 	}
 	x.Source = w.Source
+	x.Network = w.Network
 	err := t.ledger.checkRoom(old, x.summary())
 	if err == nil && !w.MayAdd(int(growth)) {
 		return inbox.ErrStorageFull

@@ -33,7 +33,7 @@ type Admin struct {
 	Before, To        *string       // of guests move
 	DiscardUnreadable bool          // of bans
 	By                string        // of logs list
-	Since             *string       // of files; nil for all
+	Since             *string       // of files and records; nil for all
 	Interval          time.Duration // of top
 	Count             int           // of top
 	Keep              *int          // of backup; nil for a single one

@@ -31,6 +31,8 @@ func (k limitKey) describe() (name, remedy string) {
 		return "file-store-bytes", "add disk space or raise --limit file-store-bytes, or see sotto admin files list"
 	case "FileSourceSpace":
 		return "file-source-space", "one source may take a third of the free room for files; see sotto admin files list, or raise --limit file-store-bytes; behind a reverse proxy, set --trusted-proxy"
+	case "RecordBytes":
+		return "record-bytes", "raise --limit record-bytes, or see sotto admin records list"
 	case "PublicFileRequests":
 		return "public-file-requests", "outsiders wait for their turn to download; behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
