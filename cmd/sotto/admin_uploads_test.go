@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -37,7 +38,10 @@ func TestAdminFilesOfAKey(t *testing.T) {
 
 	o = newOperator(t)
 	r := runPrivateRelay(t, "--admin", o.socket, "--data", data, "--public-file-links")
-	c, err := dial.Connect(t.Context(), r.url, identity, &dial.Options{Configure: func(c *client.Config) { c.Token = familyToken }})
+	c, err := dial.Connect(t.Context(), r.url, identity, &dial.Options{Configure: func(c *client.Config) {
+		c.Token = familyToken
+		c.Logger = slog.New(slog.DiscardHandler)
+	}})
 	require.NoError(t, err)
 	defer c.Close()
 	attachment, link := put(c, nil), put(c, &files.Options{Link: true})

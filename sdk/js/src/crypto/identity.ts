@@ -60,9 +60,9 @@ export class Identity {
   }
 
   /**
-   * Generates a random identity. By default it is not extractable: scripts cannot read its
-   * secret keys, `export` fails, and only a Storage with `holdsKeys`, such as IndexedDBStorage,
-   * can store it.
+   * Generates a random identity. By default it is not extractable: `export` fails, and only a Storage
+   * with `holdsKeys`, such as IndexedDBStorage, can store it. A script can still copy the key that signs and
+   * decrypts: in the page that has generated it, and in WebKit also from that storage.
    */
   static generate(options: { extractable?: boolean } = {}): Promise<Identity> {
     return Identity.fromSeed(random(32), options);

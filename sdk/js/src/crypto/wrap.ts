@@ -1,5 +1,6 @@
 // X25519 private keys in a form that every browser can store. WebKit accepts an X25519 CryptoKey
-// for IndexedDB, but reads the whole record back as null.
+// for IndexedDB, but reads the whole record back as null. Any script of the origin can decrypt this form.
+// An identity's derived X25519 key is also its Ed25519 scalar, so that script can then sign as the identity.
 
 import { type Bytes, random } from '../bytes.js';
 import { SottoError } from '../errors.js';
