@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
@@ -119,7 +120,8 @@ func testUploadsSinceATheft(t *testing.T, a, b *testRelay) {
 func TestNotesGoWithTheirFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state, files := inbox.NewMemoryState(nil), new(blob.Memory)
-		r := start(t, &relay.Server{Inbox: inbox.NewMemory(nil), State: state, Files: files, Authenticate: admitAll})
+		r := start(t, &relay.Server{State: state, Files: files, Authenticate: admitAll})
+		require.NoError(t, r.login(testenv.Identity(t), false)) // which starts the periodic work
 		r.upload(1, victim, 0)
 		r.upload(2, victim, 0)
 		r.upload(3, victim, 100)
@@ -133,7 +135,8 @@ func TestNotesGoWithTheirFiles(t *testing.T) {
 		require.NoError(t, r.srv.Close())
 		time.Sleep(25 * time.Hour)
 
-		public := start(t, &relay.Server{Inbox: inbox.NewMemory(nil), State: state, Files: files})
+		public := start(t, &relay.Server{State: state, Files: files})
+		require.NoError(t, public.login(testenv.Identity(t), false))
 		public.upload(5, victim, 0)
 		time.Sleep(3 * time.Minute)
 		assert.Equal(t, 1, public.countItems(noteBucket), "a public relay cleans up, and adds none")

@@ -64,7 +64,8 @@ func measureUploads(b *testing.B, count int) map[string]impact {
 	defer n.Close()
 	var user *client.Client
 	for i := range byte(2) {
-		user, err = client.New(ctx, &client.Config{Identity: testenv.NumberedIdentity(i), Dial: n.Dialer("brep"), Logger: quiet})
+		identity := testenv.NumberedIdentity(i + 1)
+		user, err = client.New(ctx, &client.Config{Identity: identity, Dial: n.Dialer("brep"), Logger: quiet})
 		require.NoError(b, err)
 		defer user.Close()
 		_, err = files.Put(ctx, user, strings.NewReader("photo"), nil)
@@ -78,7 +79,7 @@ func measureUploads(b *testing.B, count int) map[string]impact {
 	require.NoError(b, err)
 	require.NoError(b, chat.Append(ctx, []byte("warm-up")))
 
-	filter := admin.UploadFilter{Uploader: testenv.NumberedIdentity(0).Public()}
+	filter := admin.UploadFilter{Uploader: testenv.NumberedIdentity(1).Public()}
 	results := make(map[string]impact)
 	results["idle"] = measureImpact(b, chat, func() { time.Sleep(time.Second) })
 	const listings = 20 // one is too short for enough samples
