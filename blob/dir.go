@@ -167,7 +167,7 @@ func (d *Dir) List(ctx context.Context, folder string) iter.Seq2[Segment, error]
 		var visit func(string, fs.FileInfo) error
 		visit = func(name string, info fs.FileInfo) error {
 			if info.IsDir() {
-				return d.each(ctx, name, visit)
+				return d.each(ctx, name, visit, nil)
 			} else if !yield(Segment{name, info.Size()}, nil) {
 				return stopped
 			}
@@ -175,7 +175,7 @@ func (d *Dir) List(ctx context.Context, folder string) iter.Seq2[Segment, error]
 		}
 		err := cmp.Or(names.CheckFolder(folder), ctx.Err())
 		if err == nil {
-			err = d.each(ctx, folder, visit)
+			err = d.each(ctx, folder, visit, nil)
 		}
 		if err != nil && err != stopped {
 			yield(Segment{}, err)
@@ -184,7 +184,8 @@ func (d *Dir) List(ctx context.Context, folder string) iter.Seq2[Segment, error]
 }
 
 // each calls visit for the segments and folders that are directly in a folder, which may be missing.
-func (d *Dir) each(ctx context.Context, folder string, visit func(name string, info fs.FileInfo) error) error {
+// It stops at the first one that fails, unless skip is set and returns true for the error.
+func (d *Dir) each(ctx context.Context, folder string, visit func(string, fs.FileInfo) error, skip func(error) bool) error {
 	const batch = 256
 	dir, err := input.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -215,7 +216,7 @@ func (d *Dir) each(ctx context.Context, folder string, visit func(name string, i
 			case err == nil && (info.IsDir() || info.Mode().IsRegular() && folder != "."):
 				err = visit(name, info)
 			}
-			if err != nil {
+			if err != nil && (skip == nil || !skip(err)) {
 				return err
 			}
 		}

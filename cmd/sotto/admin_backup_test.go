@@ -3,15 +3,24 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/probe"
+	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/files"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 // datedBackup runs sotto admin backup --keep, and returns the path of the new backup.
@@ -51,27 +60,136 @@ func TestDatedBackupsRemoveOnlyTheirOwn(t *testing.T) {
 	assert.Contains(t, o.run("backup", dir, "--keep", "0").errOut, "--keep must be at least 1")
 }
 
-func TestFailedCheckRemovesNoBackup(t *testing.T) {
+func TestDamagedFileCostsOneFile(t *testing.T) {
+	testenv.Long(t) // the names of backups are a second apart
 	t.Parallel()
-	o, data, dir := newOperator(t), t.TempDir(), t.TempDir()
-	c := fileClient(t, runRelay(t, "--admin", o.socket, "--data", data).url)
-	good := o.datedBackup(dir, "1")
-	ref, err := files.Put(t.Context(), c, strings.NewReader("hello"), nil)
+	for _, damage := range []string{"truncated", "missing"} {
+		t.Run(damage, func(t *testing.T) {
+			t.Parallel()
+			o, data, dir := newOperator(t), t.TempDir(), t.TempDir()
+			r := runRelay(t, "--admin", o.socket, "--data", data)
+			c := fileClient(t, r.url)
+			beforeUpload := o.datedBackup(dir, "2")
+			_, err := files.Put(t.Context(), c, strings.NewReader("hello"), nil)
+			require.NoError(t, err)
+			segment := pathsIn(t, filepath.Join(data, "store", "files", "*", "*"))[0]
+			id := filepath.Base(filepath.Dir(segment))
+			other, err := files.Put(t.Context(), c, strings.NewReader("other"), nil)
+			require.NoError(t, err)
+			undamaged := o.datedBackup(dir, "2")
+			if damage == "truncated" {
+				require.NoError(t, os.Truncate(segment, 1))
+				undamaged = beforeUpload // the later one shares the segment
+			} else {
+				require.NoError(t, os.Remove(segment))
+			}
+
+			remedy := "sotto admin files erase " + id
+			for range 3 {
+				made := o.run("backup", dir, "--keep", "2")
+				assert.Equal(t, 1, made.code)
+				assert.Contains(t, made.errOut, remedy)
+			}
+			kept := backupsIn(t, dir)
+			require.Len(t, kept, 3)
+			assert.Equal(t, undamaged, kept[0])
+			assert.Zero(t, sotto(t, "inbox", "check", undamaged).code)
+			for code, flag := range []string{"--allow-damaged-files", "--json"} {
+				checked := sotto(t, "inbox", "check", kept[2], flag)
+				assert.Equal(t, code, checked.code)
+				assert.Contains(t, checked.out, id)
+				assert.Contains(t, checked.errOut, remedy)
+			}
+			assert.Equal(t, "FAIL", backupsFinding(t, r, dir).Status)
+			assert.Contains(t, backupsFinding(t, r, dir).Advice, remedy)
+			file, err := files.Open(t.Context(), c, other)
+			require.NoError(t, err)
+			defer file.Close()
+			content, err := io.ReadAll(file)
+			require.NoError(t, err)
+			assert.Equal(t, "other", string(content))
+
+			o.output("files", "erase", id)
+			latest := o.datedBackup(dir, "2")
+			assert.Equal(t, []string{kept[2], latest}, pathsIn(t, dir))
+			assert.Equal(t, "ok", backupsFinding(t, r, dir).Status)
+		})
+	}
+}
+
+func backupsIn(t *testing.T, dir string) []string {
+	paths, err := filepath.Glob(filepath.Join(dir, "sotto-*"))
 	require.NoError(t, err)
-	segments := pathsIn(t, filepath.Join(data, "store", "files", "*", "*"))
-	require.Len(t, segments, 1)
-	require.NoError(t, os.Truncate(segments[0], 1))
+	return paths
+}
 
-	failed := o.run("backup", dir, "--keep", "1")
-	assert.NotZero(t, failed.code)
-	assert.Contains(t, failed.errOut, "no earlier one was removed")
-	assert.Contains(t, failed.errOut, "0 of 1 stored files")
-	assert.DirExists(t, good)
-	assert.Len(t, pathsIn(t, dir), 2)
+func backupsFinding(t *testing.T, r *running, dir string) probe.Finding {
+	_, found := doctor(t, r.url, "--backups", dir)
+	return found["backups"]
+}
 
-	o.output("files", "erase", ref.String())
+// A badCopier is a store whose backups have truncated tables while isBad is set.
+type badCopier struct {
+	*disk.DB
+	isBad atomic.Bool
+}
+
+func (c *badCopier) Backup(ctx context.Context, dir string) error {
+	err := c.DB.Backup(ctx, dir)
+	if err != nil || !c.isBad.Load() {
+		return err
+	}
+	tables, err := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
+	for _, table := range tables {
+		err = errors.Join(err, os.Remove(table), os.WriteFile(table, nil, 0o600)) // without changing the original
+	}
+	return err
+}
+
+func TestBackupsOfDamagedStoreDoNotPileUp(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	o, dir := newOperator(t), t.TempDir()
+	db, err := disk.Open(t.TempDir(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	store := &badCopier{DB: db}
+	n, err := node.New(node.Config{
+		Identity: testenv.Identity(t), Store: store, AdminSocket: o.socket, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	defer n.Close()
+	o.output("ban", "192.0.2.1")
+	checked := o.datedBackup(dir, "1")
+
+	store.isBad.Store(true)
+	for range 4 {
+		assert.Contains(t, o.run("backup", dir, "--keep", "1").errOut, "has failed its check")
+	}
+	kept := backupsIn(t, dir)
+	require.Len(t, kept, 3)
+	assert.Equal(t, checked, kept[0])
+	assert.Equal(t, 1, sotto(t, "inbox", "check", kept[2], "--allow-damaged-files").code)
+
+	store.isBad.Store(false)
 	latest := o.datedBackup(dir, "1")
 	assert.Equal(t, []string{latest}, pathsIn(t, dir))
+}
+
+func TestDoctorNoticesBackupsThatWereNotMade(t *testing.T) {
+	t.Parallel()
+	r, dir := runRelay(t), t.TempDir()
+	assert.Contains(t, backupsFinding(t, r, dir).Text, "no checked backup")
+
+	const old = "sotto-2020-01-01T000000Z"
+	require.NoError(t, os.Mkdir(filepath.Join(dir, old), 0o700))
+	mark := "version = 1\nname = " + old + "\nrelay = " + r.key + "\n"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, old, "dated-backup"), []byte(mark), 0o600))
+	assert.Equal(t, "warn", backupsFinding(t, r, dir).Status)
+
+	withoutRelay := newOperator(t)
+	assert.NotZero(t, withoutRelay.run("backup", dir, "--keep", "1").code)
+	assert.Equal(t, "FAIL", backupsFinding(t, r, dir).Status)
 }
 
 // The relay deletes the surplus segments of an upload only after it has recorded the file as complete.

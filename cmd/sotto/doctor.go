@@ -27,6 +27,7 @@ func doctorCommand() *cli.Command {
 			tokenFlag(),
 			headerFlag(),
 			knownRelaysFlag(),
+			cli.String("backups", "", "`DIR` of admin backup --keep (default: "+probe.DefaultBackups+", if it is in use)"),
 			cli.Duration("timeout", 10*time.Second, "`TIME` that each check may take").Rare(),
 			cli.Bool("json", "print JSON, one value per line"),
 		},
@@ -58,6 +59,7 @@ func parseDoctor(cmd *cli.Context) (*probe.DoctorOptions, error) {
 	}
 	o := &probe.DoctorOptions{
 		Remote: r, Console: cmd.Console, KnownRelays: cmd.String("known-relays"), JSON: cmd.Bool("json"),
+		Backups: cmd.String("backups"),
 	}
 	if o.RelayKey, err = parseRelayKey(cmd, r); err != nil {
 		return nil, err

@@ -54,7 +54,9 @@ func inboxCommand() *cli.Command {
 			Examples: []cli.Example{
 				{Comment: "Verify a backup.", Line: "sotto inbox check relay-backup"},
 			},
-			Flags: diskFlags, Action: inboxAction((*manage.Store).Check),
+			Flags: append(slices.Clip(diskFlags),
+				cli.Bool("allow-damaged-files", "only warn of damaged stored files; a damaged store is still an error")),
+			Action: inboxAction((*manage.Store).Check),
 		}},
 	}
 }
@@ -65,6 +67,7 @@ func inboxAction(subcommand func(*manage.Store, context.Context) error) cli.Acti
 
 func parseInbox(cmd *cli.Context) (*manage.Store, error) {
 	s, args := &manage.Store{Report: parseReport(cmd), Console: cmd.Console, Cluster: parseDatabase(cmd)}, cmd.Args().Slice()
+	s.AllowDamagedFiles = cmd.Bool("allow-damaged-files")
 	_, to, _ := strings.Cut(cmd.ArgsUsage, " ") // "", "TO" or "[TO]"
 	wrong := fmt.Errorf("inbox %s requires %s", cmd.Name, cmd.ArgsUsage)
 	switch {

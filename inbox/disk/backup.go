@@ -20,6 +20,7 @@ import (
 //
 // The segments of [DB.Files] are copied after the database. Their deletion waits meanwhile, so the copy has all
 // segments that its database refers to, provided that a record is changed before its segments are deleted.
+// Segments that cannot be read are left out, with a warning in the log.
 //
 // After an error, dir is removed. If the process ends during the call, Open refuses the copy. A
 // failure of the destination does not affect the store.

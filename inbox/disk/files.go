@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -84,7 +85,9 @@ func (s *fileStore) backup(ctx context.Context, target string) error {
 		return nil
 	}
 	err := dir.Backup(ctx, target)
-	if err != nil && ctx.Err() == nil {
+	if errors.Is(err, blob.ErrSkipped) {
+		s.o.Logger.Warn("the backup lacks stored files that cannot be read; sotto inbox check names them", "err", err)
+	} else if err != nil && ctx.Err() == nil {
 		return unwritable(target, err)
 	}
 	return ctx.Err()

@@ -27,7 +27,7 @@ func TestPrivateRelayGuide(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, testenv.Build(root+"/cmd/sotto", dir))
 	blocks := codeBlock.FindAllStringSubmatch(pages(t)["docs/private-relay.md"], -1)
-	names := []string{"install", "configure", "start", "backup", "restore", "replace", "move"}
+	names := []string{"install", "configure", "start", "backup", "restore", "upgrade", "replace", "move"}
 	require.Len(t, blocks, len(names))
 	for i, name := range names {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name+".sh"), []byte(blocks[i][3]), 0o600))

@@ -2,6 +2,7 @@ package filestore
 
 import (
 	"context"
+	"errors"
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
@@ -10,27 +11,68 @@ import (
 
 // Check counts the complete files whose segments are all in the store with the right sizes, and the others.
 func Check(ctx context.Context, state inbox.State, store blob.Store) (whole, damaged int, err error) {
+	whole, err = checkEach(ctx, state, store, checkStored, func(_ fileframe.ID, cause error) error {
+		if cause != errRecord && cause != errNoUpload {
+			return cause
+		}
+		damaged++
+		return nil
+	})
+	return whole, damaged, err
+}
+
+var errIncomplete = errors.New("a part is missing or has the wrong size")
+
+// FindDamaged is like Check, but also reads from each segment, and calls found for each damaged file. A failure of
+// the blob store counts as damage to the file that was being checked.
+func FindDamaged(ctx context.Context, state inbox.State, store blob.Store, found func(fileframe.ID, error)) (int, error) {
+	return checkEach(ctx, state, store, checkReadable, func(id fileframe.ID, cause error) error {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if cause == errNoUpload {
+			cause = errIncomplete
+		}
+		found(id, cause)
+		return nil
+	})
+}
+
+type fileCheck func(context.Context, blob.Store, fileframe.ID, record) error
+
+// checkEach counts the complete files that pass a check. It calls failed for the others, and stops if that returns an error.
+func checkEach(
+	ctx context.Context, state inbox.State, store blob.Store, check fileCheck, failed func(fileframe.ID, error) error,
+) (whole int, err error) {
 	for item, err := range state.Range(ctx, recordBucket, "") {
 		if err != nil {
-			return 0, 0, err
+			return 0, err
 		}
 		id, r, err := decodeItem(item)
 		if err == nil && !r.is(complete) {
 			continue
 		}
 		if err == nil {
-			err = checkStored(ctx, store, id, r)
+			err = check(ctx, store, id, r)
 		}
-		switch err {
-		case nil:
+		if err == nil {
 			whole++
-		case errRecord, errNoUpload:
-			damaged++
-		default:
-			return 0, 0, err
+		} else if err := failed(id, err); err != nil {
+			return 0, err
 		}
 	}
-	return whole, damaged, nil
+	return whole, nil
+}
+
+// checkReadable is like checkStored, and then reads the first byte of each segment. Reading all bytes would make a
+// nightly backup take hours, and the relay cannot verify them.
+func checkReadable(ctx context.Context, store blob.Store, id fileframe.ID, r record) error {
+	err := checkStored(ctx, store, id, r)
+	var first [1]byte
+	for offset := int64(0); err == nil && offset < r.size; offset += fileframe.SegmentSize {
+		err = store.Get(ctx, r.segmentAt(id, offset), 0, first[:])
+	}
+	return err
 }
 
 // checkStored returns errNoUpload if a segment of a complete file is missing or has the wrong size. It ignores surplus

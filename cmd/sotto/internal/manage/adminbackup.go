@@ -1,14 +1,17 @@
 package manage
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
 )
 
 // Backup makes the relay write a copy of its store and identity.
@@ -21,7 +24,9 @@ func (a *Admin) Backup(ctx context.Context) error {
 		return err
 	}
 	if a.Keep != nil {
-		return a.addDatedBackup(ctx, backupSeries{dir}, *a.Keep)
+		series := backupSeries{dir}
+		err = a.addDatedBackup(ctx, series, *a.Keep)
+		return errors.Join(err, series.noteResult(err))
 	}
 	err = a.Relay.Backup(ctx, dir)
 	if err != nil {
@@ -30,10 +35,12 @@ func (a *Admin) Backup(ctx context.Context) error {
 	return a.print(struct {
 		Dir string `json:"dir"`
 	}{dir}, "the backup is complete; to restore it, copy "+console.ShellWord(dir)+" and run sotto serve --data with the copy"+
+		"\nit has not been checked; sotto inbox check does that, and names any stored file that it lacks"+
 		"\nif the relay runs with --files, back up that bucket separately")
 }
 
-// addDatedBackup adds a backup to a series. It removes old ones only once the new one has passed the check.
+// addDatedBackup adds a backup to a series. It removes checked ones only once the new one's store has passed the check.
+// Damaged files make it fail only after that, since the backup has everything else.
 func (a *Admin) addDatedBackup(ctx context.Context, series backupSeries, keep int) error {
 	name := series.unusedName()
 	unchecked := series.path(name + uncheckedSuffix)
@@ -41,31 +48,86 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backupSeries, keep in
 	if err != nil {
 		return err
 	}
-	err = series.mark(name)
+	relay, err := relayOf(unchecked)
 	if err != nil {
 		return fmt.Errorf("cannot open the new backup: %w; run this command as the relay's user, on the same file system", err)
 	}
-	var findings bytes.Buffer
-	store := &Store{Report: Report{Out: &findings}, Data: unchecked}
-	err = store.Run(ctx, (*Store).Check)
+	// This comes first, so that copies do not pile up even if the check ends the process.
+	abandoned, abandonErr := series.pruneUnchecked(relay, name, 1)
+	result, err := checkBackup(ctx, unchecked)
 	if err != nil {
-		return fmt.Errorf("the backup %s has failed its check, so no earlier one was removed: %w\n%s",
-			unchecked, err, strings.TrimSpace(findings.String()))
+		err = fmt.Errorf("the backup %s has failed its check, so all checked ones were kept: %w", unchecked, err)
+		return errors.Join(err, abandonErr)
 	}
-	err = series.accept(name)
+	damage := result.filesError()
+	err = series.accept(relay, name, damage != nil)
 	if err != nil {
 		return err
 	}
-	removed, err := series.prune(name, keep)
-	if err != nil {
-		return fmt.Errorf("the backup %s is complete, but an earlier one could not be removed: %w", series.path(name), err)
+
+	text := result.text()
+	var spared string
+	if damage == nil {
+		text += "\nthe backup " + series.path(name) + " is complete and checked"
+	} else {
+		damage = fmt.Errorf("the backup %s can be restored, but %w", series.path(name), damage)
+		spared, err = latestUndamaged(ctx, series, relay)
+		if err != nil {
+			return errors.Join(damage, err)
+		}
 	}
-	text := findings.String() + "the backup " + series.path(name) + " is complete and checked"
+	if spared != "" {
+		text += "\nkeeping " + series.path(spared) + " until a new backup is undamaged"
+	}
+	removed, err := series.prune(relay, name, spared, keep)
+	if err != nil {
+		err = fmt.Errorf("the backup %s was made, but an earlier one could not be removed: %w", series.path(name), err)
+		return errors.Join(damage, err)
+	}
+	removed = append(removed, abandoned...)
 	for _, path := range removed {
 		text += "\nremoved " + path
 	}
-	return a.print(struct {
-		Dir     string   `json:"dir"`
-		Removed []string `json:"removed,omitempty"`
-	}{series.path(name), removed}, text)
+	err = a.print(struct {
+		Dir          string        `json:"dir"`
+		Removed      []string      `json:"removed,omitempty"`
+		DamagedFiles []damagedFile `json:"damaged_files,omitempty"`
+	}{series.path(name), removed, result.DamagedFiles}, text)
+	return errors.Join(damage, err)
+}
+
+// checkBackup returns an error unless the store of a backup is intact. The result lists any damaged files.
+func checkBackup(ctx context.Context, dir string) (result checkResult, err error) {
+	store := &Store{Data: dir}
+	err = store.Run(ctx, func(s *Store, ctx context.Context) (err error) {
+		result, err = s.check(ctx)
+		return err
+	})
+	if len(result.Damaged) > 0 {
+		err = fmt.Errorf("%w (%s)", errDamagedStore, strings.Join(result.Damaged, "; "))
+	}
+	return result, err
+}
+
+// latestUndamaged returns the name of the latest backup that still passes its check. Earlier results do not tell, because
+// damage to a file reaches every backup that has a hard link to it. If none passes, it returns the latest that once did,
+// which may have some of the files, or else "".
+func latestUndamaged(ctx context.Context, series backupSeries, relay crypto.PublicKey) (string, error) {
+	names, _, err := series.members(relay)
+	names = slices.DeleteFunc(names, series.wasDamaged)
+	if err != nil || len(names) == 0 {
+		return "", err
+	}
+	for _, name := range names {
+		result, err := checkBackup(ctx, series.path(name))
+		switch {
+		case ctx.Err() != nil:
+			return "", ctx.Err()
+		case errors.Is(err, disk.ErrInUse), errors.Is(err, fs.ErrPermission): // it may well be undamaged
+			return name, nil
+		case err == nil && len(result.DamagedFiles) == 0:
+			return name, nil
+		}
+	}
+	return names[0], nil
 }

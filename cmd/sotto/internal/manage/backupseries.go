@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,12 +16,14 @@ const (
 	backupNameLayout = "sotto-2006-01-02T150405Z" // in UTC, so that names sort by time
 	uncheckedSuffix  = ".unchecked"               // of a backup that has not passed its check, or is being removed
 	backupMarkName   = "dated-backup"
+	damageMarkName   = "damaged-files" // an empty file in a backup that had damaged files when it was made
 )
 
 // A backupSeries is a directory with the dated backups of sotto admin backup --keep, and perhaps with other things.
 //
 // A backup belongs to the series if its mark has its name and the relay's key. So the series leaves alone what the operator has
 // made or renamed, the backups of another relay, and those that a relay made before it lost its data.
+// An unchecked backup may have no mark yet, so its identity is enough.
 type backupSeries struct {
 	dir string
 }
@@ -53,73 +56,91 @@ func relayOf(backup string) (crypto.PublicKey, error) {
 	return id.Public(), nil
 }
 
-// mark makes a new, unchecked backup a member of the series.
-func (s backupSeries) mark(name string) error {
+// accept marks a backup whose store has passed its check, and durably gives it its final name.
+func (s backupSeries) accept(relay crypto.PublicKey, name string, hasDamagedFiles bool) error {
 	backup := s.path(name + uncheckedSuffix)
-	relay, err := relayOf(backup)
+	err := os.WriteFile(filepath.Join(backup, backupMarkName), []byte(markText(name, relay)), 0o600)
+	if err == nil && hasDamagedFiles {
+		err = os.WriteFile(filepath.Join(backup, damageMarkName), nil, 0o600)
+	}
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(backup, backupMarkName), []byte(markText(name, relay)), 0o600)
-}
-
-// accept durably gives a backup that has passed its check its final name.
-func (s backupSeries) accept(name string) error {
-	err := os.Rename(s.path(name+uncheckedSuffix), s.path(name))
+	err = os.Rename(backup, s.path(name))
 	if err != nil {
 		return err
 	}
 	return files.SyncDir(s.dir)
 }
 
+// wasDamaged reports whether a backup had damaged files when it was made.
+func (s backupSeries) wasDamaged(name string) bool {
+	_, err := os.Lstat(filepath.Join(s.path(name), damageMarkName))
+	return err == nil
+}
+
 // members returns the directory names of a relay's backups, the latest first.
-func (s backupSeries) members(relay crypto.PublicKey) ([]string, error) {
+func (s backupSeries) members(relay crypto.PublicKey) (checked, unchecked []string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var names []string
 	for _, entry := range slices.Backward(entries) {
-		name := strings.TrimSuffix(entry.Name(), uncheckedSuffix)
+		name, isUnchecked := strings.CutSuffix(entry.Name(), uncheckedSuffix)
 		_, err := time.Parse(backupNameLayout, name)
 		if err != nil || !entry.IsDir() {
 			continue
 		}
 		mark, err := os.ReadFile(filepath.Join(s.path(entry.Name()), backupMarkName))
-		if err == nil && string(mark) == markText(name, relay) {
-			names = append(names, entry.Name())
+		isMarked := err == nil && string(mark) == markText(name, relay)
+		if isUnchecked {
+			writer, err := relayOf(s.path(entry.Name()))
+			if isMarked || err == nil && writer == relay {
+				unchecked = append(unchecked, entry.Name())
+			}
+		} else if isMarked {
+			checked = append(checked, name)
 		}
 	}
-	return names, nil
+	return checked, unchecked, nil
 }
 
-// prune removes backups until keep checked ones are left, and the unchecked ones that precede newest. It always keeps
-// newest, even if the clock has been set back. It returns the paths of those that it has removed.
-func (s backupSeries) prune(newest string, keep int) (removed []string, err error) {
-	relay, err := relayOf(s.path(newest))
+// prune removes all but the last keep checked backups, and the unchecked ones that precede newest. It always keeps spared,
+// and newest even if the clock has been set back. It returns the paths of those that it has removed.
+func (s backupSeries) prune(relay crypto.PublicKey, newest, spared string, keep int) ([]string, error) {
+	names, _, err := s.members(relay)
 	if err != nil {
 		return nil, err
 	}
-	names, err := s.members(relay)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == newest })
+	names = names[min(keep-1, len(names)):]
+	names = slices.DeleteFunc(names, func(name string) bool { return name == spared })
+	unchecked, uncheckedErr := s.pruneUnchecked(relay, newest, 0)
+	checked, err := s.removeAll(names)
+	return append(unchecked, checked...), errors.Join(uncheckedErr, err)
+}
+
+// pruneUnchecked removes all but the last keep of the unchecked backups that precede newest, and returns their paths.
+// A later one may belong to a command that is still running.
+func (s backupSeries) pruneUnchecked(relay crypto.PublicKey, newest string, keep int) ([]string, error) {
+	_, names, err := s.members(relay)
 	if err != nil {
 		return nil, err
 	}
-	kept := 1
+	names = slices.DeleteFunc(names, func(name string) bool { return name >= newest })
+	return s.removeAll(names[min(keep, len(names)):])
+}
+
+// removeAll deletes backups, and returns their paths. One that cannot be deleted does not hold up the others.
+func (s backupSeries) removeAll(names []string) (removed []string, err error) {
 	for _, name := range names {
-		isChecked := !strings.HasSuffix(name, uncheckedSuffix)
-		switch {
-		case name == newest:
-		case isChecked && kept < keep:
-			kept++
-		case isChecked || name < newest: // a later one may belong to a command that is still running
-			err = s.remove(name)
-			if err != nil {
-				return removed, err
-			}
+		removeErr := s.remove(name)
+		if removeErr == nil {
 			removed = append(removed, s.path(name))
 		}
+		err = errors.Join(err, removeErr)
 	}
-	return removed, nil
+	return removed, err
 }
 
 // remove deletes a backup. If that is interrupted, the rest does not pass for a good backup, and is found again.

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/expiry"
-	"github.com/sotto-relay/sotto/relay/admin"
 )
 
 // Store holds the arguments of sotto inbox. Each subcommand is a method, to be passed to Run.
@@ -22,6 +20,8 @@ type Store struct {
 	Data    string // the directory of serve --data, unless there is a cluster
 	Cluster serve.Cluster
 	To      *inbox.Address // may be nil
+
+	AllowDamagedFiles bool // Check only warns of damaged stored files
 
 	db   adminStore
 	disk *disk.DB // db, unless there is a cluster
@@ -119,39 +119,3 @@ func (s *Store) remove(ctx context.Context) (deleted int, err error) {
 
 // Compact reclaims the disk space of deleted messages.
 func (s *Store) Compact(ctx context.Context) error { return s.disk.Compact(ctx) }
-
-// Check reads everything and verifies its checksums.
-func (s *Store) Check(ctx context.Context) error {
-	c, err := s.disk.Check(ctx)
-	if err != nil {
-		return err
-	}
-	text := fmt.Sprintf("%d messages of %d bytes and %d values are intact", c.Messages, c.Bytes, c.Values)
-	var whole, damaged int
-	if len(c.Damaged) == 0 { // or the records may be unreadable
-		if whole, damaged, err = admin.CheckFiles(ctx, s.disk.State(), s.disk.Files()); err != nil {
-			return err
-		}
-	}
-	elsewhere := damaged > 0 && serve.LocalFiles(s.Data) == ""
-	if elsewhere {
-		text += fmt.Sprintf("\n%d stored files are not in this directory; they are lost unless the relay keeps them in the bucket of --files", damaged)
-	} else if whole+damaged > 0 {
-		text += fmt.Sprintf("\n%d of %d stored files are complete; only their readers can verify the bytes", whole, whole+damaged)
-	}
-	err = s.print(struct {
-		Messages     int      `json:"messages"`
-		Bytes        int64    `json:"bytes"`
-		Values       int      `json:"values"`
-		Files        int      `json:"files,omitempty"`
-		MissingFiles int      `json:"missing_files,omitempty"`
-		Damaged      []string `json:"damaged,omitempty"`
-	}{c.Messages, c.Bytes, c.Values, whole, damaged, c.Damaged}, strings.Join(append([]string{text}, c.Damaged...), "\n"))
-	if err == nil && damaged > 0 && !elsewhere {
-		return errors.New("some stored files are incomplete, and cannot be read; restore them from a backup if they matter")
-	}
-	if err == nil && len(c.Damaged) > 0 {
-		err = errors.New("the store is damaged: restore a backup, or start serve with --quarantine")
-	}
-	return err
-}

@@ -18,6 +18,7 @@ type DoctorOptions struct {
 	Console     *console.Console
 	RelayKey    *crypto.PublicKey // may be nil
 	KnownRelays string            // a file; empty for the default
+	Backups     string            // a directory; empty for the default
 	Timeout     time.Duration     // for each check
 	JSON        bool
 }
@@ -104,6 +105,7 @@ func (d *doctor) checks() []check {
 		{name: "links", run: (*doctor).checkFileLinks, skip: func(d *doctor) bool { return notWeb(d) || d.lacksFiles() }},
 		{name: "push", run: (*doctor).checkPush, skip: (*doctor).lacksPush},
 		{name: "stun", run: (*doctor).checkSTUN, skip: func(d *doctor) bool { return d.capabilities == nil }},
+		{name: "backups", run: (*doctor).checkBackups, skip: (*doctor).lacksBackups},
 		{name: "close", run: (*doctor).checkClose},
 	}
 }

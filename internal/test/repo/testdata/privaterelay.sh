@@ -46,7 +46,7 @@ systemctl() {
 	local as_user=(setpriv --reuid 61234 --regid 61234 --groups sotto-secrets
 		--inh-caps +net_bind_service --ambient-caps +net_bind_service)
 	case $* in
-	'enable sotto.service sotto-backup.timer') ;;
+	'enable sotto.service sotto-backup.timer' | daemon-reload) ;;
 	'start sotto.service sotto-backup.timer' | 'start sotto.service')
 		mkdir -p /var/lib/private/sotto /var/cache/sotto /run/sotto
 		ln -sfn private/sotto /var/lib/sotto
@@ -141,6 +141,32 @@ grep -q 'first message' "$work/read.log"
 [ "$(grep -c 'after the backup' "$work/read.log")" = 0 ]
 mkdir "$work/outsider"
 (cd "$work/outsider" && env -u SOTTO_TOKEN HOME="$PWD" sotto get --yes "$link" && cmp photo ../photo)
+
+# A damaged file fails the backup's unit and the doctor, but its backup is made and can be restored.
+for damage in 'chmod 0 $folder/0' 'chmod 0 $folder' 'chown root: $folder/0' 'truncate -s 1 $folder/0'; do
+	touch "$work/before"
+	sotto share --link "$work/photo" >/dev/null
+	folder=$(dirname "$(find /var/lib/sotto/store/files -type f -newer "$work/before")")
+	id=$(basename "$folder")
+	eval "$damage"
+	if bash -e "$work/backup.sh"; then exit 1; fi
+	if sotto doctor >"$work/doctor.log"; then exit 1; fi
+	grep "^FAIL  backups .*can be restored.*sotto admin files erase $id" "$work/doctor.log"
+	restore "$(ls $backups | tail -n 1)" 2>&1 | tee "$work/restore.log"
+	sotto get --stdout "$link" | cmp - "$work/photo"
+	sotto admin files erase "$id" --admin /run/sotto/admin.sock
+done
+grep -q "warning: .*$id" "$work/restore.log"
+
+# A damaged store is still refused.
+cp -R "$backups/$second" $backups/damaged
+truncate -s 100 $backups/damaged/store/*/*.sst
+if restore damaged; then exit 1; fi
+rm -r $backups/damaged
+
+# The upgrade makes a backup, which satisfies the doctor again. The program is built already.
+grep -vE '^(git|go) ' "$work/upgrade.sh" | bash -e
+sotto doctor | grep '^ok    backups'
 
 # A new token ends the guest, until it is moved.
 . "$work/replace.sh"

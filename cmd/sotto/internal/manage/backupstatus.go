@@ -1,0 +1,64 @@
+package manage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// failureNoteName is the file in a series that has the error of the last attempt as text, if that has failed.
+const failureNoteName = ".last-failure-v1"
+
+// noteResult records the result of an attempt to add a backup.
+func (s backupSeries) noteResult(result error) error {
+	path := s.path(failureNoteName)
+	err := os.Remove(path) // it may belong to root
+	if result != nil {
+		err = createNote(path, result.Error())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("cannot record the backup's result for sotto doctor: %w", err)
+	}
+	return nil
+}
+
+// createNote does not write atomically, because on a full disk an empty note is better than none.
+func createNote(path, text string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text + "\n")
+	return errors.Join(err, f.Close())
+}
+
+// A BackupStatus describes a directory of sotto admin backup --keep.
+type BackupStatus struct {
+	Latest  time.Time // of the relay's latest checked backup; zero if there is none
+	Failure string    // why the last attempt has failed; empty if it has not
+}
+
+// ReadBackupStatus returns the status of a relay's dated backups in dir.
+func ReadBackupStatus(dir string, relay crypto.PublicKey) (status BackupStatus, err error) {
+	series := backupSeries{dir}
+	names, _, err := series.members(relay)
+	if err != nil {
+		return status, err
+	}
+	if len(names) > 0 {
+		status.Latest, _ = time.Parse(backupNameLayout, names[0]) // members has checked the name
+	}
+	note, err := os.ReadFile(series.path(failureNoteName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return status, nil
+	}
+	firstLine, _, _ := strings.Cut(string(note), "\n")
+	status.Failure = cmp.Or(firstLine, "its cause could not be recorded, so the disk may be full")
+	return status, err
+}

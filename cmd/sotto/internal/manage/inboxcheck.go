@@ -1,0 +1,99 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
+	"github.com/sotto-relay/sotto/relay/admin"
+)
+
+// A checkResult is what sotto inbox check prints.
+type checkResult struct {
+	Messages     int           `json:"messages"`
+	Bytes        int64         `json:"bytes"`
+	Values       int           `json:"values"`
+	Files        int           `json:"files,omitempty"`
+	MissingFiles int           `json:"missing_files,omitempty"` // also those that may be in a bucket
+	DamagedFiles []damagedFile `json:"damaged_files,omitempty"`
+	Damaged      []string      `json:"damaged,omitempty"`
+}
+
+type damagedFile struct {
+	ID    string `json:"id"`
+	Cause string `json:"cause"`
+}
+
+var errDamagedStore = errors.New("the store is damaged: restore a backup, or start serve with --quarantine")
+
+// Check reads everything and verifies its checksums.
+func (s *Store) Check(ctx context.Context) error {
+	result, err := s.check(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.print(result, result.text())
+	if err != nil {
+		return err
+	}
+	if len(result.Damaged) > 0 {
+		return errDamagedStore
+	}
+	err = result.filesError()
+	if err != nil && s.AllowDamagedFiles {
+		s.Console.Warnf("warning: %v", err)
+		return nil
+	}
+	return err
+}
+
+func (s *Store) check(ctx context.Context) (checkResult, error) {
+	c, err := s.disk.Check(ctx)
+	if err != nil {
+		return checkResult{}, err
+	}
+	result := checkResult{Messages: c.Messages, Bytes: c.Bytes, Values: c.Values, Damaged: c.Damaged}
+	if len(c.Damaged) > 0 {
+		return result, nil // the records of files may be unreadable
+	}
+	areLocal := serve.LocalFiles(s.Data) != ""
+	result.Files, err = admin.FindDamagedFiles(ctx, s.disk.State(), s.disk.Files(), func(id string, cause error) {
+		result.MissingFiles++
+		if areLocal {
+			result.DamagedFiles = append(result.DamagedFiles, damagedFile{id, cause.Error()})
+		}
+	})
+	return result, err
+}
+
+func (r checkResult) text() string {
+	lines := []string{fmt.Sprintf("%d messages of %d bytes and %d values are intact", r.Messages, r.Bytes, r.Values)}
+	switch all := r.Files + r.MissingFiles; {
+	case r.MissingFiles > len(r.DamagedFiles):
+		lines = append(lines, fmt.Sprintf("%d stored files are not in this directory; "+
+			"they are lost unless the relay keeps them in the bucket of --files", r.MissingFiles))
+	case all > 0:
+		lines = append(lines, fmt.Sprintf("%d of %d stored files are complete; "+
+			"only their readers can verify the bytes", r.Files, all))
+	}
+	for _, file := range r.DamagedFiles {
+		lines = append(lines, "the stored file "+file.ID+" is damaged: "+file.Cause)
+	}
+	return strings.Join(append(lines, r.Damaged...), "\n")
+}
+
+// filesError describes the damage to stored files, if there is any.
+func (r checkResult) filesError() error {
+	switch n := len(r.DamagedFiles); n {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("one stored file is damaged; copy its folder in store/files from an undamaged backup, "+
+			"or give it up with sotto admin files erase %s", r.DamagedFiles[0].ID)
+	default:
+		return fmt.Errorf("%d stored files are damaged, whose IDs sotto inbox check lists; copy their folders in store/files "+
+			"from an undamaged backup, or give up each with sotto admin files erase ID", n)
+	}
+}

@@ -1,0 +1,43 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/manage"
+)
+
+// DefaultBackups is where deploy/sotto-backup.service writes.
+const DefaultBackups = "/var/lib/sotto/backups"
+
+// maxBackupAge allows for a daily backup that starts late.
+const maxBackupAge = 36 * time.Hour
+
+// lacksBackups reports whether no directory was given, and the default one has nothing to report, as on a user's machine.
+func (d *doctor) lacksBackups() bool {
+	if d.Backups != "" {
+		return false
+	}
+	found, _ := manage.ReadBackupStatus(DefaultBackups, d.sender.relay().Key)
+	return found == manage.BackupStatus{}
+}
+
+func (d *doctor) checkBackups(context.Context) (status, text, advice string) {
+	const schedule = "see whether sotto admin backup --keep runs, for example with systemctl status sotto-backup.timer"
+	dir := cmp.Or(d.Backups, DefaultBackups)
+	found, err := manage.ReadBackupStatus(dir, d.sender.relay().Key)
+	switch {
+	case err != nil:
+		return statusFail, "cannot read the backups: " + err.Error(), "check --backups, and run this on the relay's server as root"
+	case found.Failure != "":
+		return statusFail, "the last backup in " + dir + " has reported an error", found.Failure + "; then make a new backup"
+	case found.Latest.IsZero():
+		return statusFail, dir + " has no checked backup of this relay", schedule
+	}
+	text = "the latest backup was made and checked at " + found.Latest.Format(time.RFC3339)
+	if time.Since(found.Latest) > maxBackupAge {
+		return statusWarn, text + ", over a day ago", schedule
+	}
+	return statusOK, text, ""
+}

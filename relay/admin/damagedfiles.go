@@ -1,0 +1,21 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+
+	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+	"github.com/sotto-relay/sotto/relay/internal/filestore"
+)
+
+// FindDamagedFiles is like [CheckFiles], but calls found for each damaged file, with the id that [Admin.EraseFiles]
+// takes. A file also counts as damaged if one of its segments cannot be listed or opened.
+func FindDamagedFiles(
+	ctx context.Context, state inbox.State, files blob.Store, found func(id string, cause error),
+) (whole int, err error) {
+	return filestore.FindDamaged(ctx, state, files, func(id fileframe.ID, cause error) {
+		found(hex.EncodeToString(id[:]), cause)
+	})
+}
