@@ -116,7 +116,8 @@ func (c *Config) missingFromStore() []string {
 		{!c.NoLogs && lacks[inbox.Meter](store), "a limit for all groups together", "inbox.Meter"},
 		{lacks[inbox.Gauge](store), "rationing a nearly full store", "inbox.Gauge"},
 		{lacks[inbox.Inspector](store), "the operator's lists of inboxes and logs", "inbox.Inspector"},
-		{c.hasFilesElsewhere(), "files that were stored earlier", "copy them to this store for files, or use the earlier one"},
+		{c.hasFilesElsewhere(), "files that were stored earlier", "copy them to this store for files, or use the earlier one; " +
+			"if only a few are damaged, sotto inbox check names them"},
 	}, true)
 }
 

@@ -107,6 +107,7 @@ func dialectRemedy(scheme, dialect string) string {
 // configureAccess reads the files that say who is admitted.
 func (s *Service) configureAccess(c *node.Config) (err error) {
 	if s.Access == nil {
+		s.logPublic()
 		return nil
 	}
 	c.Guests = s.Guests
@@ -114,4 +115,16 @@ func (s *Service) configureAccess(c *node.Config) (err error) {
 		s.Log.Info("the relay is private")
 	}
 	return err
+}
+
+// logPublic says that the relay is public. It warns if the environment suggests that a private one was meant.
+func (s *Service) logPublic() {
+	const remedy = "to make it private, use --tokens FILE or --allow FILE"
+	for _, name := range []string{"SOTTO_TOKEN", "SOTTO_TOKEN_FILE", "SOTTO_TOKENS_FILE", "SOTTO_HEADER"} {
+		if value, _ := s.Console.LookupEnv(name); value != "" {
+			s.Log.Warn("the relay is public, because serve ignores " + name + "; " + remedy)
+			return
+		}
+	}
+	s.Log.Info("the relay is public, so anybody who can reach it may use it; " + remedy)
 }

@@ -39,6 +39,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	}
 	memlimit.SetRuntimeLimit()
 	memlimit.KeepHeadroom()
+	lacksIdentity := s.Data != "" && console.Exists(StoreDir(s.Data)) && !console.Exists(s.Identity)
 	res, err := s.openResources(ctx)
 	if err != nil {
 		return err
@@ -47,6 +48,11 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	id, err := s.loadIdentity()
 	if err != nil {
 		return err
+	}
+	if lacksIdentity {
+		s.Log.Warn("the store was there without its identity file, so the relay has made a new key, which its clients will refuse; "+
+			"stop the relay, overwrite this file with the former identity, which every backup has, and start it again",
+			"file", s.Identity)
 	}
 	if err := s.openCluster(ctx, res, id); err != nil {
 		return err

@@ -153,7 +153,7 @@ for damage in 'chmod 0 $folder/0' 'chmod 0 $folder' 'chown root: $folder/0' 'tru
 	if sotto doctor >"$work/doctor.log"; then exit 1; fi
 	grep "^FAIL  backups .*can be restored.*sotto admin files erase $id" "$work/doctor.log"
 	restore "$(ls $backups | tail -n 1)" 2>&1 | tee "$work/restore.log"
-	sotto get --stdout "$link" | cmp - "$work/photo"
+	sotto get --yes --stdout "$link" | cmp - "$work/photo"
 	sotto admin files erase "$id" --admin /run/sotto/admin.sock
 done
 grep -q "warning: .*$id" "$work/restore.log"
