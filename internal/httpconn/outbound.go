@@ -19,7 +19,7 @@ import (
 // An Endpoint is a URL. It is safe for concurrent use.
 type Endpoint struct {
 	url    *url.URL
-	client http.Client
+	client *http.Client
 }
 
 // NewEndpoint returns the endpoint of an http or https URL. Each request, with its response, may take the given
@@ -34,8 +34,7 @@ func NewEndpoint(rawURL string, timeout time.Duration) (*Endpoint, error) {
 
 // NewEndpointWith is like NewEndpoint for a URL that has been checked. transport may be nil.
 func NewEndpointWith(u *url.URL, timeout time.Duration, transport http.RoundTripper) *Endpoint {
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Endpoint{url: u, client: http.Client{Timeout: timeout, CheckRedirect: stay, Transport: transport}}
+	return &Endpoint{url: u, client: WithoutRedirects(&http.Client{Timeout: timeout, Transport: transport})}
 }
 
 // Host returns the part of the URL that may be logged.
@@ -78,7 +77,11 @@ func (e *Endpoint) Send(ctx context.Context, method string, header http.Header, 
 
 // StatusOf describes a response that has reported no success.
 func StatusOf(response *http.Response) *StatusError {
-	return &StatusError{Code: response.StatusCode, RetryAfter: retryAfter(response.Header)}
+	redirect := RedirectOf(response)
+	if redirect != nil && len(redirect.Path) > 1 {
+		redirect.Path = "/..." // any part of an endpoint's path may be secret
+	}
+	return &StatusError{Code: response.StatusCode, RetryAfter: retryAfter(response.Header), Redirect: redirect}
 }
 
 // retryAfter reads the header Retry-After, which holds seconds or a date (RFC 9110, section 10.2.3).
@@ -109,12 +112,13 @@ func withoutURL(err error) error {
 // A StatusError is a response that reports no success.
 type StatusError struct {
 	Code       int
-	RetryAfter time.Duration // the pause that the server asks for, up to an hour; zero if none
+	RetryAfter time.Duration  // the pause that the server asks for, up to an hour; zero if none
+	Redirect   *RedirectError // nil unless the status is 3xx
 }
 
 func (e *StatusError) Error() string {
-	if e.Code/100 == 3 {
-		return fmt.Sprintf("the server redirects (status %d); configure the URL that it redirects to", e.Code)
+	if e.Redirect != nil {
+		return fmt.Sprintf("%v (status %d); configure the new URL if you trust it", e.Redirect, e.Code)
 	}
 	return fmt.Sprintf("the server answers with status %d %s", e.Code, http.StatusText(e.Code))
 }

@@ -64,8 +64,8 @@ func readAnswer(endpoint *url.URL, response *http.Response) error {
 	refusal.Throttled = slices.Contains(throttling, status.Code) || microsoft == "channelthrottled"
 	refusal.Temporary = refusal.Throttled || status.IsTemporary()
 	switch {
-	case status.Code/100 == 3:
-		refusal.Err = fmt.Errorf("the server redirects (status %d), and the relay does not follow", status.Code)
+	case status.Redirect != nil:
+		refusal.Err = fmt.Errorf("%w (status %d)", status.Redirect, status.Code)
 	case status.Code/100 != 2:
 	case refusal.Throttled || microsoft == "dropped":
 		refusal.Err = fmt.Errorf("the server reports the push as %s", microsoft)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
@@ -43,8 +44,8 @@ type DialOptions struct {
 
 // Dialer returns a function that connects to a ws or wss URL; o may be nil.
 // Unless o.Dial is set, it connects through the [Proxy] of the environment. Redirects
-// are not followed. Errors name the host, not the rest of the URL, and may wrap
-// [transport.ErrInvalidAddress], [transport.ErrRejected] and [transport.ErrUnauthorized].
+// are not followed, but their target is reported. Errors name the host, not the rest of the URL,
+// and may wrap [transport.ErrInvalidAddress], [transport.ErrRejected] and [transport.ErrUnauthorized].
 //
 // The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Progresser].
 //
@@ -99,17 +100,18 @@ func statusError(err error, status int) error {
 	return rejected(err)
 }
 
-// statusHint returns advice to append to the error for a response, or "". It quotes no URL.
-func statusHint(resp *http.Response, rawURL string) string {
-	if resp.StatusCode/100 != 3 {
-		return ""
+// withRedirect adds the target to the error for a response, if that is a redirect.
+func withRedirect(err error, resp *http.Response) error {
+	redirect := httpconn.RedirectOf(resp)
+	if redirect == nil {
+		return err
 	}
-	from, err := url.Parse(rawURL)
-	to, err2 := url.Parse(resp.Header.Get("Location"))
-	if err == nil && err2 == nil && to.Path == from.Path+"/" {
-		return "; add a slash to the end of the URL's path"
+	from := resp.Request.URL
+	to, invalid := resp.Location()
+	if invalid == nil && to.Scheme == from.Scheme && to.Host == from.Host && from.Path != "" && to.Path == from.Path+"/" {
+		return fmt.Errorf("%w: %w; add a slash to the end of the URL's path", err, redirect)
 	}
-	return "; redirects are not followed, so check the URL's scheme and path"
+	return fmt.Errorf("%w: %w", err, redirect)
 }
 
 type openFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -144,7 +146,7 @@ func dial(ctx context.Context, rawURL string, o *DialOptions, options *ConnOptio
 		if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
 			err = fmt.Errorf("%w: %w", transport.ErrUnauthorized, err)
 		}
-		err = fmt.Errorf("%w%s", statusError(err, resp.StatusCode), statusHint(resp, rawURL))
+		err = withRedirect(statusError(err, resp.StatusCode), resp)
 	case stream.TLSRejected(err):
 		err = rejected(err)
 	case nc != nil && nc.left < maxAnswer && !nc.broken: // the answer is not HTTP

@@ -105,6 +105,7 @@ func requestTunnel(nc net.Conn, user *url.Userinfo, address string) error {
 	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(nc, maxAnswer)), r)
 	if err == nil && resp.StatusCode/100 != 2 {
 		err = statusError(errors.New("CONNECT was refused"), resp.StatusCode)
+		err = withRedirect(err, resp)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -30,7 +31,7 @@ var ErrNotPublic = errors.New("files: the relay has no public links; log in, or 
 
 // OpenPublic is like [Open], for somebody who cannot log in. It fetches a file that was put with [Options.Link] by HTTP,
 // from a relay that has public links. relayURL is the file's link, or the relay's ws, wss, http or https URL. If web is
-// nil, [http.DefaultClient] is used.
+// nil, [http.DefaultClient] is used. Redirects are never followed; the error names their target.
 //
 // A file that is no link looks like an unknown one: the error wraps [ErrNotFound]. OpenPublic fails if the relay
 // cannot be reached, but reads of the File wait for it until ctx is done.
@@ -87,7 +88,7 @@ func newPublicRoute(web *http.Client, relayURL string, ref Ref) (*publicRoute, e
 		web = http.DefaultClient
 	}
 	return &publicRoute{
-		web:   web,
+		web:   httpconn.WithoutRedirects(web),
 		url:   fmt.Sprintf("%s%s/file/%x", &url.URL{Scheme: u.Scheme, Host: u.Host}, prefix, ref.ref.ID[:]),
 		relay: hex.EncodeToString(ref.ref.Relay[:]),
 		turns: make(semaphore, maxPublicRequests),
@@ -126,7 +127,7 @@ func (p *publicRoute) try(parent context.Context, r publicRequest) ([]byte, erro
 		return nil, p.lost(parent, err)
 	}
 	defer response.Body.Close()
-	if err := p.check(response); err != nil {
+	if err := p.check(response, r.method); err != nil {
 		return nil, err
 	}
 	result := make([]byte, r.length)
@@ -151,7 +152,10 @@ func (p *publicRoute) lost(ctx context.Context, err error) error {
 }
 
 // check returns the error that a response reports, if any.
-func (p *publicRoute) check(response *http.Response) error {
+func (p *publicRoute) check(response *http.Response, method string) error {
+	if redirect := httpconn.RedirectOf(response); redirect != nil {
+		return fmt.Errorf("files: %w; if the relay has moved there, use its new URL", redirect)
+	}
 	status := response.StatusCode
 	switch key := response.Header.Get(fileframe.RelayHeader); {
 	case key == "" && p.answered.Load() && status >= 500: // from a proxy, while the relay restarts
@@ -165,6 +169,9 @@ func (p *publicRoute) check(response *http.Response) error {
 		return ErrOtherRelay
 	}
 	p.answered.Store(true)
+	if method == http.MethodPost && status == http.StatusOK {
+		return errors.New("files: the relay has not confirmed the erasure; a proxy may have turned the request into a GET")
+	}
 	if status == http.StatusOK || status == http.StatusNoContent {
 		return nil
 	}

@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox/internal/ecma"
 	"github.com/sotto-relay/sotto/transport"
@@ -110,7 +111,7 @@ func NewClient(o *ClientOptions) (*Client, error) {
 	if o.HTTP != nil {
 		c.http = *o.HTTP
 	}
-	c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	c.http = *httpconn.WithoutRedirects(&c.http)
 	orDefault(&c.options.BackoffMin, 500*time.Millisecond)
 	orDefault(&c.options.BackoffMax, 30*time.Second)
 	orDefault(&c.options.AnswerBytes, 256<<20)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
@@ -23,10 +24,14 @@ type StatusError struct {
 	Sentence   string        // the relay's error text, at most 200 bytes; may be empty
 	RetryAfter time.Duration // from the Retry-After header; zero if absent
 
-	clock time.Time // from the Date header; zero if absent
+	clock    time.Time               // from the Date header; zero if absent
+	redirect *httpconn.RedirectError // nil unless the status is 3xx
 }
 
 func (e *StatusError) Error() string {
+	if e.redirect != nil {
+		return fmt.Sprintf("mailbox: %v (status %d); if the relay has moved there, use its new URL", e.redirect, e.Status)
+	}
 	return fmt.Sprintf("mailbox: the relay answered %d: %q", e.Status, e.Sentence)
 }
 
@@ -146,7 +151,7 @@ func withoutURL(err error) error {
 }
 
 func statusError(resp *http.Response) error {
-	e := &StatusError{Status: resp.StatusCode}
+	e := &StatusError{Status: resp.StatusCode, redirect: httpconn.RedirectOf(resp)}
 	var answer struct{ Error string }
 	if json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&answer) == nil {
 		e.Sentence = answer.Error[:min(len(answer.Error), sentenceMax)]

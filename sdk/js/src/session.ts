@@ -8,7 +8,7 @@ import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
 import { Intake } from './intake.js';
 import { pauseIfBusy, resumeIfStarved } from './pause.js';
-import { closeError, dialError, SessionEnd, sessionEnd } from './sessionend.js';
+import { closeError, watchDial, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, newFrame, Type } from './wire/frame.js';
 
@@ -124,6 +124,7 @@ export class Session {
     this.#socket.addEventListener('message', ({ data }) => {
       this.take(typeof data === 'string' ? data : new Uint8Array(data as ArrayBuffer));
     });
+    const dialError = watchDial(this.#socket, options.url);
     this.#socket.addEventListener('error', (event) => {
       if (greeting === undefined) this.fail(dialError(event)); // otherwise the close that follows says more
     });

@@ -2,6 +2,7 @@
 
 import { HeadersUnsupported, relayCodeNamed, type RelayCode, SottoError } from './errors.js';
 import { temporaryReasons } from './reasons.js';
+import { describeRedirect } from './redirect.js';
 import { type Frame, Type } from './wire/frame.js';
 import { decodeError, decodeGoAway } from './wire/payload.js';
 
@@ -48,14 +49,38 @@ export function isFinal(err: SottoError): boolean {
   return err instanceof HeadersUnsupported;
 }
 
+/** What a socket of the package ws offers. No other WebSocket shows the response that has refused it. */
+interface NodeSocket {
+  on?(type: 'unexpected-response', listener: (request: unknown, response: NodeResponse) => void): void;
+  close(): void;
+}
+
+interface NodeResponse {
+  statusCode: number;
+  headers: { location?: string };
+}
+
+/** Watches a new socket, and returns a function that describes its error event if it does not open. */
+export function watchDial(socket: NodeSocket, url: string): (event: { message?: unknown } | undefined) => SottoError {
+  let refusal: NodeResponse | undefined;
+  socket.on?.('unexpected-response', (_, response) => {
+    refusal = response;
+    socket.close(); // which ws leaves to this listener, and which causes the error event
+  });
+  return (event) => {
+    if (refusal === undefined) return dialError(event, url);
+    return dialError({ message: `Unexpected server response: ${refusal.statusCode}` }, url, refusal.headers.location);
+  };
+}
+
 /** Describes the error event of a WebSocket that did not open. Browsers hide the cause, but Node shows it. */
-export function dialError(event: { message?: unknown } | undefined): SottoError {
+function dialError(event: { message?: unknown } | undefined, url: string, location?: string): SottoError {
   // A URL in the message may contain the token.
   const cause = typeof event?.message === 'string' ? event.message.replace(/\?\S+/g, '') : '';
   const status = /response: (\d{3})/.exec(cause)?.[1];
   let suspect = 'the network, the URL and the token';
   if (status === '401' || status === '403') suspect = 'the token';
   if (status === '404') suspect = 'the path of the URL';
-  if (status?.startsWith('3')) suspect = 'whether the URL lacks a final slash or wss'; // WebSockets follow no redirect
-  return new SottoError('disconnected', `cannot connect to the relay${cause && ` (${cause})`}; check ${suspect}`);
+  const advice = status?.startsWith('3') ? describeRedirect(url, location) : `check ${suspect}`;
+  return new SottoError('disconnected', `cannot connect to the relay${cause && ` (${cause})`}; ${advice}`);
 }

@@ -46,7 +46,9 @@ test('a client reconnects after the machine has slept', async (t) => {
 });
 
 test('a malformed URL fails at once, and an HTTP refusal is reported with its remedy', async (t) => {
-  const server = createServer((request, response) => response.writeHead(parseInt(request.url!.slice(1), 10)).end()).listen(0, '127.0.0.1');
+  const server = createServer((request, response) => {
+    response.writeHead(parseInt(request.url!.slice(1), 10), { location: '/new/?access_token=secret' }).end();
+  }).listen(0, '127.0.0.1');
   t.after(() => server.close());
   await once(server, 'listening');
   const options = { identity: await Identity.generate(), WebSocket, token: 'secret' };
@@ -57,7 +59,7 @@ test('a malformed URL fails at once, and an HTTP refusal is reported with its re
     const remedies = [
       [401, /401\); check the token$/],
       [404, /404\); check the path of the URL$/],
-      [307, /307\); check whether the URL lacks a final slash or wss$/],
+      ...[301, 302, 303, 307, 308].map((status) => [status, /redirects to ws:\/\/127.0.0.1:\d+\/new\/, and/] as const),
     ] as const;
     for (const [status, remedy] of remedies) {
       const client = new Kind({ ...options, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/${status}` }) as Client;

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -27,6 +28,9 @@ func (r *Remote) rejectedRemedy(err error) string {
 	}
 	if errors.As(err, new(x509.HostnameError)) {
 		return "in " + r.Source + ", use a host name that the relay's certificate lists"
+	}
+	if errors.As(err, new(*httpconn.RedirectError)) {
+		return "if that is the relay's address, use it in place of the one from " + r.Source
 	}
 	if errors.Is(err, netconn.ErrScheme) {
 		return "correct " + r.Source

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -38,7 +39,7 @@ func (r *Remote) Get(ctx context.Context, u url.URL, header http.Header) (*http.
 	}
 	request.Header, request.Host = header, cmp.Or(header.Get("Host"), request.Host)
 	request.Close = header.Get("Upgrade") == ""
-	resp, err := web.Do(request)
+	resp, err := httpconn.WithoutRedirects(web).Do(request)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // pageWait is how long the relay may take to say whether it has the page of a link.
@@ -24,7 +26,10 @@ func (s *session) checkPage(ctx context.Context, link string) {
 	defer cancel()
 	response, err := s.account.Get(ctx, url.URL{Path: page.Path}, http.Header{}) // without the link's secret
 	switch {
-	case err != nil || response.StatusCode/100 == 3:
+	case err == nil && response.StatusCode/100 == 3:
+		target := httpconn.RedirectOf(response).Target()
+		s.Console.Warnf("cannot tell whether the link opens in a browser, because its page redirects to %s; %s", target, remedy)
+	case err != nil:
 		s.Console.Warnf("cannot tell whether the link opens in a browser; %s", remedy)
 	case response.StatusCode != http.StatusOK || !strings.HasPrefix(response.Header.Get("Content-Type"), "text/html"):
 		s.Console.Warnf("the link works only with sotto group join; %s", remedy)

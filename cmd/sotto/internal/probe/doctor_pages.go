@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 )
@@ -42,6 +43,9 @@ func (d *doctor) checkPage(ctx context.Context, p linkPage) (status, text, advic
 	switch {
 	case err != nil:
 		return statusWarn, "cannot tell whether " + p.links + " open in a browser: " + err.Error(), "does the port speak HTTP?"
+	case response.StatusCode/100 == 3:
+		return statusWarn, "the page for " + p.links + " redirects to " + httpconn.RedirectOf(response).Target(),
+			"let any proxy pass " + p.path + " to the relay, which needs " + p.flag
 	case response.StatusCode != http.StatusOK || !strings.HasPrefix(response.Header.Get("Content-Type"), "text/html"):
 		return statusWarn, doNotOpen + "the relay has no page at " + p.path,
 			"if you use them, start it with " + p.flag + ", and let any proxy pass that path"

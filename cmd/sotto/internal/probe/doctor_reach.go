@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/demo"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport/ws"
@@ -193,8 +194,13 @@ func (d *doctor) checkReady(ctx context.Context) (status, text, advice string) {
 	case http.StatusServiceUnavailable:
 		return statusFail, "the relay says " + answer, "wait for it to come back; if it is overloaded, see its metrics"
 	}
+	if redirect := httpconn.RedirectOf(resp); redirect != nil {
+		return statusWarn, "GET /readyz: " + redirect.Error(), redirectAdvice
+	}
 	return statusWarn, "GET /readyz is answered with " + resp.Status, "no harm if it is another program's relay, or behind a proxy that keeps probes inside"
 }
+
+const redirectAdvice = "if the relay has moved there, give its clients the new URL; otherwise correct the proxy"
 
 const upgradeAdvice = "a reverse proxy must pass the Upgrade and Connection headers on, over HTTP/1.1; for nginx, add " +
 	`proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection "upgrade";`
@@ -220,7 +226,8 @@ func (d *doctor) dropsUpgrade(ctx context.Context) bool {
 		health, err := d.get(ctx, "/healthz")
 		return err == nil && health.StatusCode == http.StatusOK && strings.HasPrefix(health.Header.Get("Content-Type"), "text/plain")
 	case http.StatusFound:
-		return strings.HasSuffix(resp.Header.Get("Location"), demo.Path)
+		to, err := resp.Location()
+		return err == nil && to.Host == d.URL.Host && strings.HasSuffix(to.Path, demo.Path)
 	case http.StatusBadRequest:
 		return resp.Header.Get("Sec-Websocket-Version") != ""
 	}

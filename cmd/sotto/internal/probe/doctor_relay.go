@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -50,7 +51,8 @@ func (d *doctor) checkLogin(ctx context.Context) (status, text, advice string) {
 		return statusFail, fmt.Sprintf("the relay has the key %v", mismatch.Got), "correct --relay-key, or this is another relay, or somebody is in between"
 	case errors.As(err, &mismatch):
 		return statusFail, fmt.Sprintf("the relay has the key %v, and had %v before", mismatch.Got, mismatch.Want),
-			"ask its operator; if the new one is right, delete its line in " + d.KnownRelays
+			"ask its operator, who may have to restore the file identity from a backup; " +
+				"if the new one is right, delete its line in " + d.KnownRelays
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return statusFail, "the relay speaks the old handshake only", "update it: with that one it proves nothing to its clients"
 	case errors.Is(err, netconn.ErrNoChallenge):
@@ -59,6 +61,8 @@ func (d *doctor) checkLogin(ctx context.Context) (status, text, advice string) {
 		return statusFail, err.Error(), "with 502 or 504, a proxy cannot reach the relay; with 503, the relay is overloaded or shutting down, or has banned or limited this address"
 	case d.IsWeb() && d.dropsUpgrade(ctx):
 		return statusFail, "the WebSocket request reached the relay as plain HTTP", upgradeAdvice
+	case errors.As(err, new(*httpconn.RedirectError)):
+		return statusFail, err.Error(), redirectAdvice
 	}
 	return statusFail, err.Error(), "is it a relay that speaks brep there, and may strangers log in?"
 }

@@ -5,6 +5,7 @@ import { aSignal, aString, check, checkOptions } from '../check.js';
 import { SottoError } from '../errors.js';
 import { readURL } from '../input.js';
 import { sleep } from '../pacer.js';
+import { describeRedirect } from '../redirect.js';
 import { openFrom, type OpenFileOptions, type SealedReader, type StoredFile } from './open.js';
 import { decodeRef, type FileRef, type RefFields } from './ref.js';
 import { noToken, storePatience } from './remote.js';
@@ -23,6 +24,7 @@ const refusals = { 400: 'malformed', 404: 'not-found', 429: 'overloaded', 500: '
  * links. `url` is the file's link, or the relay's URL. A file that is no link is `not-found`, like an unknown one. It rejects
  * with `unsupported-version` if the relay has no public links, and with `disconnected` if it cannot be reached, which in
  * a page of another origin is also the error for the former. Once the file is open, its stream waits for the relay.
+ * A redirect is not followed, and is `not-here`.
  */
 export async function openPublicFile(url: string, ref: FileRef | string, options: OpenFileOptions = {}): Promise<StoredFile> {
   const fields = decodeRef(ref);
@@ -95,8 +97,11 @@ class PublicRoute implements SealedReader {
     };
     try {
       noteProgress();
-      const response = await fetch(this.url + request.query, { ...request.init, signal: life.signal });
+      const response = await fetch(this.url + request.query, { ...request.init, redirect: 'manual', signal: life.signal });
       await this.check(response);
+      if (request.init?.method === 'POST' && response.status !== 204) {
+        throw new SottoError('malformed', 'the relay has not confirmed the erasure; a proxy may have changed the request');
+      }
       return await readExactly(response, request.length, noteProgress);
     } catch (err) {
       throw err instanceof SottoError ? err : unreachable();
@@ -107,7 +112,10 @@ class PublicRoute implements SealedReader {
   }
 
   /** Throws the error that a response reports, if any. */
-  private async check({ ok, status, headers, body }: Response): Promise<void> {
+  private async check({ ok, status, type, headers, body }: Response): Promise<void> {
+    if (type === 'opaqueredirect' || (status >= 300 && status < 400)) {
+      throw new SottoError('not-here', describeRedirect(this.url, headers.get('Location')));
+    }
     const key = headers.get('Sotto-Relay');
     if (key === null) { // the answer is that of a proxy, or of a node that lacks the route
       if (this.answered && status >= 500) throw unreachable();

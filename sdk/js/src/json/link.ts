@@ -8,7 +8,7 @@ import { asError, malformed, SottoError } from '../errors.js';
 import { Heartbeat } from '../heartbeat.js';
 import { temporaryReasons } from '../reasons.js';
 import type { WebSocketClass, WebSocketLike } from '../session.js';
-import { dialError } from '../sessionend.js';
+import { watchDial } from '../sessionend.js';
 import type { Storage } from '../storage.js';
 import { expectedKey, rememberKey } from '../trust.js';
 
@@ -77,6 +77,7 @@ export class Link {
     });
     this.registered.catch(() => undefined); // whoever waits for it hears of it
     socket.addEventListener('open', () => this.register());
+    const dialError = watchDial(socket, options.url);
     socket.addEventListener('error', (event) => {
       if (!this.opened) this.fail(dialError(event)); // otherwise a close follows
     });
