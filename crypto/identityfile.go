@@ -39,13 +39,15 @@ const (
 // LoadIdentity reads the file that [Identity.Save] wrote. It refuses a file that
 // others than its owner can read or write (not checked on Windows), and one that
 // is truncated, damaged or something else. Every error names the file and says
-// what to do. A file that is not there is [fs.ErrNotExist].
+// what to do. A file that is not there is [fs.ErrNotExist]. An identity or a
+// recovery key in place of the path is another error, and is not quoted.
 func LoadIdentity(path string) (*Identity, error) {
 	return LoadSharedIdentity(path, nil)
 }
 
 // LoadSharedIdentity is like [LoadIdentity], but also accepts a file that its group
-// can read or write, as is usual for secrets mounted into a container. For such a
+// can read or write, or that anybody can read on a read-only file system, as is usual
+// for secrets mounted into a container. For such a
 // file it calls warn with the file's mode. If warn is nil, the file is refused.
 func LoadSharedIdentity(path string, warn func(fs.FileMode)) (*Identity, error) {
 	text, err := input.ReadSecret(path, maxFileSize, warn)
@@ -55,7 +57,7 @@ func LoadSharedIdentity(path string, warn func(fs.FileMode)) (*Identity, error) 
 	if err != nil {
 		return nil, fmt.Errorf("identity file: %w", err)
 	}
-	id, err := parseIdentity([]byte(text))
+	id, err := parseKeptIdentity(text)
 	if err != nil {
 		return nil, fmt.Errorf("identity file %s: %w", path, err)
 	}
@@ -63,9 +65,9 @@ func LoadSharedIdentity(path string, warn func(fs.FileMode)) (*Identity, error) 
 }
 
 // ParseIdentity reads the text of an identity file, for example from a store of secrets. Its line breaks may have been
-// replaced by spaces. The error quotes nothing of the text.
+// escaped, removed or replaced by spaces, and it may be in quotes. The error quotes nothing of the text.
 func ParseIdentity(text string) (*Identity, error) {
-	id, err := parseIdentity([]byte(joinedField.ReplaceAllString(text, "\n$1")))
+	id, err := parseKeptIdentity(text)
 	if err != nil {
 		return nil, fmt.Errorf("the text of the identity is invalid: %w", err)
 	}
@@ -75,7 +77,30 @@ func ParseIdentity(text string) (*Identity, error) {
 // FormatIdentity returns the text of an identity's file, which includes its secret keys.
 func FormatIdentity(id *Identity) string { return string(id.text()) }
 
-var joinedField = regexp.MustCompile(`(?: |\\n)((?:ed25519|x25519)-[a-z]+ )`)
+var (
+	escapedBreak = regexp.MustCompile(`\\[rn]`)
+	fieldLabel   = regexp.MustCompile(`(?i)(?:ed|x)25519-(?:public|seed|private)`)
+)
+
+// parseKeptIdentity is parseIdentity for a text that may have been squeezed into one line. Comments are removed first, or
+// else last, since one that has lost its line break would swallow the keys.
+func parseKeptIdentity(text string) (*Identity, error) {
+	id, err := parseIdentity([]byte(text))
+	if err == nil {
+		return id, nil
+	}
+	for _, joined := range []string{input.StripComments(text), text} {
+		lines := escapedBreak.ReplaceAllString(input.Token(joined), "\n")
+		lines = fieldLabel.ReplaceAllString(lines, "\n$0")
+		if id, err := parseIdentity([]byte(lines)); err == nil {
+			return id, nil
+		}
+	}
+	if _, notKey := findRecoverySeed(text); notKey == nil {
+		return nil, fmt.Errorf("it holds a recovery key; give that to sotto device restore: %w", ErrMalformed)
+	}
+	return nil, err
+}
 
 // Save writes the identity to a new file that only its owner can read. The file
 // appears complete and synced to disk, or not at all. If there is one already,
@@ -85,6 +110,9 @@ var joinedField = regexp.MustCompile(`(?: |\\n)((?:ed25519|x25519)-[a-z]+ )`)
 // It needs a file system with hard links; those without do not keep file
 // permissions either.
 func (id *Identity) Save(path string) error {
+	if input.IsSecretAsPath(path) {
+		return fmt.Errorf("identity file: %w", input.ErrSecretAsPath)
+	}
 	err := createExclusive(path, id.text())
 	if !errors.Is(err, fs.ErrExist) {
 		return err
@@ -129,6 +157,9 @@ func createExclusive(path string, text []byte) (err error) {
 		var of *fs.PathError
 		if errors.As(err, &of) {
 			err = of.Err // the temporary name would only mislead
+		}
+		if shown := input.ShowPath(path); shown != path {
+			return fmt.Errorf("identity file %s: cannot be written: %w", shown, err)
 		}
 		return fmt.Errorf("identity file %s: cannot be written into %s: %w", path, dir, err)
 	}
@@ -192,7 +223,10 @@ func appendField(b []byte, label string, value []byte) []byte {
 // that names the file, and quote nothing of it.
 func parseIdentity(text []byte) (*Identity, error) {
 	lines := slices.Collect(input.Lines(string(text)))
-	if len(lines) == 0 || !strings.EqualFold(strings.Join(input.Fields(lines[0].Text), " "), fileVersion) {
+	if len(lines) == 0 {
+		return nil, fmt.Errorf("it is empty; restore it from a backup or a recovery key: %w", ErrMalformed)
+	}
+	if !strings.EqualFold(strings.Join(input.Fields(lines[0].Text), " "), fileVersion) {
 		return nil, fmt.Errorf("its first line is not %q; check the path, upgrade if a newer release wrote the file, or restore it from a backup: %w", fileVersion, ErrMalformed)
 	}
 	canonical := []byte(fileVersion + "\n")

@@ -79,7 +79,7 @@ func TestLoadIdentityRefuses(t *testing.T) {
 	}
 	zero := strings.Repeat("0", 64) + "\n"
 	cases := map[string]struct{ text, says string }{
-		"empty":               {"", "its first line is not"},
+		"empty":               {"", "it is empty"},
 		"a PEM key":           {"-----BEGIN PRIVATE KEY-----\nMC4C\n", "its first line is not"},
 		"64 hex digits":       {strings.Repeat("ab", 32) + "\n", "its first line is not"},
 		"newer version":       {with(0, "sotto identity v2\n"), "its first line is not"},

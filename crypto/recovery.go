@@ -2,15 +2,11 @@ package crypto
 
 import (
 	"crypto/sha256"
-	"crypto/subtle"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"unicode"
 
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 )
 
@@ -32,29 +28,15 @@ func FormatRecoveryKey(id *Identity) (string, error) {
 	return text, nil
 }
 
-// ParseRecoveryKey returns the identity in a recovery key. Case, white space, hyphens and surrounding quotes do not
-// matter. The error is [ErrMalformed] or [ErrWeakKey], and quotes nothing of the text.
+// ParseRecoveryKey returns the identity in a recovery key, which may be part of a note, a message or JSON. Case, white
+// space, punctuation and the prefix do not matter, and O, I and l are read as digits. The checksum must match, and a text
+// with two different keys is refused. The error is [ErrMalformed] or [ErrWeakKey], and quotes nothing of the text.
 func ParseRecoveryKey(text string) (*Identity, error) {
-	compact := strings.Map(func(r rune) rune {
-		if input.IsSpace(r) || unicode.In(r, unicode.Dash, unicode.Cf) {
-			return -1
-		}
-		return unicode.ToLower(r)
-	}, text)
-	rest, ok := strings.CutPrefix(input.Token(compact), "sottorecoveryv")
-	switch {
-	case !ok || rest == "" || rest[0] < '1' || rest[0] > '9':
-		return nil, recoveryError("that is not a recovery key, which begins with " + recoveryPrefix)
-	case rest[0] != '1':
-		return nil, recoveryError("the recovery key is of a newer format, or mistyped; check its beginning, or upgrade this program")
+	seed, err := findRecoverySeed(text)
+	if err != nil {
+		return nil, err
 	}
-	const seedSize, checksumSize = 32, 4
-	b, err := hex.DecodeString(rest[1:])
-	isComplete := err == nil && len(b) == seedSize+checksumSize
-	if !isComplete || subtle.ConstantTimeCompare(b[seedSize:], recoveryChecksum(b[:seedSize])) != 1 {
-		return nil, recoveryError("the recovery key is incomplete or mistyped; copy all of it again, and nothing else")
-	}
-	id, err := IdentityFromSeed(b[:seedSize])
+	id, err := IdentityFromSeed(seed)
 	if err != nil {
 		return nil, fmt.Errorf("the recovery key holds no usable identity: %w", err)
 	}

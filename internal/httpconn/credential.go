@@ -1,6 +1,7 @@
 package httpconn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,8 +10,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// ParseToken reads a token as people paste it: with surrounding space, quotes or a newline, or as
-// part of an Authorization header. It returns "" for blank text.
+// ParseToken reads a token as people paste it: with surrounding space, quotes or a newline, as part of an
+// Authorization header, or with a label, a URL or a comment. It returns "" for blank text.
 func ParseToken(text string) (string, error) {
 	words := input.Fields(input.Token(text))
 	if len(words) == 0 {
@@ -22,7 +23,12 @@ func ParseToken(text string) (string, error) {
 		}
 	}
 	token := input.Token(strings.Join(words, " "))
+	if len(words) > 1 {
+		token = cmp.Or(input.TokenInNote(input.Token(text)), token)
+	}
 	switch {
+	case input.HasIdentity(token):
+		return "", errors.New("that is an identity or its recovery key, which no relay may get; give the relay's access token")
 	case token == "":
 		return "", errors.New("the token itself is missing after its prefix")
 	case strings.ContainsFunc(token, input.IsSpace):

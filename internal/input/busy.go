@@ -8,12 +8,19 @@ import (
 	"time"
 )
 
-// Open is os.Open for a file that another process may be creating or replacing; see [RetryBusy].
+// Open is os.Open for a file that another process may be creating or replacing; see [RetryBusy]. Its error does not
+// quote a secret that was given in place of the path.
 func Open(path string) (f *os.File, err error) {
 	err = RetryBusy(func() error {
 		f, err = os.Open(path)
 		return err
 	})
+	if failed, ok := errors.AsType[*os.PathError](err); ok {
+		if IsSecretAsPath(path) {
+			return nil, ErrSecretAsPath
+		}
+		failed.Path = ShowPath(path)
+	}
 	return f, err
 }
 

@@ -42,10 +42,10 @@ func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 	return text, info, err
 }
 
-// ReadSecret is like [ReadFile], but refuses a file that other users can access. If groupAccess is
-// not nil, it accepts a file that its group can read or write, and calls groupAccess with the mode.
+// ReadSecret is like [ReadFile], but refuses a file that other users can access. If warn is not nil, it accepts a file
+// that its group can read or write, or that anybody can read on a read-only mount, and calls warn with the mode.
 // Permissions are not checked on Windows.
-func ReadSecret(path string, limit int64, groupAccess func(fs.FileMode)) (string, error) {
+func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error) {
 	f, err := Open(path)
 	if err != nil {
 		return "", err
@@ -59,12 +59,21 @@ func ReadSecret(path string, limit int64, groupAccess func(fs.FileMode)) (string
 	case info.IsDir():
 		return "", fmt.Errorf("%s: it is a directory; give the path of a file", path)
 	case mode&0o077 == 0 || runtime.GOOS == "windows":
-	case mode&0o017 == 0 && groupAccess != nil:
-		groupAccess(mode)
+	case warn != nil && (mode&0o017 == 0 || mode&0o002 == 0 && IsOnReadOnlyMount(path)):
+		warn(mode)
 	default:
-		return "", fmt.Errorf("%s: other users have access to it (mode %04o); restrict it with chmod 600, and treat the key as exposed if they may have read it", path, mode)
+		return "", fmt.Errorf("%s: other users have access to it (mode %04o); %s, "+
+			"and treat the key as exposed if they may have read it", path, mode, HowToRestrict(path))
 	}
 	return read(f, limit)
+}
+
+// HowToRestrict returns the advice for a file with secrets that other users can access.
+func HowToRestrict(path string) string {
+	if IsOnReadOnlyMount(path) {
+		return "it is mounted read-only, so give it mode 0400 and this user as its owner at the mount's source"
+	}
+	return "restrict it with chmod 600"
 }
 
 // ReadPEM reads a file of PEM blocks, which may be indented, in the form that encoding/pem expects.

@@ -75,3 +75,12 @@ func StripComment(line string) string {
 	}
 	return line
 }
+
+// StripComments applies [StripComment] to each line of a text, and leaves out the empty ones.
+func StripComments(text string) string {
+	var kept strings.Builder
+	for line := range Lines(lineEnds.Replace(text)) {
+		kept.WriteString(line.Text + "\n")
+	}
+	return kept.String()
+}

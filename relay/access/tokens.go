@@ -121,7 +121,7 @@ func isNotInToken(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsR
 // that way.
 func readSecretFile(path string, limit int64, log *slog.Logger) (string, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o004 != 0 && runtime.GOOS != "windows" {
-		log.Warn("other users can read a file with secrets; restrict it with chmod 600", "file", path)
+		log.Warn("other users can read a file with secrets; "+input.HowToRestrict(path), "file", path)
 	}
 	return input.ReadFile(path, limit)
 }

@@ -116,7 +116,7 @@ func (f *Files) load(is [2]os.FileInfo) error {
 	f.tried = is
 	c, err := loadKeyPair(f.certFile, f.keyFile)
 	if err != nil {
-		return fmt.Errorf("certs: loading %s and %s: %w", f.certFile, f.keyFile, err)
+		return fmt.Errorf("certs: loading %s and %s: %w", input.ShowPath(f.certFile), input.ShowPath(f.keyFile), err)
 	}
 	f.current.Store(&c)
 	return nil
