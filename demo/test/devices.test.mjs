@@ -376,7 +376,8 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     await ann.go(`chats/${bot.key}`);
     await ann.say('afterwards');
 
-    const fresh = await recover(t, key);
+    const fromPaper = key.replace('sotto-recovery-v1-', '').replaceAll('0', 'O').replaceAll('1', 'l').replaceAll('-', ' ');
+    const fresh = await recover(t, fromPaper);
     await fresh.go(`chats/${bot.key}`);
     await fresh.sees('afterwards');
     assert.deepEqual([await textsOf(ann), await textsOf(fresh)], [['erased', 'afterwards'], ['afterwards']]);

@@ -6,6 +6,7 @@ import { Identity, type SottoError } from '../../../sdk/js/src/index.js';
 import { browserProblem } from '../browser.js';
 import { byID } from '../dom.js';
 import { messageOf, size } from '../text.js';
+import { isLikeRecoveryKey } from '../tokens.js';
 import { type Access, asOutsider, logIn, messengersToken } from './access.js';
 import { date, erasedAfterDialog, explain, explainLink, needsDialog, notForOutsiders } from './problems.js';
 import { chosenTarget, hasSaveDialog, joinParts, type Target, temporaryTarget, TooLarge } from './targets.js';
@@ -55,6 +56,10 @@ async function connect(ref: FileRef, identity: Identity): Promise<Access> {
   }
   while (access === undefined) {
     const token = await askForToken(problem);
+    if (isLikeRecoveryKey(token)) {
+      problem = 'That is a recovery key, which no relay may get. Enter an access token.';
+      continue;
+    }
     show({ status: 'Looking for the file…' });
     access = await unlessRefused(logIn(ref, identity, token));
     problem = 'This relay does not accept that token for downloads. It may be mistyped, expired or revoked; enter another one.';

@@ -7,6 +7,7 @@ import { h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
 import { probablySameRelay } from '../relays.js';
 import { sentenceOf } from '../text.js';
+import { isLikeRecoveryKey } from '../tokens.js';
 import { isInSafari, isOnHomeScreen } from './homescreen.js';
 import { codeIn, purpose as contactPurpose } from './pairing.js';
 import { ask, compareWords, showProgress } from './question.js';
@@ -19,6 +20,7 @@ export class NewDeviceView {
   readonly element: HTMLElement;
   private readonly text = h('input', {
     id: 'link-text', required: true, autocomplete: 'off', autocapitalize: 'off', autocorrect: 'off', spellcheck: 'false',
+    input: (e: Event): void => this.conceal((e as InputEvent).inputType === 'insertFromPaste'),
   });
   private readonly next = h('button', { class: 'primary' }, 'Continue');
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
@@ -51,7 +53,14 @@ export class NewDeviceView {
   hide(): void {
     this.working?.abort();
     this.text.value = '';
+    this.conceal(false);
     this.problem.textContent = '';
+  }
+
+  /** A pasted key is shown as dots. One that is being typed or corrected has to be readable. */
+  private conceal(isPasted: boolean): void {
+    const isConcealed = isPasted && isMeantAsKey(this.text.value);
+    this.text.style.setProperty('-webkit-text-security', isConcealed ? 'disc' : 'none');
   }
 
   private async submit(e: Event): Promise<void> {
@@ -62,7 +71,7 @@ export class NewDeviceView {
     const text = this.text.value;
     this.problem.textContent = '';
     try {
-      const isLinked = await (/recovery/i.test(text.split('@')[0]!) ? this.restore(text, signal) : this.redeem(text, signal));
+      const isLinked = await (isMeantAsKey(text) ? this.restore(text, signal) : this.redeem(text, signal));
       if (isLinked) {
         history.replaceState(null, '', '#/chats');
         return location.reload();
@@ -133,6 +142,11 @@ export class NewDeviceView {
     if (url !== app.url) await app.useRelay(url);
     await app.become(identity);
   }
+}
+
+function isMeantAsKey(text: string): boolean {
+  if (isLikeRecoveryKey(text) || /recovery/i.test(text.split('@')[0]!)) return true;
+  return codeIn(text) === undefined && /[0-9a-foil]{40}/i.test(text.normalize('NFKC').replace(/[\W_]/g, ''));
 }
 
 function readCode(text: string): Code {

@@ -2,7 +2,7 @@
 
 import { check, type Rule } from './check.js';
 import { HeadersUnsupported, SottoError } from './errors.js';
-import { unwrap } from './input.js';
+import { readToken } from './note.js';
 import type { WebSocketClass, WebSocketLike } from './session.js';
 
 /** An access token, or a function that returns the one for a relay's URL, or undefined if that relay gets none. */
@@ -35,6 +35,7 @@ export class Credentials {
 
   constructor(private readonly WebSocket: WebSocketClass, { token, headers }: { token?: Token; headers?: ExtraHeaders }) {
     check('the option token', token, aToken);
+    if (typeof token === 'string') readToken(token); // fails now, and not at every attempt to connect
     this.#token = token || undefined;
     if (!headers) return;
     // An iterator can be read only once.
@@ -51,10 +52,10 @@ export class Credentials {
     return this.#token !== undefined;
   }
 
-  /** Returns the token for a relay, without the space, quotes or "Bearer" that it was pasted with. */
+  /** Returns the token for a relay, without what it was pasted with. */
   async token(url: string): Promise<string | undefined> {
     const token = typeof this.#token === 'function' ? await this.#token(url) : this.#token;
-    return token ? unwrap(token).replace(/^bearer\s+/i, '') : undefined;
+    return token ? readToken(token) : undefined;
   }
 
   /** Returns a class whose sockets present a token, if there is one, and the headers, unless they are left out. */

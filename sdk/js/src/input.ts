@@ -2,12 +2,10 @@
 
 import { checkedKeyBytes, type Key } from './crypto/identity.js';
 import { malformed } from './errors.js';
+import { unwrap } from './note.js';
 import { canParseURL } from './platform.js';
 
-/** Removes invisible characters, and the white space, quotes or angle brackets around a value. */
-export function unwrap(text: string): string {
-  return String(text).replace(/\p{Cf}/gu, '').trim().replace(/^["'`<“‘](.*)["'`>”’]$/s, '$1').trim();
-}
+export { unwrap };
 
 /** Reads a key in either case, with an optional 0x, and with spaces, colons or hyphens between its digits. */
 export function readKey(text: string): Key {

@@ -1,10 +1,12 @@
 import 'fake-indexeddb/auto';
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import {
   formatRecoveryKey, Identity, IndexedDBStorage, loadIdentity, loadOrCreateIdentity, parseRecoveryKey, replaceIdentity, saveIdentity,
 } from '../src/index.js';
+import { readToken } from '../src/note.js';
 
 const seed = Uint8Array.from({ length: 32 }, (_, i) => i + 1);
 const sum = createHash('sha256').update('sotto-recovery-v1\0').update(seed).digest('hex').slice(0, 8);
@@ -22,8 +24,9 @@ test('a recovery key restores its identity, however it is typed', async () => {
 
 test('a changed or cut recovery key is refused, and not quoted', async () => {
   await assert.rejects(parseRecoveryKey(text.replace('v1', 'v2')), { code: 'unsupported-version' });
+  const changesDigits = (s: string) => !s.replace('\0', '-').endsWith(text.slice('sotto-recovery-v1'.length));
   for (let i = 0; i < text.length; i++) {
-    for (const bad of [text.slice(0, i), ...[...'07fz\0'].map((c) => text.slice(0, i) + c + text.slice(i + 1))].filter((s) => s !== text)) {
+    for (const bad of [text.slice(0, i), ...[...'07fz\0'].map((c) => text.slice(0, i) + c + text.slice(i + 1))].filter(changesDigits)) {
       await assert.rejects(parseRecoveryKey(bad), (err: Error) => err.name === 'SottoError' && !/[0-9a-f]{8}/.test(err.message), bad);
     }
   }
@@ -36,4 +39,19 @@ test('only replaceIdentity replaces a stored identity', async () => {
   assert.equal((await loadOrCreateIdentity(storage, { extractable: true })).key, old.key);
   await replaceIdentity(storage, restored);
   assert.equal(await formatRecoveryKey((await loadIdentity(storage))!), text);
+});
+
+test('secrets are read from the same texts as in Go', async () => {
+  const readers = {
+    recovery: async (kept: string) => (await parseRecoveryKey(kept)).key,
+    identity: async (kept: string) => (await Identity.import(kept)).key,
+    token: async (kept: string) => readToken(kept),
+  };
+  type Case = { kind: keyof typeof readers; name: string; text: string; want?: string; error?: string };
+  const cases = JSON.parse(readFileSync(new URL('../../../../crypto/testdata/kept.json', import.meta.url), 'utf8')) as Case[];
+  for (const c of cases) {
+    const read = readers[c.kind](c.text);
+    if (c.error === undefined) assert.equal(await read.catch(String), c.want, c.name);
+    else await assert.rejects(read, { message: new RegExp(c.error) }, c.name);
+  }
 });

@@ -1,6 +1,7 @@
 import { type Bytes, concat, fromHex, hex, isZero, random, u64, utf8 } from '../bytes.js';
 import { aFlag, aRawKey, aString, check, checkOptions } from '../check.js';
 import { SottoError } from '../errors.js';
+import { readIdentityText } from '../note.js';
 import { checkPlatform } from '../platform.js';
 import { toMontgomery } from './curve.js';
 import { scalarOf, signWithScalar } from './ed25519.js';
@@ -171,7 +172,7 @@ export class Identity {
   static async import(text: string, options: { extractable?: boolean } = {}): Promise<Identity> {
     await checkPlatform();
     check('the identity file', text, aString);
-    text = text.split(/[\r\n]/).map((line) => line.trim()).filter(Boolean).join('\n') + '\n';
+    text = readIdentityText(text);
     const fields = new Map(text.split('\n').map((line) => line.split(' ', 2) as [string, string | undefined]));
     const seed = fromHex(fields.get('ed25519-seed') ?? '', 32);
     const separate = fromHex(fields.get('x25519-private') ?? '', 32);
