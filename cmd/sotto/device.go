@@ -52,8 +52,8 @@ func deviceCommand() *cli.Command {
 		}, {
 			Name: "restore", Summary: "get your identity from a recovery key",
 			Examples: []cli.Example{{Comment: "Ask for the key, and store its identity.", Line: "sotto device restore"}},
-			Description: "Reads the key from standard input, or asks for it. It turns on sotto device shared, since the\n" +
-				"identity may still be in use elsewhere.\n\n" + replacing,
+			Description: "Reads the key from standard input, or asks for it without showing it. It turns on sotto device\n" +
+				"shared, since the identity may still be in use elsewhere.\n\n" + replacing,
 			Flags:  identityFlags(replace),
 			Action: cli.Do(parseRestore, device.Restore),
 		}, {
@@ -86,7 +86,7 @@ func identityFlags(own ...cli.Flag) []cli.Flag {
 
 // misplacedRecoveryKey returns an error that does not quote the arguments, if they look like a recovery key.
 func misplacedRecoveryKey(args []string) error {
-	if !isRecoveryKey(strings.Join(args, " ")) {
+	if !device.IsLikeRecoveryKey(strings.Join(args, " ")) {
 		return nil
 	}
 	return errors.New("that is a recovery key; give it to sotto device restore on standard input, " +

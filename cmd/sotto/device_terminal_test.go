@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"syscall"
 	"testing"
 
 	"github.com/creack/pty"
@@ -96,4 +97,38 @@ func TestRestoreAsksForAWrappedKey(t *testing.T) {
 	p.answers("Recovery key: ", key[:80]+"\n"+key[80:])
 	require.NoError(t, p.Wait())
 	assert.Equal(t, address, addressIn(t, file))
+}
+
+func TestRestoreHidesTheKeyAndRestoresTheTerminal(t *testing.T) {
+	t.Parallel()
+	oldFile, address := person(t)
+	key := succeeds(t, nil, "device", "recovery-key", "--identity", oldFile).out
+	for name, finish := range map[string]func(*onTerminal, string){
+		"pasted note": func(p *onTerminal, file string) {
+			fmt.Fprint(p.keyboard, "x\x7f"+key[40:]+"https://relay.example.org")
+			p.answers(`Replace it\?`, "yes")
+			p.shows(`\] yes`)
+			require.NoError(t, p.Wait())
+			assert.Equal(t, address, addressIn(t, file))
+		},
+		"Ctrl-C": func(p *onTerminal, _ string) {
+			fmt.Fprint(p.keyboard, "\x03")
+			p.shows("interrupted")
+		},
+		"signal": func(p *onTerminal, _ string) {
+			fmt.Fprintln(p.keyboard)
+			p.shows("The rest of it")
+			require.NoError(t, p.Process.Signal(syscall.SIGQUIT))
+			p.shows("interrupted")
+		},
+	} {
+		file, _ := person(t)
+		p := startOnTerminal(t, "device", "restore", "--identity", file)
+		p.shows("Recovery key: ")
+		fmt.Fprint(p.keyboard, "My key: "+key[:40])
+		finish(p, file)
+		fmt.Fprintln(p.keyboard, "echoed again")
+		p.shows("echoed again")
+		assert.NotContains(t, p.screen.String(), key[18:26], name)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster/postgres"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/device"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/manage"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/statedir"
@@ -52,7 +52,8 @@ func identityFlag(usage string) cli.Flag {
 }
 
 func ownIdentityFlag() cli.Flag {
-	return identityFlag("your identity `FILE` (default: sotto/identity in the user's configuration directory)")
+	return identityFlag("your identity `FILE` (default: sotto/identity in the user's configuration directory)").
+		SecretAdvice("put an identity or a recovery key in SOTTO_IDENTITY_KEY instead")
 }
 
 func jsonFlag() cli.Flag { return cli.Bool("json", "print JSON, one value per line") }
@@ -260,11 +261,11 @@ func parseIdentityKey(cmd *cli.Context) (*crypto.Identity, error) {
 	if err == nil {
 		return id, nil
 	}
-	if !isRecoveryKey(text) {
+	id, err = crypto.ParseRecoveryKey(text)
+	if err != nil && !device.IsLikeRecoveryKey(text) {
 		return nil, errors.New("SOTTO_IDENTITY_KEY is not a complete identity; " +
 			"set it to the whole content of the identity file, or to a recovery key")
 	}
-	id, err = crypto.ParseRecoveryKey(text)
 	if err != nil {
 		return nil, fmt.Errorf("SOTTO_IDENTITY_KEY: %w", err)
 	}
@@ -279,9 +280,6 @@ func identityKeyText(cmd *cli.Context) string {
 	}
 	return strings.TrimSpace(text)
 }
-
-// isRecoveryKey reports whether a text is meant as a recovery key, even if it is damaged.
-var isRecoveryKey = regexp.MustCompile(`(?i)sotto\PL*recovery\PL*v`).MatchString
 
 // book returns the user's contacts.
 func book(cmd *cli.Context) *account.Book { return &account.Book{Console: cmd.Console} }

@@ -184,3 +184,24 @@ func TestMemberIsRemovedOnAFullDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestIdentityOnAReadOnlyMount(t *testing.T) {
+	home(t)
+	dir := smallDisk(t)
+	_, bob, _ := teamOfTwo(t)
+	file := filepath.Join(dir, "identity")
+	require.NoError(t, os.WriteFile(file, []byte(bob.identityText()), 0o600))
+	require.NoError(t, os.Chmod(file, 0o444))
+	bob.env["SOTTO_IDENTITY"] = file
+	assert.Contains(t, bob.exits(cli.ExitFailed, "id").errOut, "chmod 600")
+
+	require.NoError(t, syscall.Mount("", dir, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	_, err := crypto.LoadIdentity(file)
+	require.Error(t, err)
+	relay := runRelay(t, "--identity", file)
+	outputs := []string{err.Error(), relay.errOut.String(), bob.runs("id").errOut, bob.runs("post team -m hi").errOut}
+	for _, advice := range outputs {
+		assert.Contains(t, advice, "mounted read-only")
+		assert.NotContains(t, advice, "chmod")
+	}
+}

@@ -276,5 +276,7 @@ func parseGroupJoin(cmd *cli.Context, o *group.Options) (work, error) {
 	if err != nil {
 		return nil, explainInvitation(text, err)
 	}
+	saved, _ := settings(cmd) // parseAccount has reported the error
+	o.UsualRelay = cmp.Or(cmd.FromEnv("relay"), saved.Relay, account.DefaultRelay)
 	return func(ctx context.Context) error { return group.Join(ctx, o, link, cmd.Bool("wait")) }, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func (m *member) identityText() string {
@@ -155,4 +156,63 @@ func TestANameFollowsTheGroupThatReplacesIt(t *testing.T) {
 	laptop.runs("post team -m second")
 	assert.Contains(t, phone.runs("read team").out, "second")
 	assert.Contains(t, laptop.runs("group list").out, "old-team")
+}
+
+func TestPostWithAnEmptiedStateFile(t *testing.T) {
+	t.Parallel()
+	known := filepath.Join(home(t), "known_relays")
+	ann, bob, _ := teamOfTwo(t)
+	dir := bob.env["SOTTO_IDENTITY"] + ".state"
+	paths, _ := filepath.Glob(filepath.Join(dir, "*", "*"))
+	for _, path := range append(paths, filepath.Join(dir, "STORE")) {
+		content, err := os.ReadFile(path)
+		require.NoError(t, err)
+		if len(content) == 0 { // a lock
+			continue
+		}
+		require.NoError(t, os.Truncate(path, 0))
+		assert.Contains(t, bob.runs("post team -m", filepath.Base(path)).errOut, "warning", path)
+		assert.Contains(t, ann.runs("read team --last 1").out, filepath.Base(path))
+		bob.exits(cli.ExitFailed, "read team")
+
+		require.NoError(t, os.WriteFile(known, []byte(bob.env["SOTTO_RELAY"]+" "+ann.address), 0o600))
+		assert.Contains(t, bob.exits(cli.ExitFailed, "post team -m lost").errOut, ann.address[:8], "the relay's key is checked")
+		require.NoError(t, os.Remove(known))
+
+		left, err := os.ReadFile(path)
+		require.NoError(t, err)
+		assert.Empty(t, left, path)
+		require.NoError(t, os.WriteFile(path, content, 0o600))
+	}
+}
+
+func TestPostWithoutStateRequiresTheRecordedRelayKey(t *testing.T) {
+	t.Parallel()
+	known := filepath.Join(home(t), "known_relays")
+	relay := runRelay(t)
+	ann := newMember(t, relay.url)
+	ann.runs("group create team")
+	dir := ann.env["SOTTO_IDENTITY"] + ".state"
+	records, _ := filepath.Glob(filepath.Join(dir, "groups", "*.json"))
+	record, err := os.ReadFile(records[0])
+	require.NoError(t, err)
+	_, other := person(t)
+	require.NoError(t, os.WriteFile(records[0], []byte(strings.ReplaceAll(string(record), relay.key, other)), 0o600))
+	require.NoError(t, os.Truncate(filepath.Join(dir, "STORE"), 0))
+	require.NoError(t, os.Remove(known))
+	assert.Contains(t, ann.exits(cli.ExitFailed, "post team -m lost").errOut, other[:8])
+}
+
+func TestFirstJoinSaysWhichRelayOtherCommandsUse(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	home(t)
+	url := runRelay(t).url
+	ann, bob := newMember(t, url), newMember(t, "")
+	ann.runs("group create team")
+	link := ann.link("--uses 3")
+	ann.start("recv", "--follow")
+	assert.Regexp(t, "still use your default relay.*sotto use "+url, bob.runs("group join", link).errOut)
+	assert.NotContains(t, bob.runs("group join", link).errOut, "default relay")
+	assert.NotContains(t, newMember(t, url).runs("group join", link).errOut, "default relay")
 }

@@ -28,7 +28,7 @@ type Account struct {
 	Identity      *crypto.Identity  // if not nil, it takes the place of IdentityFile, and there is no state directory
 	KnownRelays   string            // a file; empty for the default
 	KeepState     bool              // create the state directory if it is missing
-	MayLackState  bool              // do without the state directory if it cannot be written
+	MayLackState  bool              // do without the state directory if it cannot be opened
 	WaitsForRelay bool              // a refused first connection is tried again within the timeout
 	NoState       bool              // leave the state directory alone
 	Temporary     bool              // use a new identity that exists only in memory, instead of IdentityFile

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // IDOptions holds the arguments of sotto id.
@@ -37,6 +38,10 @@ func ShowID(ctx context.Context, o *IDOptions) error {
 	id, file, err := o.loadOrCreate()
 	if err != nil {
 		return err
+	}
+	if input.HasIdentity(file) { // earlier releases created such a file
+		o.Console.Warnf("warning: the file is named like a recovery key, but its name is not read as one; rename it")
+		file = input.MaskSecrets(file)
 	}
 	key, encryption := id.Public(), id.X25519().Public()
 	x25519 := hex.EncodeToString(encryption[:]) // as MERK-BREP clients expect it
@@ -68,13 +73,24 @@ func (o *IDOptions) loadOrCreate() (id *crypto.Identity, file string, err error)
 	if err != nil {
 		return nil, "", err
 	}
-	id, err = loadOrCreateIdentity(file)
+	id, err = loadOrCreateIdentity(o.Console, file)
 	return id, file, err
 }
 
+// LoadIdentity is crypto.LoadIdentity, but only warns if others can read a file on a read-only mount. Container platforms
+// provide secrets that way.
+func LoadIdentity(con *console.Console, file string) (*crypto.Identity, error) {
+	if !input.IsOnReadOnlyMount(file) {
+		return crypto.LoadIdentity(file)
+	}
+	return crypto.LoadSharedIdentity(file, func(mode fs.FileMode) {
+		con.Warnf("warning: other users can read %s (mode %04o); %s", file, mode, input.HowToRestrict(file))
+	})
+}
+
 // loadOrCreateIdentity is crypto.LoadOrCreateIdentity with saveIdentity.
-func loadOrCreateIdentity(file string) (*crypto.Identity, error) {
-	id, err := crypto.LoadIdentity(file)
+func loadOrCreateIdentity(con *console.Console, file string) (*crypto.Identity, error) {
+	id, err := LoadIdentity(con, file)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return id, WithRemedy(err)
 	}
@@ -134,14 +150,14 @@ func (a *Account) loadIdentity() (*crypto.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, err := crypto.LoadIdentity(file)
+	id, err := LoadIdentity(a.Console, file)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return id, WithRemedy(err)
 	}
 	if a.IdentityFile != "" {
 		return nil, fmt.Errorf("there is no identity file %s: correct --identity, or create it with sotto id --identity %[1]s", file)
 	}
-	if id, err = loadOrCreateIdentity(file); err == nil {
+	if id, err = loadOrCreateIdentity(a.Console, file); err == nil {
 		a.Console.Warnf("created your identity in %s; your address is %v", file, id)
 	}
 	return id, err

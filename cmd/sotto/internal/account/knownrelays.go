@@ -74,6 +74,15 @@ func (a *Account) doWithoutKnownRelays() {
 	a.Console.Warnf("the relay's key is not checked, because %v", errNoPlaceForKey)
 }
 
+// requireRecordedKey keeps a command that has lost its state from taking a relay that it has used for a new one.
+func (a *Account) requireRecordedKey() error {
+	known, err := a.expectedKey()
+	if err == nil && known == nil && a.RecordedKey != nil {
+		a.RelayKey, a.KeySource = a.RecordedKey, KeyOfGroup
+	}
+	return err
+}
+
 func defaultKnownRelays(con *console.Console, identity string) (files []string) {
 	if file, err := con.ConfigFile("known_relays"); err == nil {
 		files = append(files, file)

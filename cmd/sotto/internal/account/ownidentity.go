@@ -37,7 +37,7 @@ func (a *Account) switchToOwnIdentity() (bool, error) {
 		if file == "" {
 			return false, nil
 		}
-		id, err := crypto.LoadIdentity(file)
+		id, err := LoadIdentity(a.Console, file)
 		if err != nil {
 			return false, WithRemedy(err)
 		}

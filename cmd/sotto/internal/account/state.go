@@ -49,6 +49,10 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 	if a.MayLackState && IsUnwritable(err) {
 		return nil, func() {}, nil
 	}
+	if a.MayLackState && err != nil && ctx.Err() == nil {
+		a.Console.Warnf("warning: going on without the identity's state directory, which cannot be opened: %v", WithRemedy(err))
+		return nil, func() {}, a.requireRecordedKey()
+	}
 	if a.KeepState && IsUnwritable(err) {
 		return nil, nil, fmt.Errorf("this command needs the identity's state directory (%s without it), "+
 			"but cannot open it: %w", statelessCommands, WithRemedy(err))

@@ -74,6 +74,9 @@ type Context struct {
 	config   config
 	given    map[string]bool // the flags on the command line
 	warnings []string        // about flags, until the command starts
+
+	files     []string // the values of the flags that name files
+	misplaced error    // about a secret in place of a path; if the flag returned it, the library would quote the value
 }
 
 // Given reports whether a flag is on the command line. IsSet also counts the other sources.
@@ -89,14 +92,21 @@ func Run(ctx context.Context, program *Command, con *console.Console, args []str
 		c.write(con.Stdout)
 		return 0
 	}
-	err := run(ctx, program, con, args)
+	c, err := Parse(ctx, program, con, args)
+	if c != nil {
+		err = c.run(ctx)
+	}
 	switch {
 	case err == nil:
 		return 0
 	case errors.Is(err, console.ErrOutputClosed):
 		return ExitFailed
 	}
-	con.Warnf("%s", con.Redact(err.Error(), args))
+	text := err.Error()
+	if c != nil {
+		text = c.hideFileNames(explainSwitch(c.Command, args, err).Error())
+	}
+	con.Warnf("%s", con.Redact(text, args))
 	switch {
 	case errors.Is(err, console.ErrIncomplete):
 		return ExitIncomplete
@@ -104,17 +114,6 @@ func Run(ctx context.Context, program *Command, con *console.Console, args []str
 		return ExitFailed
 	}
 	return ExitUsage
-}
-
-func run(ctx context.Context, program *Command, con *console.Console, args []string) error {
-	c, err := Parse(ctx, program, con, args)
-	if c == nil {
-		return err
-	}
-	if err := c.run(ctx); err != nil {
-		return explainSwitch(c.Command, args, err)
-	}
-	return nil
 }
 
 func (c *Context) run(ctx context.Context) error {
@@ -158,6 +157,9 @@ func Parse(ctx context.Context, program *Command, con *console.Console, args []s
 	}
 	if err := root.Run(ctx, args); err != nil || c.Command == nil {
 		return nil, err
+	}
+	if c.misplaced != nil {
+		return nil, explainUsage(c.Command, c.misplaced)
 	}
 	return c, nil
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -64,6 +65,9 @@ func (c *config) parse(text []byte) (map[string][]Setting, error) {
 	return values, nil
 }
 
+// settingName matches what an error may quote as a mistyped name. A stray secret in base64 also ends with "=".
+var settingName = regexp.MustCompile(`^(.{0,20}|\D{0,30})$`)
+
 // parseLine returns the flag that a line sets and the value as it is written.
 func (c *config) parseLine(line input.Line) (Flag, string, error) {
 	name, _, hasValue := strings.Cut(line.Text, "=")
@@ -77,7 +81,7 @@ func (c *config) parseLine(line input.Line) (Flag, string, error) {
 		return Flag{}, "", fmt.Errorf("%s belongs on the command line", name)
 	case i < 0 && strings.HasPrefix(name, "["):
 		return Flag{}, "", errors.New("sections are not supported; remove this line")
-	case i < 0 && (!hasValue || strings.Contains(name, ":")):
+	case i < 0 && (!hasValue || strings.Contains(name, ":") || !settingName.MatchString(name)):
 		return Flag{}, "", errors.New("expected NAME = VALUE, or a comment that starts with #")
 	case i < 0:
 		return Flag{}, "", fmt.Errorf("unknown setting %q; the closest match is %s", name, input.Nearest(name, c.names()))

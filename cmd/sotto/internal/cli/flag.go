@@ -30,7 +30,7 @@ type Flag struct {
 	keepsEmpty                bool // an empty variable is a value, although this is a list
 	ignoresEnv                func(c *Context, value string) bool
 	holdsData                 func(path string) bool // nil: the path exists
-	companion                 string
+	companion, secretAdvice   string
 
 	bind func(*Context, Flag) urfave.Flag
 }
@@ -232,6 +232,9 @@ func (f Flag) HoldsData(holds func(path string) bool) Flag { f.holdsData = holds
 
 // Companion names the suffix of a directory that must stay next to the flag's file.
 func (f Flag) Companion(suffix string) Flag { f.companion = suffix; return f }
+
+// SecretAdvice adds an alternative to the error for a secret that is given in place of the flag's path.
+func (f Flag) SecretAdvice(text string) Flag { f.secretAdvice = ", or " + text; return f }
 
 func (f Flag) placeholder() string {
 	_, rest, _ := strings.Cut(f.usage, "`")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/input"
@@ -16,6 +17,13 @@ func (c *Context) resolvePath(f Flag, s Setting) (string, error) {
 	path, err := s.Text()
 	if err == nil {
 		path, err = input.Path(path)
+	}
+	if input.IsSecretAsPath(cmp.Or(path, s.Literal)) && !console.Exists(s.Literal) {
+		c.misplaced = fmt.Errorf("%s: %w%s", cmp.Or(s.Origin, "--"+f.Name), input.ErrSecretAsPath, f.secretAdvice)
+		return "", nil
+	}
+	if f.placeholder() == "FILE" {
+		c.files = append(c.files, path)
 	}
 	holdsData := f.holdsData
 	if holdsData == nil {
@@ -35,3 +43,21 @@ func (c *Context) resolvePath(f Flag, s Setting) (string, error) {
 	c.warnf("--%s: using the literal path %s because it already holds data; stop sotto and %s", f.Name, cmp.Or(absolute, s.Literal), remedy)
 	return s.Literal, nil
 }
+
+// hideFileNames returns the text of an error without those values of flags that may be secrets instead of files.
+func (c *Context) hideFileNames(text string) string {
+	for _, path := range c.files {
+		shown := input.ShowPath(path)
+		if shown == path {
+			continue
+		}
+		text = strings.NewReplacer(path, shown, filepath.Clean(path), shown).Replace(text)
+		if dir := filepath.Dir(path); len(dir) >= minHiddenDir { // base64 has slashes
+			text = strings.ReplaceAll(text, dir, shown)
+		}
+	}
+	return text
+}
+
+// minHiddenDir is the length below which the name of a directory may also be a part of an ordinary word.
+const minHiddenDir = 6

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/terminal"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -79,7 +80,7 @@ func (c *Console) Warnf(format string, args ...any) {
 		return
 	}
 	c.ClearStatus()
-	line := "sotto: " + Printable(fmt.Sprintf(format, args...))
+	line := "sotto: " + Printable(input.MaskSecrets(fmt.Sprintf(format, args...)))
 	if c.IsTerminal && c.MayBeRaw {
 		line += "\r"
 	}

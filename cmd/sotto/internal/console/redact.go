@@ -27,7 +27,8 @@ var partOfLink = regexp.MustCompile(`[\w-]{40,}`)
 var secretFlag = regexp.MustCompile(`(?s)^--?(token|header)(?:[=\s](.*))?$`)
 
 // Redact removes the credentials in command-line arguments from text. An error message may quote a
-// URL that was given in the wrong place, or show it as a path.
+// URL that was given in the wrong place, or show it as a path. Secrets of a known form are removed
+// wherever they came from.
 func Redact(text string, args []string) string {
 	for _, arg := range args {
 		for _, match := range credentials.FindAllStringSubmatch(arg, -1) {
@@ -38,7 +39,7 @@ func Redact(text string, args []string) string {
 			}
 		}
 	}
-	return MaskTokens(text, tokensIn(args))
+	return input.MaskSecrets(MaskTokens(text, tokensIn(args)))
 }
 
 // Redact is like the function, but also removes the values of SOTTO_TOKEN and SOTTO_HEADER.
@@ -75,6 +76,7 @@ func tokensIn(args []string) (secrets []string) {
 				value = rest
 			}
 			value = input.Token(value)
+			value = cmp.Or(input.TokenInNote(value), value)
 			if value != "" && !strings.EqualFold(value, "Bearer") && !strings.EqualFold(value, "Basic") {
 				secrets = append(secrets, value)
 				break

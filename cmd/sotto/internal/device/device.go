@@ -20,7 +20,8 @@ type Options struct {
 	Replace bool  // do not ask before an identity is replaced
 	Shared  *bool // the setting to remember; nil to keep it
 
-	lines <-chan console.Line // see terminalLines
+	lines       <-chan console.Line // see terminalLines
+	hasTerminal bool                // standard input is a terminal, although readTypedKey has wrapped it
 }
 
 // Shared changes whether the identity counts as shared, if it is asked to, and prints the setting.
@@ -55,7 +56,7 @@ func (o *Options) existingIdentity() (id *crypto.Identity, file string, err erro
 	if err != nil {
 		return nil, "", err
 	}
-	id, err = crypto.LoadIdentity(file)
+	id, err = account.LoadIdentity(o.Console, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("there is no identity in %s; create one with sotto id, or get yours with sotto device join or restore", file)
 	}

@@ -16,7 +16,9 @@ import (
 )
 
 // canAsk reports whether somebody can both see a question and answer it.
-func (o *Options) canAsk() bool { return terminal.Is(o.Console.Stdin) && o.Console.IsTerminal }
+func (o *Options) canAsk() bool {
+	return (o.hasTerminal || terminal.Is(o.Console.Stdin)) && o.Console.IsTerminal
+}
 
 // checkCanConfirm fails before a code is made or used up, if the words could not be confirmed afterwards.
 func (o *Options) checkCanConfirm() error {

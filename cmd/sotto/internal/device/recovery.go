@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"os"
+	"regexp"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -41,7 +42,7 @@ func Restore(ctx context.Context, o *Options) error {
 	if input.Trim(text) == "" {
 		return errors.New("no recovery key was given; type it at the prompt, or pipe it into the command")
 	}
-	id, err := crypto.ParseRecoveryKey(text)
+	id, err := parseKey(text)
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,23 @@ func Restore(ctx context.Context, o *Options) error {
 	return o.printStored("restored", id.Public(), slot, kept)
 }
 
-// readPipedKey returns standard input without comments, in whichever encoding an editor has saved it.
+// parseKey also takes the text of an identity file, as SOTTO_IDENTITY_KEY does.
+func parseKey(text string) (*crypto.Identity, error) {
+	if id, err := crypto.ParseIdentity(text); err == nil {
+		return id, nil
+	}
+	return crypto.ParseRecoveryKey(text)
+}
+
+var (
+	startOfKey = regexp.MustCompile(`(?i)s[o0]tt[o0]\PL*rec[o0]very\PL*v|\b([0-9a-foil]{8}[\s-]+){4}`)
+	allOfKey   = regexp.MustCompile(`(?i)\b([0-9a-z]{8}[\s-]+){9}`)
+)
+
+// IsLikeRecoveryKey reports whether a text is meant as a recovery key, even if it is damaged.
+func IsLikeRecoveryKey(text string) bool { return startOfKey.MatchString(text) }
+
+// readPipedKey returns standard input, in whichever encoding an editor has saved it.
 func (o *Options) readPipedKey(ctx context.Context) (string, error) {
 	const limit = 64 << 10
 	var data []byte
@@ -88,25 +105,23 @@ func (o *Options) readPipedKey(ctx context.Context) (string, error) {
 	if err != nil || len(data) > limit {
 		return "", errors.New("standard input is not a recovery key, which is one line of text")
 	}
-	var key strings.Builder
-	for line := range input.Lines(text) {
-		key.WriteString(line.Text)
-	}
-	return key.String(), nil
+	return text, nil
 }
 
 // readTypedKey reads further lines while the key is too short, so that the rest of a wrapped one does not go to the shell.
 func (o *Options) readTypedKey(ctx context.Context) (string, error) {
-	const keyLength = len("sottorecoveryv1") + 72
-	var key string
-	for prompt := "Recovery key: "; ; prompt = "The rest of it, or Enter: " {
-		line, err := o.readLine(ctx, prompt)
-		if err != nil && err != io.EOF {
-			return "", err
+	text, rest, err := terminal.ReadHidden(ctx, o.Console.Stdin.(*os.File), o.Console.Stderr, func(text string) string {
+		if text == "" {
+			return "What you type or paste is not shown.\r\nRecovery key: "
 		}
-		key += line
-		if input.Trim(line) == "" || len(strings.Join(input.Fields(strings.ReplaceAll(key, "-", "")), "")) >= keyLength {
-			return key, nil
+		if _, err := parseKey(text); err == nil || allOfKey.MatchString(text) {
+			return ""
 		}
+		return "The rest of it, or Enter: "
+	})
+	o.Console.Stdin, o.hasTerminal = rest, true
+	if errors.Is(err, context.Canceled) {
+		return "", console.ErrInterrupted
 	}
+	return text, err
 }

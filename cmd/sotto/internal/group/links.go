@@ -170,6 +170,7 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 	if err != nil {
 		return err
 	}
+	s.tellUsualRelay()
 	s.record, err = s.shelf.add(s.account, link.Owner, link.Group, naming{title: chat.Title{Text: link.Name}, as: s.As})
 	if err != nil {
 		return err
@@ -201,6 +202,21 @@ func (s *session) join(ctx context.Context, link *client.Link, wait bool) error 
 		}
 	}
 	return s.arrive(ctx)
+}
+
+// tellUsualRelay says, for the user's first group at a relay, that joining it has not chosen that relay.
+func (s *session) tellUsualRelay() {
+	records, _ := s.shelf.all()
+	isHere := func(r *record) bool { return s.account.IsAt(r.Relay) }
+	if s.account.IsAt(s.UsualRelay) || slices.ContainsFunc(records, isHere) {
+		return
+	}
+	remedy := "run: " + s.account.UseCommand()
+	if url, _ := s.Console.LookupEnv("SOTTO_RELAY"); url != "" {
+		remedy = "unset SOTTO_RELAY and " + remedy
+	}
+	s.Console.Warnf("commands for this group use its relay, but others, such as send, recv and group create, "+
+		"still use your default relay; to change that, %s", remedy)
 }
 
 // tellDeadline says until when the relay keeps a request and the link's maker accepts it.

@@ -369,8 +369,11 @@ func Leave(ctx context.Context, o *Options, isConfirmed bool) error {
 // Forget forgets the name of a group, without its relay.
 func Forget(o *Options) error {
 	s, err := o.newSession()
-	if err != nil || s.record == nil {
-		return cmp.Or(err, o.noGroup())
+	if err != nil {
+		return err
+	}
+	if s.record == nil {
+		return cmp.Or(s.damage, o.noGroup())
 	}
 	return s.forget("forgotten")
 }

@@ -95,7 +95,14 @@ func readRecord(path string) (r *record, err error) {
 			return r, nil
 		}
 	}
-	return nil, fmt.Errorf("%s is damaged or was written by a newer version; update sotto, or delete the file and run sotto group list", path)
+	return nil, fmt.Errorf("%s is %w; update sotto, or delete the file and run sotto group list", path, errDamagedRecord)
+}
+
+var errDamagedRecord = errors.New("damaged or was written by a newer version")
+
+func (s *shelf) isDamaged(group string) bool {
+	_, err := readRecord(s.path(group, ".json"))
+	return errors.Is(err, errDamagedRecord)
 }
 
 // all returns the records that can be read, by name, and the errors of the others.
@@ -126,6 +133,9 @@ func (s *shelf) find(name string) (*record, error) {
 	all = slices.DeleteFunc(all, func(r *record) bool { return !account.IsSameName(r.Name, name) && !strings.EqualFold(r.Group, name) })
 	switch len(all) {
 	case 0:
+		if s.isReadOnly && errors.Is(problem, errDamagedRecord) { // the session has warned of it
+			return nil, nil
+		}
 		return nil, problem
 	case 1:
 		return all[0], nil

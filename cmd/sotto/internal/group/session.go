@@ -47,6 +47,8 @@ type Options struct {
 	JSON    bool
 	Timeout time.Duration
 
+	UsualRelay string // the URL that commands use without --relay
+
 	IsForOneRelay bool // the command line names a relay or has credentials, which no other relay may get
 
 	isForMove  bool        // the command is sotto group move
@@ -60,6 +62,7 @@ type session struct {
 	relay    string // see Options.Account
 	relayKey crypto.PublicKey
 	record   *record // of Options.Group
+	damage   error   // of a record that cannot be read, and may be that one
 
 	isEndless bool // it runs until it is interrupted
 	isListing bool // it reports strangers' invitations
@@ -94,6 +97,10 @@ func (o *Options) newSession() (s *session, err error) {
 	}
 	if s.record, err = s.shelf.find(o.Group); s.record != nil {
 		s.relay, s.relayKey = s.record.Relay, s.record.RelayKey
+	}
+	if errors.Is(err, errDamagedRecord) { // runHere decides
+		s.damage = err
+		return s, nil
 	}
 	return s, err
 }
@@ -156,6 +163,12 @@ func (s *session) run(ctx context.Context, do task) error {
 }
 
 func (s *session) runHere(ctx context.Context, do task) (err error) {
+	if s.damage != nil && !s.mayLackState {
+		return s.damage
+	}
+	if s.damage != nil && len(s.left) == 0 {
+		s.Console.Warnf("warning: looking for the group at your own relay, because %v", s.damage)
+	}
 	if s.account == nil {
 		if err = s.findAccount(); err != nil {
 			return err
@@ -169,7 +182,7 @@ func (s *session) runHere(ctx context.Context, do task) (err error) {
 	}
 	defer func() { err = s.withMoveHint(err) }()
 	work := func(ctx context.Context, c *client.Client) error {
-		s.client, s.shelf.isReadOnly = c, !s.hasState()
+		s.client, s.shelf.isReadOnly = c, !s.hasState() || s.damage != nil
 		return s.explain(ctx, s.work(ctx, do))
 	}
 	if s.isEndless {
@@ -187,6 +200,9 @@ func (s *session) work(ctx context.Context, do task) error {
 	}
 	findAndDo := func() error {
 		err := s.findGroup(ctx)
+		if err == nil && s.damage != nil && !s.shelf.isDamaged(s.record.Group) {
+			return s.damage // the name may have meant a group at another relay
+		}
 		if err == nil {
 			err = do(ctx, s)
 		}

@@ -80,7 +80,7 @@ func (o *MeshOptions) identity() (*crypto.Identity, error) {
 	if o.IdentityFile == "" {
 		return crypto.GenerateIdentity()
 	}
-	return crypto.LoadIdentity(o.IdentityFile)
+	return account.LoadIdentity(o.Console, o.IdentityFile)
 }
 
 // peers prints the relays that the relay lists.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/node"
@@ -195,8 +196,11 @@ func (s *Service) loadIdentity() (*crypto.Identity, error) {
 // to its group, because container platforms mount secrets that way.
 func loadRelayIdentity(file string, log *slog.Logger) (*crypto.Identity, error) {
 	id, err := crypto.LoadSharedIdentity(file, func(mode fs.FileMode) {
-		log.Warn("the identity file is accessible to its group; unless it is a mounted secret, restrict it with chmod 600",
-			"file", file, "mode", fmt.Sprintf("%04o", mode))
+		warning := "the identity file is accessible to its group; unless it is a mounted secret, restrict it with chmod 600"
+		if input.IsOnReadOnlyMount(file) {
+			warning = "other users can read the identity file; " + input.HowToRestrict(file)
+		}
+		log.Warn(warning, "file", file, "mode", fmt.Sprintf("%04o", mode))
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return crypto.LoadOrCreateIdentity(file)
