@@ -178,14 +178,14 @@ func adminCommand() *cli.Command {
 }
 
 func fileCommands(maxFlag cli.Flag) []*cli.Command {
-	sinceFlag := cli.String("since", "", "only the files that were uploaded since this `TIME`, such as '2026-03-14 18:30' or 3d").NoEnv()
+	sinceFlag := cli.String("since", "", "only the files uploaded since this `TIME`, such as '2026-03-14 18:30' or 3d").NoEnv()
 	return []*cli.Command{{
 		Name: "list", Aliases: []string{"ls"}, Summary: "add up the stored files, or list those of one key", ArgsUsage: "[KEY]",
 		Examples: []cli.Example{
 			{Comment: "Show the ten who have stored the most.", Line: "sotto admin files list --max 10 --admin admin.sock"},
 		},
 		Description: "A public relay adds up files by source. A private one adds them up by the uploader's key, and can\n" +
-			"list the files of a KEY, oldest first.",
+			"list the files of a KEY, or with only --since everybody's, oldest first.",
 		Flags:  []cli.Flag{sinceFlag, maxFlag},
 		Action: adminAction((*manage.Admin).ListFiles),
 	}, {

@@ -48,14 +48,15 @@ func TestAdminFilesOfAKey(t *testing.T) {
 	require.NoError(t, c.Erase(t.Context())) // which must not let a thief hide its files
 	assert.Regexp(t, `\nall +3 .*\nsource:.*\n`+key+` +2 .*\nunknown +1 .*\n$`, o.output("files", "list"))
 	listed := o.run("files", "list", "brep:"+key, "--since", "1h")
-	assert.Regexp(t, attachment+` +\S+Z +\d+ +stored\n`, listed.out)
-	assert.Regexp(t, link+` +\S+Z +\d+ +public-link\n`, listed.out)
+	assert.Regexp(t, attachment+` +\S+Z +\d+ +stored +`+key, listed.out)
+	assert.Regexp(t, link+` +\S+Z +\d+ +public-link +`+key, listed.out)
+	assert.Equal(t, listed.out, o.output("files", "list", "--since", "1h"))
 	assert.Contains(t, listed.errOut, "1 files have no known uploader")
 	assert.Contains(t, o.run("files", "list", key, "--max", "1").errOut, "only 1 of 2")
 
 	for _, args := range [][]string{
 		{"erase", key, "--since", ""}, {"erase", key, "--since", "2999-01-01"}, {"erase", link, "--since", "1h"},
-		{"erase", key[:40]}, {"erase", ""}, {"erase", "unknown"}, {"list", "--since", "1h"}, {"list", link},
+		{"erase", key[:40]}, {"erase", ""}, {"erase", "unknown"}, {"erase", "--since", "1h"}, {"list", link},
 	} {
 		assert.Equal(t, cli.ExitUsage, o.run(append([]string{"files"}, args...)...).code, args)
 	}

@@ -106,6 +106,10 @@ func testUploadsSinceATheft(t *testing.T, a, b *testRelay) {
 
 	assert.Equal(t, []string{"07", "08", "04?"}, b.uploads(stolen, 0))
 	assert.Equal(t, []string{"07"}, b.uploads(stolen, 1))
+	everybody := admin.UploadFilter{Since: stolen.Since}
+	assert.Equal(t, []string{"07", "06", "05", "08", "04?"}, b.uploads(everybody, 0))
+	_, err := b.EraseUploads(t.Context(), everybody)
+	require.Error(t, err)
 	erased, err := b.EraseUploads(t.Context(), stolen)
 	require.NoError(t, err)
 	assert.Equal(t, admin.ErasedFiles{Files: 3}, erased)
