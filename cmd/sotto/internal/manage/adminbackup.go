@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/backups"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox/disk"
@@ -24,9 +25,9 @@ func (a *Admin) Backup(ctx context.Context) error {
 		return err
 	}
 	if a.Keep != nil {
-		series := backupSeries{dir}
+		series := backups.Series{Dir: dir}
 		err = a.addDatedBackup(ctx, series, *a.Keep)
-		return errors.Join(err, series.noteResult(err))
+		return errors.Join(err, series.NoteResult(err))
 	}
 	err = a.Relay.Backup(ctx, dir)
 	if err != nil {
@@ -41,26 +42,26 @@ func (a *Admin) Backup(ctx context.Context) error {
 
 // addDatedBackup adds a backup to a series. It removes checked ones only once the new one's store has passed the check.
 // Damaged files make it fail only after that, since the backup has everything else.
-func (a *Admin) addDatedBackup(ctx context.Context, series backupSeries, keep int) error {
-	name := series.unusedName()
-	unchecked := series.path(name + uncheckedSuffix)
+func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep int) error {
+	name := series.UnusedName()
+	unchecked := series.Path(name + backups.UncheckedSuffix)
 	err := a.Relay.Backup(ctx, unchecked)
 	if err != nil {
 		return err
 	}
-	relay, err := relayOf(unchecked)
+	relay, err := backups.RelayOf(unchecked)
 	if err != nil {
 		return fmt.Errorf("cannot open the new backup: %w; run this command as the relay's user, on the same file system", err)
 	}
 	// This comes first, so that copies do not pile up even if the check ends the process.
-	abandoned, abandonErr := series.pruneUnchecked(relay, name, 1)
+	abandoned, abandonErr := series.PruneUnchecked(relay, name, 1)
 	result, err := checkBackup(ctx, unchecked)
 	if err != nil {
 		err = fmt.Errorf("the backup %s has failed its check, so all checked ones were kept: %w", unchecked, err)
 		return errors.Join(err, abandonErr)
 	}
 	damage := result.filesError()
-	err = series.accept(relay, name, damage != nil)
+	err = series.Accept(relay, name, damage != nil)
 	if err != nil {
 		return err
 	}
@@ -68,20 +69,20 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backupSeries, keep in
 	text := result.text()
 	var spared string
 	if damage == nil {
-		text += "\nthe backup " + series.path(name) + " is complete and checked"
+		text += "\nthe backup " + series.Path(name) + " is complete and checked"
 	} else {
-		damage = fmt.Errorf("the backup %s can be restored, but %w", series.path(name), damage)
+		damage = fmt.Errorf("the backup %s can be restored, but %w", series.Path(name), damage)
 		spared, err = latestUndamaged(ctx, series, relay)
 		if err != nil {
 			return errors.Join(damage, err)
 		}
 	}
 	if spared != "" {
-		text += "\nkeeping " + series.path(spared) + " until a new backup is undamaged"
+		text += "\nkeeping " + series.Path(spared) + " until a new backup is undamaged"
 	}
-	removed, err := series.prune(relay, name, spared, keep)
+	removed, err := series.Prune(relay, name, spared, keep)
 	if err != nil {
-		err = fmt.Errorf("the backup %s was made, but an earlier one could not be removed: %w", series.path(name), err)
+		err = fmt.Errorf("the backup %s was made, but an earlier one could not be removed: %w", series.Path(name), err)
 		return errors.Join(damage, err)
 	}
 	removed = append(removed, abandoned...)
@@ -92,7 +93,7 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backupSeries, keep in
 		Dir          string        `json:"dir"`
 		Removed      []string      `json:"removed,omitempty"`
 		DamagedFiles []damagedFile `json:"damaged_files,omitempty"`
-	}{series.path(name), removed, result.DamagedFiles}, text)
+	}{series.Path(name), removed, result.DamagedFiles}, text)
 	return errors.Join(damage, err)
 }
 
@@ -112,14 +113,14 @@ func checkBackup(ctx context.Context, dir string) (result checkResult, err error
 // latestUndamaged returns the name of the latest backup that still passes its check. Earlier results do not tell, because
 // damage to a file reaches every backup that has a hard link to it. If none passes, it returns the latest that once did,
 // which may have some of the files, or else "".
-func latestUndamaged(ctx context.Context, series backupSeries, relay crypto.PublicKey) (string, error) {
-	names, _, err := series.members(relay)
-	names = slices.DeleteFunc(names, series.wasDamaged)
+func latestUndamaged(ctx context.Context, series backups.Series, relay crypto.PublicKey) (string, error) {
+	names, _, err := series.Members(relay)
+	names = slices.DeleteFunc(names, series.WasDamaged)
 	if err != nil || len(names) == 0 {
 		return "", err
 	}
 	for _, name := range names {
-		result, err := checkBackup(ctx, series.path(name))
+		result, err := checkBackup(ctx, series.Path(name))
 		switch {
 		case ctx.Err() != nil:
 			return "", ctx.Err()

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/manage"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/backups"
 )
 
 // DefaultBackups is where deploy/sotto-backup.service writes.
@@ -19,14 +19,14 @@ func (d *doctor) lacksBackups() bool {
 	if d.Backups != "" {
 		return false
 	}
-	found, _ := manage.ReadBackupStatus(DefaultBackups, d.sender.relay().Key)
-	return found == manage.BackupStatus{}
+	found, _ := backups.ReadStatus(DefaultBackups, d.sender.relay().Key)
+	return found == backups.Status{}
 }
 
 func (d *doctor) checkBackups(context.Context) (status, text, advice string) {
 	const schedule = "see whether sotto admin backup --keep runs, for example with systemctl status sotto-backup.timer"
 	dir := cmp.Or(d.Backups, DefaultBackups)
-	found, err := manage.ReadBackupStatus(dir, d.sender.relay().Key)
+	found, err := backups.ReadStatus(dir, d.sender.relay().Key)
 	switch {
 	case err != nil:
 		return statusFail, "cannot read the backups: " + err.Error(), "check --backups, and run this on the relay's server as root"

@@ -1,4 +1,4 @@
-package manage
+package backups
 
 import (
 	"cmp"
@@ -15,9 +15,9 @@ import (
 // failureNoteName is the file in a series that has the error of the last attempt as text, if that has failed.
 const failureNoteName = ".last-failure-v1"
 
-// noteResult records the result of an attempt to add a backup.
-func (s backupSeries) noteResult(result error) error {
-	path := s.path(failureNoteName)
+// NoteResult records the result of an attempt to add a backup.
+func (s Series) NoteResult(result error) error {
+	path := s.Path(failureNoteName)
 	err := os.Remove(path) // it may belong to root
 	if result != nil {
 		err = createNote(path, result.Error())
@@ -38,23 +38,23 @@ func createNote(path, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// A BackupStatus describes a directory of sotto admin backup --keep.
-type BackupStatus struct {
+// A Status describes a directory of sotto admin backup --keep.
+type Status struct {
 	Latest  time.Time // of the relay's latest checked backup; zero if there is none
 	Failure string    // why the last attempt has failed; empty if it has not
 }
 
-// ReadBackupStatus returns the status of a relay's dated backups in dir.
-func ReadBackupStatus(dir string, relay crypto.PublicKey) (status BackupStatus, err error) {
-	series := backupSeries{dir}
-	names, _, err := series.members(relay)
+// ReadStatus returns the status of a relay's dated backups in dir.
+func ReadStatus(dir string, relay crypto.PublicKey) (status Status, err error) {
+	series := Series{Dir: dir}
+	names, _, err := series.Members(relay)
 	if err != nil {
 		return status, err
 	}
 	if len(names) > 0 {
-		status.Latest, _ = time.Parse(backupNameLayout, names[0]) // members has checked the name
+		status.Latest, _ = time.Parse(backupNameLayout, names[0]) // Members has checked the name
 	}
-	note, err := os.ReadFile(series.path(failureNoteName))
+	note, err := os.ReadFile(series.Path(failureNoteName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return status, nil
 	}

@@ -1,4 +1,5 @@
-package manage
+// Package backups names, prunes and describes the dated backups in a directory. It neither writes nor checks their stores.
+package backups
 
 import (
 	"errors"
@@ -14,28 +15,31 @@ import (
 
 const (
 	backupNameLayout = "sotto-2006-01-02T150405Z" // in UTC, so that names sort by time
-	uncheckedSuffix  = ".unchecked"               // of a backup that has not passed its check, or is being removed
 	backupMarkName   = "dated-backup"
 	damageMarkName   = "damaged-files" // an empty file in a backup that had damaged files when it was made
 )
 
-// A backupSeries is a directory with the dated backups of sotto admin backup --keep, and perhaps with other things.
+// UncheckedSuffix ends the name of a backup that has not passed its check, or is being removed.
+const UncheckedSuffix = ".unchecked"
+
+// A Series is a directory with the dated backups of sotto admin backup --keep, and perhaps with other things.
 //
 // A backup belongs to the series if its mark has its name and the relay's key. So the series leaves alone what the operator has
 // made or renamed, the backups of another relay, and those that a relay made before it lost its data.
 // An unchecked backup may have no mark yet, so its identity is enough.
-type backupSeries struct {
-	dir string
+type Series struct {
+	Dir string
 }
 
-func (s backupSeries) path(name string) string { return filepath.Join(s.dir, name) }
+// Path returns the path of the backup with this name.
+func (s Series) Path(name string) string { return filepath.Join(s.Dir, name) }
 
-// unusedName returns the name for a backup that is made now. If that is taken, it waits for the next second.
-func (s backupSeries) unusedName() string {
+// UnusedName returns the name for a backup that is made now. If that is taken, it waits for the next second.
+func (s Series) UnusedName() string {
 	for {
 		name := time.Now().UTC().Format(backupNameLayout)
-		_, checkedErr := os.Lstat(s.path(name))
-		_, uncheckedErr := os.Lstat(s.path(name + uncheckedSuffix))
+		_, checkedErr := os.Lstat(s.Path(name))
+		_, uncheckedErr := os.Lstat(s.Path(name + UncheckedSuffix))
 		if checkedErr != nil && uncheckedErr != nil {
 			return name
 		}
@@ -47,8 +51,8 @@ func markText(name string, relay crypto.PublicKey) string {
 	return "version = 1\nname = " + name + "\nrelay = " + relay.String() + "\n"
 }
 
-// relayOf returns the key of the relay that has written a backup.
-func relayOf(backup string) (crypto.PublicKey, error) {
+// RelayOf returns the key of the relay that has written a backup.
+func RelayOf(backup string) (crypto.PublicKey, error) {
 	id, err := crypto.LoadIdentity(filepath.Join(backup, "identity"))
 	if err != nil {
 		return crypto.PublicKey{}, err
@@ -56,9 +60,9 @@ func relayOf(backup string) (crypto.PublicKey, error) {
 	return id.Public(), nil
 }
 
-// accept marks a backup whose store has passed its check, and durably gives it its final name.
-func (s backupSeries) accept(relay crypto.PublicKey, name string, hasDamagedFiles bool) error {
-	backup := s.path(name + uncheckedSuffix)
+// Accept marks a backup whose store has passed its check, and durably gives it its final name.
+func (s Series) Accept(relay crypto.PublicKey, name string, hasDamagedFiles bool) error {
+	backup := s.Path(name + UncheckedSuffix)
 	err := os.WriteFile(filepath.Join(backup, backupMarkName), []byte(markText(name, relay)), 0o600)
 	if err == nil && hasDamagedFiles {
 		err = os.WriteFile(filepath.Join(backup, damageMarkName), nil, 0o600)
@@ -66,35 +70,35 @@ func (s backupSeries) accept(relay crypto.PublicKey, name string, hasDamagedFile
 	if err != nil {
 		return err
 	}
-	err = os.Rename(backup, s.path(name))
+	err = os.Rename(backup, s.Path(name))
 	if err != nil {
 		return err
 	}
-	return files.SyncDir(s.dir)
+	return files.SyncDir(s.Dir)
 }
 
-// wasDamaged reports whether a backup had damaged files when it was made.
-func (s backupSeries) wasDamaged(name string) bool {
-	_, err := os.Lstat(filepath.Join(s.path(name), damageMarkName))
+// WasDamaged reports whether a backup had damaged files when it was made.
+func (s Series) WasDamaged(name string) bool {
+	_, err := os.Lstat(filepath.Join(s.Path(name), damageMarkName))
 	return err == nil
 }
 
-// members returns the directory names of a relay's backups, the latest first.
-func (s backupSeries) members(relay crypto.PublicKey) (checked, unchecked []string, err error) {
-	entries, err := os.ReadDir(s.dir)
+// Members returns the directory names of a relay's backups, the latest first.
+func (s Series) Members(relay crypto.PublicKey) (checked, unchecked []string, err error) {
+	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, entry := range slices.Backward(entries) {
-		name, isUnchecked := strings.CutSuffix(entry.Name(), uncheckedSuffix)
+		name, isUnchecked := strings.CutSuffix(entry.Name(), UncheckedSuffix)
 		_, err := time.Parse(backupNameLayout, name)
 		if err != nil || !entry.IsDir() {
 			continue
 		}
-		mark, err := os.ReadFile(filepath.Join(s.path(entry.Name()), backupMarkName))
+		mark, err := os.ReadFile(filepath.Join(s.Path(entry.Name()), backupMarkName))
 		isMarked := err == nil && string(mark) == markText(name, relay)
 		if isUnchecked {
-			writer, err := relayOf(s.path(entry.Name()))
+			writer, err := RelayOf(s.Path(entry.Name()))
 			if isMarked || err == nil && writer == relay {
 				unchecked = append(unchecked, entry.Name())
 			}
@@ -105,25 +109,25 @@ func (s backupSeries) members(relay crypto.PublicKey) (checked, unchecked []stri
 	return checked, unchecked, nil
 }
 
-// prune removes all but the last keep checked backups, and the unchecked ones that precede newest. It always keeps spared,
+// Prune removes all but the last keep checked backups, and the unchecked ones that precede newest. It always keeps spared,
 // and newest even if the clock has been set back. It returns the paths of those that it has removed.
-func (s backupSeries) prune(relay crypto.PublicKey, newest, spared string, keep int) ([]string, error) {
-	names, _, err := s.members(relay)
+func (s Series) Prune(relay crypto.PublicKey, newest, spared string, keep int) ([]string, error) {
+	names, _, err := s.Members(relay)
 	if err != nil {
 		return nil, err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == newest })
 	names = names[min(keep-1, len(names)):]
 	names = slices.DeleteFunc(names, func(name string) bool { return name == spared })
-	unchecked, uncheckedErr := s.pruneUnchecked(relay, newest, 0)
+	unchecked, uncheckedErr := s.PruneUnchecked(relay, newest, 0)
 	checked, err := s.removeAll(names)
 	return append(unchecked, checked...), errors.Join(uncheckedErr, err)
 }
 
-// pruneUnchecked removes all but the last keep of the unchecked backups that precede newest, and returns their paths.
+// PruneUnchecked removes all but the last keep of the unchecked backups that precede newest, and returns their paths.
 // A later one may belong to a command that is still running.
-func (s backupSeries) pruneUnchecked(relay crypto.PublicKey, newest string, keep int) ([]string, error) {
-	_, names, err := s.members(relay)
+func (s Series) PruneUnchecked(relay crypto.PublicKey, newest string, keep int) ([]string, error) {
+	_, names, err := s.Members(relay)
 	if err != nil {
 		return nil, err
 	}
@@ -132,11 +136,11 @@ func (s backupSeries) pruneUnchecked(relay crypto.PublicKey, newest string, keep
 }
 
 // removeAll deletes backups, and returns their paths. One that cannot be deleted does not hold up the others.
-func (s backupSeries) removeAll(names []string) (removed []string, err error) {
+func (s Series) removeAll(names []string) (removed []string, err error) {
 	for _, name := range names {
 		removeErr := s.remove(name)
 		if removeErr == nil {
-			removed = append(removed, s.path(name))
+			removed = append(removed, s.Path(name))
 		}
 		err = errors.Join(err, removeErr)
 	}
@@ -144,10 +148,10 @@ func (s backupSeries) removeAll(names []string) (removed []string, err error) {
 }
 
 // remove deletes a backup. If that is interrupted, the rest does not pass for a good backup, and is found again.
-func (s backupSeries) remove(name string) error {
-	unchecked := s.path(strings.TrimSuffix(name, uncheckedSuffix) + uncheckedSuffix)
-	if unchecked != s.path(name) {
-		err := os.Rename(s.path(name), unchecked)
+func (s Series) remove(name string) error {
+	unchecked := s.Path(strings.TrimSuffix(name, UncheckedSuffix) + UncheckedSuffix)
+	if unchecked != s.Path(name) {
+		err := os.Rename(s.Path(name), unchecked)
 		if err != nil {
 			return err
 		}
