@@ -17,7 +17,7 @@ export const sharingCost = 'Once you link a device or take the recovery key, the
   'thrown away. Whoever steals a device or the recovery key can then read old messages that the relay has kept.';
 
 const unexportable = 'This identity cannot be linked to another device. An early version of this page made it with a key ' +
-  'that the browser never hands out.';
+  'that cannot be exported.';
 
 const silenceQuestion = 'Stop the notifications on your other devices, until this page is next opened there? ' +
   'This does not stop a thief who can unlock the device. For that you need a new identity.';
