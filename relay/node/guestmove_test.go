@@ -63,17 +63,11 @@ func TestGuestsOfAStolenKeyMoveToANewOne(t *testing.T) {
 }
 
 func TestAnEndedGuestThatHasTriedALinkCanBeRestored(t *testing.T) {
-	move := func(h *home, _ crypto.PublicKey) {
-		moved, err := h.node.Admin().MoveGuests(h.t.Context(), h.annID.Public(), bobsToken)
-		require.NoError(h.t, err)
-		require.Equal(h.t, 1, moved)
-	}
 	remedies := map[string]func(*home, crypto.PublicKey){
-		"move": move,
-		"move after the pass is forgotten": func(h *home, key crypto.PublicKey) {
-			testenv.Long(h.t)
-			time.Sleep(31 * 24 * time.Hour)
-			move(h, key)
+		"move": func(h *home, _ crypto.PublicKey) {
+			moved, err := h.node.Admin().MoveGuests(h.t.Context(), h.annID.Public(), bobsToken)
+			require.NoError(h.t, err)
+			require.Equal(h.t, 1, moved)
 		},
 		"promote": func(h *home, key crypto.PublicKey) {
 			require.NoError(h.t, h.node.Admin().PromoteGuest(h.t.Context(), key))
@@ -93,7 +87,7 @@ func TestAnEndedGuestThatHasTriedALinkCanBeRestored(t *testing.T) {
 				time.Sleep(time.Minute)
 
 				bob := h.mustConnect(testenv.Identity(t), bobsToken)
-				link := h.link(h.createGroup(bob), client.LinkOptions{Lifetime: time.Hour})
+				link := h.link(h.createGroup(bob), client.LinkOptions{})
 				require.NoError(t, bob.Close())
 				require.NoError(t, h.mustConnect(id, link.Pass()).Close())
 				assert.Equal(t, before, h.guests())

@@ -203,3 +203,22 @@ func FuzzRecords(f *testing.F) {
 		assert.Equal(t, err != nil, standingErr == ErrStranger)
 	})
 }
+
+func TestAnEndedGuestOutlastsThePassThatItHasPresented(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table, key := load(t, inbox.NewMemoryState(nil), 1), keyOf(1)
+		put(t, table, "first", ann, "old", Open)
+		require.NoError(t, table.Present(t.Context(), key, "first", ""))
+		require.NoError(t, table.AddGuest(t.Context(), ann, "first", key))
+		put(t, table, "second", bob, "new", Open)
+		require.NoError(t, table.Present(t.Context(), key, "second", Guest))
+		require.Equal(t, Applicant, table.StageOf(key))
+		assert.Equal(t, ErrGuestLimit, table.CheckRoom("old"))
+
+		time.Sleep(2*day + answerTime)
+		require.NoError(t, table.Sweep(t.Context()))
+		standing, err := table.Standing(key)
+		require.NoError(t, err)
+		assert.Equal(t, Standing{Stage: Guest, Sponsor: "old", Inviter: ann}, standing)
+	})
+}
