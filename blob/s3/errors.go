@@ -14,7 +14,6 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sotto-relay/sotto/blob"
-	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // ErrUnreachable is wrapped in an error that may pass without a change of settings: the service does not
@@ -40,9 +39,6 @@ func (s *Store) explain(ctx context.Context, verb string, err error) error {
 func diagnose(err error) error {
 	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
 		return diagnoseResponse(response)
-	}
-	if redirect, ok := errors.AsType[*httpconn.RedirectError](err); ok {
-		return fmt.Errorf("%w; check the endpoint and the region", redirect)
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, network := errors.AsType[net.Error](err)
@@ -78,21 +74,4 @@ func diagnoseResponse(r minio.ErrorResponse) error {
 		remedy = "name the bucket's region with ?region= or AWS_REGION"
 	}
 	return fmt.Errorf("the service answered %s; %s", answer, remedy)
-}
-
-// A redirectReporter turns a redirect into an error that names its target, which minio's errors leave out.
-type redirectReporter struct{ next http.RoundTripper }
-
-func (r redirectReporter) RoundTrip(request *http.Request) (*http.Response, error) {
-	response, err := r.next.RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	redirect := httpconn.RedirectOf(response)
-	// S3 also reports a bucket's region in this way, which minio handles.
-	if redirect == nil || response.Header.Get("Location") == "" || response.Header.Get("X-Amz-Bucket-Region") != "" {
-		return response, nil
-	}
-	_ = response.Body.Close()
-	return nil, redirect
 }

@@ -51,8 +51,7 @@ func Open(ctx context.Context, rawURL string) (*Store, error) {
 	}
 	transport.MaxIdleConnsPerHost = 64 // for several uploads at once
 	client, err := minio.NewCore(l.endpoint.Host, &minio.Options{
-		Creds: creds, Secure: secure, Transport: redirectReporter{transport}, Region: l.region,
-		MaxRetries: 2, // it counts the first attempt
+		Creds: creds, Secure: secure, Transport: transport, Region: l.region, MaxRetries: 2, // it counts the first attempt
 	})
 	if err != nil {
 		return nil, fmt.Errorf("s3: invalid endpoint: %w", err)
@@ -131,8 +130,9 @@ func findCredentials() (*credentials.Credentials, error) {
 	if os.Getenv("AWS_PROFILE") != "" {
 		return nil, errors.New("s3: the shared credentials file has no keys for AWS_PROFILE; add them, or unset it")
 	}
-	transport := redirectReporter{&http.Transport{Proxy: proxyForTLS, DisableKeepAlives: true}}
-	role := credentials.New(&credentials.IAM{Client: &http.Client{Timeout: checkTimeout, Transport: transport}})
+	role := credentials.New(&credentials.IAM{Client: &http.Client{Timeout: checkTimeout, Transport: &http.Transport{
+		Proxy: proxyForTLS, DisableKeepAlives: true,
+	}}})
 	if os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")+os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")+os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "" {
 		return role, nil // the role exists, so failing to reach its service is no mistake in the settings
 	}

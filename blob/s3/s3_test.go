@@ -172,12 +172,6 @@ func TestOpenRefused(t *testing.T) {
 	assert.ErrorContains(t, err, "SSL_CERT_FILE")
 }
 
-func TestRedirectIsNamed(t *testing.T) {
-	target := serve(t, func(http.ResponseWriter, *http.Request) { t.Error("the client has followed") })
-	_, err := openFake(t, serve(t, http.RedirectHandler(target+"?secret", http.StatusTemporaryRedirect).ServeHTTP))
-	assert.ErrorContains(t, err, "redirects to "+target+",")
-}
-
 func TestOpenTriesEveryOperation(t *testing.T) {
 	for fault, want := range map[string]string{
 		"read": "cannot read from", "list": "cannot list", "delete": "cannot delete from",

@@ -19,8 +19,6 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
 	"golang.org/x/net/idna"
-
-	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // ACME gets certificates from an authority that speaks ACME (RFC 8555), and
@@ -50,7 +48,7 @@ type ACMEOptions struct {
 	// DirectoryURL is the authority's; empty means Let's Encrypt's.
 	DirectoryURL string
 
-	// HTTPClient is used to talk to it; nil means http.DefaultClient. Redirects are not followed.
+	// HTTPClient is used to talk to it; nil means http.DefaultClient.
 	HTTPClient *http.Client
 
 	// Logger is told at level Error why a certificate cannot be obtained or renewed, at most once
@@ -76,14 +74,14 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to others (mode %#o); set it to 0700", o.CacheDir, mode)
 	}
 	failures := &failureLog{log: cmp.Or(o.Logger, slog.Default()).With("hosts", o.Hosts), logged: make(map[string]time.Time)}
-	client := httpconn.WithoutRedirects(cmp.Or(o.HTTPClient, http.DefaultClient))
-	client.Transport = observedTransport{client.Transport, failures}
+	client := *cmp.Or(o.HTTPClient, http.DefaultClient)
+	client.Transport = observedTransport{cmp.Or(client.Transport, http.DefaultTransport), failures}
 	return &ACME{failures: failures, firstHost: o.Hosts[0], manager: &autocert.Manager{
 		Prompt:     autocert.AcceptTOS,
 		Cache:      observedCache{autocert.DirCache(o.CacheDir), failures},
 		HostPolicy: autocert.HostWhitelist(o.Hosts...),
 		Email:      o.Email,
-		Client:     &acme.Client{DirectoryURL: o.DirectoryURL, HTTPClient: client, UserAgent: "sotto"},
+		Client:     &acme.Client{DirectoryURL: o.DirectoryURL, HTTPClient: &client, UserAgent: "sotto"},
 	}}, nil
 }
 

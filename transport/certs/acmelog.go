@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme/autocert"
-
-	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
 // logInterval is the minimum time between two log lines with the same remedy.
@@ -113,9 +111,6 @@ func (t observedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		io.Closer
 	}{io.MultiReader(bytes.NewReader(body), resp.Body), resp.Body}
 
-	if redirect := httpconn.RedirectOf(resp); redirect != nil {
-		t.failures.report(fmt.Errorf("asking %s: %w", r.URL.Host, redirect), "correct the URL of the authority's directory")
-	}
 	// The client repeats a request that had a bad nonce; that is routine.
 	if p := findProblem(resp.StatusCode, body); p != nil && p.kind() != "badNonce" {
 		t.failures.report(fmt.Errorf("%s reports %s: %.500s", r.URL.Host, p.kind(), p.Detail), cmp.Or(remedies[p.kind()], checkOther))

@@ -109,8 +109,6 @@ func (a *authority) answer(r *http.Request) (status int, body string) {
 	case path == "/order" && a.fault == "badNonce":
 		a.fault = ""
 		return http.StatusBadRequest, problem
-	case path == "/order" && a.fault == "redirect":
-		return http.StatusTemporaryRedirect, ""
 	case path == "/order" && a.fault == "rateLimited":
 		return http.StatusTooManyRequests, problem
 	case path == "/order" && a.fault != "":
@@ -158,7 +156,6 @@ func (a *authority) issue(r *http.Request) {
 var faults = map[string][2]string{
 	"network":     {"no route to host", checkNetwork},
 	"connection":  {"connection: the detail", checkPort},
-	"redirect":    {"redirects to https://ca.test/created", "directory"},
 	"dns":         {"dns: the detail", checkDNS},
 	"rateLimited": {"rateLimited: the detail", checkRate},
 }
