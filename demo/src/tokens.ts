@@ -14,7 +14,7 @@ export class Tokens {
     if (isLikeRecoveryKey(token)) {
       throw new Error('that is a recovery key, which no relay may get; enter it under “Link this device”');
     }
-    await this.storage.set(nameOf(url), token);
+    await this.storage.set(nameOf(url), tokenInNote(token));
   }
 }
 
@@ -25,4 +25,16 @@ function nameOf(url: string): string {
 /** Reports whether a text has the prefix of a recovery key, or its nine groups of digits. */
 export function isLikeRecoveryKey(text: string): boolean {
   return /s[o0]tt[o0]\W*rec[o0]very\W*v|\b([0-9a-foil]{8}\W+){8}[0-9a-foil]/i.test(text);
+}
+
+/** A token's label, or a URL with its own. */
+const aroundToken = / (?:(?:[a-z]{1,10} ){0,3}(?:[a-z]+_)?token ?[:=]|(?:[a-z]+: )?<?[a-z]+:\/\/\S+)/gi;
+
+/** Returns the token in a text whose other words are labels, URLs and comments, and otherwise the whole text. */
+function tokenInNote(text: string): string {
+  const value = text.trim().replace(/^(authorization:\s+)?bearer\s+/i, '');
+  if (!/\s/.test(value)) return value;
+  const line = ` ${text}`.replace(/\p{Cf}/gu, '').replace(/\s#.*/g, '').replace(/\s+/g, ' ');
+  const [word = '', ...others] = new Set(line.replace(aroundToken, ' ').trim().split(/ +/));
+  return others.length === 0 && word.length >= 16 ? word : text;
 }

@@ -87,7 +87,7 @@ func leadsSomewhere(path string) bool {
 var aroundToken = regexp.MustCompile(`(?i) (?:(?:[a-z]{1,10} ){0,3}(?:[a-z]+_)?token ?[:=]|(?:[a-z]+: )?<?[a-z]+://\S+)`)
 
 // TokenInNote returns the access token in a text of several words, whose others are labels, URLs and comments. It returns ""
-// for any other text. A token has no checksum, so none of its characters is changed. The SDK's readToken does the same.
+// for any other text. A token has no checksum, so none of its characters is changed. The messenger does the same.
 func TokenInNote(text string) string {
 	if len(Fields(text)) < 2 {
 		return ""

@@ -13,20 +13,9 @@ export function stripComments(text: string): string {
   return lines.map((line) => line.replace(/(^|\s)#.*/s, '').trim()).filter(Boolean).join('\n');
 }
 
-/** A token's label, or a URL with its own. */
-const aroundToken = / (?:(?:[a-z]{1,10} ){0,3}(?:[a-z]+_)?token ?[:=]|(?:[a-z]+: )?<?[a-z]+:\/\/\S+)/gi;
-
-/**
- * Returns an access token without the quotes, label, URL or comment that it was pasted with. A token has no checksum, so none
- * of its characters is changed. Any other text of several words stays whole, since a relay's own hook may expect it.
- */
+/** Returns an access token without the space, quotes or "Bearer" that it was pasted with. A relay's hook may expect any words. */
 export function readToken(text: string): string {
-  const whole = unwrap(text);
-  const line = ` ${stripComments(whole)}`.replace(/\s+/g, ' ');
-  const [word = '', ...others] = new Set(line.replace(aroundToken, ' ').trim().split(/ +/));
-  const value = whole.replace(/^(authorization:\s+)?bearer\s+/i, '');
-  const isNote = /\s/.test(value) && others.length === 0 && unwrap(word).length >= 16;
-  const token = isNote ? unwrap(word) : value;
+  const token = unwrap(text).replace(/^bearer\s+/i, '');
   if (/(ed25519seed|rec[o0]veryv[1-9il])[0-9a-foil]{16}/i.test(token.replace(/\W/g, ''))) {
     throw malformed("that is an identity or its recovery key, which no relay may get; give the relay's access token");
   }
