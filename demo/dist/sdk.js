@@ -1,1 +1,1 @@
-import{a as r,d as o}from"./chunk-7DEAB7QJ.js";import{E as t}from"./chunk-X7GQQK42.js";import{Ya as e}from"./chunk-VJIAMJGN.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{a as r,d as o}from"./chunk-7DRUT2WZ.js";import{E as t}from"./chunk-OOW6ISCB.js";import{Ya as e}from"./chunk-CCMERIR7.js";export{r as CallError,o as Channels,t as Client,e as Identity};
