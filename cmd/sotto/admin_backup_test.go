@@ -192,6 +192,20 @@ func TestDoctorNoticesBackupsThatWereNotMade(t *testing.T) {
 	assert.Equal(t, "FAIL", backupsFinding(t, r, dir).Status)
 }
 
+func TestDoctorNoticesBackupsWithAnotherKey(t *testing.T) {
+	t.Parallel()
+	o, data, dir := newOperator(t), t.TempDir(), t.TempDir()
+	r := runRelay(t, "--admin", o.socket, "--data", data)
+	o.output("backup", dir, "--keep", "1")
+	require.Zero(t, r.end())
+	require.NoError(t, os.Remove(filepath.Join(data, "identity")))
+
+	r = runRelay(t, "--admin", o.socket, "--data", data)
+	assert.Contains(t, backupsFinding(t, r, dir).Text, "only backups with another key")
+	o.output("backup", dir, "--keep", "1")
+	assert.Contains(t, backupsFinding(t, r, dir).Advice, "lost its file identity")
+}
+
 // The relay deletes the surplus segments of an upload only after it has recorded the file as complete.
 func TestCheckIgnoresSurplusSegments(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 
 func TestStoreWithoutIdentity(t *testing.T) {
 	t.Parallel()
-	const advice = "overwrite this file with the former identity"
+	const advice = "overwrite this file with the one in a backup from before this warning"
 	data := t.TempDir()
 	serveOnce := func() (key, log string) {
 		r := runRelay(t, "--data", data)

@@ -42,6 +42,8 @@ func createNote(path, text string) error {
 type Status struct {
 	Latest  time.Time // of the relay's latest checked backup; zero if there is none
 	Failure string    // why the last attempt has failed; empty if it has not
+
+	OtherKey string // the name of the latest backup with another relay's key; empty if there is none
 }
 
 // ReadStatus returns the status of a relay's dated backups in dir.
@@ -54,6 +56,7 @@ func ReadStatus(dir string, relay crypto.PublicKey) (status Status, err error) {
 	if len(names) > 0 {
 		status.Latest, _ = time.Parse(backupNameLayout, names[0]) // Members has checked the name
 	}
+	status.OtherKey = series.latestWithOtherKey(relay)
 	note, err := os.ReadFile(series.Path(failureNoteName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return status, nil
@@ -61,4 +64,16 @@ func ReadStatus(dir string, relay crypto.PublicKey) (status Status, err error) {
 	firstLine, _, _ := strings.Cut(string(note), "\n")
 	status.Failure = cmp.Or(firstLine, "its cause could not be recorded, so the disk may be full")
 	return status, err
+}
+
+func (s Series) latestWithOtherKey(relay crypto.PublicKey) (name string) {
+	entries, _ := os.ReadDir(s.Dir) // Members has reported any error
+	for _, entry := range entries {
+		_, notDated := time.Parse(backupNameLayout, entry.Name())
+		key, err := RelayOf(s.Path(entry.Name()))
+		if notDated == nil && err == nil && key != relay {
+			name = entry.Name()
+		}
+	}
+	return name
 }

@@ -52,7 +52,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	}
 	if lacksIdentity {
 		s.Log.Warn("the store was there without its identity file, so the relay has made a new key, which its clients will refuse; "+
-			"stop the relay, overwrite this file with the former identity, which every backup has, and start it again",
+			"stop the relay, overwrite this file with the one in a backup from before this warning, and start it again",
 			"file", s.Identity)
 	}
 	if err := s.openCluster(ctx, res, id); err != nil {

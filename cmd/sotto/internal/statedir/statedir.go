@@ -19,6 +19,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/filelock"
@@ -80,6 +81,8 @@ func prepare(ctx context.Context, dir string) error {
 
 	switch {
 	case hasMarker(dir):
+	case hasTruncatedMarker(dir) && exists(dir, storeName) && !exists(dir, databaseName):
+		err = fmt.Errorf("%s is damaged; delete that file, which holds none of your data", filepath.Join(dir, markerName))
 	case exists(dir, markerName) || exists(dir, databaseName):
 		err = convert(ctx, dir)
 	default:
@@ -112,6 +115,11 @@ func install(dir string) error {
 func hasMarker(dir string) bool {
 	content, err := os.ReadFile(filepath.Join(dir, markerName))
 	return err == nil && string(content) == marker
+}
+
+func hasTruncatedMarker(dir string) bool {
+	content, err := os.ReadFile(filepath.Join(dir, markerName))
+	return err == nil && strings.HasPrefix(marker, string(content))
 }
 
 func writeMarker(dir string) error {
