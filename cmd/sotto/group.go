@@ -36,7 +36,7 @@ func groupCommand() *cli.Command {
 			"GROUP is its name in sotto group list, in quotes if it has a space or a #. Commands connect\n" +
 			"to its relay unless --relay is given.\n\n" +
 			"Requests to join are handled by sotto recv or, if that is not running, by any of these\n" +
-			"commands, which leave other mail alone. They all keep state, as with --state.",
+			"commands except remove and revoke. They leave other mail alone, and keep state, as with --state.",
 		Flags:  clientFlags(timeoutFlag()),
 		Action: list,
 		Commands: append([]*cli.Command{{

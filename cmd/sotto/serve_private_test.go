@@ -321,7 +321,7 @@ func TestAdviceFitsTheRefusal(t *testing.T) {
 	recv := func(token string) string {
 		return sotto(t, "recv", "--relay", r.url, "--identity", file, "--token", token).errOut
 	}
-	assert.Regexp(t, `give a token with --token or SOTTO_TOKEN; if you were a guest, ask for a new invitation link`, recv(""))
+	assert.Regexp(t, `give a token with --token or SOTTO_TOKEN; if you came by an invitation, .* ask for a new link\n$`, recv(""))
 	assert.Contains(t, recv(hs256(`{"exp":1}`)), "get a new one")
 	require.Zero(t, sotto(t, "admin", "ban", "--admin", socket, key).code)
 	assert.Contains(t, recv(token), `("banned by the operator"); ask its operator why`)

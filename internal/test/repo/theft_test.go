@@ -127,7 +127,7 @@ func (th *theft) restore() {
 	th.start(th.operator.home + "/backup")
 
 	assert.Contains(th, th.operator.must("sotto admin guests list"), th.gran.key)
-	assert.Contains(th, th.kid.mustFail("sotto post family -m hello"), "ask for a new invitation link")
+	assert.Contains(th, th.kid.mustFail("sotto post family -m hello"), "ask for a new link")
 	th.phone.admit(th.phone.must("sotto group invite family"), th.kid)
 	th.kid.must("sotto post family -m 'back again'")
 	assert.Contains(th, th.phone.must("sotto read family --last 5"), "back again")

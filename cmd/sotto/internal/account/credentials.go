@@ -150,7 +150,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 		if !errors.Is(closed, cause.ErrTokenRequired) { // which says that the relay lists no keys
 			remedy += ", or " + keyRemedy
 		}
-		remedy += "; if you were a guest, ask for a new invitation link, as the relay no longer knows you"
+		remedy += "; if you came by an invitation, the relay no longer knows you, so ask for a new link"
 	case closed.Code == frame.CodeDenied:
 		return fmt.Sprintf("has denied access (%q)", closed.Reason), keyRemedy
 	default:

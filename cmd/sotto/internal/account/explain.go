@@ -55,13 +55,6 @@ func IsRefusedInvitation(err error) bool {
 	return ok && errors.Is(refused.original, cause.ErrInvitation)
 }
 
-// IsUnknownLogin reports whether an error from Explain means that a private relay knows neither the account nor a pass of it.
-func IsUnknownLogin(err error) bool {
-	refused, _ := errors.AsType[refusedLogin](err)
-	closed, ok := errors.AsType[*brepconn.RelayError](refused.original)
-	return ok && closed.Code == frame.CodeNotAuthenticated && !IsRefusedInvitation(err)
-}
-
 // An expiredCard explains client.ErrCardExpired.
 type expiredCard struct{ who string }
 

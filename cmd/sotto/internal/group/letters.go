@@ -54,7 +54,7 @@ func (s *session) configure() {
 	Attend(s.account, s.Book, s.isListing)
 	attend := s.account.Configure
 	s.account.Configure = func(c *client.Config) {
-		if c.Store == nil {
+		if c.Store == nil || s.endsLinks && s.record != nil {
 			return
 		}
 		attend(c)
@@ -63,6 +63,16 @@ func (s *session) configure() {
 			c.AcceptGroup, c.Trace.Dropped = nil, nil
 		}
 	}
+}
+
+// needsLetters reports whether the command's group may depend on what configure has left out: a key, or the invitation of a
+// removed member.
+func (s *session) needsLetters() bool {
+	if s.record == nil || !s.hasState() {
+		return false
+	}
+	err := s.client.Group(s.record.owner, s.record.id).Err()
+	return s.endsLinks && err != nil || s.isAboutChat && errors.Is(err, client.ErrRemoved)
 }
 
 // handleWaiting waits until the letters about groups have been handled, unless another program gets them. It

@@ -82,7 +82,12 @@ func (s *session) checkPass(ctx context.Context) {
 
 // Links prints the links that the user has made. If revoke is not empty, it ends the link with that ID, and prints only that.
 func Links(ctx context.Context, o *Options, revoke string) error {
-	return o.run(ctx, func(ctx context.Context, s *session) error {
+	s, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	s.endsLinks = revoke != ""
+	return s.run(ctx, func(ctx context.Context, s *session) error {
 		if err := s.open(ctx); err != nil {
 			return err
 		}

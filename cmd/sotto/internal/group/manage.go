@@ -308,7 +308,12 @@ func (s *session) warnIfPrivate(ctx context.Context) {
 
 // Remove removes a member. With acceptsLoss, it does so even if the group's key is missing.
 func Remove(ctx context.Context, o *Options, member string, acceptsLoss bool) error {
-	return o.run(ctx, func(ctx context.Context, s *session) error {
+	s, err := o.newSession()
+	if err != nil {
+		return err
+	}
+	s.endsLinks = true
+	return s.run(ctx, func(ctx context.Context, s *session) error {
 		if lacksKey(s.group) && !acceptsLoss {
 			return errors.New("the group's key has not arrived, and a removal without it would lose the group's history; " +
 				"try again when another member has been online, or add --accept-loss")

@@ -64,6 +64,7 @@ type session struct {
 	record   *record // of Options.Group
 	damage   error   // of a record that cannot be read, and may be that one
 
+	endsLinks bool // it leaves requests to join at the relay, or it would first admit those whom it is meant to keep out
 	isEndless bool // it runs until it is interrupted
 	isListing bool // it reports strangers' invitations
 
@@ -138,16 +139,22 @@ func (s *session) findAccount() (err error) {
 	return err
 }
 
+// errNeedsLetters makes run start again with a client that handles all letters and invitations.
+var errNeedsLetters = errors.New("the group's key may be waiting at the relay")
+
 // run logs in, and calls do. If the group turns out to have moved, it does so again at the new relay.
 func (s *session) run(ctx context.Context, do task) error {
 	for {
 		err := s.runHere(ctx, do)
+		if errors.Is(err, errNeedsLetters) {
+			s.isAboutChat = false
+			s.endsLinks = false
+			s.account = nil
+			continue
+		}
 		if len(s.left) > 0 && account.IsRefusedLogin(err) {
 			return fmt.Errorf("the group's new relay does not let you in; run sotto use %s --token TOKEN --save-token, "+
 				"or give this command --relay %[1]s and --token", console.ShellWord(s.relay))
-		}
-		if (s.record != nil || s.isListing) && account.IsUnknownLogin(err) && !s.account.HasToken() {
-			return fmt.Errorf("%w; if you came by an invitation link, it no longer lets you in, so ask for a new link instead", err)
 		}
 		moved, ok := errors.AsType[*client.MovedError](err)
 		if !ok {
@@ -218,6 +225,9 @@ func (s *session) work(ctx context.Context, do task) error {
 	err = s.handleWaiting(ctx)
 	if err != nil {
 		return err
+	}
+	if s.needsLetters() {
+		return errNeedsLetters
 	}
 	s.awaitKeys(ctx)
 	s.account.Watchdog.Reset()
@@ -319,7 +329,7 @@ func (s *session) name() string { return console.ShellWord(s.record.Name) }
 // explain says what err means for the user. The client's errors name remedies for programmers.
 func (s *session) explain(ctx context.Context, err error) error {
 	switch {
-	case err == nil, errors.Is(err, console.ErrIncomplete), hasMoved(err):
+	case err == nil, errors.Is(err, console.ErrIncomplete), hasMoved(err), err == errNeedsLetters:
 		return err
 	case errors.Is(err, client.ErrRemoved):
 		return errors.New("you are no longer a member of this group, because you were removed or have left it on another device; " +
