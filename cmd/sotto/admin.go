@@ -253,7 +253,8 @@ func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 		Report: parseReport(cmd), Console: cmd.Console, Relay: admin.Client{Socket: cmd.String("admin")},
 		Since:  optional[string](cmd, "since"),
 		Before: optional[string](cmd, "before"), To: optional[string](cmd, "to"),
-		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"), Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
+		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"),
+		Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
 		DiscardUnreadable: cmd.Bool("discard-unreadable"), Interval: cmd.Duration("interval"), Count: cmd.Int("count"),
 		Keep: optional[int](cmd, "keep"),
 	}

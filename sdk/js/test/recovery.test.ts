@@ -26,7 +26,8 @@ test('a changed or cut recovery key is refused, and not quoted', async () => {
   await assert.rejects(parseRecoveryKey(text.replace('v1', 'v2')), { code: 'unsupported-version' });
   const changesDigits = (s: string) => !s.replace('\0', '-').endsWith(text.slice('sotto-recovery-v1'.length));
   for (let i = 0; i < text.length; i++) {
-    for (const bad of [text.slice(0, i), ...[...'07fz\0'].map((c) => text.slice(0, i) + c + text.slice(i + 1))].filter(changesDigits)) {
+    const changed = [...'07fz\0'].map((c) => text.slice(0, i) + c + text.slice(i + 1));
+    for (const bad of [text.slice(0, i), ...changed].filter(changesDigits)) {
       await assert.rejects(parseRecoveryKey(bad), (err: Error) => err.name === 'SottoError' && !/[0-9a-f]{8}/.test(err.message), bad);
     }
   }
