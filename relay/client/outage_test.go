@@ -192,6 +192,7 @@ func TestHandedLettersOutlastOutage(t *testing.T) {
 		sender := r.start().client(testenv.Identity(t), failed.watch)
 		to := testenv.Identity(t)
 		recipient := r.client(to, nil)
+		synctest.Wait() // until the session has read its inbox, letters are stored instead
 		for i := range 3 {
 			require.Equal(t, Handed, send(t, sender, to, strconv.Itoa(i), Signed()).Status)
 		}
