@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func TestEndingALinkAdmitsNobodyWhoWaitsAtIt(t *testing.T) {
+	testenv.Long(t) // a request to join waits for three seconds
 	t.Parallel()
 	for _, command := range []string{"remove", "revoke"} {
 		t.Run(command, func(t *testing.T) {
@@ -26,6 +29,7 @@ func TestEndingALinkAdmitsNobodyWhoWaitsAtIt(t *testing.T) {
 }
 
 func TestAMemberWhoIsAddedAgainCanPostAtOnce(t *testing.T) {
+	testenv.Long(t) // a request to join waits for three seconds
 	t.Parallel()
 	r := runRelay(t)
 	ann, bob := newMember(t, r.url), newMember(t, r.url)
