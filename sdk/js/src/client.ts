@@ -4,7 +4,7 @@ import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
-import { aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkSignal, optional, withMethod } from './check.js';
+import { aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkOptions, checkSignal, optional, withMethod } from './check.js';
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';
@@ -509,9 +509,13 @@ export class Client extends Emitter<ClientEvents> {
     return topicsOf(this, group, names);
   }
 
-  /** Creates a group owned by this client. */
-  createGroup(): Promise<Group> {
-    return this.groupKeys.create();
+  /**
+   * Creates a group owned by this client. With `readOnly`, only the owner and the admins can ever write in its logs, chat and
+   * documents. The call then waits for a connection, and rejects with `unsupported-version` if the relay cannot enforce that.
+   */
+  async createGroup(options: { readOnly?: boolean } = {}): Promise<Group> {
+    checkOptions(options, { readOnly: aBoolean });
+    return options.readOnly ? this.groupKeys.createReadOnly() : this.groupKeys.create();
   }
 
   /**

@@ -63,8 +63,8 @@ export interface RosterView {
   readonly admins: Bytes;
   /** Reports whether key is the owner or an admin. */
   isAdmin(key: Key): boolean;
-  /** Reports whether key is the owner or a member. */
-  has(key: Key): boolean;
+  /** Reports whether key is the owner or a member, and not a reader. */
+  canWrite(key: Key): boolean;
   /** Returns the log key of the roster's epoch, for AES-GCM. It rejects if that is not safe to write with. */
   writeKey(): Promise<CryptoKey>;
   /** Returns the log keys of an epoch. Rosters that have forked can give it several. */

@@ -11,6 +11,7 @@
  * - `device-code`: the relay does not accept a device code, or not for this
  * - `applicant`: the client can only ask to join, until the maker of its link lets it in
  * - `no-logs`: the relay keeps no rosters or logs
+ * - `read-only`: only the owner and the admins can write in the group, and this client is neither
  * - `loses-history`: the change of a group needs the option `acceptLoss`
  * - `several-links`: a text contains more than one link
  * - `card-expired`: the contact has probably been away for so long that its card has expired
@@ -19,7 +20,9 @@
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
-  | 'no-logs' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed';
+  | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed';
+
+export const readOnlyReason = 'only the owner and the admins can write in this group';
 
 const denials = new Map<string, ErrorDetail>([
   ['banned by the operator', 'banned'],
@@ -27,6 +30,7 @@ const denials = new Map<string, ErrorDetail>([
   ['address in use', 'in-use'],
   ['you can only ask to join until the maker of your invitation link has let you in', 'applicant'],
   ['a device code admits you only to link this device', 'device-code'],
+  [readOnlyReason, 'read-only'],
 ]);
 
 /** Returns the detail that a relay's reason stands for. */

@@ -184,13 +184,13 @@ test('a member that opens a log has the owner host the roster, and a secondary c
   const group = await owner.createGroup();
   const [bob, eve] = await addMembers(relay, owner, {}, {});
   const view = await viewOf(bob!);
-  assert.deepEqual([view.epoch, view.has(owner.key), view.has(eve!.key), view.has(relay.key)], [1, true, true, false]);
+  assert.deepEqual([view.epoch, view.canWrite(owner.key), view.canWrite(eve!.key), view.canWrite(relay.key)], [1, true, true, false]);
   assert.equal(await viewOf(bob!), await viewOf(bob!));
   const tab = await newClient(relay, { ...options, secondary: true });
   await tab.expel(tab.groups[0]!, eve!.key);
   await agree(tab, bob!);
   const seen = tab.groups[0]!.state!.roster!.id;
-  assert.equal((await owner.logPort.retry((link) => owner.logPort.view(link, group, seen))).has(eve!.key), false);
+  assert.equal((await owner.logPort.retry((link) => owner.logPort.view(link, group, seen))).canWrite(eve!.key), false);
   assert.equal(await logKeyOf(bob!, group.epoch), await logKeyOf(owner, group.epoch));
 });
 
@@ -275,7 +275,7 @@ test('a restored owner that removes a member while it is offline learns from the
   await until(() => second.groups[0]!.epoch > 1);
   await Promise.all([second.connect(), connected, removal]);
   await until(() => bob!.groups[0]!.members.length === 1);
-  assert.equal((await viewOf(bob!)).has(eve!.key), false);
+  assert.equal((await viewOf(bob!)).canWrite(eve!.key), false);
 });
 
 test('an invitation that a client was fetching when it closed reaches the next one', async () => {
@@ -450,7 +450,7 @@ test('a relay that answers with an older or forged roster changes nothing', asyn
   await viewOf(bob!);
   const compare = (seen: number) => bob!.logPort.retry((link) => bob!.logPort.view(link, group, new Uint8Array(16).fill(seen)));
   answer = old;
-  assert.equal((await compare(1)).has(eve!.key), false);
+  assert.equal((await compare(1)).canWrite(eve!.key), false);
   answer = old.with(group.state!.roster!.admins.encoded.length, 1); // a higher serial
   await assert.rejects(compare(2), { code: 'bad-signature' });
   assert.equal(hex(bob!.groups[0]!.state!.roster!.id), hex(group.state!.roster!.id));

@@ -4,8 +4,9 @@ import type { Bytes } from '../bytes.js';
 import type { GroupKey, Names } from '../crypto/group.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type MovedError, SottoError } from '../errors.js';
-import { admins, errorOf, has, hasEnded, keyEpoch, latest, type State, usableKeys } from './machine/state.js';
+import { admins, errorOf, has, hasEnded, isAdmin, keyEpoch, latest, type State, usableKeys } from './machine/state.js';
 import { formatGroupName } from './name.js';
+import { hasReaders } from './readers.js';
 
 export function notAMember(consequence = 'ask its owner or an admin for an invitation'): SottoError {
   return new SottoError('not-in-room', `this client is no longer a member of the group; ${consequence}`);
@@ -27,6 +28,7 @@ export interface ChangeOptions {
 export class Group {
   #state: State | undefined; // with secrets, shown by no inspection
   #moved: MovedError | undefined;
+  readonly #self: Key;
   readonly #ending = new AbortController();
 
   constructor(
@@ -34,7 +36,10 @@ export class Group {
     readonly owner: Key,
     /** 32 hexadecimal digits. Unique only among the groups of one owner. */
     readonly id: string,
-  ) {}
+    self: Key = '',
+  ) {
+    this.#self = self;
+  }
 
   /** The owner and the id as text, for `client.group` and `parseGroupName`. It is the same for all members, and is not secret. */
   get name(): string {
@@ -63,6 +68,19 @@ export class Group {
   /** The members that may invite and remove others, as the owner may. */
   get admins(): Key[] {
     return [...admins(this.#state)];
+  }
+
+  /** Whether only the owner and the admins can write in the group's logs, chat and documents. It never changes. */
+  get readOnly(): boolean {
+    return hasReaders(this.id);
+  }
+
+  /**
+   * False if the group is `readOnly`, and this client is not known to be its owner or an admin. The event `groupMembers` reports
+   * a change.
+   */
+  get canWrite(): boolean {
+    return !this.readOnly || isAdmin(this.#state, this.#self);
   }
 
   /** Says where the group is, once a log or a change has met its move on the current connection. Check it after `openLog`. */

@@ -34,6 +34,7 @@ import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from 
 import { Mailer, type MailerOptions } from './mailer.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import { decodeRosterNotice } from './notice.js';
+import { checkRelay, readersMarker } from './readers.js';
 import type { GroupRecord } from './record.js';
 import { Resealer } from './reseal.js';
 import { Rosters, type RostersOptions } from './rosters.js';
@@ -281,6 +282,11 @@ export class Groups {
     const name = { owner: this.self, id };
     await this.call(name, 'create');
     return this.table.handle(name);
+  }
+
+  async createReadOnly(): Promise<Group> {
+    await this.options.retry(async (link) => checkRelay(link));
+    return this.create(hex(random(8)) + readersMarker);
   }
 
   /** Runs an operation on one of this client's handles. */

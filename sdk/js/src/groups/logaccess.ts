@@ -9,8 +9,9 @@ import { disconnected } from '../loglinks.js';
 import type { LogLink, RosterView } from '../logport.js';
 import { groupError, reasonOf } from './machine/errors.js';
 import type { Op } from './machine/events.js';
-import { errorOf, has, hasKey, isHosted, isJoined, latest, type State } from './machine/state.js';
+import { errorOf, hasKey, isHosted, isJoined, latest, type State } from './machine/state.js';
 import type { GroupName } from './name.js';
+import { isWriter } from './readers.js';
 import type { GroupTable } from './table.js';
 
 /** How long logs wait for a group, a key or a repair that has not arrived, and how often they look for the last. */
@@ -105,7 +106,7 @@ export function viewOf(s: State): RosterView {
     },
     admins: s.roster!.admins.encoded,
     isAdmin: (key) => isAdminOf(s.roster!, key),
-    has: (key) => has(s, key),
+    canWrite: (key) => isWriter(s, s.roster!.group, key),
     writeKey: () => (err ? Promise.reject(err) : (current ??= latest(s)!.logKey().then(importLogKey))),
     readKeys: (epoch) => {
       const keys = imported.get(epoch) ?? s.logKeys.filter((k) => k.epoch === epoch).map((k) => importLogKey(k.key));

@@ -22,6 +22,7 @@ import { type AskRelay, whoHasLeft } from './leaving.js';
 import { groupError } from './machine/errors.js';
 import type { Event, Failure, Fetch, Fetched, Sign, Signed, Submit } from './machine/events.js';
 import type { GroupName } from './name.js';
+import { checkRelay, hasReaders } from './readers.js';
 
 const Mode = { whole: 0, part: 3, invitation: 7 } as const;
 
@@ -86,6 +87,7 @@ export class Rosters {
     const { identity } = this.options;
     const { draft, base } = sign;
     try {
+      if (link && draft.relay !== base?.relay && hasReaders(group.id)) checkRelay(link); // it is to become the host
       const key = sign.key ?? GroupKey.generate(group.id, draft.epoch);
       const signed: Signed = { type: 'signed', key, logKeys: await logKeyOf(key), unsealed: [] };
       if (draft.members.size > maxMembers) return signed;

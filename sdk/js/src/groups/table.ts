@@ -1,6 +1,6 @@
 // The handles of a client's groups, and the events that tell the application of their changes.
 
-import type { Key } from '../crypto/identity.js';
+import type { Identity, Key } from '../crypto/identity.js';
 import { untilAborted } from '../outbox.js';
 import type { Snapshot } from './driver.js';
 import { Group } from './group.js';
@@ -9,6 +9,7 @@ import { hasEnded, isHosted, latest, type State } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 
 export interface GroupTableOptions {
+  identity: Identity;
   /** Called when a group's keys have changed, or its publications need no longer wait. It is awaited before anybody is told. */
   onEpoch(group: Group): Promise<void>;
   emit(event: 'group' | 'groupWaiting' | 'groupMembers' | 'groupRemoved', group: Group): void;
@@ -32,7 +33,7 @@ export class GroupTable {
   /** Returns the handle for a group, whether or not it has arrived. */
   handle({ owner, id }: GroupName): Group {
     const name = formatGroupName({ owner, id });
-    if (!this.handles.has(name)) this.handles.set(name, new Group(owner, id));
+    if (!this.handles.has(name)) this.handles.set(name, new Group(owner, id, this.options.identity.key));
     return this.handles.get(name)!;
   }
 

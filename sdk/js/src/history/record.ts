@@ -59,7 +59,7 @@ export async function openRecord(roster: RosterView, log: Bytes, { seq, frame: s
   }
   const signer = hex(frame.sender);
   const anchor = concat(u64(seq), frame.id);
-  return { frame, size: stored.length, seq, anchor, signer, former: !roster.has(signer), ...content };
+  return { frame, size: stored.length, seq, anchor, signer, former: !roster.canWrite(signer), ...content };
 }
 
 async function openEntry(roster: RosterView, log: Bytes, f: Frame, body: Bytes, t: Trailer): Promise<Partial<LogRecord>> {

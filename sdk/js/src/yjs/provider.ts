@@ -34,6 +34,8 @@ export interface ProviderEvents {
   status: { status: 'connecting' | 'connected' | 'disconnected' };
   /** The property `unsaved` has changed. */
   unsaved: boolean;
+  /** The property `readOnly` has changed. */
+  readOnly: boolean;
   /** The document has reached 12 MiB, of the 16 MiB that it may have. Without a listener it is written to the console. */
   warning: Error;
   /**
@@ -104,6 +106,11 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   /** Whether the document has edits that the relay has not confirmed. */
   get unsaved(): boolean {
     return this.#journal.unsaved;
+  }
+
+  /** Whether this client is a reader of the group. Its edits then stay `unsaved` until it is made an admin. */
+  get readOnly(): boolean {
+    return !this.client.group(this.group).canWrite;
   }
 
   get status(): ProviderEvents['status']['status'] {
