@@ -27,6 +27,7 @@ var (
 	ErrTokenRequired = errors.New("client: the relay asks for a token")
 	ErrInvitation    = errors.New("client: the relay does not accept the invitation")
 	ErrLoginTimeout  = errors.New("client: the login has taken too long")
+	ErrReadOnly      = errors.New("client: " + reason.ReadOnly)
 )
 
 // Is reports whether target is a cause of a refusal. A refusal can have several.
@@ -52,6 +53,8 @@ func isDenied(text string, target error) bool {
 		return text == reason.Banned
 	case ErrKicked:
 		return text == reason.Kicked
+	case ErrReadOnly:
+		return text == reason.ReadOnly
 	}
 	return target == ErrDenied
 }

@@ -20,6 +20,9 @@ const SnapshotsFeature = "snapshots"
 // PagesFeature is listed by a relay that accepts the modes Before and Find.
 const PagesFeature = "pages"
 
+// ReadersFeature is listed by a relay that enforces read-only groups (spec logs.md, "Readers").
+const ReadersFeature = "readers"
+
 // ErrMalformed is the error of the decoders of frames.
 var ErrMalformed = errors.New("malformed log frame")
 

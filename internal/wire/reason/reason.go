@@ -26,6 +26,7 @@ const (
 	InUse     = "address in use"
 	Applicant = "you can only ask to join until the maker of your invitation link has let you in"
 	NewDevice = "a device code admits you only to link this device"
+	ReadOnly  = "only the owner and the admins can write in this group"
 )
 
 // RecipientDenied refuses a message to somebody whom the sender's permit does not list.

@@ -63,6 +63,7 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 	addDependent(logs.GroupsFeature, logs.Feature, "")
 	addDependent(logs.LeavingFeature, logs.Feature, "")
 	addDependent(logs.MovesFeature, logs.Feature, "")
+	addDependent(logs.ReadersFeature, logs.Feature, "")
 	add(fileframe.Feature, c.whyNoFiles())
 	addDependent(fileframe.LinksFeature, fileframe.Feature, unless(c.dialect.FileLinks, reasonNoFilePage))
 	outsiders := c.outsiders()

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
@@ -39,6 +40,11 @@ var (
 	errAnchorGone   = &relay.Refusal{Code: relay.CodeNotFound, Reason: "the cursor's entry is gone: it has expired, or a later snapshot has replaced it"}
 	errDocumentFull = &relay.Refusal{Code: relay.CodeInboxFull, Reason: "the document is full; make a snapshot"}
 	errReadID       = &relay.Refusal{Code: relay.CodeMalformed, Reason: "another read has this id"}
+	errReadOnly     = &relay.Refusal{Code: relay.CodeDenied, Reason: reason.ReadOnly}
+	errDemotion     = &relay.Refusal{
+		Code:   relay.CodeDenied,
+		Reason: "demoting an admin of a read-only group must start a new epoch; upgrade sotto on this device",
+	}
 )
 
 // A Session answers the log frames of one connection. The calls of Receive and Close must not overlap.
@@ -158,7 +164,7 @@ func (s *Session) mayWrite(id logs.ID, size int) error {
 	return s.conn.AskToWrite(addressOf(id), size)
 }
 
-// admitEntry makes the checks that APPEND and SNAPSHOT have in common.
+// admitEntry makes the checks that APPEND, SNAPSHOT and DELETE have in common.
 func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, err error) {
 	if h, _, err = logs.DecodeHeader(f.Type, f.Payload); err != nil || f.ID == [16]byte{} {
 		return h, nil, errMalformed
@@ -178,6 +184,8 @@ func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, 
 		return h, g, err
 	case f.Sender != s.key:
 		return h, g, errSender
+	case r.Admins.IsReader(s.key):
+		return h, g, errReadOnly
 	case size > s.maxEntry:
 		return h, g, errTooLarge
 	case h.Epoch > r.Epoch:
@@ -234,6 +242,8 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 			return errNotSuccessor
 		case old != nil && f.Flags&logs.FlagBased != 0 && !r.Overrules(&old.Roster, binary.BigEndian.Uint32(f.ID[:])):
 			return errNotSuccessor
+		case old != nil && r.DemotesWithinEpoch(&old.Roster):
+			return errDemotion
 		case old != nil:
 			oldSize, oldExpiry = old.size, old.expires
 			if len(r.Members) < len(old.Members) {

@@ -83,6 +83,9 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 		if err != nil {
 			return err
 		}
+		if r.Admins.IsReader(s.key) { // it was demoted while it waited for the lock
+			return errReadOnly
+		}
 		if r.move != nil {
 			return r.move.refusal()
 		}
@@ -148,6 +151,9 @@ func (s store) holdsBefore(ctx context.Context, id logs.ID, end uint64, size int
 func (r *read) isAskedForSnapshot(m *turnMemory, cached bool) bool {
 	t, conn := r.tail, r.session.conn
 	if _, mayWrite := conn.Permissions(); !mayWrite || t.log.Kind() != logs.KindDocument || t.group.move() != nil {
+		return false
+	}
+	if current := t.group.roster.Load(); current != nil && current.Admins.IsReader(r.session.key) {
 		return false
 	}
 	return (t.unchecked.Swap(false) || !cached) && t.wantsSnapshot(conn.Context(), m)
