@@ -124,6 +124,9 @@ var (
 	// ErrBanned is the case of ErrDenied in which the relay's operator has banned the client.
 	ErrBanned = cause.ErrBanned
 
+	// ErrReadOnly is the case of ErrDenied in which a reader writes to a log of a group; see [Client.NewReadOnlyGroup].
+	ErrReadOnly = cause.ErrReadOnly
+
 	// ErrNotAuthenticated means that the relay needs other credentials. If an HTTP server in front of the relay refuses
 	// them, the error matches transport.ErrUnauthorized instead.
 	ErrNotAuthenticated = cause.ErrNotAuthenticated

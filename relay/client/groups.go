@@ -51,7 +51,7 @@ type Invitation struct {
 // A Group is a set of identities that share a secret key. The key encrypts publications to topics and
 // rooms and the logs of package history, and can blind topic names. The owner and its admins define
 // membership in a signed list, the roster; the relay has no say. Every member can read and write, and
-// Publication.From identifies the author.
+// Publication.From identifies the author. For logs that only admins write, see [Client.NewReadOnlyGroup].
 //
 // A group with admins or logs is hosted: the relay keeps its roster, and so knows the members. Changes
 // then wait for a connection to that relay, and the group can have at most 256 members beside its owner.
@@ -93,8 +93,10 @@ type Group struct {
 }
 
 // NewGroup creates a group with the Client as its owner and only member.
-func (c *Client) NewGroup(ctx context.Context) (*Group, error) {
-	g := c.Group(c.cfg.Identity.Public(), randomID())
+func (c *Client) NewGroup(ctx context.Context) (*Group, error) { return c.newGroup(ctx, randomID()) }
+
+func (c *Client) newGroup(ctx context.Context, id crypto.GroupID) (*Group, error) {
+	g := c.Group(c.cfg.Identity.Public(), id)
 	if err := g.change(ctx, groups.Create); err != nil {
 		return nil, err
 	}
@@ -160,7 +162,7 @@ func (g *Group) Epoch() (uint32, <-chan struct{}) {
 	return v.KeyEpoch(), changed
 }
 
-// Err returns nil if the Client can write to the group. Otherwise it returns [ErrRemoved], [ErrNoGroupKey],
+// Err returns nil if the Client can use the group, even if only as a reader. Otherwise it returns [ErrRemoved], [ErrNoGroupKey],
 // or an error that says what the owner or an admin has to repair, which they do when they connect. The
 // channel of [Group.Epoch] is closed when the result changes.
 //

@@ -44,7 +44,8 @@ type Options struct {
 
 // A Chat is a member's handle for a group's chat. It needs no closing, and is safe for concurrent use. Its methods wait
 // while the client is offline, and fail as those of [history.Log] do. At a relay that the group has left, posting fails
-// with a [*client.MovedError].
+// with a [*client.MovedError]. For a reader of a read-only group, posting, uploading and deleting fail with
+// [client.ErrReadOnly].
 type Chat struct {
 	client  *client.Client
 	group   *client.Group
@@ -74,7 +75,7 @@ func Open(ctx context.Context, c *client.Client, group *client.Group, o *Options
 	renames := chat.isOwner() && o.Title != "" && chat.title.choose(o.Title, time.Now())
 	hasNewName := o.Name != "" && o.Name != told.Name
 	hasNewTitle := o.Title != "" && o.Title != told.Title
-	if !o.Lazy && (renames || hasNewName || hasNewTitle) {
+	if !o.Lazy && !chat.isReader() && (renames || hasNewName || hasNewTitle) {
 		err = chat.Introduce(ctx)
 	}
 	if err != nil {
@@ -127,8 +128,12 @@ func (c *Chat) Rename(ctx context.Context, text string) error {
 }
 
 // Introduce tells the members the writer's name and the group's title, without a message or a notification.
+// For a reader of a read-only group, it does nothing.
 func (c *Chat) Introduce(ctx context.Context) error {
 	_, err := c.post(ctx, c.newMessage("", nil))
+	if errors.Is(err, client.ErrReadOnly) {
+		return nil
+	}
 	return err
 }
 
@@ -155,6 +160,9 @@ func (c *Chat) Upload(ctx context.Context, content io.Reader, o *files.Options) 
 	err := c.group.Err()
 	if errors.Is(err, client.ErrGroupElsewhere) || errors.Is(err, client.ErrRemoved) {
 		return nil, err // the file could not be posted
+	}
+	if err := c.checkWriter(ctx); err != nil {
+		return nil, err
 	}
 	o = cmp.Or(o, new(files.Options))
 	ref, err := files.Put(ctx, c.client, content, o)

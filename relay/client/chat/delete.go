@@ -54,6 +54,9 @@ func (c *Chat) DeleteByID(ctx context.Context, ids ...string) ([]Deletion, error
 }
 
 func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Deletion, _ error) {
+	if err := c.checkWriter(ctx); err != nil {
+		return nil, err
+	}
 	var entries [][]Message
 	for _, target := range targets {
 		entry, err := c.entryOf(ctx, target)

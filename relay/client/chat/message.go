@@ -27,7 +27,7 @@ type Message struct {
 	From   crypto.PublicKey // the author
 	Time   time.Time        // by the author's clock
 	Cursor history.Cursor   // where to resume once it is handled; only [Chat.Read] sets it
-	Former bool             // the author is no longer a member, so a bot should not obey it
+	Former bool             // the author is no longer a member, or only a reader, so a bot should not obey it
 	Gap    bool             // messages may be missing before this one, because they have expired, were lost, or are at another relay
 
 	Name  string // what the author calls itself; may be empty

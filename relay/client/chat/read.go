@@ -15,7 +15,7 @@ type Update struct {
 	ID     string           // of the entry and its messages; empty for a deletion
 	From   crypto.PublicKey // the author
 	Time   time.Time        // by the author's clock
-	Former bool             // the author is no longer a member
+	Former bool             // the author is no longer a member or, in a read-only group, is not a writer now
 	Name   string           // what the author calls itself; may be empty
 
 	Messages []Message // usually one; none in an introduction

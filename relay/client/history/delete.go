@@ -82,21 +82,19 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 
 func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletion) (*extension.View, error) {
 	self := l.parts.Identity.Public()
-	view, err := l.writableView(ctx, link, nil)
+	view, err := l.sealingView(ctx, link, nil, nil)
 	switch {
 	case err != nil:
 		return nil, err
+	case l.isReader(view):
+		return nil, errReadOnly
 	case !slices.Contains(link.Features, logs.DeleteFeature):
 		return nil, link.Explain(logs.DeleteFeature, errCannotDelete)
 	case view.Admins.Has(self) || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
 		return view, nil
 	}
-	// The client may just have become an admin.
-	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
-	if err != nil {
-		return nil, err
-	}
-	if view, err = l.writableView(ctx, link, &reply.Roster); err == nil && !view.Admins.Has(self) {
+	view, err = l.latestView(ctx, link)
+	if err == nil && !view.Admins.Has(self) {
 		return nil, errNotAuthor
 	}
 	return view, err

@@ -23,7 +23,7 @@ type Entry struct {
 
 	Gap      bool // entries may be missing before this one
 	Snapshot bool // the only item is a document's state, which stands for all earlier entries
-	Former   bool // the author is no longer a member
+	Former   bool // the author is no longer a member or, in a read-only group, is not a writer now
 	CaughtUp bool // the log had no later entry
 
 	// Expired is set on the first Entry that Read yields from the start of a feed, if the group is older than the relay

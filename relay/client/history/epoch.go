@@ -22,7 +22,7 @@ func currentFlag(link *exchange.Link) uint8 {
 	return 0
 }
 
-// outdated is the refusal of a frame because of its epoch or a move, or because the relay's roster no longer lists the client.
+// outdated is the refusal of a frame because of its epoch or a move, or because the client has been removed or demoted.
 // A writer also keeps a temporary failure in one, since it holds back the later entries in the same way.
 type outdated struct {
 	epoch uint32
@@ -31,16 +31,22 @@ type outdated struct {
 
 // outdatedBy returns nil unless a reply calls for comparing rosters, after which the frame may be sealed again.
 func outdatedBy(link *exchange.Link, r *logs.Reply, epoch uint32) *outdated {
-	if r.Code == frame.CodeNotInRoom || isRefusedForMove(r) || r.Code == frame.CodeExpired && currentFlag(link) != 0 {
+	isOtherEpoch := r.Code == frame.CodeExpired && currentFlag(link) != 0
+	if isOtherEpoch || r.Code == frame.CodeNotInRoom || isRefusedForMove(r) || isRefusedAsReader(r) {
 		return &outdated{epoch: epoch, reply: r}
 	}
 	return nil
 }
 
 // sealingView is writableView. After a refusal it insists on a later epoch, so that a relay cannot keep a writer in a loop.
+// If the result shows the client as a reader, the relay's roster does too.
 func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]byte, refused *outdated) (*extension.View, error) {
 	if refused == nil {
-		return l.writableView(ctx, link, seen)
+		v, err := l.writableView(ctx, link, seen)
+		if err == nil && l.isReader(v) {
+			return l.latestView(ctx, link)
+		}
+		return v, err
 	}
 	if isRefusedForMove(refused.reply) {
 		return nil, cmp.Or(l.checkMove(ctx, link, refused.reply), refusal(refused.reply))
@@ -53,6 +59,8 @@ func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]by
 		return nil, unlistedError(refused.reply, err)
 	case err != nil:
 		return nil, err
+	case isRefusedAsReader(refused.reply):
+		return nil, errReadOnly
 	}
 	cause := refusal(refused.reply)
 	return nil, fmt.Errorf("history: the relay refuses the group's epoch, but has no roster with a later one: %w", cause)

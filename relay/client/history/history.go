@@ -43,6 +43,9 @@ type Options struct {
 
 // A Log is a handle for one of a group's logs. It needs no closing, and is safe for concurrent use.
 // Its methods wait while the client is offline. A refusal by the relay is a [*client.RefusedError].
+//
+// In a read-only group, a reader's Append, Delete and Snapshot, and the Wait of its Post, fail with [client.ErrReadOnly].
+// The relay's roster decides that, so these also wait for a connection. A refused entry is not sent again.
 type Log struct {
 	sharedID
 	entryOpener
@@ -250,6 +253,9 @@ func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep)
 			v, err := l.sealingView(ctx, link, nil, refused)
 			if err != nil {
 				return err
+			}
+			if l.isReader(v) {
+				return errReadOnly
 			}
 			f := build(v)
 			if f.Type == frame.TypeSnapshot {

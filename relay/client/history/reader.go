@@ -215,7 +215,7 @@ func (r *reader) readPage(ctx context.Context, view *extension.View, page *logs.
 		last = r.finish(e)
 	}
 	if page.Flags&logs.CaughtUp != 0 {
-		if page.Flags&logs.SnapshotWanted != 0 && r.log.id.Kind() == logs.KindDocument && !r.wanted {
+		if page.Flags&logs.SnapshotWanted != 0 && r.log.id.Kind() == logs.KindDocument && !r.wanted && !r.log.isReader(view) {
 			r.wanted = true
 			// A snapshot expires with its anchor. The new one arrives in a later page.
 			if time.Since(r.latest).Abs() > 24*time.Hour && r.log.Append(ctx) == nil {
@@ -257,7 +257,8 @@ func (r *reader) takeSnapshot(o *opener, f *storedFrame) (*Entry, error) {
 		made, at, state, invalid := decodeSnapshot(body)
 		if invalid == nil && at.anchor == header.Anchor && at.log == r.cursor.log {
 			r.gap, r.cursor, r.reread = r.gap || !at.includes(r.cursor.progress), at, reread{}
-			return &Entry{From: f.Sender, Time: made, Items: [][]byte{state}, Snapshot: true, Former: !o.view.Has(f.Sender)}, nil
+			former := !o.view.IsWriter(f.Sender)
+			return &Entry{From: f.Sender, Time: made, Items: [][]byte{state}, Snapshot: true, Former: former}, nil
 		}
 		err = errMalformed
 	}

@@ -37,7 +37,7 @@ func (r *record) isValid() bool { return r.stamp.number != 0 }
 
 func (o *opener) record(f *storedFrame) *record {
 	anchor := logs.Anchor{Seq: f.seq, ID: f.ID}
-	r := &record{anchor: anchor, size: f.size, signer: f.Sender, author: f.Sender, former: !o.view.Has(f.Sender)}
+	r := &record{anchor: anchor, size: f.size, signer: f.Sender, author: f.Sender, former: !o.view.IsWriter(f.Sender)}
 	_, body, padding, err := o.open(f)
 	if err == nil && f.Type != frame.TypeAppend {
 		err = errMalformed

@@ -169,6 +169,10 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	if !w.begin(link, p, view.Current.Epoch) {
 		return nil
 	}
+	// A demotion starts an epoch, so begin has waited for the replies to earlier entries, which the relay may have stored.
+	if l.isReader(view) {
+		return errReadOnly
+	}
 	head.foundEmpty = head.number == 1 && l.foundEmpty.Load()
 	head.fresh = t.fresh
 	head.put(body)

@@ -327,7 +327,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		w.log.foundEmpty.Store(false)
 	}
 	// An entry of an earlier client that has not reached the relay is left for the next one.
-	if !p.inherited || roster != nil || errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) || isMoved(err) {
+	if !p.inherited || roster != nil || isFinal(err) {
 		w.log.parts.Appends.Erase(p.Number)
 	}
 	signal(w.room)
@@ -337,6 +337,12 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		failure = nil
 	}
 	w.log.parts.Work.Queue.Done(&p.item, failure)
+}
+
+// isFinal reports whether an entry that has failed with err must not be sent by a later client either.
+func isFinal(err error) bool {
+	return errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) ||
+		errors.Is(err, client.ErrReadOnly) || isMoved(err)
 }
 
 // signal wakes the reader of a channel with a capacity of one, without blocking.

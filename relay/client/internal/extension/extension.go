@@ -64,6 +64,9 @@ type Rosters interface {
 	// owner to, and waits. A client that does not know the group fetches its roster and joins.
 	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
 
+	// Compare waits for a connection, and compares rosters with the relay.
+	Compare(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID) error
+
 	// Moved compares rosters with the relay, and returns a *client.MovedError if that has a valid move of the group.
 	Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
 
@@ -85,6 +88,9 @@ type View struct {
 	Current roster.EpochKey // to write with
 	Err     error           // why the client must not write, or nil
 }
+
+// IsWriter reports whether a key is a member that may write to the group's logs.
+func (v *View) IsWriter(k crypto.PublicKey) bool { return v.Has(k) && !v.Admins.IsReader(k) }
 
 // A Holder holds the Parts of the client that embeds it. It must have no exported fields or methods,
 // which would become those of the client.

@@ -149,6 +149,12 @@ func (l *logAccess) shareSync(ctx context.Context, link *exchange.Link, n Name) 
 	return func() {}
 }
 
+func (l *logAccess) Compare(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID) error {
+	return l.driver.cfg.Connections.Retry(ctx, func(link *exchange.Link) error {
+		return l.compare(ctx, link, Name{owner, id}, time.Now())
+	})
+}
+
 func (l *logAccess) Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
 	n := Name{owner, id}
 	if err := l.compare(ctx, link, n, time.Now()); err != nil {

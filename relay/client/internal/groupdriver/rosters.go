@@ -233,6 +233,9 @@ func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
 
 // Sign performs that effect. link may be nil.
 func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.Sign) (signed groups.Signed) {
+	if err := checkNewHost(link, e); err != nil {
+		return groups.Signed{Err: err}
+	}
 	r := e.Draft
 	if signed.Key = e.Key; e.Key == nil {
 		secret := make([]byte, 32)
