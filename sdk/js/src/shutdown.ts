@@ -50,8 +50,8 @@ export class Finisher {
     const { count, latest } = this.work.queue.failures;
     this.flushedFailures = count;
     if (count === reported) return;
-    const { code, message, byRelay } = latest!;
-    throw new SottoError(code, `${count - reported} of the queued messages failed, the latest with: ${message}`, byRelay);
+    const { code, message, byRelay, detail } = latest!;
+    throw new SottoError(code, `${count - reported} of the queued messages failed, the latest with: ${message}`, byRelay, detail);
   }
 
   /** A further call shares the result of the first. */

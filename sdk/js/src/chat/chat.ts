@@ -7,6 +7,7 @@ import { malformed, SottoError } from '../errors.js';
 import { type FileContent, type FileRef, putFile, type PutFileOptions } from '../files/index.js';
 import type { Group } from '../groups/group.js';
 import { type Log, openLog, type Page, type Pending } from '../history/index.js';
+import { isReadOnly } from '../history/readonly.js';
 import { Deleter, type Deletion } from './delete.js';
 import { chatLog } from './item.js';
 import { type ChatFile, encodeItem, type Message, messagesOf } from './message.js';
@@ -97,9 +98,12 @@ export class Chat {
     this.known = withLater(this.known, title);
   }
 
-  /** Tells the members the writer's name and the group's title, without a message or a notification. */
+  /** Tells the members the writer's name and the group's title, without a message or a notification. A reader posts nothing. */
   async introduce(signal?: AbortSignal): Promise<void> {
-    await this.log.append(encodeItem(this.name, this.titleToPost), { quiet: true, signal });
+    if (!this.group.canWrite) return;
+    await this.log.append(encodeItem(this.name, this.titleToPost), { quiet: true, signal }).catch((err: unknown) => {
+      if (!isReadOnly(err)) throw err;
+    });
   }
 
   /**
@@ -163,6 +167,8 @@ export class Chat {
   /** Stores a file for `queue`. `ref` is the result of `putFile`, with which `eraseFile` erases a file that is never posted. */
   async upload(content: FileContent, options: PutFileOptions = {}): Promise<{ file: ChatFile; ref: FileRef }> {
     if (this.group.moved !== undefined) throw this.group.moved; // the file could not be posted
+    checkOptions(options, { signal: aSignal });
+    await this.log.checkWriter(options.signal);
     const ref = await putFile(this.client, content, options);
     const own = content as Partial<File>;
     const file = {

@@ -33,6 +33,7 @@ export class Deleter {
   ) {}
 
   async deleteAll(targets: Target[]): Promise<Deletion[]> {
+    await this.log.checkWriter(this.signal); // a demoted author could still erase its files
     const entries: Target[][] = [];
     for (const target of targets) {
       const entry = await this.entryOf(target);

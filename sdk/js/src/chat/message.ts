@@ -37,7 +37,7 @@ export interface Message {
   from: Key;
   /** By the author's clock. */
   time: Date;
-  /** The author is no longer a member, so a bot should not obey it. */
+  /** The author is no longer a member, or is now a reader, so a bot should not obey it. */
   former?: boolean;
   /** Messages may be missing before this one, because they have expired, were lost, or are at another relay. */
   gap?: boolean;

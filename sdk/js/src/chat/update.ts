@@ -12,7 +12,7 @@ export interface Update {
   from: Key;
   /** By the author's clock. */
   time: Date;
-  /** The author is no longer a member. */
+  /** The author is no longer a member, or is now a reader. */
   former: boolean;
   /** What the author calls itself, which may be empty. It is undefined if the entry does not say. */
   name: string | undefined;

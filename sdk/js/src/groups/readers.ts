@@ -1,4 +1,4 @@
-// The groups in which only the owner and the admins write (spec groups.md, "Readers").
+// The groups in which only the owner and the admins write (spec logs.md, "Readers").
 
 import type { Key } from '../crypto/identity.js';
 import type { LogLink } from '../logport.js';

@@ -23,6 +23,7 @@ export function markCurrent(link: LogLink, f: Frame): Frame {
 /** Returns undefined unless a reply asks for a frame to be sealed again. */
 export function outdatedBy(link: LogLink, reply: LogReply, epoch: number): Outdated | undefined {
   if (reply.error !== undefined && reply.moved) return { epoch, reply };
+  if (reply.error?.detail === 'read-only') return { epoch, reply }; // a demotion starts an epoch, and may have been undone since
   return reply.error?.code === 'expired' && link.offers('notices') ? { epoch, reply } : undefined;
 }
 
@@ -31,6 +32,7 @@ export async function sealingView(source: Source, link: LogLink, seen?: Bytes, r
   if (refused?.reply.moved) throw (await verifyMove(source, link)) ?? refused.reply.error;
   const roster = await source.view(link, refused?.reply.roster ?? seen);
   if (refused !== undefined && roster.epoch <= refused.epoch) {
+    if (refused.reply.error?.detail === 'read-only') throw refused.reply.error;
     throw new SottoError('expired', "the relay refuses the group's epoch, but has no roster with a later one");
   }
   return roster;

@@ -16,6 +16,7 @@ import { frameID, parseID } from './id.js';
 import { logID } from './logid.js';
 import { type Page, readPage } from './page.js';
 import { Reader } from './reader.js';
+import { writerView } from './readonly.js';
 import type { Entry } from './sequencer.js';
 import { sharedWriter } from './shared.js';
 import { checkAccess, checkFeed, isFeed, type Source } from './source.js';
@@ -83,7 +84,7 @@ export async function openDocument(port: LogPort, group: Group, name: string, ov
 async function connect(port: LogPort, group: Group, id: Bytes, signal?: AbortSignal, verify?: typeof checkAccess): Promise<Source> {
   const source: Source = {
     id, port, view: (link, seen) => port.view(link, group, seen), ending: () => port.ending(group),
-    moved: (link) => port.moved(link, group),
+    moved: (link) => port.moved(link, group), hasReaders: group.readOnly,
   };
   if (!port.isOffline() || !group.state?.roster?.relay) {
     await port.retry(async (link) => {
@@ -119,7 +120,7 @@ export class Log {
   /**
    * Adds one entry, and resolves when the relay has stored it. Readers get entries in the order of the calls. It rejects
    * with `too-large` unless the items have a little under 4 MiB together, and with `inbox-full` if a document needs a
-   * snapshot.
+   * snapshot. For a reader of the group, it rejects with `denied` and the detail `read-only`, as `delete` and `snapshot` do.
    *
    * An abort withdraws the entry, unless it is already on its way. If the client or the page is closed first, the entry
    * waits in the client's storage, and the next `openLog` sends it. Either way, readers get it at most once.
@@ -157,6 +158,7 @@ export class Log {
     });
     const sent = await untilAborted(this.#writer.cancel(parsed), signal);
     if (sent.length === 0) return;
+    await this.checkWriter(signal);
     const deletions = await findDeletions(this.#source, sent, await this.#ready(signal));
     await Promise.all(deletions.map((d) => this.#writer.append([], { signal }, d)));
   }
@@ -196,6 +198,14 @@ export class Log {
     const seq = view(anchor).getBigUint64(0);
     const { cursor } = await readPage(this.#source, this.#ready, { seq, anchor }, searchMargin, signal);
     return found ? cursor : Cursor.parse(this.#source.id, cursor).withAnchor(lostAt(seq)).toString();
+  }
+
+  /** @internal Rejects if the client is a reader. It asks the relay only in a group that can have readers. */
+  async checkWriter(signal?: AbortSignal): Promise<void> {
+    const source = this.#source;
+    if (!source.hasReaders) return;
+    const attempt = () => source.port.retry((link) => writerView(source, link), signal);
+    await untilAborted(source.port.patience.repeat(attempt, signal), signal);
   }
 
   /** Waits for the entries that `openLog` found unsent, and returns a signal that also ends with the membership. */
@@ -240,6 +250,7 @@ export class Log {
     if (isFeed(this.#source)) throw malformed('a feed has no snapshots; open the log with { document: true }');
     if (!at.isAnchored) throw malformed('a snapshot needs the cursor of an entry');
     const body = encodeSnapshot(at, bytesIn('the state', state));
+    await this.checkWriter(signal);
     await call(this.#source, async (roster) => {
       const frame = await seal(port.identity, roster, id, body, { anchor: at.anchor });
       this.#source.ownSnapshot = await snapshotID(encodeFrame(frame));

@@ -32,7 +32,7 @@ export interface Entry {
   expired: boolean;
   /** The only item is a document's state, which stands for all earlier entries. */
   snapshot: boolean;
-  /** The author is no longer a member. */
+  /** The author is no longer a member, or is now a reader. */
   former: boolean;
   /** The log had no later entry. */
   caughtUp: boolean;

@@ -9,6 +9,8 @@ import type { LogRecord } from './record.js';
 export interface Source {
   readonly id: Bytes;
   readonly port: LogPort;
+  /** Only the group's owner and admins can write. */
+  readonly hasReaders?: boolean;
   /** Returns the group's roster and keys. `seen` is the roster that a reply has named. */
   view(link: LogLink, seen?: Bytes): Promise<RosterView>;
   /** See LogPort. */

@@ -11,6 +11,7 @@ import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead
 import { entryID, frameID, nameRun } from './id.js';
 import { LastEntry } from './lastentry.js';
 import { windowEntries } from './progress.js';
+import { isReader, isReadOnly, writerView } from './readonly.js';
 import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 
 /** A writer has at most this many bytes in unconfirmed entries. */
@@ -112,8 +113,10 @@ export class Writer {
     });
     if (this.stores) await (this.shared = logs.get(this.prefix)!).load();
     const report = async (p: Pending, err: unknown): Promise<void> => {
-      const { code, message } = asError(err);
-      if (code !== 'closed') port.onError(new SottoError(code, `the entry ${base64url(await p.id!)}, which was queued before the restart, has failed (${message})`));
+      const { code, message, detail } = asError(err);
+      if (code === 'closed') return;
+      const text = `the entry ${base64url(await p.id!)}, which was queued before the restart, has failed (${message})`;
+      port.onError(new SottoError(code, text, false, detail));
     };
     for (const [name, record] of left) {
       const { body, deletion, quiet } = record as Pick<Pending, 'body' | 'deletion' | 'quiet'>;
@@ -297,13 +300,15 @@ export class Writer {
     p.refusal = undefined;
     try {
       await p.saved;
-      const roster = await sealingView(this.source, link, seen, refused);
+      let roster = await sealingView(this.source, link, seen, refused);
       if (this.source.foundEmpty && startsRun(p.body)) this.source.foundEmpty = undefined; // others may have written since
       if (this.source.foundEmpty === undefined) await checkAccess(this.source, link);
-      if (roster.epoch !== this.epoch && [...this.queue].indexOf(p) > 0) {
+      const needsCheck = isReader(this.source, roster);
+      if ((roster.epoch !== this.epoch || needsCheck) && [...this.queue].indexOf(p) > 0) {
         this.held = link;
         return;
       }
+      if (needsCheck) roster = await writerView(this.source, link);
       this.epoch = roster.epoch;
       const frame = await this.seal(link, roster, p);
       if (this.held === link) return; // an earlier entry has been refused meanwhile
@@ -329,7 +334,7 @@ export class Writer {
 
   /** Fails all queued entries, since those after a failed one would follow a gap. */
   private failAll(err: unknown): void {
-    const isFinal = asError(err).code === 'not-in-room' || err instanceof MovedError;
+    const isFinal = asError(err).code === 'not-in-room' || err instanceof MovedError || isReadOnly(err);
     for (const q of Array.from(this.queue)) {
       if (q.inherited && !isFinal) delete q.name; // it stays in the storage, since the cause may pass
       this.settle(q, err);

@@ -18,6 +18,7 @@ export interface CompactorHost {
   readonly replica: Replica | undefined;
   /** Whether the application's document is known to be complete. */
   readonly isWhole: boolean;
+  readonly isReader: boolean;
   onWarning(warning: SottoError): void;
   onError(err: SottoError): void;
 }
@@ -81,8 +82,8 @@ export class Compactor {
     await this.turns.run('', async () => {
       if (isQueued) return;
       this.queued = false;
-      const { replica, isWhole } = this.host;
-      if (!replica?.caughtUp || !isWhole) return;
+      const { replica, isWhole, isReader } = this.host;
+      if (!replica?.caughtUp || !isWhole || isReader) return;
       if (replica.isOutdated || replica.overflow.some((f) => f.isBusy) || performance.now() < this.notBefore) return this.checkSoon();
       try {
         if (this.isDue(replica)) await this.run(replica, undefined);

@@ -51,6 +51,9 @@ const removed = (): SottoError => new SottoError('not-in-room', 'the provider st
 
 const editsOf = (client: Client, group: Group): string => `edits/${client.key}/${group.name}/`;
 
+/** The events of a client after which `canWrite` may have changed. */
+const roleEvents = ['group', 'groupMembers', 'groupRemoved'] as const;
+
 /** How many ms a closing client waits for edits to reach the relay. */
 const closingTime = 5000;
 
@@ -67,10 +70,13 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   readonly #removals: Removals;
   readonly #keepHistory: boolean;
   #synced = false;
+  #wasReadOnly: boolean; // at the last event
+  #stopWatchingRole: (() => void)[] = [];
   #status: ProviderEvents['status']['status'] = 'disconnected';
   #connection: AbortController | undefined; // from `connect` to `disconnect`
   #session: Session | undefined; // after that, it may still be sending the last edits
   #reason = disconnected(); // why there is no connection
+  #isReacting = false; // from a received update until the end of the transactions that it causes
   #observing = false;
   #stopGuarding: (() => void) | undefined; // set while there are unsaved edits
 
@@ -83,6 +89,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     const prefix = `${editsOf(client, group)}${hex(utf8(name))}/`;
     this.#journal = new Journal(client.logPort.storage, prefix, this.doc, () => this.#guardEdits(), report);
     this.#removals = new Removals(() => client.group(group));
+    this.#wasReadOnly = this.readOnly;
     this.#keepHistory = options.keepHistory ?? !doc.gc;
     this.#shared = new SharedAwareness(client, group, name, this.doc, options.awareness, report);
     this.awareness = this.#shared.awareness;
@@ -110,7 +117,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
 
   /** Whether this client is a reader of the group. Its edits then stay `unsaved` until it is made an admin. */
   get readOnly(): boolean {
-    return !this.client.group(this.group).canWrite;
+    return this.group.readOnly && !this.client.group(this.group).canWrite;
   }
 
   get status(): ProviderEvents['status']['status'] {
@@ -130,7 +137,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     const { signal } = (this.#connection = new AbortController());
     this.#session = new Session({
       port: this.client.logPort, group: this.group, name: this.name, doc: this.doc, origin: this,
-      journal: this.#journal, removals: this.#removals, keepHistory: this.#keepHistory,
+      journal: this.#journal, removals: this.#removals, keepHistory: this.#keepHistory, isReader: () => this.readOnly,
       onConnection: (connected) => signal.aborted || this.#setConnected(connected),
       onCaughtUp: () => signal.aborted || this.#shared.connected(),
       onHandedOver: () => this.#observing || this.#stopGuarding?.(),
@@ -154,7 +161,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.#detach(disconnected());
   }
 
-  /** Resolves when the relay has stored the edits so far. It waits while the client is offline. */
+  /** Resolves when the relay has stored the edits so far. It waits while offline, and rejects for a reader's edits. */
   async flush(): Promise<void> {
     if (this.#connection === undefined) throw this.#reason;
     await this.#session!.flush().catch((err: unknown) => {
@@ -176,7 +183,9 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     if (!this.#observing) return;
     this.#observing = false;
     this.doc.off('update', this.#onUpdate);
+    this.doc.off('afterAllTransactions', this.#afterTransactions);
     this.doc.off('destroy', this.#onDestroy);
+    for (const stop of this.#stopWatchingRole) stop();
     void this.#journal.flush();
     if (this.#connection !== undefined) {
       this.#session!.finish(disconnected());
@@ -189,14 +198,24 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     if (this.#observing) return;
     this.#observing = true;
     this.doc.on('update', this.#onUpdate);
+    this.#isReacting = false;
+    this.doc.on('afterAllTransactions', this.#afterTransactions);
     this.doc.on('destroy', this.#onDestroy);
+    this.#stopWatchingRole = roleEvents.map((name) => this.client.on(name, () => this.#checkRole()));
     if (!isEmpty(this.doc)) this.#journal.addState();
   }
 
   readonly #onDestroy = (): void => this.destroy();
 
+  readonly #afterTransactions = (): void => {
+    this.#isReacting = false;
+  };
+
   readonly #onUpdate = (update: Uint8Array, origin: unknown, _doc: Y.Doc, transaction: Y.Transaction): void => {
+    this.#isReacting ||= origin === this;
     if (origin === this) return;
+    // Yjs deletes formatting that a received update has made redundant. That is not the reader's edit, and the writers save it.
+    if (this.#isReacting && this.readOnly && Y.parseUpdateMeta(update).to.size === 0) return;
     this.#journal.add({ update, transaction });
     if (this.#connection !== undefined) this.#session!.add({ update, transaction });
   };
@@ -241,7 +260,16 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.#setStatus('disconnected');
   }
 
+  #checkRole(): void {
+    const { readOnly } = this;
+    if (readOnly === this.#wasReadOnly) return;
+    this.#wasReadOnly = readOnly;
+    if (!readOnly) this.#session?.promoted();
+    this.emit('readOnly', readOnly);
+  }
+
   #setConnected(connected: boolean): void {
+    this.#checkRole(); // a client loads its stored groups without events
     if (!connected) this.#shared.disconnected();
     this.#setStatus(connected ? 'connected' : 'disconnected');
   }

@@ -1,13 +1,15 @@
 import type { Key } from '../crypto/identity.js';
+import { SottoError } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import { removedAt } from '../groups/machine/ledger.js';
 import { hour, minute, type State } from '../groups/machine/state.js';
+import { isWriter } from '../groups/readers.js';
 import type { Entry } from '../history/index.js';
 import { epochOf } from '../history/reader.js';
 
 /**
  * Recognizes what a former member has written after its removal. A relay accepts that if it has lost the newer roster.
- * What the member wrote before remains part of the document.
+ * What the member wrote before remains part of the document. In a group with readers, a demotion counts as a removal.
  */
 export class Removals {
   private readonly known = new Set<Key>(); // members and authors
@@ -21,14 +23,23 @@ export class Removals {
     const group = this.group();
     for (const key of group.members) this.known.add(key);
     this.epoch = group.epoch;
-    this.excluded = new Set([...this.known].filter((key) => !group.has(key)));
+    this.excluded = new Set([...this.known].filter((key) => !isWriter(group.state, group.id, key)));
+  }
+
+  /** Returns the error that reports the late edits of an author. */
+  errorFor(author: Key): SottoError {
+    const group = this.group();
+    const when = group.readOnly && group.has(author) ? 'as a reader of the group' : 'after its removal from the group';
+    return new SottoError('denied', `dropped edits that ${author} made ${when}`);
   }
 
   isLate(entry: Entry): boolean {
     const [{ former, from, time }, epoch] = [entry, epochOf(entry)];
     if (!former) return false;
     this.known.add(from);
-    const { state } = this.group();
+    const { state, id, readOnly } = this.group();
+    // A demotion starts an epoch, so a reader has never been a writer in the present one.
+    if (readOnly && epoch === state?.roster?.epoch) return !isWriter(state, id, from);
     return (this.excluded.has(from) && epoch < this.epoch) || (state?.roster !== undefined && time.getTime() > removalTime(state, from, epoch));
   }
 }

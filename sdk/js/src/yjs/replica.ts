@@ -2,7 +2,7 @@ import * as Y from 'yjs';
 import { onAbort } from '../abort.js';
 import type { Bytes } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, MovedError, malformed, SottoError } from '../errors.js';
+import { asError, MovedError, malformed, type SottoError } from '../errors.js';
 import type { Entry } from '../history/index.js';
 import { overflowLogs } from '../history/log.js';
 import { Changes } from './changes.js';
@@ -169,7 +169,7 @@ export class Replica {
     if (clocks !== undefined) return removals.isLate(entry) ? undefined : this.announce(clocks);
     if (!entry.snapshot) Y.decodeUpdate(update); // applying it could stop halfway; with a snapshot, that counts as damage
     if (!removals.isLate(entry) || contains(doc, update)) return void this.arrivals.push(arrival);
-    if (this.late.push(arrival) === 1) this.host.onError(new SottoError('denied', `dropped edits that ${entry.from} made after its removal from the group`));
+    if (this.late.push(arrival) === 1) this.host.onError(removals.errorFor(entry.from));
     if (this.isFirst && this.beginning === 'read') this.beginning = 'late';
     this.needsSnapshot = true;
   }

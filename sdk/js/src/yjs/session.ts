@@ -4,6 +4,7 @@ import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, SottoError } from '../errors.js';
 import { onEvents } from '../events.js';
 import type { Group } from '../groups/group.js';
+import { isReadOnly } from '../history/readonly.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
 import { sleep } from '../pacer.js';
@@ -36,6 +37,7 @@ export interface SessionOptions {
   journal: Journal;
   removals: Removals;
   keepHistory: boolean;
+  isReader(): boolean;
   onConnection(connected: boolean): void;
   /** Called when the logs have been read on a connection, even if the document is damaged. */
   onCaughtUp(): void;
@@ -97,6 +99,22 @@ export class Session {
     return this.lastPosition ?? this.options.journal.position;
   }
 
+  get isReader(): boolean {
+    return this.options.isReader();
+  }
+
+  get unsaved(): boolean {
+    return this.options.journal.unsaved;
+  }
+
+  /** Starts the writing that a reader has left undone. */
+  promoted(): void {
+    if (this.replica === undefined || this.signal.aborted) return;
+    if (this.isWhole) this.addMarkers(this.replica);
+    this.uploader.compare();
+    this.compactor.checkSoon();
+  }
+
   add(edit: Edit): void {
     this.hasWritten = true;
     if (!this.isWhole) this.onChange(); // a copy may have been loaded
@@ -128,11 +146,17 @@ export class Session {
     } else {
       this.sending.abort(reason);
     }
-    void (needsSending ? this.flush() : Promise.resolve(this.marking)).then(() => this.compactor.check(), () => undefined).then(() => this.stop(reason));
+    const sent = needsSending ? this.flush() : Promise.resolve(this.marking);
+    sent.then(() => this.compactor.check()).then(
+      () => this.stop(reason),
+      (err: unknown) => this.stop(isReadOnly(err) ? asError(err) : reason), // the client's `flush` reports this
+    );
   }
 
   /** Declares the document complete as it is, and resolves when the relay has it so. */
   async acceptLoss(): Promise<void> {
+    await this.changes.until(() => this.isReady, this.signal);
+    await this.replica!.main.appender.log.checkWriter(this.signal);
     for (;;) {
       await this.changes.until(() => this.isReady && !this.replica!.isOutdated, this.signal);
       const replica = this.replica!;
@@ -202,6 +226,10 @@ export class Session {
   private becomeWhole(replica: Replica): void {
     this.isWhole = true;
     if (replica.lacksBeginning) this.uploader.compare();
+    if (!this.isReader) this.addMarkers(replica);
+  }
+
+  private addMarkers(replica: Replica): void {
     if (this.options.keepHistory && !hasMarker(this.doc, Marker.history)) this.markHistory(replica);
     if (!replica.hasNotice && replica.overflow.some((f) => f.hasContent)) this.renewNotice(replica);
   }

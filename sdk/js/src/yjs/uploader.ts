@@ -1,6 +1,7 @@
 import * as Y from 'yjs';
 import { onAbort } from '../abort.js';
 import { asError, MovedError, type SottoError } from '../errors.js';
+import { isReadOnly } from '../history/readonly.js';
 import { sleep } from '../pacer.js';
 import { Burst, type Edit } from './burst.js';
 import { Changes } from './changes.js';
@@ -25,6 +26,9 @@ export interface UploaderHost {
   readonly doc: Y.Doc;
   readonly replica: Replica | undefined;
   readonly isWhole: boolean;
+  readonly isReader: boolean;
+  /** Whether the application has made or loaded edits that the relay may lack. */
+  readonly unsaved: boolean;
   /** The number of the last edit that `doc` has. */
   readonly position: number;
   /** Called when a comparison has found something that the logs lack. */
@@ -134,8 +138,18 @@ export class Uploader {
     const endsReading = ['closed', 'not-in-room'].includes(err.code) || err instanceof MovedError; // which reports it
     if (err.code !== this.reported && !endsReading) this.host.onError(err);
     this.reported = err.code;
+    if (isReadOnly(err) && this.host.isReader) return this.waitAsReader(failures);
     await sleep(retryDelay(Math.min(failures, 2)), this.signal);
     await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.hasDeleted); // that may have made room
+  }
+
+  /** Waits for a promotion or a flush, or for new entries, in which a writer may have supplied what the logs lacked. */
+  private async waitAsReader(failures: number): Promise<void> {
+    const { host } = this;
+    const read = host.replica!.read;
+    const isUrgent = (): boolean => !host.isReader || this.waiting.length > 0;
+    await this.pause(retryDelay(failures), isUrgent);
+    await this.changes.until(() => isUrgent() || host.replica!.read !== read, this.signal);
   }
 
   /** Waits for some ms, or until a condition holds. */
@@ -152,6 +166,10 @@ export class Uploader {
   private async save(replica: Replica): Promise<boolean> {
     const { queue } = this;
     if (queue?.isEmpty) return false;
+    if (this.host.isReader) {
+      await this.compareAsReader(replica);
+      return false;
+    }
     const needsCheck = queue === undefined || this.compactor.estimate(replica) + queue.bytes > maxSize;
     this.take();
     const update = needsCheck ? await this.missing(replica) : queue.encode();
@@ -165,6 +183,19 @@ export class Uploader {
     this.hasCompared ||= this.queue !== undefined;
     if (needsCheck && replica.needsSnapshot) this.compactor.checkSoon();
     return update !== undefined;
+  }
+
+  /** Rejects if a reader has edits that the logs lack. What the relay has lost is left for the writers to repair. */
+  private async compareAsReader(replica: Replica): Promise<void> {
+    const { doc, unsaved } = this.host;
+    const lacksBasis = this.inherited.length > 0 && hasPending(doc);
+    if (unsaved && (lacksBasis || difference(doc, replica.content()) !== undefined)) {
+      await replica.main.appender.log.checkWriter(this.signal);
+      return this.compare(); // it has just been promoted
+    }
+    this.take();
+    this.inherited = [];
+    this.hasCompared = true;
   }
 
   private take(): void {
