@@ -51,9 +51,12 @@ func groupCommand() *cli.Command {
 			Examples: slices.Concat(invite, groupExample("Add the user whose address or name is $KEY.", `invite team "$KEY"`)),
 			Description: "Whoever has the link can give it to sotto group join, or open it in a browser if the relay\n" +
 				"runs with --demo. Removing any member ends all earlier links.\n\n" +
+				"With --wait, newcomers get in at once. The exit code is 0 when the link is used up, and 1 when it\n" +
+				"expires or ends. Interrupting the command leaves the link open.\n\n" +
 				"A user who is added by KEY joins with their next group command if you are among their contacts,\n" +
 				"and is asked otherwise. A user of another relay needs the command that this one prints, or a link.",
 			Flags: []cli.Flag{
+				cli.Bool("wait", "stay connected, and report newcomers until the link is used up").NoEnv(),
 				cli.Int("uses", 1, "admit up to this `NUMBER` of people, at most 1000"),
 				cli.Duration("expire", defaultLinkLifetime, "end the link after this `TIME`, at most 365 days").NoEnv(), // SOTTO_EXPIRE belongs to share
 				cli.Bool("approval", "admit nobody without sotto group approve"),
@@ -238,12 +241,16 @@ func parseGroupInvite(cmd *cli.Context, o *group.Options) (work, error) {
 	switch {
 	case len(contacts) > 0 && slices.ContainsFunc([]string{"uses", "expire", "approval", "page"}, cmd.Given):
 		return nil, errors.New("--uses, --expire, --approval and --page describe a link, and cannot be used with KEY")
+	case len(contacts) > 0 && cmd.Bool("wait"):
+		return nil, errors.New("--wait waits for the users of a link, and cannot be used with KEY")
 	case len(contacts) > 0:
 		return func(ctx context.Context) error { return group.Add(ctx, o, contacts) }, nil
 	case terms.Uses < 1 || terms.Uses > 1000:
 		return nil, errors.New("--uses must be between 1 and 1000")
 	case terms.Lifetime <= 0 || terms.Lifetime > 365*24*time.Hour:
 		return nil, errors.New("--expire must be greater than 0, and at most 365 days")
+	case cmd.Bool("wait"):
+		return func(ctx context.Context) error { return group.InviteAndWait(ctx, o, terms) }, nil
 	}
 	return func(ctx context.Context) error { return group.Invite(ctx, o, terms) }, nil
 }

@@ -28,7 +28,8 @@ import (
 //	sh background  keeps running, as in another terminal; for a relay, the script waits until it is ready
 //	sh norun       needs a public host, root or another machine, so only its sotto commands are parsed
 //
-// A block of "text" has lines that the commands must print, with … for any text.
+// A block of "text" has lines that the commands must print, with … for any text. A newcomer uses the link of
+// each "group invite --wait".
 type walkthrough struct {
 	name   string
 	script string
@@ -36,18 +37,24 @@ type walkthrough struct {
 }
 
 var (
-	sectionStart = regexp.MustCompile(`(?m)^## `)
-	codeBlock    = regexp.MustCompile("(?ms)^```(sh|text) ?(\\w*)\n(.*?)^```$")
-	sottoCommand = regexp.MustCompile(`(?m)(?:^ *|\| )sotto (.*?)(?: &)?$|'sotto ([^']*)'`)
-	plainWords   = regexp.MustCompile(`^((?:[^<>|;&'"]|'[^']*'|"[^"]*")*?)(?:(?: \d)?[<>|;&]|$)`)
-	substitution = regexp.MustCompile("\\$\\(.*\\)|`.*`")
-	placeholder  = regexp.MustCompile(`\b(\w+_KEY|KEY\w*|ADDRESS)\b`)
-	examplePort  = regexp.MustCompile(`\b(808\d|8090|8443|9090)\b`)
+	sectionStart  = regexp.MustCompile(`(?m)^## `)
+	codeBlock     = regexp.MustCompile("(?ms)^```(sh|text) ?(\\w*)\n(.*?)^```$")
+	sottoCommand  = regexp.MustCompile(`(?m)(?:^ *|\| )sotto (.*?)(?: &)?$|'sotto ([^']*)'`)
+	plainWords    = regexp.MustCompile(`^((?:[^<>|;&'"]|'[^']*'|"[^"]*")*?)(?:(?: \d)?[<>|;&]|$)`)
+	substitution  = regexp.MustCompile("\\$\\(.*\\)|`.*`")
+	placeholder   = regexp.MustCompile(`\b(\w+_KEY|KEY\w*|ADDRESS)\b`)
+	waitingInvite = regexp.MustCompile(`(?m)^sotto group invite \w+ --wait`)
+	examplePort   = regexp.MustCompile(`\b(808\d|8090|8443|9090)\b`)
 )
 
 // shellFunctions precede each script. $port is the variable of a loop whose body is only parsed.
 const shellFunctions = `port=8081
 parse() { sotto "$@" --help >/dev/null; }
+newcomer() {
+	read -r link
+	HOME=$HOME/newcomer sotto group join "$link" --wait --as Bea </dev/null
+	grep '"Bea": admitted'
+}
 background() {
 	rm -f ready
 	SOTTO_READY=ready "$@" &
@@ -70,7 +77,7 @@ func walkthroughs(t *testing.T, page, text string) []*walkthrough {
 			case language == "text":
 				w.output = append(w.output, strings.Split(strings.TrimSpace(code), "\n")...)
 			case mode == "":
-				w.script += code
+				w.script += waitingInvite.ReplaceAllString(code, "$0 | newcomer")
 			case mode == "background":
 				w.script += "background " + code
 			case mode == "norun":

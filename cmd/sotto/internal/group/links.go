@@ -20,6 +20,8 @@ import (
 // answerWait is how long join waits for an answer, unless it is asked to wait for good.
 const answerWait = 3 * time.Second
 
+const atNextCommand = "when you next run sotto recv, post, read or group"
+
 const minuteLayout = "2006-01-02 15:04"
 
 var linkStatus = map[error]string{nil: "open", client.ErrLinkUsedUp: "used up", client.ErrLinkExpired: "expired", client.ErrLinkRevoked: "ended"}
@@ -43,28 +45,34 @@ func (s *session) printLink(l client.LinkStatus) error {
 // Invite makes a link, and prints it.
 func Invite(ctx context.Context, o *Options, terms client.LinkOptions) error {
 	return o.run(ctx, func(ctx context.Context, s *session) error {
-		if err := s.open(ctx); err != nil {
-			return err
-		}
-		terms.Name = s.record.Title
-		l, err := s.group.NewLink(ctx, terms)
-		if err != nil {
-			return err
-		}
-		next := "newcomers are let in when you next run sotto recv, post, read or group"
-		if l.Approval {
+		next := "newcomers are let in " + atNextCommand
+		if terms.Approval {
 			next = "sotto group members shows who asks, and sotto group approve lets them in"
 		}
-		s.Console.Warnf("link %s admits up to %d until %s; %s", l.ID, terms.Uses, l.Expires.Format(minuteLayout), next)
-		if terms.Page == "" {
-			s.checkPage(ctx, l.URL())
-		}
-		if s.account.IsLoopback() {
-			s.Console.Warnf("the link works only on this machine, because the relay's address is %s", s.account.Address)
-		}
-		s.checkPass(ctx)
-		return s.print(linkResult{l.URL(), l.ID, linkStatus[nil], l.Expires.UTC(), terms.Uses, 0, l.Approval}, "%s", l.URL())
+		_, err := s.invite(ctx, terms, next)
+		return err
 	})
+}
+
+// invite makes a link, and prints it. next tells the user how newcomers get in.
+func (s *session) invite(ctx context.Context, terms client.LinkOptions, next string) (*client.Link, error) {
+	if err := s.open(ctx); err != nil {
+		return nil, err
+	}
+	terms.Name = s.record.Title
+	l, err := s.group.NewLink(ctx, terms)
+	if err != nil {
+		return nil, err
+	}
+	s.Console.Warnf("link %s admits up to %d until %s; %s", l.ID, terms.Uses, l.Expires.Format(minuteLayout), next)
+	if terms.Page == "" {
+		s.checkPage(ctx, l.URL())
+	}
+	if s.account.IsLoopback() {
+		s.Console.Warnf("the link works only on this machine, because the relay's address is %s", s.account.Address)
+	}
+	s.checkPass(ctx)
+	return l, s.print(linkResult{l.URL(), l.ID, linkStatus[nil], l.Expires.UTC(), terms.Uses, 0, l.Approval}, "%s", l.URL())
 }
 
 // checkPass warns if a new link does not let its holder into a private relay.
