@@ -41,7 +41,7 @@ func groupCommand() *cli.Command {
 		Action: list,
 		Commands: append([]*cli.Command{{
 			Name: "create", Summary: "make a group, of which you are the owner", ArgsUsage: "TITLE", Examples: create,
-			Flags:  []cli.Flag{asFlag()},
+			Flags:  []cli.Flag{asFlag(), cli.Bool("read-only", "let only you and the admins write; this cannot be changed").NoEnv()},
 			Action: groupAction(1, 1, parseGroupCreate),
 		}, {
 			Name: "list", Aliases: []string{"ls"}, Summary: "list your groups, requests to join and invitations",
@@ -225,7 +225,7 @@ func parseGroupCreate(cmd *cli.Context, o *group.Options) (work, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TITLE: %w", err)
 	}
-	return func(ctx context.Context) error { return group.Create(ctx, o, name) }, nil
+	return func(ctx context.Context) error { return group.Create(ctx, o, name, cmd.Bool("read-only")) }, nil
 }
 
 func parseGroupInvite(cmd *cli.Context, o *group.Options) (work, error) {

@@ -19,7 +19,7 @@ func groupAdminCommands() []*cli.Command {
 		Name: "promote", Aliases: []string{"appoint"}, Summary: "make a member an admin", ArgsUsage: "GROUP WHO",
 		Examples: groupExample("Make the contact bob an admin.", "promote team bob"),
 		Description: "Admins can invite and remove ordinary members, and delete any post. Only the owner appoints them.\n" +
-			whoIs,
+			"In a group that was created with --read-only, only they and the owner can write.\n" + whoIs,
 		Action: groupSetAdmin(true),
 	}, {
 		Name: "demote", Summary: "make an admin an ordinary member again", ArgsUsage: "GROUP WHO",

@@ -118,7 +118,7 @@ func (s *session) handleMeanwhile(ctx context.Context, do func() error) error {
 
 func (s *session) hasOpenLink(ctx context.Context) bool {
 	return slices.ContainsFunc(s.client.Groups(), func(g *client.Group) bool {
-		if roleOf(g, s.client.Key()) == "member" {
+		if role := roleOf(g, s.client.Key()); role != "owner" && role != "admin" {
 			return false
 		}
 		links, _ := g.Links(ctx)

@@ -307,5 +307,8 @@ func (s *session) arrive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.As != "" && isReader(s.group, s.client.Key()) {
+		s.Console.Warnf("readers post nothing, so the group sees your address rather than your name")
+	}
 	return s.printGroup(s.record, roleOf(s.group, s.client.Key()), "")
 }

@@ -38,15 +38,19 @@ func (o *Options) printGroup(r *record, status, reason string) error {
 	return o.print(groupResult{r.Name, r.Title, r.Group, r.Relay, status, reason}, "%s", line)
 }
 
-// Create makes a group with a name that no other group of the user has.
-func Create(ctx context.Context, o *Options, name string) error {
+// Create makes a group with a name that no other group of the user has. If isReadOnly is set, only its admins write.
+func Create(ctx context.Context, o *Options, name string, isReadOnly bool) error {
 	return o.run(ctx, func(ctx context.Context, s *session) (err error) {
 		if err := s.recordNewGroups(ctx); err != nil {
 			return err
 		} else if r, _ := s.shelf.find(name); r != nil {
 			return fmt.Errorf("you have a group %q already; choose another name, or give that one up with sotto group leave", r.Name)
 		}
-		if s.group, err = s.client.NewGroup(ctx); err != nil {
+		newGroup := s.client.NewGroup
+		if isReadOnly {
+			newGroup = s.client.NewReadOnlyGroup
+		}
+		if s.group, err = newGroup(ctx); err != nil {
 			return err
 		}
 		s.record = &record{Title: name, As: s.As}
@@ -190,8 +194,15 @@ func roleOf(g *client.Group, key crypto.PublicKey) string {
 		return "owner"
 	case slices.Contains(g.Admins(), key):
 		return "admin"
+	case g.ReadOnly():
+		return "reader"
 	}
 	return "member"
+}
+
+// isReader reports whether a key is a member that cannot write.
+func isReader(g *client.Group, key crypto.PublicKey) bool {
+	return roleOf(g, key) == "reader" && slices.Contains(g.Members(), key)
 }
 
 func (s *session) printMember(key crypto.PublicKey, name, status string) error {

@@ -62,6 +62,9 @@ func (p *poster) run(ctx context.Context, post func(context.Context) error) erro
 		if err != nil {
 			return err
 		}
+		if isReader(s.group, s.client.Key()) { // say so before the user has typed anything
+			return client.ErrReadOnly
+		}
 		refused := p.refused
 		p.refused, p.moved = nil, nil
 		for _, text := range refused {
@@ -227,6 +230,8 @@ func (p *poster) attach(ctx context.Context, text string, o *files.Options, cont
 	switch {
 	case hasMoved(err):
 		return errMovedFile
+	case errors.Is(err, client.ErrReadOnly): // posting the text in parts would not help
+		return err
 	case errors.Is(err, files.ErrUnsupported), errors.As(err, new(*client.RefusedError)):
 		return &fileRefusal{err}
 	case err != nil:

@@ -127,7 +127,7 @@ func (r *reader) readOn(ctx context.Context, follows bool) error {
 			r.noteExpiry(ctx)
 		}
 		if !isHome && u.From != r.group.Owner() { // a former relay learns of no later removal
-			u.Former = !slices.Contains(r.home.group.Members(), u.From)
+			u.Former = !slices.Contains(r.home.group.Members(), u.From) || isReader(r.home.group, u.From)
 		}
 		err = r.show(ctx, u)
 		if err == nil && (u.CaughtUp || r.unsaved >= saveEvery) {
@@ -279,7 +279,9 @@ func (r *reader) printLine(u chat.Update, l line, text string) error {
 		return r.print(l, "")
 	}
 	from := console.Printable(who(r.Book, u.From, l.Name))
-	if l.Former {
+	if l.Former && isReader(r.home.group, u.From) {
+		from += " [not a writer]"
+	} else if l.Former {
 		from += " [former member]"
 	}
 	r.isPrinting.Store(true)

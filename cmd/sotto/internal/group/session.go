@@ -336,6 +336,9 @@ func (s *session) explain(ctx context.Context, err error) error {
 			"ask for a new invitation, or forget the group with sotto group leave")
 	case errors.Is(err, client.ErrGroupElsewhere):
 		return s.explainElsewhere()
+	case errors.Is(err, client.ErrReadOnly):
+		return errors.New("only the owner and the admins can write in this group, and you are a reader; " +
+			"the owner can change that with sotto group promote")
 	case errors.Is(err, client.ErrNotOwner) && s.group != nil && roleOf(s.group, s.client.Key()) == "admin":
 		return errors.New("only the group's owner can do that; sotto group members shows who that is")
 	case errors.Is(err, client.ErrNotOwner):
