@@ -4,7 +4,9 @@ import { keepAttached } from './attach.js';
 import { fromHex } from './bytes.js';
 import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
-import { aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkOptions, checkSignal, optional, withMethod } from './check.js';
+import {
+  aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkOptions, checkSignal, optional, withMethod,
+} from './check.js';
 import { Connection } from './connection.js';
 import { Credentials } from './credentials.js';
 import { Contacts } from './contacts.js';

@@ -93,6 +93,19 @@ test('the example of invitation links does what it says', async (t) => {
   assert.deepEqual(await runExample(t, 'groups#Invitation links', { ann, ben }), [`joined Team of ${ann.key}`]);
 });
 
+test('the shared list with a viewer has at most 60 lines, and does what it says', async (t) => {
+  const code = /```js\n([^]*?)```/.exec(readFileSync(new URL('docs/documents.md', sdk), 'utf8'))![1]!;
+  assert.ok(code.split('\n').length <= 60);
+  const program = code.replaceAll(/'@sotto-relay\/client(.*)'/g, "'../src$1/index.js'").replace('ws://127.0.0.1:8080', relay.url);
+  const dir = mkdtempSync(fileURLToPath(new URL('build/list-', sdk)));
+  t.after(() => rmSync(dir, { recursive: true }));
+  writeFileSync(`${dir}/main.mjs`, program);
+  Object.assign(globalThis, { WebSocket });
+  const log = t.mock.method(console, 'log', () => undefined);
+  await import(`${dir}/main.mjs`);
+  assert.deepEqual(log.mock.calls.map((call) => call.arguments), [['milk,eggs', true]]);
+});
+
 test('the example of stored files does what it says', async (t) => {
   const client = await newClient(relay);
   t.after(() => client.close());

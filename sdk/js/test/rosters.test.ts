@@ -184,7 +184,7 @@ test('a member that opens a log has the owner host the roster, and a secondary c
   const group = await owner.createGroup();
   const [bob, eve] = await addMembers(relay, owner, {}, {});
   const view = await viewOf(bob!);
-  assert.deepEqual([view.epoch, view.canWrite(owner.key), view.canWrite(eve!.key), view.canWrite(relay.key)], [1, true, true, false]);
+  assert.deepEqual([view.epoch, ...[owner, eve!, relay].map(({ key }) => view.canWrite(key))], [1, true, true, false]);
   assert.equal(await viewOf(bob!), await viewOf(bob!));
   const tab = await newClient(relay, { ...options, secondary: true });
   await tab.expel(tab.groups[0]!, eve!.key);

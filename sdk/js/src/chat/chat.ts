@@ -100,7 +100,7 @@ export class Chat {
 
   /** Tells the members the writer's name and the group's title, without a message or a notification. A reader posts nothing. */
   async introduce(signal?: AbortSignal): Promise<void> {
-    if (!this.group.canWrite) return;
+    if (this.group.readOnly && !this.client.group(this.group).canWrite) return;
     await this.log.append(encodeItem(this.name, this.titleToPost), { quiet: true, signal }).catch((err: unknown) => {
       if (!isReadOnly(err)) throw err;
     });

@@ -4,7 +4,7 @@ import type { Bytes } from '../bytes.js';
 import type { GroupKey, Names } from '../crypto/group.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type MovedError, SottoError } from '../errors.js';
-import { admins, errorOf, has, hasEnded, isAdmin, keyEpoch, latest, type State, usableKeys } from './machine/state.js';
+import { admins, errorOf, has, hasEnded, isAdmin, isJoined, keyEpoch, latest, type State, usableKeys } from './machine/state.js';
 import { formatGroupName } from './name.js';
 import { hasReaders } from './readers.js';
 
@@ -76,11 +76,11 @@ export class Group {
   }
 
   /**
-   * False if the group is `readOnly`, and this client is not known to be its owner or an admin. The event `groupMembers` reports
-   * a change.
+   * Whether this client is a member, and in a `readOnly` group also the owner or an admin. It does not ask the relay. The event
+   * `groupMembers` reports a promotion or demotion.
    */
   get canWrite(): boolean {
-    return !this.readOnly || isAdmin(this.#state, this.#self);
+    return isJoined(this.#state) && (!this.readOnly || isAdmin(this.#state, this.#self));
   }
 
   /** Says where the group is, once a log or a change has met its move on the current connection. Check it after `openLog`. */

@@ -1,8 +1,9 @@
-// The groups in which only the owner and the admins write (spec logs.md, "Readers").
+// The groups in which only the owner and the admins write (spec groups.md, "Readers").
 
 import type { Key } from '../crypto/identity.js';
+import { SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
-import { unsupported } from '../unsupported.js';
+import { noLogsError } from './machine/errors.js';
 import { has, isAdmin, type State } from './machine/state.js';
 
 /** The second half of such a group's id: "readers1" in hex. */
@@ -21,5 +22,6 @@ export function isWriter(s: State | undefined, id: string, key: Key): boolean {
 /** Throws if the relay would let readers write. */
 export function checkRelay(link: LogLink): void {
   if (link.offers('readers')) return;
-  throw unsupported('the relay keeps no read-only groups', link.whyNot('readers') || link.whyNot('logs'));
+  if (!link.offers('logs')) throw noLogsError(link.whyNot('logs'));
+  throw new SottoError('unsupported-version', 'the relay is too old for read-only groups; ask its operator to upgrade sotto');
 }

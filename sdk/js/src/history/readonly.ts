@@ -1,4 +1,4 @@
-// Refuses the writes of a group's readers, which the relay does too (spec logs.md, "Readers").
+// Refuses the writes of a group's readers, which the relay does too (spec groups.md, "Readers").
 
 import { asError, SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';

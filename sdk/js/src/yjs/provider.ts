@@ -51,8 +51,8 @@ const removed = (): SottoError => new SottoError('not-in-room', 'the provider st
 
 const editsOf = (client: Client, group: Group): string => `edits/${client.key}/${group.name}/`;
 
-/** The events of a client after which `canWrite` may have changed. */
-const roleEvents = ['group', 'groupMembers', 'groupRemoved'] as const;
+/** The events of a client after which `canWrite` may have changed. The last two follow the loading of stored groups. */
+const roleEvents = ['group', 'groupMembers', 'groupRemoved', 'connected', 'disconnected'] as const;
 
 /** How many ms a closing client waits for edits to reach the relay. */
 const closingTime = 5000;
@@ -269,7 +269,6 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   #setConnected(connected: boolean): void {
-    this.#checkRole(); // a client loads its stored groups without events
     if (!connected) this.#shared.disconnected();
     this.#setStatus(connected ? 'connected' : 'disconnected');
   }

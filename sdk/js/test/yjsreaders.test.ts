@@ -1,0 +1,194 @@
+// Shared documents in groups in which only admins write (spec yjs.md, "Readers").
+
+import assert from 'node:assert/strict';
+import { after, afterEach, test } from 'node:test';
+import * as Y from 'yjs';
+import type { SottoError } from '../src/index.js';
+import { SottoProvider } from '../src/yjs/index.js';
+import { withoutLetters } from './groupsetup.js';
+import type { Person } from './historykit.js';
+import { owner, person, reader, readOnly, replaceableRelay, setWriters } from './readerkit.js';
+import { closeClients, idleClient, startRelay, until } from './relay.js';
+import { copyOf, edit, entriesOf, eventually, logOf } from './yjskit.js';
+
+const flags = ['--log-level', 'error', '--limit', 'brep-connect-rate=1000'];
+const relay = await startRelay(flags);
+afterEach(closeClients);
+after(() => relay.stop());
+
+const detailsOf = (p: Person) => p.errors.map((err) => (err as SottoError).detail ?? err.message);
+
+function changesOf(provider: SottoProvider): boolean[] {
+  const changes: boolean[] = [];
+  provider.on('readOnly', (value) => changes.push(value));
+  return changes;
+}
+
+test('a reader can open a document first or from a copy, shows its cursor, and writes nothing', async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const viewer = edit(t, bob, new Y.Doc({ gc: false }));
+  await viewer.shows('');
+  const editor = edit(t, ann);
+  await editor.type('milk');
+  await viewer.shows('milk');
+  assert.deepEqual([editor.provider.readOnly, viewer.provider.readOnly], [false, true]);
+  viewer.provider.awareness.setLocalState({ name: 'Bob' });
+  await until(() => editor.provider.awareness.getStates().get(viewer.doc.clientID)?.name === 'Bob');
+  await assert.rejects(viewer.provider.acceptLoss(), readOnly);
+  viewer.provider.destroy();
+  const again = edit(t, bob, copyOf(viewer.doc));
+  await until(() => !again.provider.unsaved);
+  await bob.client.shutdown();
+  assert.deepEqual([bob.writes(), bob.errors], [0, []]);
+});
+
+test("a reader's edits stay unsaved, with one error, until it is promoted", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const editor = edit(t, ann);
+  const viewer = edit(t, bob);
+  const changes = changesOf(viewer.provider);
+  await editor.type('milk');
+  await viewer.shows('milk');
+  await assert.rejects(viewer.type(' and'), readOnly);
+  bob.client.disconnect();
+  await bob.client.connect();
+  await assert.rejects(viewer.type(' eggs'), readOnly);
+  editor.text.insert(0, 'oat ');
+  await viewer.shows('oat milk and eggs');
+  assert.deepEqual([viewer.provider.unsaved, bob.writes()], [true, 0]);
+
+  await setWriters(ann, bob);
+  await editor.shows('oat milk and eggs');
+  await until(() => !viewer.provider.unsaved);
+  await setWriters(ann);
+  await until(() => changes.length === 2);
+  assert.deepEqual([changes, detailsOf(bob)], [[false, true], ['read-only']]);
+});
+
+test("a reader's edit outlasts destroy and shutdown, which do not wait for a promotion", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const viewer = edit(t, bob);
+  await assert.rejects(viewer.type('eggs'), readOnly);
+  await assert.rejects(bob.client.flush(), readOnly);
+  viewer.provider.destroy();
+  await assert.rejects(bob.client.flush(), readOnly);
+  await assert.rejects(bob.client.shutdown(), { code: 'denied' });
+
+  const again = await person(relay, bob.options);
+  assert.deepEqual(await SottoProvider.listUnsaved(again.client, again.group), ['notes']);
+  await edit(t, again).shows('eggs');
+  await setWriters(ann, again);
+  await edit(t, ann).shows('eggs');
+});
+
+test('a provider that is made before its client has loaded the group reports that it can write', async (t) => {
+  const ann = await owner(relay);
+  await ann.client.close();
+  const client = idleClient(relay, ann.options);
+  const changes = changesOf(edit(t, { client, group: client.group(ann.group.name) }).provider);
+  await client.connect();
+  await until(() => changes.length > 0);
+  assert.deepEqual(changes, [false]);
+  await client.close();
+
+  const offline = idleClient({ ...relay, url: `${relay.url}/missing` }, ann.options);
+  const offlineChanges = changesOf(edit(t, { client: offline, group: offline.group(ann.group.name) }).provider);
+  offline.connect().catch(() => undefined);
+  await until(() => offlineChanges.length > 0);
+});
+
+test("a newcomer gets all of a demoted writer's confirmed edits, and the writer keeps the rest", async (t) => {
+  const news = withoutLetters();
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann, { WebSocket: news.WebSocket });
+  const witness = edit(t, ann);
+  const writer = edit(t, bob);
+  await witness.shows('');
+  await writer.shows('');
+  news.start();
+  await setWriters(ann, bob);
+  await writer.type('promoted');
+  let confirmed = 'promoted';
+  const typing = assert.rejects(async () => {
+    for (;;) {
+      await writer.type('.');
+      confirmed += '.';
+    }
+  }, readOnly);
+  await setWriters(ann);
+  await typing;
+  const cat = await reader(relay, ann);
+  const newcomer = edit(t, cat);
+  await newcomer.shows(confirmed);
+  await witness.shows(confirmed);
+  assert.deepEqual([writer.provider.readOnly, writer.provider.unsaved], [true, true]);
+
+  news.stop();
+  await setWriters(ann, bob);
+  await newcomer.shows(`${confirmed}.`);
+  assert.deepEqual([ann.errors, cat.errors, detailsOf(bob)], [[], [], ['read-only']]);
+});
+
+test('among twenty readers, the writer is asked for the snapshot', async (t) => {
+  const small = await startRelay([...flags, '--limit', 'log-entries=16']);
+  t.after(() => small.stop('SIGKILL'));
+  const ann = await owner(small);
+  const readers = await Promise.all(Array.from({ length: 20 }, () => reader(small, ann)));
+  const viewers = readers.map((p) => edit(t, p, new Y.Doc(), { awareness: false }));
+  for (const viewer of viewers) await viewer.shows('');
+  // A provider would also make a snapshot unasked.
+  const log = await logOf(ann);
+  const doc = new Y.Doc();
+  for await (const entry of log.read('', AbortSignal.timeout(60_000))) {
+    if (entry.snapshotWanted) {
+      await log.snapshot(entry.cursor, Y.encodeStateAsUpdate(doc));
+      break;
+    }
+    if (doc.getText().length === 10) continue;
+    doc.getText().insert(0, 'x');
+    await log.append(Y.encodeStateAsUpdate(doc));
+  }
+  for (const viewer of viewers) await viewer.shows(doc.getText().toString());
+  for (const p of readers) assert.deepEqual([p.writes(), p.errors], [0, []]);
+});
+
+test('a reader repairs a lost document only once it is promoted', async (t) => {
+  const host = await replaceableRelay(t);
+  const ann = await owner(host);
+  const bob = await reader(host, ann);
+  const editor = edit(t, ann);
+  const viewer = edit(t, bob);
+  await editor.type('milk');
+  await viewer.shows('milk');
+  editor.provider.destroy();
+  await host.replace();
+  await viewer.provider.flush();
+  await viewer.shows('milk');
+  assert.deepEqual([viewer.provider.unsaved, bob.writes(), bob.errors], [false, 0, []]);
+  await setWriters(ann, bob);
+  await eventually(async () => (await entriesOf(ann)).length > 0);
+  await edit(t, ann).shows('milk');
+});
+
+test("what Yjs deletes after concurrent formatting is not a reader's edit", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const viewer = edit(t, bob);
+  await viewer.shows('');
+  let cleanups = 0;
+  viewer.doc.on('update', (_, origin) => origin === viewer.provider || cleanups++);
+  const log = await logOf(ann);
+  const original = new Y.Doc();
+  original.getText().insert(0, 'milk');
+  for (const doc of [copyOf(original), copyOf(original)]) {
+    doc.getText().format(0, 4, { bold: true });
+    await log.append(Y.encodeStateAsUpdate(doc));
+  }
+  await until(() => cleanups > 0);
+  await viewer.provider.flush();
+  viewer.text.delete(0, 1);
+  await assert.rejects(viewer.provider.flush(), readOnly);
+});
