@@ -408,12 +408,12 @@ func TestAllocs(t *testing.T) {
 	got := testing.AllocsPerRun(1000, func() {
 		n++
 		f.ID = [16]byte{byte(n), byte(n >> 8)}
-		c.receiver.receive(s, f, time.Time{})
+		c.receiver.receive(s, f, 0)
 		require.NoError(t, c.consumer.next(t.Context(), nil, func(*Letter) error { return nil }))
 	})
 	require.LessOrEqual(t, got, 6.0, "the letter, the handler's copy, its data, its arrival, the queue, what is remembered")
 	f.ID = [16]byte{1}
-	require.Zero(t, testing.AllocsPerRun(1000, func() { c.receiver.receive(s, f, time.Time{}) }), "a repeat")
+	require.Zero(t, testing.AllocsPerRun(1000, func() { c.receiver.receive(s, f, 0) }), "a repeat")
 }
 
 // BenchmarkRoundTrip is one sealed message from one client to another, through a

@@ -92,7 +92,7 @@ func (p *groupParts) handle(a *arrival, failures int) {
 	l := a.letter
 	in := &groupdriver.Incoming{
 		Content: crypto.Content{Type: l.Type, Data: l.Data},
-		From:    l.From, ID: l.ID, Time: l.Time, Sealed: l.Protection == ProtectionSealed, Kept: a.kept,
+		From:    l.From, ID: l.ID, Time: l.Time, Waited: a.waited, Sealed: l.Protection == ProtectionSealed, Kept: a.kept,
 		Acknowledge: a.acknowledge, Skip: a.skip, Discard: func() { ackUnread(a.session, &a.frame) },
 		Retry: func() { p.retry(a, failures) },
 	}

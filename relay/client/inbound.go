@@ -32,6 +32,7 @@ type arrival struct {
 	overheard bool // the session does not read letters, so a notice may be about another Client's message
 	returned  bool // the relay took it back with the primary role while it was being handled
 
+	waited int64     // since when it has waited at the relay, in ms by the relay's clock, or zero
 	queued time.Time // when it arrived
 	passed bool      // it was skipped, and so is outside the relay's window; see lookahead.go
 

@@ -350,6 +350,32 @@ func TestSyncGroupsWithAFullInbox(t *testing.T) {
 	})
 }
 
+func TestRequestIsAnsweredOnce(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		terms, err := invite.ParseLink(owner.newLink(t, LinkOptions{}).URL())
+		require.NoError(t, err)
+		bob := owner.meet(2)
+		send := func(nonce byte) {
+			request := (&invite.Join{Link: *terms, Nonce: invite.Nonce{nonce}}).Request().Content()
+			_, err := bob.sender.sendToIdentity(t.Context(), owner.key, newMessageID(invite.Marker, false), request)
+			require.NoError(t, err)
+			quiesce()
+		}
+		send(1)
+		serial := owner.state().Roster.Serial
+		send(2)
+		require.Equal(t, serial+1, owner.state().Roster.Serial, "another nonce is another request")
+
+		require.NoError(t, owner.Close())
+		send(2) // as a service worker would have left it in the inbox
+		require.NoError(t, bob.Close())
+		time.Sleep(time.Hour)
+		owner.start()
+		quiesce()
+		require.Equal(t, serial+1, owner.state().Roster.Serial)
+	})
+}
+
 func TestRepeatedRequestsCauseFewRosters(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		link := owner.newLink(t, LinkOptions{})
@@ -359,6 +385,7 @@ func TestRepeatedRequestsCauseFewRosters(t *testing.T) {
 		request := (&invite.Join{Link: *terms}).Request().Content()
 		rostersAfter := func(requests int) (n int) {
 			for range requests {
+				time.Sleep(time.Minute) // an earlier repeat counts as answered
 				before := owner.state().Roster.ID
 				_, err := eve.sender.sendToIdentity(t.Context(), owner.key, newMessageID(invite.Marker, false), request)
 				require.NoError(t, err)

@@ -29,7 +29,7 @@ type receiver struct {
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
-func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
+func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 	if r.cfg.SealedOnly && f.Type != frame.TypeSealed && r.takesAll() {
 		r.count.drop(f.Sender, ErrNotSealed)
 		ackUnread(s, f)
@@ -39,7 +39,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	if ok && r.in.dropDuplicate(s, f, k) {
 		return
 	}
-	l, err := openLetter(r.keys, f, at)
+	l, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
 	switch {
 	case !r.takesAll() && (err != nil || !r.takes(l)):
 		s.Skip(f) // it is for a primary session that reads letters
@@ -54,7 +54,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, at time.Time) {
 	}
 	extended := s.Relay().Version > 1
 	a := &arrival{
-		letter: l, key: k, keyed: ok, session: s, frame: *f, overheard: !r.takesAll(),
+		letter: l, key: k, keyed: ok, session: s, frame: *f, overheard: !r.takesAll(), waited: waited,
 		kept: extended && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0,
 	}
 	a.frame.Payload = nil

@@ -309,7 +309,7 @@ func (s *session) read(ctx context.Context) error {
 			s.channels.Deliver(&f)
 			ackUnread(s.conn, &f) // in case an older relay has stored it
 		case isLetter(f.Type):
-			s.receiver.receive(s.conn, &f, letterTime(since, time.Now()))
+			s.receiver.receive(s.conn, &f, since)
 		case f.Type == frame.TypeWaited && len(f.Payload) == 8:
 			waited = int64(binary.BigEndian.Uint64(f.Payload))
 		case f.Type == frame.TypeReceipt:

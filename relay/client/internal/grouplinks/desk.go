@@ -60,6 +60,14 @@ type deskLetter struct {
 	isSecondTry bool
 }
 
+// age returns how long ago the relay accepted the letter, given the relay's time. A wrong local clock does not affect it.
+func (l *deskLetter) age(now time.Time) time.Duration {
+	if l.in.Waited > 0 {
+		return max(0, now.Sub(time.UnixMilli(l.in.Waited)))
+	}
+	return time.Since(l.in.Time)
+}
+
 // Receive queues a letter of invite.ContentType.
 func (d *Desk) Receive(in *groupdriver.Incoming) {
 	l, err := invite.ParseLetter(in.Data)
@@ -223,17 +231,22 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	}
 	defer unlock()
 	key := l.in.From
-	asked := d.driver.Clock.Now().Add(-min(time.Since(l.in.Time), invite.MaxDelay))
+	now := d.driver.Clock.Now()
+	age := l.age(now)
 	var decided decision
 	// The link is read after the state, so that it has the departures that led to that.
 	o, err = d.book.change(ctx, l.Secret, func(o *invite.Offer) error {
+		if o.Applicants[key].IsAnswered(l.Nonce, now.Add(-age)) {
+			decided = decision{verdict: invite.Ignore}
+			return nil
+		}
 		if !l.isSecondTry && !o.Revoked && s.Epoch() > o.LastEpoch() && (len(s.Admins()) > 0 || o.Shared) {
 			return errInDoubt
 		}
 		a := o.Applicants[key]
 		a.Name, a.Nonce = l.Name, l.Nonce
 		if !a.Waiting {
-			a.Asked = asked
+			a.Asked = now.Add(-min(age, invite.MaxDelay))
 		}
 		decided = decision{verdict: o.Judge(s, key, a.Asked, false), key: key, applicant: a}
 		o.Apply(decided.verdict, s, key, a)

@@ -26,6 +26,10 @@ const (
 	// A key that has a use is added so many times at once, and then once in admissionPause.
 	admissionBurst = 5
 	admissionPause = time.Hour
+
+	// clockTolerance is how far two devices may differ on the relay's time. A newcomer's first repeat comes a minute
+	// after its request.
+	clockTolerance = 5 * time.Second
 )
 
 // A Verdict is the decision on a request. The refusals have the numbers of their reasons.
@@ -40,7 +44,7 @@ const (
 
 	Admit
 	Hold   // for approval
-	Ignore // the newcomer asks again
+	Ignore // the newcomer has been answered, or asks again
 )
 
 // IsRefusal reports whether the newcomer is told of v.
@@ -74,6 +78,12 @@ type Applicant struct {
 }
 
 func (a Applicant) isUncounted() bool { return !a.Counted && (a.Waiting || a.Declined) }
+
+// IsAnswered reports whether the key has been added for a request that the relay accepted at the given time.
+// A browser's service worker answers requests, but leaves them in the inbox.
+func (a Applicant) IsAnswered(nonce Nonce, accepted time.Time) bool {
+	return !a.Rested.IsZero() && a.Nonce == nonce && !accepted.After(a.Asked.Add(clockTolerance))
+}
 
 // NoteAddition records that the key has been added.
 func (a *Applicant) NoteAddition() {
