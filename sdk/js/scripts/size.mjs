@@ -21,6 +21,8 @@ const imports = {
   '`handlePush`, with a storage': "export { IndexedDBStorage } from './src/index.ts'; export { handlePush } from './src/push/index.ts';",
   'the same with `connectWhenNeeded`':
     "export { IndexedDBStorage } from './src/index.ts'; export { connectWhenNeeded, handlePush } from './src/push/index.ts';",
+  'the same with `admitNewcomers` too': "export { IndexedDBStorage } from './src/index.ts';" +
+    "export { admitNewcomers, connectWhenNeeded, handlePush } from './src/push/index.ts';",
   '`JsonClient`': "export * from './src/json/index.ts';",
 };
 const rows = readFileSync('docs/platforms.md', 'utf8').split('\n');
@@ -40,6 +42,10 @@ for (const [name, contents] of Object.entries(imports)) {
   const bundled = Object.entries(Object.values(metafile.outputs)[0].inputs).filter(([, { bytesInOutput }]) => bytesInOutput > 0).map(([path]) => path);
   if (name.includes('handlePush') && bundled.some((path) => /src\/(client|connection|session|tabs)\.ts/.test(path))) {
     console.error('without connectWhenNeeded, a service worker must load nothing that connects or takes locks');
+    process.exitCode = 1;
+  }
+  if (name.includes('connectWhenNeeded') && bundled.some((path) => /src\/links\/(book|desk|passes|record)\.ts/.test(path))) {
+    console.error('without admitNewcomers, a service worker must load nothing that answers requests to join');
     process.exitCode = 1;
   }
   for (const optional of [/src\/(chat|devices|history|yjs|push)\//, /src\/pairing\//, /src\/(chat|files)\//, /src\/(links|push)\//]) {

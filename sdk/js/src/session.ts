@@ -269,7 +269,10 @@ export class Session {
     } else if (f.type === Type.waited) {
       if (f.payload.length === 8) this.waited = Number(view(f.payload).getBigUint64(0));
     } else {
-      if (isLetter(f.type)) f.time = Math.min(this.waited || Infinity, Date.now());
+      if (isLetter(f.type)) {
+        f.waited = this.waited;
+        f.time = Math.min(this.waited || Infinity, Date.now());
+      }
       this.waited = 0;
       await this.options.onFrame(f, this);
     }

@@ -38,7 +38,10 @@ test('the formats are those of the shared vector', () => {
   const v = JSON.parse(readFileSync(new URL('relay/client/internal/invite/testdata/vector.json', root), 'utf8'));
   const [group, nonce, secret] = [`${v.owner}/${v.group}`, bytes(v.nonce), bytes(v.secret)];
   const link = parseLink(`<${v.text.slice(0, 70)}\n ${v.text.slice(70)}>`);
-  assert.deepEqual(link, { id: v.id, name: v.name, group, relay: v.relay, relayKey: v.relayKey, maker: v.maker, expires: new Date(v.expires * 1000), approval: true });
+  assert.deepEqual(link, {
+    id: v.id, name: v.name, group, relay: v.relay, relayKey: v.relayKey, maker: v.maker, expires: new Date(v.expires * 1000),
+    approval: true, readOnly: false,
+  });
   assert.deepEqual([link.url, parseLink(v.text.split('=')[1]).url], [v.text, v.text]);
   assert.ok(!inspect(link).includes('#join'));
   for (const letter of [{ kind: 'request', group, nonce, secret, name: v.newcomer }, { kind: 'refusal', group, nonce, reason: 'expired' }] as const) {
@@ -85,7 +88,8 @@ test('neither side has to be online with the other, and a link has only its uses
   await pending!.cancel();
   await assert.rejects(pending!.wait(), { code: 'cancelled' });
   assert.deepEqual([pending!.error!.reason, (await bob.join(link)).name], ['used-up', link.group]);
-  assert.deepEqual(await ann.links.list(ann.client.groups[0]!), [{ link, uses: 1, used: 1, status: 'used-up', shared: true }]);
+  const listed = (await ann.links.list(ann.client.groups[0]!)).map((s) => ({ ...s, admitted: s.admitted.map((r) => r.name) }));
+  assert.deepEqual(listed, [{ link, uses: 1, used: 1, admitted: ['Bob'], status: 'used-up', shared: true }]);
   assert.deepEqual([ann, bob, cat].flatMap((p) => p.errors), []);
 });
 
@@ -195,9 +199,10 @@ test('a member that keeps asking causes only a few rosters', async () => {
   const group = await ann.client.createGroup();
   const link = await ann.links.create(group);
   await eve.join(link);
-  const request = encodeLinkLetter({ kind: 'request', group: group.name, nonce: random(8), secret: decodeLink(link.url).secret, name: '' });
+  const { secret } = decodeLink(link.url);
   const rosters = new Set<string>();
   for (let i = 0; i < 8; i++) {
+    const request = encodeLinkLetter({ kind: 'request', group: group.name, nonce: random(8), secret, name: '' });
     await (eve.client as unknown as { sender: Sender }).sender.send(ann.key, request, { until: 'read' });
     rosters.add(hex(ann.client.groupKeys.table.get(parseGroupName(group.name))!.state.roster!.id));
   }

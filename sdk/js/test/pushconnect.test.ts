@@ -4,17 +4,17 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
-import { WebSocket as Socket } from 'ws';
 import { openLog } from '../src/history/index.js';
-import { type Client, type ClientOptions, type Group, loadOrCreateIdentity, type WebSocketClass } from '../src/index.js';
+import type { Client, Group } from '../src/index.js';
 import { Links } from '../src/links/index.js';
 import {
-  type ConnectOptions, connectWhenNeeded, disablePush, enablePush, handlePush, pushState, resumePush, updatePush,
+  type ConnectOptions, connectWhenNeeded, disablePush, handlePush, pushState, resumePush, updatePush,
 } from '../src/push/index.js';
 import { collect, Disk } from './helpers.js';
-import { fakeRegistration, fakeUser, type Shown } from './pushkit.js';
+import { Browser } from './pushbrowser.js';
+import { fakeUser } from './pushkit.js';
 import { PushService } from './pushservice.js';
-import { closeClients, freePort, idleClient, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
+import { closeClients, freePort, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 
 const token = 's3cret-0123456789abcdef';
 let service: PushService;
@@ -37,98 +37,7 @@ after(async () => {
   service.close();
 });
 
-/** A browser with a page that can be opened and closed, and a worker that handles the service's pushes. */
-class Browser {
-  readonly storage = new Disk();
-  readonly shown: string[] = [];
-  /** How many sockets the worker has opened. */
-  connections = 0;
-  /** The relay's URL, as the worker has it. */
-  url = relay.url;
-  key = '';
-  private readonly manager = fakeRegistration((key) => service.subscribe(key));
-  private readonly listeners = new Map<string, (event: object) => void>();
-
-  static async start(options: Partial<ConnectOptions> = {}): Promise<Browser> {
-    const browser = new Browser();
-    browser.key = (await loadOrCreateIdentity(browser.storage)).key;
-    browser.install(options);
-    return browser;
-  }
-
-  get registration(): ServiceWorkerRegistration {
-    return this.manager.registration;
-  }
-
-  async page(options: Partial<ClientOptions> = {}): Promise<Client> {
-    return idleClient(relay, { storage: this.storage, identity: await loadOrCreateIdentity(this.storage), token, ...options });
-  }
-
-  /** Opens the page, turns notifications on, calls f, and closes the page. */
-  async enable(f?: (page: Client, links: Links) => Promise<unknown>): Promise<void> {
-    const page = await this.page();
-    const links = new Links(page);
-    await page.connect();
-    await enablePush(page, this.registration);
-    await f?.(page, links);
-    await page.close();
-  }
-
-  /** Waits for the next push to this browser, and returns its plaintext. */
-  async nextPush(): Promise<string> {
-    const find = () => service.pushes.findIndex(({ endpoint }) => endpoint === this.manager.endpoint());
-    await until(() => find() >= 0);
-    return service.pushes.splice(find(), 1)[0]!.plaintext;
-  }
-
-  /** Hands pushes to the worker at once, by default the next one, and returns what it has shown when it is done. */
-  async notified(...plaintexts: string[]): Promise<string[]> {
-    if (plaintexts.length === 0) plaintexts.push(await this.nextPush());
-    await Promise.all(plaintexts.map((text) => this.fire('push', { data: { json: () => JSON.parse(text) } })));
-    return this.shown.splice(0);
-  }
-
-  /** Has the push service drop the subscription, and returns what the worker has shown when it is done. */
-  async dropSubscription(): Promise<string[]> {
-    const endpoint = this.manager.endpoint();
-    if (endpoint !== undefined) service.expire(endpoint);
-    await (await this.registration.pushManager.getSubscription())?.unsubscribe();
-    await this.fire('pushsubscriptionchange', {});
-    return this.shown.splice(0);
-  }
-
-  private async fire(type: string, event: object): Promise<void> {
-    const work: Promise<unknown>[] = [];
-    this.listeners.get(type)!({ ...event, waitUntil: (p: Promise<unknown>) => work.push(p) });
-    for (const p of work) await p;
-  }
-
-  private install(options: Partial<ConnectOptions>): void {
-    const count = () => this.connections++;
-    class Counted extends Socket {
-      constructor(url: string) {
-        super(url);
-        count();
-      }
-    }
-    const showNotification = async (title: string, { body }: Shown) => void this.shown.push(body ? `${title}: ${body}` : title);
-    const registration = Object.assign(this.registration, { showNotification });
-    const globals = globalThis as unknown as Record<string, unknown>;
-    globals.addEventListener = (type: string, listener: (event: object) => void) => this.listeners.set(type, (event) => {
-      globals.registration = registration;
-      listener(event);
-    });
-    handlePush({
-      storage: this.storage,
-      show: (m) => ({ title: m.kind, body: m.text }),
-      connect: connectWhenNeeded({
-        url: async () => this.url, token: () => token, WebSocket: Counted as unknown as WebSocketClass,
-        logs: () => ['chat'], ...options,
-      }),
-    });
-    delete globals.addEventListener; // or clients would take Node for a browser
-  }
-}
+const startBrowser = (options: Partial<ConnectOptions> = {}) => Browser.start({ relay, service, token }, options);
 
 /** Returns a new client with a group, and the group's chat. */
 async function team() {
@@ -163,7 +72,7 @@ async function offline<T>(t: TestContext, browser: Browser, f: () => Promise<T>)
 
 test('a user who has asked to join is notified of posts, and the page later sees everything itself', async () => {
   const isLoud = ({ text }: { text: string | undefined }) => (text === 'garbage' ? assert.fail('unreadable') : text !== 'quiet');
-  const [{ owner, group, chat }, browser] = [await team(), await Browser.start({ isLoud })];
+  const [{ owner, group, chat }, browser] = [await team(), await startBrowser({ isLoud })];
   const links = new Links(owner);
   const link = await links.create(group, { approval: true });
   const requested = next((f) => links.on('request', f));
@@ -196,7 +105,7 @@ test('a user who has asked to join is notified of posts, and the page later sees
 });
 
 test('a page may list the logs of a group that it waits for', async () => {
-  const [{ owner, group, chat }, browser] = [await team(), await Browser.start({ isLoud: () => true })];
+  const [{ owner, group, chat }, browser] = [await team(), await startBrowser({ isLoud: () => true })];
   const links = new Links(owner);
   const link = await links.create(group, { approval: true });
   const requested = next((f) => links.on('request', f));
@@ -219,7 +128,7 @@ test("an admin's invitation notifies if the application accepts it, and the page
   await wanted.owner.setAdmins(wanted.group, [admin.key]);
   await until(() => admin.groups[0]?.admins.length === 1);
   const asked: unknown[] = [];
-  const browser = await Browser.start({ acceptGroup: (...args) => asked.push(args) > 0 && args[0] === wanted.owner.key });
+  const browser = await startBrowser({ acceptGroup: (...args) => asked.push(args) > 0 && args[0] === wanted.owner.key });
   await browser.enable();
 
   await admin.invite(admin.groups[0]!, browser.key);
@@ -244,7 +153,7 @@ test("an admin's invitation notifies if the application accepts it, and the page
 });
 
 test('a group notifies that gets its first log after the invitation', async () => {
-  const [owner, browser] = [await newClient(relay, { token }), await Browser.start({ acceptGroup: () => true })];
+  const [owner, browser] = [await newClient(relay, { token }), await startBrowser({ acceptGroup: () => true })];
   await browser.enable();
   const group = await owner.createGroup();
   await owner.invite(group, browser.key);
@@ -254,7 +163,7 @@ test('a group notifies that gets its first log after the invitation', async () =
 });
 
 test('entries are opened after a removal and from a newcomer, with one connection for pushes that come together', async () => {
-  const [{ owner, group, chat }, browser] = [await team(), await Browser.start()];
+  const [{ owner, group, chat }, browser] = [await team(), await startBrowser()];
   const other = await newClient(relay, { token });
   await owner.invite(group, other.key);
   await add(owner, group, browser.key);
@@ -284,7 +193,7 @@ test('entries are opened after a removal and from a newcomer, with one connectio
 
 test('groups that are muted or left, here or on another device, stay silent', async () => {
   const [muted, left, elsewhere, fresh] = [await team(), await team(), await team(), await team()];
-  const browser = await Browser.start({ acceptGroup: () => true });
+  const browser = await startBrowser({ acceptGroup: () => true });
   for (const { owner, group } of [muted, left]) await add(owner, group, browser.key);
   await left.owner.close(); // so that the roster goes on listing the user
   await browser.enable(async (page) => {
@@ -305,7 +214,7 @@ test('groups that are muted or left, here or on another device, stay silent', as
 });
 
 test('the entries of a log that another device has subscribed to are opened', async () => {
-  const [{ owner, group, chat }, browser, device] = [await team(), await Browser.start(), await Browser.start()];
+  const [{ owner, group, chat }, browser, device] = [await team(), await startBrowser(), await startBrowser()];
   await add(owner, group, browser.key);
   await browser.enable();
   await device.storage.set('identity', await browser.storage.get('identity'));
@@ -317,8 +226,8 @@ test('the entries of a log that another device has subscribed to are opened', as
 
 test("a stranger's invitations cause few connections, and a later push makes up for those that were put off", async (t) => {
   const [stranger, friend] = [await team(), await team()];
-  const browser = await Browser.start({ acceptGroup: (owner) => owner === friend.owner.key });
-  const uninterested = await Browser.start();
+  const browser = await startBrowser({ acceptGroup: (owner) => owner === friend.owner.key });
+  const uninterested = await startBrowser();
   for (const b of [browser, uninterested]) {
     await b.enable();
     await stranger.owner.invite(stranger.group, b.key);
@@ -345,7 +254,7 @@ test("a stranger's invitations cause few connections, and a later push makes up 
 });
 
 test("an invitation is found whose push Mozilla's service has replaced", async () => {
-  const [{ owner, group, chat }, browser] = [await team(), await Browser.start({ acceptGroup: () => true })];
+  const [{ owner, group, chat }, browser] = [await team(), await startBrowser({ acceptGroup: () => true })];
   await browser.enable();
   const subscription = await browser.registration.pushManager.getSubscription();
   // Only the worker sees this. The relay gets the loopback endpoint from toJSON.
@@ -359,7 +268,7 @@ test("an invitation is found whose push Mozilla's service has replaced", async (
 });
 
 test('a subscription is renewed before it expires', async (t) => {
-  const [ann, browser] = [await newClient(relay, { token }), await Browser.start()];
+  const [ann, browser] = [await newClient(relay, { token }), await startBrowser()];
   await browser.enable();
   await ann.send(browser.key, 'hi');
   const letter = await browser.nextPush();
@@ -373,7 +282,7 @@ test('a subscription is renewed before it expires', async (t) => {
 });
 
 test('a dropped subscription is replaced, unless notifications are off', async () => {
-  const [{ owner, group, chat }, browser] = [await team(), await Browser.start()];
+  const [{ owner, group, chat }, browser] = [await team(), await startBrowser()];
   await add(owner, group, browser.key);
   await joinInPage(browser, group);
   assert.deepEqual(await browser.dropSubscription(), []);
@@ -388,7 +297,7 @@ test('a dropped subscription is replaced, unless notifications are off', async (
 test('without a relay, notifications are shown in time, and the next push or page does what has failed', async (t) => {
   t.mock.method(console, 'error', () => undefined);
   const [{ owner, group, chat }, other] = [await team(), await team()];
-  const browser = await Browser.start({ acceptGroup: () => true });
+  const browser = await startBrowser({ acceptGroup: () => true });
   await add(owner, group, browser.key);
   await joinInPage(browser, group);
   const stranger = await newClient(relay, { token });
@@ -415,7 +324,7 @@ test('without a relay, notifications are shown in time, and the next push or pag
 
 test('a token that the relay refuses, and invalid options, are reported at once', async (t) => {
   const logged = t.mock.method(console, 'error', () => undefined);
-  const browser = await Browser.start({ token: 'an-expired-token-0123456789', stopped: { title: 'Log in again' } });
+  const browser = await startBrowser({ token: 'an-expired-token-0123456789', stopped: { title: 'Log in again' } });
   await browser.enable();
   assert.deepEqual([await browser.dropSubscription(), browser.connections], [['Log in again'], 1]);
   assert.match(String(logged.mock.calls[0]!.arguments[1]), /set the option token/);
@@ -424,4 +333,22 @@ test('a token that the relay refuses, and invalid options, are reported at once'
   assert.throws(() => connectWhenNeeded({ url: relay.url, logs: ['chat'] as never }), /the option logs/);
   const connect = { url: relay.url } as never;
   assert.throws(() => handlePush({ storage: new Disk(), show: () => undefined, connect }), /connectWhenNeeded/);
+});
+
+test("a reader is notified of a writer's posts, and shown no text of a member who may not write", async () => {
+  const [owner, browser] = [await newClient(relay, { token }), await startBrowser()];
+  const other = await newClient(relay, { token, acceptGroup: () => true });
+  const group = await owner.createGroup({ readOnly: true });
+  await openLog(owner, group, 'chat');
+  await add(owner, group, other.key);
+  await add(owner, group, browser.key);
+  await joinInPage(browser, group);
+  await owner.setAdmins(group, [other.key]); // which the closed page does not know
+  await (await openLog(other, other.group(group.name), 'chat')).append('news');
+  const push = await browser.nextPush(other.key);
+  assert.deepEqual(await browser.notified(push), ['entry: news']);
+
+  await owner.setAdmins(group, []);
+  await joinInPage(browser, group);
+  assert.deepEqual(await browser.notified(push), ['New message']);
 });

@@ -189,7 +189,7 @@ for (const commit of releases.slice(releases.indexOf('d6342203'))) {
     const connect = connectWhenNeeded({ url: () => assert.fail('the worker has stored the keys') });
     const { registration } = fakeRegistration(() => assert.fail());
     assert.deepEqual(await runWorker(handlePush, { storage: phone.storage, connect }, registration, written.push), ['pushed']);
-    const schedule = await Schedule.load(phone.storage, phone.client.key);
+    const schedule = await Schedule.load(phone.storage, phone.client.key, {});
     assert.deepEqual([schedule.isDue, schedule.isIdle], [false, false]);
     assert.deepEqual([phone.errors, laptop.errors], [[], []]);
   });

@@ -6,13 +6,14 @@ import { MovedError, SottoError } from '../errors.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { admins, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
+import type { Frame } from '../wire/frame.js';
 import type { Book } from './book.js';
 import { encodeLinkLetter, type LinkLetter } from './format.js';
 import type { Passes } from './passes.js';
 import { idOf } from './record.js';
 import {
-  added, type Applicant, applicantOf, isAhead, type JoinRequest, judge, maxDelay, type Offer, type Refusal, type Verdict,
-  withApplicant,
+  added, type Applicant, applicantOf, isAhead, isAnswered, type JoinRequest, judge, maxDelay, mayAdmitUnattended, type Offer,
+  type Refusal, unseen, type Verdict, withApplicant,
 } from './rules.js';
 
 /** A decision may differ once a departure has arrived, or the group's epoch has settled. */
@@ -58,6 +59,8 @@ export class Desk {
     private readonly book: Book,
     private readonly passes: Passes,
     private readonly onRequest: (r: JoinRequest, admitted: boolean) => void,
+    /** Is awaited before an addition is recorded, after which no device answers the request again. */
+    private readonly onAdded?: () => Promise<void>,
   ) {}
 
   stateOf(group: string): State | undefined {
@@ -72,11 +75,8 @@ export class Desk {
     await this.book.share();
   }
 
-  /**
-   * Decides on a request that the relay accepted at a time by the local clock, and carries that out. It returns false if this
-   * device does not know the link.
-   */
-  async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, time: number, isSecondTry: boolean): Promise<boolean> {
+  /** Decides on the request in a frame, and carries that out. It returns false if this device does not know the link. */
+  async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, frame: Frame, isSecondTry: boolean): Promise<boolean> {
     const offer = await this.book.find(request);
     if (offer === undefined) return false;
     try {
@@ -88,17 +88,25 @@ export class Desk {
       await this.refuse(offer, { key, nonce: request.nonce }, 'revoked');
       return true;
     }
-    const now = Math.floor(this.client.groupKeys.login.now() - Math.min(Date.now() - time, maxDelay));
+    const now = this.client.groupKeys.login.now();
+    const accepted = Math.min(frame.waited || now - (Date.now() - frame.time!), now); // by the relay's clock
     await this.decide(offer, key, (o, state, known) => {
+      if (isAnswered(known, request.nonce, accepted)) return undefined;
       if (isAhead(o, state)) throw new LacksGroup();
       if (!isSecondTry && !o.revoked && epoch(state) > o.lastEpoch && (admins(state).length > 0 || o.shared)) throw new InDoubt();
-      const a = {
-        key, waiting: false, counted: false, declined: false, rested: 0, ...known,
-        name: request.name, nonce: request.nonce, asked: known?.waiting ? known.asked : now,
-      };
+      const asked = known?.waiting ? known.asked : Math.max(accepted, now - maxDelay);
+      const a = { key, ...unseen, ...known, name: request.name, nonce: request.nonce, asked };
       return [a, judge(o, state, a)];
     });
     return true;
+  }
+
+  /** Adds a key if a service worker may, and otherwise does nothing. The caller has compared rosters. */
+  async admitUnattended(offer: Offer, key: Key, { name, nonce }: LinkLetter & { kind: 'request' }): Promise<void> {
+    await this.decide(offer, key, (o, state, known) => {
+      const asked = this.client.groupKeys.login.now();
+      return mayAdmitUnattended(o, state, key, asked) ? [{ key, ...unseen, ...known, name, nonce, asked }, 'admit'] : undefined;
+    });
   }
 
   /** Approves or declines a request that waits. It returns undefined if there is none. */
@@ -163,6 +171,7 @@ export class Desk {
     if (reasonOf(err) === 'newEpoch') throw new InDoubt();
     if (err !== undefined) throw err;
     for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
+    await this.onAdded?.();
     await this.book.change(offer, (o) => withApplicant(o, added(a)));
     await this.passes.sync().catch((failure: unknown) => this.client.groupKeys.report(failure));
   }

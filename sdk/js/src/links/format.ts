@@ -8,6 +8,7 @@ import { checkedKeyBytes, type Key, keyBytes } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { linkContent } from '../groups/letters.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
+import { hasReaders } from '../groups/readers.js';
 import { findLink } from '../pasted.js';
 
 /** An invitation to a group. Anybody can make one with any fields, so ask the user before joining. */
@@ -28,9 +29,11 @@ export interface Link {
   readonly expires: Date;
   /** Whether the maker decides on each request. */
   readonly approval: boolean;
+  /** Whether only the group's owner and admins can write, so that the newcomer becomes a reader. */
+  readonly readOnly: boolean;
 }
 
-export type Terms = Omit<Link, 'url' | 'id'> & { secret: Bytes };
+export type Terms = Omit<Link, 'url' | 'id' | 'readOnly'> & { secret: Bytes };
 
 /** The refusals, in the order of their numbers. */
 export const refusals = ['used-up', 'expired', 'revoked', 'declined', 'full'] as const;
@@ -102,7 +105,8 @@ export function decodeTerms(b: Bytes): Terms {
 
 export function linkOf(terms: Terms, page?: string): Link {
   const { secret, ...fields } = terms;
-  return Object.defineProperty({ id: linkID(secret), ...fields }, 'url', { value: encodeLink(terms, page) }) as Link;
+  const link = { id: linkID(secret), ...fields, readOnly: hasReaders(terms.group) };
+  return Object.defineProperty(link, 'url', { value: encodeLink(terms, page) }) as Link;
 }
 
 /**

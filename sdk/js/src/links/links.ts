@@ -16,6 +16,7 @@ import { sleep } from '../pacer.js';
 import { tabChannel } from '../tabs.js';
 import { Turns } from '../turns.js';
 import { whyUnavailable } from '../unsupported.js';
+import type { Frame } from '../wire/frame.js';
 import { Book } from './book.js';
 import { compareHere, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
 import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf, withSecret } from './format.js';
@@ -48,6 +49,8 @@ export interface LinkStatus {
   link: Link;
   uses: number;
   used: number;
+  /** Those whom the link has added, through any device or service worker. They may have left since. */
+  admitted: JoinRequest[];
   status: 'open' | 'used-up' | 'expired' | 'revoked';
   /** The relay has the link in the identity's records, so that all its devices can answer it. */
   shared: boolean;
@@ -182,6 +185,7 @@ export class Links extends Emitter<LinkEvents> {
     };
     return offers.map((o) => ({
       link: linkOf(termsOf(o), o.page), uses: o.uses, used: used(o), status: statusOf(o), shared: o.shared,
+      admitted: o.applicants.filter((a) => a.rested > 0).map((a) => requestOf(o, a)),
     }));
   }
 
@@ -270,20 +274,20 @@ export class Links extends Emitter<LinkEvents> {
       return settle('discard');
     }
     try {
-      await this.client.logPort.patience.repeatLetter(() => this.handle(from, letter, frame.time!));
+      await this.client.logPort.patience.repeatLetter(() => this.handle(from, letter, frame));
     } catch (err) {
       if (!(err instanceof LacksGroup)) this.client.groupKeys.report(err);
       await settle('skip');
     }
   }
 
-  private async handle(from: Key, letter: LinkLetter, time: number): Promise<void> {
+  private async handle(from: Key, letter: LinkLetter, frame: Frame): Promise<void> {
     if (letter.kind === 'refusal') return this.turns.run('', () => this.joiner.takeRefusal(from, letter));
     if (letter.kind === 'departure') {
       await this.book.lookUp();
       return this.turns.run('', () => this.desk.takeDeparture(from, letter));
     }
-    const take = (isSecondTry: boolean) => this.turns.run('', () => this.desk.takeRequest(from, letter, time, isSecondTry));
+    const take = (isSecondTry: boolean) => this.turns.run('', () => this.desk.takeRequest(from, letter, frame, isSecondTry));
     try {
       if (await take(false)) return;
       await this.book.lookUp();

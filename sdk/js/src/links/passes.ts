@@ -60,7 +60,7 @@ export class Passes {
   /** The states of the passes by their ids, as the relay was told on each connection. */
   private readonly told = new WeakMap<LogLink, Map<string, PassState>>();
 
-  constructor(private readonly client: Client, private readonly book: Book) {}
+  constructor(private readonly client: Client, private readonly book: Pick<Book, 'offers'>) {}
 
   /** Tells the relay what has changed. Without a connection it does nothing, since each login tells everything. */
   sync(signal?: AbortSignal): Promise<void> {

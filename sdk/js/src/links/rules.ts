@@ -4,7 +4,7 @@ import { type Bytes, equal } from '../bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { maxMembers } from '../crypto/roster.js';
 import { SottoError } from '../errors.js';
-import { day, epoch, has, hour, isAdmin, isHosted, isJoined, type State } from '../groups/machine/state.js';
+import { day, epoch, has, hour, isAdmin, isHosted, isJoined, needsRepair, type State } from '../groups/machine/state.js';
 import type { Storage } from '../storage.js';
 import { linkID, type refusals, type Terms } from './format.js';
 
@@ -176,7 +176,18 @@ const admissionBurst = 5;
 /** Returns the record of a key that has been added. */
 export const added = (a: Applicant): Applicant => ({ ...a, counted: true, waiting: false, rested: Math.max(a.rested, a.asked) + hour });
 
-export function judge(o: Offer, s: State | undefined, a: Applicant, isApproved = false): Verdict {
+/** What is known of a key before its first request. */
+export const unseen = { waiting: false, counted: false, declined: false, rested: 0 };
+
+/** How far two devices may differ on the relay's time. A newcomer's first repeat comes a minute after its request. */
+const clockTolerance = 5000;
+
+/** Reports whether a key has been added for a request that the relay accepted at the given time. */
+export function isAnswered(a: Applicant | undefined, nonce: Bytes, accepted: number): boolean {
+  return a !== undefined && a.rested > 0 && equal(a.nonce, nonce) && accepted <= a.asked + clockTolerance;
+}
+
+export function judge(o: Offer, s: State | undefined, a: Omit<Applicant, 'name' | 'nonce'>, isApproved = false): Verdict {
   if (hasEnded(o, s)) return 'revoked';
   if (a.declined) return 'declined';
   if (a.asked > o.terms.expires && !a.waiting) return 'expired';
@@ -186,4 +197,20 @@ export function judge(o: Offer, s: State | undefined, a: Applicant, isApproved =
   if (a.counted || !o.terms.approval || isApproved) return 'admit';
   const uncounted = o.applicants.filter((other) => !other.counted && (other.waiting || other.declined));
   return !a.waiting && uncounted.length >= maxUncounted ? 'ignore' : 'hold';
+}
+
+export function isOpenWithoutApproval(o: Offer, now: number): boolean {
+  return !o.revoked && !o.terms.approval && now <= o.terms.expires;
+}
+
+/**
+ * Reports whether a service worker may add a key. It sees neither the inbox nor the time of the request, which the relay can
+ * repeat at will. It also must not start an epoch, as adding a listed key can.
+ */
+export function mayAdmitUnattended(o: Offer, s: State | undefined, key: Key, now: number): boolean {
+  if (!o.shared || !isOpenWithoutApproval(o, now)) return false;
+  if (!isHosted(s) || needsRepair(s!) || epoch(s) !== o.lastEpoch || has(s, key)) return false;
+  const applicant = { key, ...unseen, ...applicantOf(o, key), asked: now };
+  const lacksApplicants = o.applicants.filter((a) => a.counted).length < used(o); // the record has had no room for them
+  return applicant.rested === 0 && !lacksApplicants && judge(o, s, applicant) === 'admit';
 }

@@ -2,13 +2,12 @@
 // (spec push.md, "The service worker").
 
 import { type Bytes, equal, fromBase64url, hex } from '../bytes.js';
-import { aFunction, anObject, aString, check, checkOptions, type Rule } from '../check.js';
+import { aFunction, anObject, aString, check, checkOptions, type Rule, withMethod } from '../check.js';
 import { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import { loadIdentity } from '../identitystore.js';
 import { type Join, joinName } from '../links/rules.js';
-import type { LogLink } from '../logport.js';
 import type { ClientOptions } from '../options.js';
 import { untilAborted } from '../outbox.js';
 import { Records } from '../records.js';
@@ -45,13 +44,31 @@ export interface ConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 
   isLoud?(entry: PushEntry): boolean;
   /** Is shown if the push service has dropped the subscription, and the relay could not be given a new one. */
   stopped?: PushNotification;
+  /** From `admitNewcomers`. Without it, requests to join by the user's links wait until the page is opened. */
+  admit?: Admission;
+}
+
+/** What `admitNewcomers` returns. It is passed in, so that a worker without it does not load the code for links. */
+export interface Admission {
+  /** @internal Returns the message to show, if the push is a request to join by a known link. */
+  onPush(push: ReceivedPush, errand: Errand): Promise<PushMessage | undefined>;
 }
 
 /** How long after an event the worker gives up connecting, in ms. Browsers end a worker after about 30 s. */
-const workTime = 20_000;
+export const workTime = 20_000;
 
-/** How long a notification waits for its key. */
-const keyTime = 10_000;
+/** How long a notification waits for its key, or for an admission. */
+export const keyTime = 10_000;
+
+/** The connections in a period, in all and for one subject. That is an entry's group, or the sender of a letter. */
+const allowances = {
+  entry: { all: 20, each: 6 },
+  admission: { all: 6, each: 6 },
+  invitation: { all: 6, each: 3 },
+  check: { all: 3, each: 3 },
+};
+
+type Kind = keyof typeof allowances;
 
 const defaultStopped: PushNotification = {
   title: 'Notifications have stopped',
@@ -71,11 +88,16 @@ const aURL: Rule = {
 export function connectWhenNeeded(options: ConnectOptions): WorkerConnection {
   checkOptions(options, {
     relay: aString, WebSocket: aFunction, logs: aFunction, acceptGroup: aFunction, isLoud: aFunction, stopped: anObject,
+    admit: withMethod('onPush', 'from admitNewcomers'),
   });
   check('the option url', options.url, aURL);
   return {
     keyTime,
-    onPush: (push) => new Errand(options, push).afterPush(push),
+    async onPush(push) {
+      const errand = new Errand(options, push);
+      const message = await errand.afterPush(push);
+      return (await options.admit?.onPush(push, errand)) ?? message;
+    },
     async onSubscriptionChange(registration, handling) {
       const identity = await loadIdentity(handling.storage, handling.identityName);
       if (identity !== undefined) await new Errand(options, { registration, options: handling, identity }).resubscribe();
@@ -83,6 +105,7 @@ export function connectWhenNeeded(options: ConnectOptions): WorkerConnection {
   };
 }
 
+/** @internal */
 type Surroundings = Pick<ReceivedPush, 'registration' | 'options' | 'identity'>;
 
 /** A pushed entry, and the id of its log. */
@@ -91,12 +114,12 @@ interface Entry {
   frame: Bytes;
 }
 
-/** The answer to one event. */
-class Errand {
-  private readonly records: Storage;
-  private readonly groups: FetchedGroups;
-  private readonly self: Key;
-  private readonly deadline = AbortSignal.timeout(workTime);
+/** @internal The answer to one event. */
+export class Errand {
+  readonly records: Storage;
+  readonly groups: FetchedGroups;
+  readonly self: Key;
+  readonly deadline = AbortSignal.timeout(workTime);
 
   constructor(private readonly options: ConnectOptions, private readonly around: Surroundings) {
     this.self = around.identity.key;
@@ -138,7 +161,7 @@ class Errand {
   }
 
   private async connectIfNeeded(push: ReceivedPush, unopened: Entry | undefined, onKeys: () => void): Promise<void> {
-    const schedule = await Schedule.load(this.records, this.self);
+    const schedule = await Schedule.load(this.records, this.self, allowances);
     const cause = await this.causeOf(push, unopened, schedule);
     if (cause === undefined) return;
     const isAllowed = await schedule.begin(cause);
@@ -152,7 +175,9 @@ class Errand {
     await schedule.complete();
   }
 
-  private async causeOf(push: ReceivedPush, unopened: Entry | undefined, schedule: Schedule): Promise<Cause | undefined> {
+  private async causeOf(
+    push: ReceivedPush, unopened: Entry | undefined, schedule: Schedule<Kind>,
+  ): Promise<Cause<Kind> | undefined> {
     const { invitation, data } = push;
     const logs = (await this.choice())?.logs ?? [];
     if (unopened !== undefined && (this.options.logs !== undefined || logs.some(({ id }) => equal(id, unopened.log)))) {
@@ -185,20 +210,27 @@ class Errand {
 
   /** Calls f on a secondary session, and again whenever the connection is lost, until the deadline. */
   private async connected(f: (visit: Visit, renew: () => Promise<void>) => Promise<void>): Promise<void> {
-    const { options, groups, deadline } = this;
+    const { options, groups } = this;
     const requested = (await this.joins()).map(({ terms }) => terms.group);
-    const client = await untilAborted(this.newClient(), deadline);
-    const subscriber = new Subscriber(client, this.around.registration);
     const announce = (message: PushMessage, tag: string) => this.announce(message, tag);
     const logNames = (group: string) => options.logs?.(group) ?? [];
-    const work = (link: LogLink) => {
-      const visit = new Visit({ client, link, subscriber, groups, requested, logNames, isLoud: options.isLoud, announce });
-      return f(visit, () => subscriber.add([], link));
-    };
+    await this.withClient(new WorkerStorage(this.around.options.storage), (client) => {
+      const subscriber = new Subscriber(client, this.around.registration);
+      client.connect().catch(() => undefined); // the work fails with the same error
+      return client.logPort.retry((link) => {
+        const visit = new Visit({ client, link, subscriber, groups, requested, logNames, isLoud: options.isLoud, announce });
+        return f(visit, () => subscriber.add([], link));
+      });
+    });
+  }
+
+  /** Calls f with a secondary client that has yet to connect, and closes that afterwards or at the deadline. */
+  async withClient(storage: Storage, f: (client: Client) => Promise<void>): Promise<void> {
+    const { deadline } = this;
+    const client = await untilAborted(this.newClient(storage), deadline);
     client.on('error', report);
-    client.connect().catch(() => undefined); // the work fails with the same error
     try {
-      await untilAborted(client.logPort.retry(work), deadline);
+      await untilAborted(f(client), deadline);
     } catch (err) {
       if (!deadline.aborted) throw err;
       throw new SottoError('timeout', 'the relay has not answered; the next push or the page tries again');
@@ -207,12 +239,11 @@ class Errand {
     }
   }
 
-  private async newClient(): Promise<Client> {
+  private async newClient(storage: Storage): Promise<Client> {
     const { url, relay, token, WebSocket } = this.options;
     return new Client({
       url: typeof url === 'function' ? await url() : url, relay, token, WebSocket,
-      identity: this.around.identity, storage: new WorkerStorage(this.around.options.storage),
-      secondary: true, backoff: { max: 3000 },
+      identity: this.around.identity, storage, secondary: true, backoff: { max: 3000 },
       acceptGroup: async (owner, id, inviter) => {
         const subscribed = new Set((await this.choice())?.logs.map((log) => log.group));
         return this.options.acceptGroup?.(owner, id, inviter, [...subscribed]) ?? false;
@@ -263,6 +294,6 @@ function entryIn(data: PushData): Entry | undefined {
   }
 }
 
-function report(err: unknown): void {
+export function report(err: unknown): void {
   console.error("sotto: the service worker's connection:", err);
 }

@@ -38,8 +38,11 @@ type PushContent =
   | { kind: 'invitation'; group: string | undefined; text?: undefined }
   /** The offer of a file. It carries the first 16 KiB, so only that of a tiny file fits into a push. */
   | { kind: 'file'; name: string; size: number; text?: undefined }
-  /** A request to join by a link that this identity has made and not revoked. The page answers it when it is next open. */
-  | { kind: 'joinRequest'; group: string; name: string; text?: undefined }
+  /**
+   * A request to join by a link that this identity has made and not revoked. With `admitted`, its sender is in the group; see
+   * `admitNewcomers`. Otherwise the page answers it when it is next open.
+   */
+  | { kind: 'joinRequest'; group: string; name: string; admitted?: boolean; text?: undefined }
   /** The refusal of this identity's request to join. */
   | { kind: 'joinRefusal'; group: string; reason: Refusal; text?: undefined };
 
@@ -81,6 +84,9 @@ export interface Invitation {
   epoch: number;
 }
 
+/** A verified request to join. Its secret may be of no link. */
+export type PushedRequest = LinkLetter & { kind: 'request'; from: Key };
+
 /** Returns an entry that has items, if a present member has written it. */
 export async function openEntry(state: State, log: SubscribedLog, frame: Bytes): Promise<Omit<PushEntry, 'count'> | undefined> {
   const { entry, error, former, signer } = await openRecord(viewOf(state), log.id, { seq: 0n, frame });
@@ -93,6 +99,8 @@ export async function openEntry(state: State, log: SubscribedLog, frame: Bytes):
 export class Opener {
   /** Set if the push was an invitation. */
   invitation: Invitation | undefined;
+  /** Set if it was a request to join. */
+  request: PushedRequest | undefined;
 
   constructor(private readonly identity: Identity, private readonly storage: Storage, private readonly record: PushRecord | undefined) {}
 
@@ -137,7 +145,11 @@ export class Opener {
 
   private async openLinkLetter(from: Key, l: LinkLetter): Promise<PushContent | undefined> {
     const [{ storage, identity: { key } }, { group }] = [this, l];
-    if (l.kind === 'request') return (await findOffer(storage, key, l))?.revoked === false ? { kind: 'joinRequest', group, name: l.name } : undefined;
+    if (l.kind === 'request') {
+      this.request = { ...l, from };
+      const offer = await findOffer(storage, key, l);
+      return offer?.revoked === false ? { kind: 'joinRequest', group, name: l.name } : undefined;
+    }
     const join = (await storage.get(joinName(key, group))) as Join | undefined;
     return l.kind === 'refusal' && join?.terms.maker === from && equal(join.nonce, l.nonce) ? { kind: 'joinRefusal', group, reason: l.reason } : undefined;
   }

@@ -1,25 +1,20 @@
 // Decides whether the service worker may connect, and remembers what it has put off (spec push.md, "The service worker").
 // It is stored, since a browser ends the worker between pushes.
 
-import type { Key } from '../crypto/identity.js';
 import { day, minute } from '../groups/machine/state.js';
 import type { Storage } from '../storage.js';
 
 /** How many connections each kind of cause gets in a period: in all, and for one subject. No kind can use up another's. */
-const allowances = {
-  entry: { all: 20, each: 6 },
-  admission: { all: 6, each: 6 },
-  invitation: { all: 6, each: 3 },
-  check: { all: 3, each: 3 },
-};
+type Allowances<Kind extends string> = Record<Kind, { all: number; each: number }>;
+
 const period = 10 * minute;
 
 /** A subscription lasts for 90 days after a login. */
 const renewAfter = 30 * day;
 
-/** Why the worker would connect. The subject is an entry's group, or the sender of a letter. */
-export interface Cause {
-  kind: keyof typeof allowances;
+/** Why the worker would connect. */
+export interface Cause<Kind extends string = string> {
+  kind: Kind;
   subject: string;
 }
 
@@ -33,15 +28,18 @@ interface ScheduleRecord {
 }
 
 /** The caller must keep other workers from using it at the same time. */
-export class Schedule {
+export class Schedule<Kind extends string> {
   private constructor(
     private readonly storage: Storage, private readonly name: string, private readonly record: ScheduleRecord,
+    private readonly allowances: Allowances<Kind>,
   ) {}
 
-  static async load(storage: Storage, self: Key): Promise<Schedule> {
-    const name = `pushschedule/${self}`;
+  /** The id begins with the user's key. */
+  static async load<Kind extends string>(storage: Storage, id: string, allowances: Allowances<Kind>): Promise<Schedule<Kind>> {
+    const name = `pushschedule/${id}`;
     const stored = (await storage.get(name)) as ScheduleRecord | undefined;
-    const schedule = new Schedule(storage, name, stored ?? { version: 1, completed: Date.now(), overdue: false, recent: [] });
+    const record = stored ?? { version: 1, completed: Date.now(), overdue: false, recent: [] };
+    const schedule = new Schedule(storage, name, record, allowances);
     if (stored === undefined) await schedule.save();
     return schedule;
   }
@@ -57,11 +55,12 @@ export class Schedule {
   }
 
   /** Reports whether a connection is allowed, and counts it. In either case, one is due until `complete` is called. */
-  async begin(cause: Cause): Promise<boolean> {
+  async begin(cause: Cause<Kind>): Promise<boolean> {
     const recent = this.recent();
     const ofKind = recent.filter(({ kind }) => kind === cause.kind);
     const ofSubject = ofKind.filter(({ subject }) => subject === cause.subject);
-    const isAllowed = ofKind.length < allowances[cause.kind].all && ofSubject.length < allowances[cause.kind].each;
+    const { all, each } = this.allowances[cause.kind];
+    const isAllowed = ofKind.length < all && ofSubject.length < each;
     this.record.recent = isAllowed ? [...recent, { ...cause, at: Date.now() }] : recent;
     this.record.overdue = true;
     await this.save();
@@ -74,7 +73,8 @@ export class Schedule {
     await this.save();
   }
 
-  private recent(): ScheduleRecord['recent'] {
+  /** Returns the causes of the connections in the last period. */
+  recent(): ScheduleRecord['recent'] {
     return this.record.recent.filter(({ at }) => Math.abs(Date.now() - at) < period); // the clock may have been put back
   }
 

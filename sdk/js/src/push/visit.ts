@@ -49,6 +49,19 @@ function passes(isLoud: (entry: PushEntry) => boolean, entry: PushEntry): boolea
   }
 }
 
+type FetchMode = 'invitation' | 'part' | 'whole';
+
+/** Fetches and verifies a roster that lists the user. The relay does not count that as using the group. */
+export async function fetchRoster(client: Client, link: LogLink, address: Bytes, how: FetchMode): Promise<Fetched> {
+  const fetched = await client.groupKeys.rosters.fetch(link, address, {
+    type: 'fetch', whole: how === 'whole' || !link.offers('groups'), invitation: how === 'invitation',
+    joined: false, have: undefined, candidates: [], adding: [],
+  });
+  // One group that is invalid or forbidden must not hold up the others.
+  if (fetched.err !== undefined && !['malformed', 'denied'].includes(fetched.err.code)) throw fetched.err;
+  return fetched;
+}
+
 /** The work on one connection. It may be repeated on another. */
 export class Visit {
   private hasRecords = false;
@@ -174,16 +187,8 @@ export class Visit {
     if (fetched.roster !== undefined) await this.options.groups.adopt(fetched.roster, fetched.logKeys, logs);
   }
 
-  /** Fetches and verifies a roster that lists the user. The relay does not count that as using the group. */
-  private async fetch(address: Bytes, how: 'invitation' | 'part' | 'whole'): Promise<Fetched> {
-    const { client, link } = this.options;
-    const fetched = await client.groupKeys.rosters.fetch(link, address, {
-      type: 'fetch', whole: how === 'whole' || !link.offers('groups'), invitation: how === 'invitation',
-      joined: false, have: undefined, candidates: [], adding: [],
-    });
-    // One group that is invalid or forbidden must not hold up the others.
-    if (fetched.err !== undefined && !['malformed', 'denied'].includes(fetched.err.code)) throw fetched.err;
-    return fetched;
+  private fetch(address: Bytes, how: FetchMode): Promise<Fetched> {
+    return fetchRoster(this.options.client, this.options.link, address, how);
   }
 
   /** Returns the rows by their groups' names. */

@@ -5,7 +5,7 @@ import type { Identity } from '../crypto/identity.js';
 import { loadIdentity } from '../identitystore.js';
 import { Records } from '../records.js';
 import type { Storage } from '../storage.js';
-import { hintOf, type Invitation, Opener, type PushData, type PushHint, type PushMessage } from './open.js';
+import { hintOf, type Invitation, Opener, type PushData, type PushedRequest, type PushHint, type PushMessage } from './open.js';
 import { defaultTitle, type PushRecord, recordName } from './record.js';
 
 /** The options of `showNotification`, with the title, and what a click opens. Both default to those of `enablePush`. */
@@ -54,6 +54,7 @@ export interface ReceivedPush {
   /** What the page's keys have opened. */
   message: PushMessage | undefined;
   invitation: Invitation | undefined;
+  request: PushedRequest | undefined;
   event: Pick<WorkerEvent, 'waitUntil'>;
 }
 
@@ -111,7 +112,8 @@ async function notify({ registration }: Scope, options: HandlePushOptions, event
     const opener = identity && new Opener(identity, storage, record);
     let message = await opener?.open(data, options.sealedOnly).catch(ignore);
     if (identity && record && options.connect) {
-      const push = { registration, options, identity, data, message, invitation: opener!.invitation, event };
+      const { invitation, request } = opener!;
+      const push = { registration, options, identity, data, message, invitation, request, event };
       message = await options.connect.onPush(push).catch(() => message);
     }
     return message ? options.show(message) : options.fallback?.(hintOf(data, record));

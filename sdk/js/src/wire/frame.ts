@@ -78,6 +78,7 @@ export interface Frame {
   signature: Bytes; // 64; zero when unused
   payload: Bytes;
   time?: number; // of a letter that a session has received, in ms; see Letter.time
+  waited?: number; // since when that has waited, by the relay's clock, or zero
 }
 
 /** Returns a frame; what is not given is zero. */
