@@ -409,7 +409,8 @@ export class GroupChat {
       if (line.from !== this.self) record.unread++;
       if (sent !== undefined) this.outgoing.arrived(sent, update.id);
     }
-    if (record.lines.length > 2 * most.lines + this.spare) this.shorten();
+    // The view can draw the lines while `changed` still waits for the storage.
+    if (record.lines.length > most.lines + this.spare) this.shorten();
   }
 
   /** Adds what a page has before the first line, and returns the number of new lines. */
