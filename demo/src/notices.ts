@@ -29,3 +29,9 @@ export function groupNotice(id: string, record: GroupRecord | undefined, from: K
 export function requestNotice(id: string, record: GroupRecord | undefined, name: string): PushNotification {
   return notice(`#/groups/${id}/members`, titleOf(record), `${cutName(name) || 'Somebody'} asks to join.`);
 }
+
+/** It has its own tag, so that it replaces neither an unread message nor a request that waits. */
+export function joinNotice(id: string, record: GroupRecord | undefined, name: string): PushNotification {
+  const url = `#/groups/${id}`;
+  return { ...notice(url, titleOf(record), `${cutName(name) || 'Somebody'} has joined.`), tag: `${url}/joined` };
+}

@@ -3,13 +3,13 @@
 import { chatLog, parseItem, titleAfter } from '../../sdk/js/src/chat/index.js';
 import { IndexedDBStorage, type Key, loadIdentity } from '../../sdk/js/src/index.js';
 import {
-  connectWhenNeeded, handlePush, type PushHint, type PushMessage, type PushNotification,
+  admitNewcomers, connectWhenNeeded, handlePush, type PushHint, type PushMessage, type PushNotification,
 } from '../../sdk/js/src/push/index.js';
 import { mostGroups } from './acceptance.js';
 import type { Contact } from './book.js';
 import { decodeItem } from './copyformat.js';
 import { type GroupRecord, knownTitleOf, newRecord } from './grouprecord.js';
-import { contactNotice, groupNotice, requestNotice } from './notices.js';
+import { contactNotice, groupNotice, joinNotice, requestNotice } from './notices.js';
 import { loadRelayURLs, relayBeside } from './relays.js';
 import { cutName, shortKey } from './text.js';
 import { Tokens } from './tokens.js';
@@ -78,7 +78,7 @@ async function describe(m: PushMessage): Promise<PushNotification> {
   if (m.kind === 'joinRefusal') return { title: 'Your request to join a group was refused', url: '#/groups' };
   if (m.kind === 'entry' && m.log !== chatLog) return fromOtherDevice(m.items[0]!);
   const record = (await read<GroupRecord>('group', m.group)) ?? newRecord(''); // the page may not have seen the group yet
-  if (m.kind === 'joinRequest') return requestNotice(m.group, record, m.name);
+  if (m.kind === 'joinRequest') return (m.admitted ? joinNotice : requestNotice)(m.group, record, m.name);
   const fields = parseItem(new TextDecoder().decode(m.items.at(-1)));
   const { name, text } = fields;
   if (typeof name === 'string') record.names[m.from] = cutName(name);
@@ -121,6 +121,7 @@ handlePush({
     token: (relay) => new Tokens(storage).get(relay),
     logs: async (group) => ((await read<GroupRecord>('group', group))?.muted ? [] : [chatLog]),
     acceptGroup,
+    admit: admitNewcomers(),
     isLoud: ({ items }) => Boolean(parseItem(new TextDecoder().decode(items.at(-1))).text),
   }),
 });

@@ -125,6 +125,32 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     assert.deepEqual([service.errors, bob.faults], [[], []]);
   });
 
+  test('the worker lets a newcomer in while the page is closed', async (t) => {
+    const [ann, bea] = await Promise.all([come(), come()]);
+    t.after(() => Promise.all([ann.context.close(), bea.context.close()]));
+    const path = await ann.createGroup('Choir');
+    await ann.click('Make a link');
+    const link = await ann.page.getByRole('status', { name: 'Invitation link' }).textContent();
+    await ann.go(path);
+    await ann.say('history');
+    await ann.sees('history', /\d:\d\d/);
+    await turnOn(ann, 1);
+    const receive = await pushReceiver(ann, new URL(relay.url).origin);
+    await ann.page.close();
+
+    await joinAs(bea, link, 'Bea');
+    await until(() => ann.pushes().length === 1);
+    assert.deepEqual(await receive(ann.pushes()[0]), [['Group: Choir', 'Bea has joined.']]);
+    await bea.sees('history');
+    await bea.say('hello');
+    await until(() => ann.pushes().length === 2);
+    assert.ok((await receive(ann.pushes()[1])).some(([, body]) => body === 'Bea: hello'));
+    await ann.open();
+    await ann.go(path);
+    await ann.sees('hello', 'Bea');
+    assert.deepEqual([...ann.faults, ...bea.faults], []);
+  });
+
   test('a page approves and revokes, notifies while it is hidden unless a chat is muted, and follows a click', async () => {
     const [alice, bob] = await Promise.all([come(), come()]);
     await turnOn(alice, 0);

@@ -31,7 +31,7 @@ before(async () => {
   const tokens = join(scratch(), 'tokens');
   writeFileSync(tokens, token, { mode: 0o600 });
   pushService = await MozillaPushService.start();
-  relay = new Relay(buildSotto(), ['--tokens', tokens, ...pushService.relayFlags]);
+  relay = new Relay(buildSotto(), ['--tokens', tokens, '--guests', ...pushService.relayFlags]);
   await relay.start();
   [ann, cat] = [newUser(), newUser()];
   firefox = await openFirefox({ pushService });
@@ -106,4 +106,25 @@ test('if the relay is down then, the user is told, and the page repairs it', asy
   await cat('post', 'choir', '-m', 'repaired');
   await firefox.notified('Group: choir', 'Cat: repaired');
   assert.deepEqual(pushService.errors, []);
+});
+
+test('the worker lets a guest in', async (t) => {
+  await firefox.goto(relay.url);
+  await firefox.connected();
+  await firefox.go('new/group');
+  await firefox.type('#group-name', 'hikers');
+  await firefox.click('Create');
+  await firefox.click('Make a link');
+  const link = await firefox.waitFor(() => document.querySelector('[aria-label="Invitation link"]')?.textContent);
+  await firefox.subscribed(key, 3);
+  await firefox.closePage();
+
+  const bea = commandLine(relay);
+  const { length } = pushService.pushes;
+  const pushed = until('the push', () => pushService.pushes.length > length).then(() => Date.now());
+  await bea('group', 'join', link, '--as', 'Bea');
+  await bea('post', 'hikers', '-m', 'hello');
+  t.diagnostic(`from the push to the newcomer's post: ${Date.now() - (await pushed)} ms`);
+  await firefox.notified('Group: hikers', 'Bea has joined.');
+  await firefox.notified('Group: hikers', 'Bea: hello');
 });
