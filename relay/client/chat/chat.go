@@ -157,12 +157,13 @@ func (c *Chat) PostFile(ctx context.Context, content io.Reader, o *files.Options
 
 // Upload stores a file as [files.Put] does, so that [Chat.Queue] can post it with a caption.
 func (c *Chat) Upload(ctx context.Context, content io.Reader, o *files.Options) (*File, error) {
+	refused := c.checkWriter(ctx) // which may also find a move
 	err := c.group.Err()
 	if errors.Is(err, client.ErrGroupElsewhere) || errors.Is(err, client.ErrRemoved) {
 		return nil, err // the file could not be posted
 	}
-	if err := c.checkWriter(ctx); err != nil {
-		return nil, err
+	if refused != nil {
+		return nil, refused
 	}
 	o = cmp.Or(o, new(files.Options))
 	ref, err := files.Put(ctx, c.client, content, o)

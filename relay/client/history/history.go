@@ -255,7 +255,7 @@ func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep)
 				return err
 			}
 			if l.isReader(v) {
-				return errReadOnly
+				return l.readerError()
 			}
 			f := build(v)
 			if f.Type == frame.TypeSnapshot {

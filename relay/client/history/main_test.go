@@ -48,7 +48,8 @@ type world struct {
 	id       crypto.GroupID
 	ann, bob *person
 
-	configure func(*person, *client.Config) // if not nil, it is applied to every client
+	configure  func(*person, *client.Config) // if not nil, it is applied to every client
+	hasReaders bool                          // the group is read-only
 }
 
 // inWorld runs a test in a synctest bubble. prepare may be nil.
@@ -61,7 +62,11 @@ func inWorld(t *testing.T, prepare, test func(*world)) {
 		w.start()
 		t.Cleanup(func() { w.stop() })
 		w.ann = w.person()
-		group, err := w.ann.NewGroup(t.Context())
+		create := w.ann.NewGroup
+		if w.hasReaders {
+			create = w.ann.NewReadOnlyGroup
+		}
+		group, err := create(t.Context())
 		require.NoError(t, err)
 		w.id = group.ID()
 		w.bob = w.member()
@@ -106,6 +111,7 @@ func (w *world) pass(d time.Duration, people ...*person) {
 type faultyStore struct {
 	*inbox.Memory
 	keep   atomic.Bool
+	slow   atomic.Bool                                     // a put reports its result a second late
 	tamper atomic.Pointer[func(*inbox.Entry) *inbox.Entry] // nil hides the entry
 
 	mu        sync.Mutex
@@ -122,6 +128,10 @@ func (s *faultyStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, do
 	s.mu.Lock()
 	s.addresses[e.To] = true
 	s.mu.Unlock()
+	if s.slow.Load() {
+		report := done
+		done = func(r inbox.Result) { time.AfterFunc(time.Second, func() { report(r) }) }
+	}
 	s.Memory.Put(ctx, e, q, done)
 }
 

@@ -20,10 +20,21 @@ func isRefusedAsReader(r *logs.Reply) bool { return cause.Is(r.Code, r.Reason, c
 // isReader reports whether the client may only read the log.
 func (l *Log) isReader(v *extension.View) bool { return v.Admins.IsReader(l.parts.Identity.Public()) }
 
+// readerError returns why a reader cannot write. A move comes first, since it may be a writer at the new relay.
+func (l *Log) readerError() error {
+	if err := l.group.Err(); isMoved(err) {
+		return err
+	}
+	return errReadOnly
+}
+
 // latestView is writableView, but first asks the relay which roster it has, since the client may just have become an admin.
 func (l *Log) latestView(ctx context.Context, link *exchange.Link) (*extension.View, error) {
 	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
 	if err != nil {
+		return nil, err
+	}
+	if err := l.checkMove(ctx, link, reply); err != nil && !isMoved(err) { // Group.Err now reports the move
 		return nil, err
 	}
 	return l.writableView(ctx, link, &reply.Roster)

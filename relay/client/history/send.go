@@ -171,7 +171,7 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	}
 	// A demotion starts an epoch, so begin has waited for the replies to earlier entries, which the relay may have stored.
 	if l.isReader(view) {
-		return errReadOnly
+		return l.readerError()
 	}
 	head.foundEmpty = head.number == 1 && l.foundEmpty.Load()
 	head.fresh = t.fresh

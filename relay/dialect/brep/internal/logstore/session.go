@@ -184,6 +184,8 @@ func (s *Session) admitEntry(f *frame.Brep, size int) (h logs.Header, g *group, 
 		return h, g, err
 	case f.Sender != s.key:
 		return h, g, errSender
+	case r.move != nil && r.Admins.IsReader(s.key): // it may be a writer at the new relay
+		return h, g, r.move.refusal()
 	case r.Admins.IsReader(s.key):
 		return h, g, errReadOnly
 	case size > s.maxEntry:
