@@ -20,7 +20,7 @@ const SnapshotsFeature = "snapshots"
 // PagesFeature is listed by a relay that accepts the modes Before and Find.
 const PagesFeature = "pages"
 
-// ReadersFeature is listed by a relay that enforces read-only groups (spec logs.md, "Readers").
+// ReadersFeature is listed by a relay that enforces read-only groups (spec groups.md, "Readers").
 const ReadersFeature = "readers"
 
 // ErrMalformed is the error of the decoders of frames.

@@ -9,7 +9,7 @@ import (
 // readersMark is the second half of an ID, because applications tell an owner's groups apart by the first.
 const readersMark = "readers1"
 
-// HasReaders reports whether an ID marks a group in which only the owner and the admins write (spec logs.md, "Readers").
+// HasReaders reports whether an ID marks a group in which only the owner and the admins write (spec groups.md, "Readers").
 func HasReaders(id crypto.GroupID) bool { return string(id[len(id)-len(readersMark):]) == readersMark }
 
 // WithReaders returns a random ID with that mark.
