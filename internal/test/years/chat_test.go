@@ -140,13 +140,14 @@ func (d *device) readPost(post chat.Message) {
 	m := w.arrived(post.Text)
 	w.note("  %v reads post %s", d, m.text)
 	w.check(m.mayBeReadBy(d.person), "%v reads post %s, which was written after the removal", d, m.text)
+	w.check(m.mayBeStored(), "%v reads post %s of the reader %v", d, m.text, m.from)
 	// See the end of "Gaps" in spec logs.md.
 	mayRepeat := m.moves < g.current().moves && !slices.IsSortedFunc(v.read, func(a, b *message) int { return a.moves - b.moves })
 	w.check(mayRepeat || !slices.Contains(v.read, m), "%v has got post %s twice", d, m.text)
 	w.check(!w.skips(v, d.at, m), "%v has missed a post before %s, and is not told", d, m.text)
 	v.read = append(v.read, m)
 	if g.mustWorkFor(d) && d.at == g.current().at {
-		w.check(post.Former != g.current().has(m.from), "post %s of %v has Former = %v", m.text, m.from, post.Former)
+		w.check(post.Former != g.current().isWriter(m.from), "post %s of %v has Former = %v", m.text, m.from, post.Former)
 	}
 	if post.File == nil || !m.isPromised(w.lifetimes.file) {
 		return
@@ -184,6 +185,20 @@ func (d *device) writePost(c *chat.Chat) error {
 	return err
 }
 
+// postIfWriter is writePost, but takes the refusal of a reader for a success.
+func (d *device) postIfWriter(c *chat.Chat) error {
+	w, g := d.world, d.world.group
+	err := d.writePost(c)
+	if g.current().isWriter(d.person) {
+		return err
+	}
+	w.check(err != nil || !g.mustWorkFor(d), "the reader %v has posted", d)
+	if errors.Is(err, client.ErrReadOnly) {
+		return nil
+	}
+	return err
+}
+
 func (w *world) lookAtChat() {
 	if d := w.pickDevice(w.group.current().has); d != nil {
 		w.note("%v looks at the chat", d)
@@ -194,7 +209,7 @@ func (w *world) lookAtChat() {
 func (w *world) post() {
 	if d := w.pickDevice(w.group.current().has); d != nil {
 		w.note("%v posts", d)
-		d.useChat(d.writePost)
+		d.useChat(d.postIfWriter)
 	}
 }
 
@@ -223,7 +238,7 @@ func (w *world) runJob() {
 	job := &device{person: p, name: fmt.Sprint(p, "-job"), isSecondary: true}
 	w.note("%v posts", job)
 	defer job.disconnect()
-	job.useChat(job.writePost)
+	job.useChat(job.postIfWriter)
 }
 
 // pry has a former member read what it can: on its device, or with a copy of its store from before the removal. That also

@@ -69,6 +69,8 @@ func (d *device) checkMembers() {
 		isListed := slices.Contains(listed, p.key())
 		w.check(isListed == w.group.current().has(p), "the roster of %v lists %v: %v", d, p, isListed)
 	}
+	canWrite := d.handle().CanWrite()
+	w.check(canWrite == w.group.current().isWriter(d.person), "%v has CanWrite = %v", d, canWrite)
 }
 
 func (w *world) owner() *person { return w.people[0] }
@@ -84,9 +86,13 @@ func (w *world) foundGroup() {
 	d := w.owner().devices[0]
 	w.note("%v founds a group", d)
 	d.connect(w.home)
-	made, err := d.client.NewGroup(w.ctx())
+	create := d.client.NewGroup
+	if w.hasReaders {
+		create = d.client.NewReadOnlyGroup
+	}
+	made, err := create(w.ctx())
 	w.must("make a group", err)
-	first := roster{at: w.home}
+	first := roster{at: w.home, hasReaders: w.hasReaders}
 	first.add(d.person)
 	w.group = &group{id: made.ID(), rosters: []roster{first}}
 	w.groupCount++

@@ -84,6 +84,11 @@ func (m *message) mayBeReadBy(p *person) bool {
 	return slices.ContainsFunc(m.group.rosters[m.roster:], func(r roster) bool { return r.has(p) })
 }
 
+// mayBeStored reports whether the author of a post has been a writer at any time since it was written.
+func (m *message) mayBeStored() bool {
+	return slices.ContainsFunc(m.group.rosters[m.roster:], func(r roster) bool { return r.isWriter(m.from) })
+}
+
 // A roster is the result of a confirmed change.
 type roster struct {
 	members []*person // the owner first
@@ -91,12 +96,18 @@ type roster struct {
 	at      *host
 	moves   int // so far
 
+	hasReaders bool // only the owner and the admin write
+
 	// unsealed are the members whose lasting card the relay lacked. They may need another member to be online (spec groups.md,
 	// rule 5).
 	unsealed []*person
 }
 
 func (r roster) has(p *person) bool { return slices.Contains(r.members, p) }
+
+func (r roster) isWriter(p *person) bool {
+	return r.has(p) && (!r.hasReaders || p == r.members[0] || p == r.admin)
+}
 
 // memory is what a relay must know, beside messages. A restore sets it back to that of the backup.
 type memory struct {

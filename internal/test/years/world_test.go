@@ -16,11 +16,12 @@ const patience = 30 * time.Second
 
 // A world is two relays and their users, in a synctest bubble. Only the test's goroutine changes it.
 type world struct {
-	t         *testing.T
-	random    *rand.Rand
-	began     time.Time
-	uptime    time.Duration // what is left of it; see pause
-	lifetimes lifetimes
+	t          *testing.T
+	random     *rand.Rand
+	began      time.Time
+	uptime     time.Duration // what is left of it; see pause
+	lifetimes  lifetimes
+	hasReaders bool // its groups are read-only
 
 	home, abroad *host // letters and records are at home; the group moves between both
 	people       []*person
@@ -38,7 +39,7 @@ func newWorld(t *testing.T, l life) *world {
 	time.Sleep(27 * year) // a bubble begins in 2000
 	w := &world{
 		t: t, random: rand.New(rand.NewPCG(l.seed, 0)), began: time.Now(),
-		uptime: time.Duration(l.uptime) * day, lifetimes: defaultLifetimes,
+		uptime: time.Duration(l.uptime) * day, lifetimes: defaultLifetimes, hasReaders: l.hasReaders,
 	}
 	isPrivate := l.seed%2 == 0
 	if isPrivate {

@@ -16,6 +16,7 @@ var (
 	seedCount = flag.Uint64("seeds", 1, "how many seeds TestChosenLives runs")
 	yearCount = flag.Int("years", 0, "how long each life of TestChosenLives is")
 	uptime    = flag.Int("uptime", 0, "for how many days of each life relays and clients keep running while nothing happens")
+	readers   = flag.Bool("readers", false, "make the groups of TestChosenLives read-only")
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
@@ -25,6 +26,8 @@ type life struct {
 	seed   uint64
 	years  int
 	uptime int // see world.pause
+
+	hasReaders bool
 }
 
 // runLives runs first, and the same with the following seeds.
@@ -40,7 +43,8 @@ func runLives(t *testing.T, count uint64, first life) {
 }
 
 func (l life) run(t *testing.T) {
-	t.Logf("go test ./internal/test/years -run Chosen -seed %d -years %d -uptime %d", l.seed, l.years, l.uptime)
+	t.Logf("go test ./internal/test/years -run Chosen -seed %d -years %d -uptime %d -readers=%t",
+		l.seed, l.years, l.uptime, l.hasReaders)
 	w := newWorld(t, l)
 	w.foundGroup()
 	for time.Since(w.began) < time.Duration(l.years)*year && !t.Failed() {
@@ -60,6 +64,7 @@ func TestDecades(t *testing.T) {
 	}
 	runLives(t, 4, life{seed: 12, years: 10})
 	runLives(t, 2, life{seed: 21, years: 3, uptime: 10})
+	runLives(t, 2, life{seed: 31, years: 8, hasReaders: true})
 }
 
 func TestMillennium(t *testing.T) {
@@ -68,11 +73,12 @@ func TestMillennium(t *testing.T) {
 	}
 	runLives(t, 20, life{seed: 101, years: 50})
 	runLives(t, 2, life{seed: 201, years: 10, uptime: 400})
+	runLives(t, 4, life{seed: 301, years: 50, hasReaders: true})
 }
 
 func TestChosenLives(t *testing.T) {
 	if *yearCount == 0 {
 		t.Skip("needs -years")
 	}
-	runLives(t, *seedCount, life{seed: *firstSeed, years: *yearCount, uptime: *uptime})
+	runLives(t, *seedCount, life{seed: *firstSeed, years: *yearCount, uptime: *uptime, hasReaders: *readers})
 }

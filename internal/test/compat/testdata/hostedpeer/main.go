@@ -116,7 +116,7 @@ func (p *peer) do(ctx context.Context, command string, args []string) (answer st
 			err = log.Append(ctx, []byte(args[0]))
 		}
 	case "read":
-		return p.read(ctx)
+		return p.read(ctx, &history.Options{Document: slices.Contains(args, "document")})
 	case "faults":
 		answer = fmt.Sprintf("%d gaps, %d dropped", p.gaps, dropped.Load())
 	default:
@@ -138,8 +138,8 @@ func (p *peer) next(ctx context.Context) (string, error) {
 }
 
 // read returns all items of the log.
-func (p *peer) read(ctx context.Context) (string, error) {
-	log, err := history.Open(ctx, p.group, "notes", nil)
+func (p *peer) read(ctx context.Context, o *history.Options) (string, error) {
+	log, err := history.Open(ctx, p.group, "notes", o)
 	if err != nil {
 		return "", err
 	}
