@@ -72,7 +72,8 @@ export class Pacer {
 /** Waits. An abort ends that with its reason. */
 export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
   let timer: ReturnType<typeof setTimeout>;
-  const time = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
+  // Browsers cut a delay to 32 bits, which can turn a negative one into days.
+  const time = new Promise<void>((resolve) => (timer = setTimeout(resolve, Math.max(0, ms))));
   try {
     await untilAborted(time, signal);
   } finally {

@@ -211,7 +211,7 @@ export class Driver {
     this.shown = { released: m.holding() ? undefined : env.login, synced: m.inSync() ? link : undefined, moved: moved(m) };
     await this.show(event);
     const { wake } = outputs.at(-1)!;
-    this.wakeIn(wake === 0 ? undefined : wake - env.now);
+    this.wakeIn(wake === 0 ? undefined : Math.max(0, wake - env.now));
     // A roster that is not hosted needs no relay. It is made under the lock, so that another tab cannot come between.
     const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
     for (const effect of effects) if (effect !== local) this.perform(effect, link!);
