@@ -65,7 +65,7 @@ export class Keyring {
   /** Cards are kept under names that begin with prefix. */
   constructor(
     private readonly identity: Identity, private readonly storage: Storage, private readonly prefix: string,
-    private readonly requests: Requests, private readonly onError: (err: SottoError) => void,
+    private readonly requests: Pick<Requests, 'ask' | 'patience'>, private readonly onError: (err: SottoError) => void,
     private readonly role: { readonly secondary: boolean } = { secondary: false },
     readonly former?: FormerCards, // of a shared identity, which publishes only derived cards
   ) {

@@ -19,7 +19,7 @@ import { Keyring } from '../keyring.js';
 import { type Letter, letterOf, openFrame } from '../letter.js';
 import { decodeLinkLetter, type LinkLetter } from '../links/format.js';
 import { findOffer, type Join, joinName, type Refusal } from '../links/rules.js';
-import { Requests } from '../requests.js';
+import { Patience } from '../patience.js';
 import type { Storage } from '../storage.js';
 import { decodeFrame, type Frame, isLetter, Type } from '../wire/frame.js';
 import { decodeSealed } from '../wire/payload.js';
@@ -116,8 +116,9 @@ export class Opener {
 
   private async openLetter(f: Frame): Promise<PushContent | undefined> {
     const { identity, storage } = this;
-    // A secondary keyring makes and erases no cards.
-    const keyring = new Keyring(identity, storage, `card/${identity.key}/`, new Requests(() => undefined), () => undefined, { secondary: true });
+    // A secondary keyring makes and erases no cards, and asks the relay nothing to open a letter.
+    const noRelay = { ask: async () => ({}), patience: new Patience() };
+    const keyring = new Keyring(identity, storage, `card/${identity.key}/`, noRelay, () => undefined, { secondary: true });
     const opened = await openFrame(identity, f.type === Type.sealed ? await keyring.openKeys(decodeSealed(f.payload).keyID) : [], f);
     const { content, protection, deadline = Infinity } = opened;
     if (Date.now() >= deadline) return undefined;

@@ -1,6 +1,7 @@
 // What the service worker does about groups while it is connected (spec push.md, "The service worker").
 
 import { base64url, type Bytes, concat, equal, sha256 } from '../bytes.js';
+import { aString, check } from '../check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { groupAddress, isAdminOf, type SignedRoster } from '../crypto/roster.js';
@@ -12,9 +13,9 @@ import { hasEnded, isJoined, mayRejoin } from '../groups/machine/state.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
 import { noAnchor } from '../history/cursor.js';
 import { Mode, readFrame } from '../history/frames.js';
+import { logID } from '../history/logid.js';
 import type { LogLink } from '../logport.js';
 import { decodeFrame } from '../wire/frame.js';
-import { readChoice } from './choice.js';
 import type { FetchedGroups } from './fetched.js';
 import { type Invitation, openEntry, type PushEntry, type PushMessage } from './open.js';
 import type { SubscribedLog } from './record.js';
@@ -175,10 +176,12 @@ export class Visit {
   }
 
   private async logsOf(group: string): Promise<SubscribedLog[]> {
-    const { client, subscriber, logNames } = this.options;
-    const logs = (await logNames(group)).map((name) => ({ group, name }));
-    const choice = await readChoice(client, { logs }, subscriber.registration.scope);
-    return choice.logs!;
+    const logs: SubscribedLog[] = [];
+    for (const name of new Set(await this.options.logNames(group))) {
+      check('the name of a log', name, aString);
+      logs.push({ id: await logID(parseGroupName(group), name, false), group, name, document: false });
+    }
+    return logs;
   }
 
   private async refresh(address: Bytes, logs: SubscribedLog[]): Promise<void> {
