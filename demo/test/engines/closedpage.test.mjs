@@ -122,7 +122,7 @@ test('the worker lets a guest in', async (t) => {
   const bea = commandLine(relay);
   const { length } = pushService.pushes;
   const pushed = until('the push', () => pushService.pushes.length > length).then(() => Date.now());
-  await bea('group', 'join', link, '--as', 'Bea');
+  await bea('group', 'join', link, '--as', 'Bea', '--wait');
   await bea('post', 'hikers', '-m', 'hello');
   t.diagnostic(`from the push to the newcomer's post: ${Date.now() - (await pushed)} ms`);
   await firefox.notified('Group: hikers', 'Bea has joined.');
