@@ -39,10 +39,10 @@ export const aFlag: Rule = { wanted: 'true or false', test: (value) => value !==
 export const anAmount: Rule = { wanted: 'a number that is not negative', test: (value) => !isObject(value) && Number(value) >= 0 };
 export const anObject: Rule = { wanted: 'an object', test: (value) => isObject(value) && !(value instanceof Promise) };
 export const aList: Rule = { wanted: 'an array', test: Array.isArray };
-export const aSignal: Rule = withMethod('addEventListener', 'an AbortSignal');
+export const aSignal: Rule = /* @__PURE__ */ withMethod('addEventListener', 'an AbortSignal');
 export const aStorage: Rule = withMethod('get', 'a Storage, such as IndexedDBStorage or FileStorage');
-export const anIdentity: Rule = withMethod('sign', 'an Identity');
-export const aGroup: Rule = withMethod('blind', 'a Group from createGroup or groups');
+export const anIdentity: Rule = /* @__PURE__ */ withMethod('sign', 'an Identity');
+export const aGroup: Rule = /* @__PURE__ */ withMethod('blind', 'a Group from createGroup or groups');
 
 /** Throws `malformed` unless the value passes the rule. */
 export function check(name: string, value: unknown, rule: Rule): void {

@@ -109,7 +109,7 @@ export class Layout {
 }
 
 /** Ends a transfer id whose bytes 8 to 11 name the run of its sender (spec native.md, "Files"). */
-export const runMarker = Uint8Array.of(0x61, 0x6e, 0x65, 0x77); // "anew"
+export const runMarker = /* @__PURE__ */ Uint8Array.of(0x61, 0x6e, 0x65, 0x77); // "anew"
 
 /** Reports whether two transfer ids are known to be from different runs. */
 export function areOfDifferentRuns(a: Bytes, b: Bytes): boolean {

@@ -36,7 +36,7 @@ export interface OpenKey {
   reused?: boolean;
 }
 
-const derivedKeys = new Recent<string, Bytes>(1024);
+const derivedKeys = /* @__PURE__ */ new Recent<string, Bytes>(1024);
 
 /** Returns the key derived from a checked Ed25519 key: to seal to somebody of whom nothing else is known. */
 export function derivedSealKey(owner: Bytes): SealKey {

@@ -15,7 +15,7 @@ const mlkemEncSize = 1088;
 const label = utf8('\\.//^\\');
 
 /** Expanded ML-KEM keys, by the array that holds the X-Wing key. */
-const recipients = new Recent<Bytes, Promise<MLKEMPublicKey>>(64);
+const recipients = /* @__PURE__ */ new Recent<Bytes, Promise<MLKEMPublicKey>>(64);
 
 /** Encapsulates to a public key, which must not be modified afterwards. An invalid one is `malformed`. */
 export async function encapsulate(to: Bytes): Promise<{ secret: Bytes; enc: Bytes }> {

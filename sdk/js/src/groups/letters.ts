@@ -11,8 +11,8 @@ import type { Letter, SignalKind } from './machine/events.js';
 import type { GroupName } from './name.js';
 
 const rosterMarker = utf8('rost');
-const unhostedMarker = utf8('rost\x00');
-const hostedMarker = utf8('rost\x01');
+const unhostedMarker = /* @__PURE__ */ utf8('rost\x00');
+const hostedMarker = /* @__PURE__ */ utf8('rost\x01');
 const signalMarker = utf8('grup');
 const signals: SignalKind[] = [
   'askSignal', 'changedSignal', 'removedSignal', 'leaveSignal', 'hostSignal', 'needKeySignal', 'needFrameSignal',

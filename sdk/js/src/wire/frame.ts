@@ -128,7 +128,7 @@ export function wantsReply(f: Frame): boolean {
   return (f.flags & (Flag.secondary | Flag.ephemeral)) === Flag.secondary;
 }
 
-const quietMarker = Uint8Array.of(0x73, 0x68, 0x68); // "shh"
+const quietMarker = /* @__PURE__ */ Uint8Array.of(0x73, 0x68, 0x68); // "shh"
 
 /** Reports whether a direct message with this id causes no push (spec push.md, "Quiet frames"). */
 export function isQuiet(id: Bytes): boolean {
