@@ -149,6 +149,12 @@ test("a reader's chat posts no introduction, and neither uploads nor erases a fi
   await setWriters(ann);
   await assert.rejects(chat.delete(message), readOnly);
   assert.equal(await contentOf(cat.client, message.file!.ref), 'pixels');
+
+  await setWriters(ann, bob);
+  await chat.post('again');
+  await setWriters(ann);
+  await chat.introduce();
+  assert.equal(bob.group.canWrite, false, "the relay's refusal has made it compare rosters");
 });
 
 for (const isGuest of [false, true]) {

@@ -84,9 +84,15 @@ test("if a relay stores a reader's entries, a post is marked, and an edit is dro
   const host = await replaceableRelay(t);
   const ann = await owner(host);
   const eve = await reader(host, ann);
+  await setWriters(ann, eve);
+  await setWriters(ann);
+  const newcomer = await reader(host, ann); // which knows only roughly when that was
+  await until(() => eve.group.members.length === 2);
   await host.replace(await releasedProgram('d6342203'));
   const editor = edit(t, ann);
+  const viewer = edit(t, newcomer);
   await editor.type('ours');
+  await viewer.shows('ours');
   await assert.rejects((await open(eve)).append('honest'), readOnly);
   skipOwnCheck(eve);
   await (await open(eve)).append('hers');
@@ -95,7 +101,7 @@ test("if a relay stores a reader's entries, a post is marked, and an edit is dro
   const forged = new Y.Doc();
   forged.getText().insert(0, 'hers');
   await (await logOf(eve)).append(Y.encodeStateAsUpdate(forged));
-  await edit(t, await reader(host, ann)).shows('ours');
-  await until(() => /made as a reader/.test(ann.errors.join()));
+  await until(() => [ann, newcomer].every((p) => /made as a reader/.test(p.errors.join())));
+  await viewer.shows('ours');
   await editor.shows('ours');
 });
