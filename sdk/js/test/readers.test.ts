@@ -209,3 +209,14 @@ test("muting or leaving one of an owner's two groups leaves the other alone, on 
   await onLaptop.has('one two');
   await expect(await open({ ...phone, group: phone.client.groups[0]! }), '', 'one two');
 });
+
+test('a reader that writes at a relay which the group has left learns of the move', async () => {
+  const ann = await owner(relay);
+  const log = await open(await reader(relay, ann));
+  await ann.client.close();
+  const moved = await person(nodes[0]!, ann.options);
+  await moved.client.moveGroup(moved.group);
+  const former = await person(relay, { identity: ann.options.identity });
+  await moved.client.announceMove(moved.group, former.client, nodes[0]!.url);
+  await assert.rejects(log.append('hello'), { code: 'not-here', url: nodes[0]!.url });
+});
