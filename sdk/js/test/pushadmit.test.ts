@@ -274,7 +274,7 @@ for (const reader of ['the page', 'a page whose clock is behind', 'a Go device',
     if (reader === 'a page whose clock is behind') {
       const { now } = Date;
       t.mock.method(Date, 'now', () => now() - 60_000);
-      await wait(3000); // with the wait for the departure, more than the tolerance
+      await wait(5000); // the tolerance for clocks
     }
     if (reader === 'a Go device') await goClient(t, await buildPeer(), open.relay, hex(seed));
     else if (reader === 'a page of d6342203') await releasedDevice(t, seed);
