@@ -23,6 +23,23 @@ func openRawChats(t *trial) (chatServer, error) {
 	return connectRawChats(t, []*server{t.server})
 }
 
+// openAnnouncements is like openRawChats, but only the owners post.
+func openAnnouncements(readOnly bool) chatOpener {
+	return func(t *trial) (chatServer, error) {
+		err := startLogRelay(t, "--data", "data")
+		if err != nil {
+			return nil, err
+		}
+		s, err := connectRawChats(t, []*server{t.server})
+		if err != nil {
+			return nil, err
+		}
+		s.ownerPosts = true
+		s.readOnly = readOnly
+		return s, nil
+	}
+}
+
 // openClusterChats spreads the members of each group over all nodes. The CPU time is that of the nodes and the database.
 func openClusterChats(t *trial) (chatServer, error) {
 	database, flags, err := startPostgres(t, &pgtest.Options{Fsync: true})

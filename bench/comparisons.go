@@ -41,12 +41,13 @@ var (
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
 	postTable    = &table{"", "What a post costs", "", ""}
 	privateTable = &table{"", "A private relay", "server", "token"}
+	newsTable    = &table{"", "Read-only groups", "server", "ordinary"}
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
 		clientTable, storeTable, jobTable, jobCostTable, shareTable, fileTable, pushTable, directTable,
 		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
-		deviceTable, ntfyTable, postTable, privateTable,
+		deviceTable, ntfyTable, postTable, privateTable, newsTable,
 	}
 )
 
@@ -274,6 +275,9 @@ var comparisons = []comparison{
 	}},
 	{chatTable, "posts/s", chatRate(openClusterChats, fewBusyChats), []row{
 		{"chat, 10,000 groups, cluster", chatRate(openClusterChats, manyChats)},
+	}},
+	{newsTable, "posts/s", chatRate(openAnnouncements(false), fewChats), []row{
+		{"read-only groups", chatRate(openAnnouncements(true), fewChats)},
 	}},
 
 	{logCostTable, "items/s", verification, []row{
