@@ -61,6 +61,7 @@ var steps = []struct {
 	{"device", (*scenario).changeDevice},
 	{"removal", (*scenario).remove},
 	{"erasure", (*scenario).eraseAsOperator},
+	{"readers", (*scenario).promoteAndDemote},
 	{"move", (*scenario).moveAndReturn},
 	{"idle", (*scenario).idle},
 	{"clearing", (*scenario).clearRecords},
