@@ -26,6 +26,7 @@ func TestReadOnlyGroup(t *testing.T) {
 		assert.Contains(t, bob.succeeds("read", "team").out, `"Ann": news`)
 		assert.Contains(t, bob.fails("post", "team", "-m", "no").errOut, refusal)
 		assert.Contains(t, bob.fails("post", "team", fileWith(t, "no")).errOut, refusal)
+		assert.Equal(t, "not posted: a\n    b\n", bob.start("a\nb\n", "post", "team", "-m", "-").exits(cli.ExitFailed).out)
 		assert.Contains(t, bob.fails("group", "invite", "team").errOut, "only the group's owner and admins")
 		assert.Contains(t, bob.fails("group", "rename", "team", "mine").errOut, "only the group's owner")
 
@@ -40,6 +41,7 @@ func TestReadOnlyGroup(t *testing.T) {
 			assert.Contains(t, ann.succeeds("group", "demote", "team", bob.address).out, ": reader")
 			fmt.Fprintln(typed, refused)
 			assert.Regexp(t, "^sotto: after 1 stored messages: .*"+refusal, post.exits(cli.ExitFailed).errOut)
+			assert.Equal(t, 1, strings.Count(post.out.String(), `{"status":"refused","text":"`+refused+`"}`))
 		}
 		assert.Contains(t, ann.succeeds("read", "team", "--last", "1").out, `"Bob" [not a writer]: mine`)
 		id := strings.Fields(bob.succeeds("group", "posts", "team", "--last", "1").out)[0]

@@ -118,6 +118,7 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
 	lines := queueLines(ctx, output.NewReader(p.inputs.stdin(ctx)), abandon)
+	var unqueued []string
 	err := p.run(ctx, func(ctx context.Context) error {
 		watched, stop := inBackground(ctx, p.forwards().Await)
 		defer stop()
@@ -136,6 +137,7 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 				}
 				err := p.postText(ctx, text{start: line})
 				if err != nil {
+					unqueued = []string{line}
 					return err
 				}
 			case err := <-watched:
@@ -148,6 +150,15 @@ func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 		}
 		return cmp.Or(p.confirmAll(ctx), p.moved)
 	})
+	if errors.Is(err, errReader) {
+		for range len(lines.slots) {
+			unqueued = append(unqueued, <-lines.slots)
+		}
+		for _, entry := range p.inFlight {
+			p.giveBack(entry.text)
+		}
+		p.giveBack(unqueued...)
+	}
 	if cause := context.Cause(ctx); cause != nil && cause != context.Canceled {
 		return cause
 	}
@@ -191,6 +202,9 @@ func (o *PostOptions) postTextAndFiles(ctx context.Context, p *poster) (err erro
 		}
 		return err
 	})
+	if errors.Is(err, errReader) && o.ReadsText && p.stored == 0 {
+		p.giveBack(message.start)
+	}
 	if err == nil && report != nil {
 		return checkOmitted(report)
 	}

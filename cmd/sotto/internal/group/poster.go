@@ -92,6 +92,20 @@ func (p *poster) omit(why error) {
 	p.omissions++
 }
 
+// giveBack prints texts from standard input that a reader could not post, since the user may have no other copy.
+// The command is failing already, so it ignores errors.
+func (p *poster) giveBack(texts ...string) {
+	for _, text := range texts {
+		switch {
+		case text == "":
+		case p.JSON:
+			_ = p.print(map[string]string{"status": "refused", "text": text}, "")
+		default:
+			_, _ = fmt.Fprintln(p.Console.Stdout, "not posted:", console.Indented(text))
+		}
+	}
+}
+
 // post queues a message.
 func (p *poster) post(ctx context.Context, text string, file *chat.File) error {
 	if len(p.inFlight) == maxInFlight {

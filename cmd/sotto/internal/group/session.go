@@ -139,6 +139,9 @@ func (s *session) findAccount() (err error) {
 	return err
 }
 
+var errReader = errors.New("only the owner and the admins can write in this group, and you are a reader; " +
+	"the owner can change that with sotto group promote")
+
 // errNeedsLetters makes run start again with a client that handles all letters and invitations.
 var errNeedsLetters = errors.New("the group's key may be waiting at the relay")
 
@@ -337,8 +340,7 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrGroupElsewhere):
 		return s.explainElsewhere()
 	case errors.Is(err, client.ErrReadOnly):
-		return errors.New("only the owner and the admins can write in this group, and you are a reader; " +
-			"the owner can change that with sotto group promote")
+		return errReader
 	case errors.Is(err, client.ErrNotOwner) && s.group != nil && roleOf(s.group, s.client.Key()) == "admin":
 		return errors.New("only the group's owner can do that; sotto group members shows who that is")
 	case errors.Is(err, client.ErrNotOwner):
