@@ -46,6 +46,8 @@ export class App {
   relay: (RelayInfo & { url: string }) | undefined;
   /** The user has linked a device or saved the recovery key, here or elsewhere. */
   isShared = false;
+  /** The relay is private, and lets the user only ask to join a group so far. */
+  isApplicant = false;
   readonly log = new Log();
   readonly book: Book;
   readonly blocks: Blocks;
@@ -262,6 +264,7 @@ export class App {
       if (this.pass?.isInUse) this.pass = undefined; // the relay knows the key from now on
       log.add(`connected to ${relay.url}${relay.firstContact ? ', for the first time' : ''}`);
       this.setLink('connected');
+      this.checkApplicant().catch(() => undefined); // the next login asks again
       for (const { key } of this.book.list()) this.chat.sendWaiting(key);
     });
     client.on('disconnected', ({ error, retryIn }) => {
@@ -306,6 +309,14 @@ export class App {
       if ((err as { code?: string }).code === 'unsupported-version') this.tell('alert', 'storage', err.message);
     });
     client.on('serversChanged', () => this.tell('servers'));
+  }
+
+  private async checkApplicant(): Promise<void> {
+    const { features } = (await this.client.capabilities()) as { features?: string[] };
+    const isApplicant = features?.includes('applicant') === true;
+    if (isApplicant === this.isApplicant) return;
+    this.isApplicant = isApplicant;
+    this.tell('link');
   }
 
   private async isBlocked(key: Key): Promise<boolean> {

@@ -56,6 +56,7 @@ export function explain(err: unknown): string {
     return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
   }
   if (code === 'not-authenticated') return 'The relay does not let you in at present.';
+  if (detail === 'read-only') return 'Only admins can write in this group.';
   if (detail === 'applicant') {
     return 'Groups work once the maker of your invitation link has let you in.';
   }
@@ -100,6 +101,7 @@ export class GroupChat {
     const { record } = this;
     this.shorten();
     record.cursor = this.cursor;
+    if (this.isReadOnly) record.reader = this.isReader;
     this.groups.options.onChange();
     const lines = record.lines.slice(excess(record.lines));
     await this.groups.write('group', this, { ...record, lines, shortened: record.shortened || lines.length < record.lines.length });
@@ -125,6 +127,15 @@ export class GroupChat {
   /** The user is the owner or an admin. */
   get isAdmin(): boolean {
     return !this.record.removed && (this.owner === this.self || this.group?.admins.includes(this.self) === true);
+  }
+
+  /** Only the owner and the admins can write. */
+  get isReadOnly(): boolean {
+    return this.group?.readOnly ?? this.record.reader !== undefined;
+  }
+
+  get isReader(): boolean {
+    return this.group === undefined ? this.record.reader === true : this.group.readOnly && !this.group.canWrite;
   }
 
   /** What `files` calls the files of all lines. An unsent line keeps its original, which a move may make it upload again. */
@@ -245,7 +256,7 @@ export class GroupChat {
   }
 
   canDelete(line: Line): boolean {
-    return line.entry !== undefined && !this.record.removed && (line.from === this.self || this.isAdmin);
+    return line.entry !== undefined && !this.record.removed && !this.isReader && (line.from === this.self || this.isAdmin);
   }
 
   /** Deletes the entry of a line for everybody, and erases its files. */
@@ -283,6 +294,7 @@ export class GroupChat {
 
   /** Appends an entry without a message. After a failure, the next entry makes up for it. */
   introduce(): void {
+    if (this.isReader) return;
     this.told = this.chat?.name;
     this.chat?.introduce().catch(() => undefined);
   }

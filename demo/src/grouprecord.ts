@@ -13,7 +13,7 @@ export interface Line {
   entry?: string | undefined;
   /** Empty for a line that marks a gap or a move. */
   from: Key;
-  /** Its author was no longer a member when it was read. */
+  /** Its author was no longer a member, or only a reader, when it was read. */
   former?: boolean | undefined;
   /** For a line that marks a move, the key of the relay that has the lines before it. */
   formerRelay?: Key;
@@ -53,6 +53,8 @@ export interface GroupRecord {
   /** Any messages before the first line have expired at the relay. */
   expired?: boolean;
   removed?: boolean;
+  /** Whether the user is a reader, for a page that is offline. Only a read-only group has it. */
+  reader?: boolean;
   muted?: boolean;
   /** The user has asked to join. */
   byLink?: boolean;

@@ -73,7 +73,14 @@ export class Groups implements GroupHost {
       [chat.group, chat.waiting, chat.record.removed] = [group, true, false];
       chat.changed();
     });
-    client.on('groupMembers', () => this.options.onChange());
+    client.on('groupMembers', (group) => {
+      const chat = this.chats.get(group.name);
+      if (chat?.isReadOnly) { // the user may have gained or lost the right to write
+        chat.updateName();
+        chat.changed();
+      }
+      this.options.onChange();
+    });
     client.on('groupRemoved', (group) => this.chats.get(group.name)?.removed());
   }
 
@@ -100,12 +107,12 @@ export class Groups implements GroupHost {
     if (this.chats.size >= mostGroups.all) throw new Error(`You can be in ${mostGroups.all} groups. Leave one first.`);
   }
 
-  async create(title: string): Promise<GroupChat> {
+  async create(title: string, readOnly = false): Promise<GroupChat> {
     if (title === '') throw new Error('Enter a name for the group.');
     this.checkRoom();
     const client = await this.connectedClient();
     this.creating++;
-    const group = await createHosted(client).finally(() => this.creating--);
+    const group = await createHosted(client, readOnly).finally(() => this.creating--);
     const chat = this.add(group.name, newRecord(title));
     chat.follow(group);
     return chat;
@@ -257,8 +264,8 @@ export class Groups implements GroupHost {
   }
 }
 
-async function createHosted(client: Client): Promise<Group> {
-  const group = await client.createGroup();
+async function createHosted(client: Client, readOnly: boolean): Promise<Group> {
+  const group = await client.createGroup({ readOnly });
   await openChat(client, group, { lazy: true }).catch(async (err: unknown) => {
     await client.leaveGroup(group);
     throw new Error(explain(err));

@@ -112,9 +112,10 @@ async function alone(f: (taken: Promise<void>) => Promise<void>): Promise<void> 
 }
 
 async function show(app: App): Promise<void> {
-  const chats = new ChatsView(app);
+  const notifier = new Notifier(app);
+  const chats = new ChatsView(app, notifier);
   const views: Record<string, View> = {
-    chats, groups: chats, new: new NewView(app), me: new MeView(app, new Notifier(app)),
+    chats, groups: chats, new: new NewView(app), me: new MeView(app, notifier),
     more: new MoreView(app), rooms: new RoomsView(app), games: new GamesView(app), relay: new RelayView(app),
   };
   const links = sections.map(({ name }) => h('a', { href: `#/${name}` }, icon(name), h('span', {}, views[name]!.title)));

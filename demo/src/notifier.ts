@@ -17,12 +17,12 @@ export class Notifier {
   /** Undefined until it is known. */
   status: PushState['status'] | undefined;
   problem = '';
-  onChange = (): void => {};
   registration: ServiceWorkerRegistration | undefined;
   private client: Client | undefined; // whose subscription has been resumed
   private told = ''; // the choice that the subscription has
   private unread: Map<string, number>;
   private readonly dismissal: Dismissal;
+  private readonly watchers: (() => void)[] = [];
 
   /** Keeps the subscription in step with the groups and what is muted. */
   readonly refresh = serial(async () => {
@@ -79,6 +79,11 @@ export class Notifier {
     });
   }
 
+  /** Calls f whenever `status` or `problem` may have changed. */
+  watch(f: () => void): void {
+    this.watchers.push(f);
+  }
+
   /** Call it directly from a click, or Safari does not ask the user. */
   async turn(on: boolean): Promise<void> {
     const { app: { client }, registration } = this;
@@ -90,6 +95,11 @@ export class Notifier {
       this.problem = messageOf(err);
     }
     if (registration) this.status = (await pushState(client, registration)).status;
+    this.onChange();
+  }
+
+  private onChange(): void {
+    for (const watcher of this.watchers) watcher();
   }
 
   private async register(): Promise<void> {

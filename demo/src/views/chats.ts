@@ -3,6 +3,7 @@
 import type { App } from '../app.js';
 import { coalesced, h } from '../dom.js';
 import { Drafts } from '../drafts.js';
+import type { Notifier } from '../notifier.js';
 import { icon } from '../icons.js';
 import { ChatList } from './chatlist.js';
 import { GroupView } from './group.js';
@@ -27,7 +28,8 @@ export class ChatsView {
   /** The chat that is wanted has been in the list. */
   private wasListed = false;
 
-  constructor(private readonly app: App) {
+  constructor(private readonly app: App, private readonly notifier: Notifier) {
+    notifier.watch(() => this.open instanceof GroupView && this.open.refresh());
     this.drafts = new Drafts(app.key);
     this.list = new ChatList(app, this.drafts);
     this.joins = new JoinView(app);
@@ -78,7 +80,7 @@ export class ChatsView {
     const { app, drafts, wanted } = this;
     const chat = app.groups.get(wanted);
     this.open?.close();
-    if (chat !== undefined) this.open = new GroupView(app, drafts, chat);
+    if (chat !== undefined) this.open = new GroupView(app, this.notifier, drafts, chat);
     else if (/^[0-9a-f]{64}$/.test(wanted)) this.open = new TalkView(app, drafts, wanted);
     else this.open = undefined;
     const shown = this.open?.element ?? this.hint;

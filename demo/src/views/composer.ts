@@ -1,7 +1,7 @@
 // Where the user writes, in chats and in groups. It asks for the user's name before the first message.
 
 import type { App } from '../app.js';
-import { announce, h, submitOnEnter } from '../dom.js';
+import { announce, button, h, submitOnEnter } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import { icon } from '../icons.js';
 import { cutName } from '../text.js';
@@ -16,6 +16,8 @@ interface Recipient {
   say(text: string): unknown;
   sendFile(file: File): unknown;
   explain(err: unknown): string;
+  /** Reports whether the user can only read at present. */
+  isReader?(): boolean;
 }
 
 export class Composer {
@@ -26,6 +28,11 @@ export class Composer {
   });
   private readonly name = h('input', { id: 'my-name', required: true, autocomplete: 'nickname', maxlength: 40 });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly reading = h('p', { class: 'small muted reading', role: 'status' }, 'Only admins can write in this group.');
+  private readonly keptText = h('textarea', { id: 'kept-draft', rows: 1, readonly: true });
+  /** What the user had typed before becoming a reader. */
+  private readonly kept = h('div', { class: 'composer-row' }, h('label', { for: 'kept-draft' }, 'Draft'), this.keptText,
+    button('Discard', () => this.discardDraft(), { class: 'quiet', 'aria-label': 'Discard the draft' }));
   private readonly picker: FilePicker;
   private readonly naming: HTMLElement;
   private readonly writing: HTMLElement;
@@ -41,7 +48,7 @@ export class Composer {
     const mousedown = (e: Event): void => e.preventDefault();
     const send = h('button', { class: 'tool primary', 'aria-label': 'Send', mousedown }, icon('send'));
     this.writing = h('form', { class: 'composer-row', submit: (e: Event) => this.say(e) }, this.picker.element, this.text, send);
-    this.element = h('div', { class: 'composer' }, this.problem, this.naming, this.writing);
+    this.element = h('div', { class: 'composer' }, this.problem, this.naming, this.writing, this.kept, this.reading);
     this.draw();
   }
 
@@ -49,12 +56,16 @@ export class Composer {
     return this.text.value === '';
   }
 
-  /** Call it when the user's name may have changed. */
+  /** Call it when the user's name or right to write may have changed. */
   draw(): void {
     const hasName = this.app.groups.name !== '';
     const wasNaming = this.naming.contains(document.activeElement);
-    this.naming.hidden = hasName;
-    this.writing.hidden = !hasName;
+    const isReader = this.to.isReader?.() ?? false;
+    this.naming.hidden = hasName || isReader;
+    this.writing.hidden = !hasName || isReader;
+    this.reading.hidden = !isReader;
+    this.kept.hidden = !isReader || this.isEmpty;
+    if (isReader && this.keptText.value !== this.text.value) this.keptText.value = this.text.value;
     if (hasName && wasNaming) this.text.focus();
   }
 
@@ -84,6 +95,11 @@ export class Composer {
     this.drafts.set(this.to.id, text);
   }
 
+  private discardDraft(): void {
+    this.setText('');
+    this.draw();
+  }
+
   private async rename(e: Event): Promise<void> {
     e.preventDefault();
     if (cutName(this.name.value) === '') return this.report('Enter your name.');
@@ -101,7 +117,8 @@ export class Composer {
   }
 
   private sendFile(file: File): void {
-    if (this.writing.hidden) this.report('Enter your name, and then send the file again.');
+    if (this.to.isReader?.()) this.report('The file was not sent.');
+    else if (this.writing.hidden) this.report('Enter your name, and then send the file again.');
     else void this.attempt(() => this.to.sendFile(file));
   }
 }

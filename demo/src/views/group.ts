@@ -5,6 +5,7 @@ import { announce, button, h, unreadMark } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { type Icon, icon } from '../icons.js';
+import type { Notifier } from '../notifier.js';
 import { cutName, messageOf, shortKey } from '../text.js';
 import { backLink, groupAvatar } from './contact.js';
 import { MembersView } from './members.js';
@@ -30,7 +31,7 @@ export class GroupView {
   private note: NoteView | undefined;
   private pane: keyof GroupView['tabs'] | undefined; // undefined once it is closed
 
-  constructor(private readonly app: App, drafts: Drafts, private readonly chat: GroupChat) {
+  constructor(private readonly app: App, notifier: Notifier, drafts: Drafts, private readonly chat: GroupChat) {
     const tab = (path: string, symbol: Icon, label: string): HTMLElement =>
       h('a', { href: `#/groups/${chat.id}${path}`, class: 'button tool tab', title: label }, icon(symbol), h('span', {}, label));
     this.tabs = {
@@ -38,7 +39,7 @@ export class GroupView {
     };
     this.elsewhere = new ElsewhereBanner(app, chat, () => this.attempt(app.groups.move(chat)));
     this.messages = new MessagesView(app, drafts, chat);
-    this.members = new MembersView(app, chat);
+    this.members = new MembersView(app, notifier, chat);
     this.element = h('section', { class: 'talk', 'aria-label': 'Group' },
       h('div', { class: 'talk-head' },
         this.back, groupAvatar(chat.id), h('div', { class: 'grow' }, this.title, this.subtitle),

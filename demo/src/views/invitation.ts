@@ -55,7 +55,7 @@ export class InvitationView {
       this.offer.replaceChildren();
       this.command.replaceChildren();
       this.drawStatus();
-      this.problem.textContent = explainPairing(err);
+      this.problem.textContent = app.isApplicant ? 'Codes work once this private relay has let you in.' : explainPairing(err);
     }
   }
 

@@ -1,6 +1,6 @@
 // The newcomer's side of invitation links: the question before joining, and the requests that wait or were refused.
 
-import { JoinError, type Link, type Links, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
+import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import { cutName, sentenceOf, shortKey, time } from '../text.js';
@@ -36,6 +36,7 @@ export class JoinView {
   private joining: AbortController | undefined;
   private shown: string | null = null;
   private pending: PendingJoin[] = [];
+  private isApplicant = false; // when those were drawn
 
   constructor(private readonly app: App) {
     this.element = h('div', { class: 'stack joins' }, this.question, this.list);
@@ -63,13 +64,14 @@ export class JoinView {
     const { pending } = this.app.invites;
     if (!isOnHomeScreen() || text !== null || pending.length > 0 || !this.isPageEmpty()) this.welcome.remove();
     else if (this.welcome.parentNode === null) this.element.prepend(this.welcome);
-    if (pending === this.pending) return;
+    if (pending === this.pending && this.isApplicant === this.app.isApplicant) return;
+    this.isApplicant = this.app.isApplicant;
     const joined = this.pending.find(({ link }) => this.isMember(link) && !pending.some((p) => p.link.group === link.group));
     if (joined !== undefined && ['', '#/chats', '#/groups'].includes(location.hash)) location.hash = `#/groups/${joined.link.group}`;
     this.pending = pending;
     this.list.replaceChildren(...pending.map((p) => h('section', { class: 'card stack' },
       h('h2', {}, p.error ? `You cannot join ${titleOf(p.link)}` : `Waiting to join ${titleOf(p.link)}`),
-      p.error ? h('p', { class: 'bad' }, sentenceOf(p.error)) : waitingNote(this.app.invites.links, p),
+      p.error ? h('p', { class: 'bad' }, sentenceOf(p.error)) : waitingNote(this.app, p),
       button(p.error ? 'Dismiss' : 'Cancel the request', () => p.cancel(), { class: 'quiet' }))));
   }
 
@@ -96,10 +98,15 @@ export class JoinView {
       }, (err: unknown) => (problem.textContent = sentenceOf(err)));
     };
     const maker = this.app.book.get(link.maker);
-    const form = h('form', { class: 'card stack', submit },
-      h('h2', {}, `Join ${titleOf(link)}?`),
+    const seen = link.readOnly
+      ? 'Its maker will see your name, and the members your key.'
+      : 'The members will see your name and key.';
+    const heading = () => [
+      h('h2', {}, `Join ${titleOf(link)}?`), link.readOnly && h('p', {}, 'This link is for reading. Only admins can write.'),
+    ];
+    const form = h('form', { class: 'card stack', submit }, ...heading(),
       h('p', { class: 'muted small' }, `The link says that it is from ${maker?.known ? `your contact ${maker.name || shortKey(link.maker)}` : 'somebody who is not a contact'}. ` +
-        'Anybody can make one with any name. The members will see your name and key.'),
+        `Anybody can make one with any name. ${seen}`),
       h('label', { for: 'join-as' }, 'Your name'), name, problem, this.elsewhere, this.status,
       h('p', { class: 'actions' }, h('button', { class: 'primary' }, 'Join'), button('Not now', () => this.forget(), { class: 'quiet' })));
     // Whoever has chats here already would get a second identity on the Home Screen.
@@ -108,7 +115,7 @@ export class JoinView {
       this.question.replaceChildren(form);
       name.focus();
     };
-    return h('section', { class: 'card stack' }, h('h2', {}, `Join ${titleOf(link)}?`), installFirst(link.url, joinHere));
+    return h('section', { class: 'card stack' }, ...heading(), installFirst(link.url, joinHere));
   }
 
   private isPageEmpty(): boolean {
@@ -149,19 +156,22 @@ export class JoinView {
 }
 
 /** Returns what a request waits for. The deadline is added once the relay has said how long it keeps letters. */
-function waitingNote(links: Links, request: PendingJoin): HTMLElement {
-  const note = h('p', { class: 'muted small' }, waitingText(request.link));
+function waitingNote({ invites: { links }, isApplicant }: App, request: PendingJoin): HTMLElement {
+  const note = h('p', { class: 'muted small' }, waitingText(request.link, isApplicant));
   links.deadline(request).then((deadline) => {
-    note.textContent = waitingText(request.link, deadline.getTime());
+    note.textContent = waitingText(request.link, isApplicant, deadline.getTime());
   }, () => undefined); // the next client's requests are drawn anew
   return note;
 }
 
-function waitingText({ approval, expires }: Link, deadline?: number): string {
+function waitingText({ approval, expires }: Link, isApplicant: boolean, deadline?: number): string {
   if (Date.now() <= (deadline ?? expires.getTime() + maxDelay)) {
     const by = deadline === undefined ? '' : ` by ${time(deadline)}`;
     const then = approval ? ', and approve your request' : '';
-    return `Whoever made the link has to come online${by}${then}. You can close this page meanwhile.`;
+    const meanwhile = isApplicant
+      ? 'This private relay cannot notify you yet. If you close this page, open it again later to see whether you are in.'
+      : 'You can close this page meanwhile.';
+    return `Whoever made the link has to come online${by}${then}. ${meanwhile}`;
   }
   if (Date.now() <= expires.getTime()) {
     return `There is no answer yet. This page asks again whenever it is open, until ${time(expires.getTime())}.`;

@@ -5,7 +5,8 @@ import type { App } from '../app.js';
 import { button, copyButton, h, refill } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
 import { apartFromUser } from '../names.js';
-import { cutName, shortKey, time } from '../text.js';
+import type { Notifier } from '../notifier.js';
+import { cutName, sentenceOf, shortKey, time } from '../text.js';
 import { author } from './contact.js';
 import { qr } from './qr.js';
 
@@ -16,10 +17,17 @@ export class LinksView {
   readonly requests = h('ul', { class: 'people', 'aria-label': 'Requests to join' });
   private readonly list = h('ul', { class: 'stack links', 'aria-label': 'Invitation links' });
   private readonly warning = h('p', { class: 'problem', role: 'status' });
+  private readonly admission = h('p', { class: 'small', role: 'status' });
+  private readonly offer = h('p', { hidden: true },
+    button('Turn on notifications', () => this.attempt(() => this.turnOnNotifications()), { class: 'quiet' }));
+  private open: LinkStatus[] = [];
   private revision = -1;
   private listed = '';
 
-  constructor(private readonly app: App, private readonly chat: GroupChat, private readonly attempt: (change: () => Promise<unknown>) => unknown) {
+  constructor(
+    private readonly app: App, private readonly notifier: Notifier, private readonly chat: GroupChat,
+    private readonly attempt: (change: () => Promise<unknown>) => unknown,
+  ) {
     const select = (label: string, options: [number, string][]) => h('select', { 'aria-label': label }, ...options.map(([value, text]) => h('option', { value }, text)));
     const uses = select('Who may use it', [[1, 'One person'], [10, '10 people'], [100, '100 people']]);
     const days = select('How long it lasts', [[7, '7 days'], [1, '1 day'], [30, '30 days']]);
@@ -34,15 +42,17 @@ export class LinksView {
         ? ''
         : `The link works only for people who can already use this relay: ${reason}.`;
     };
+    const newcomers = `Newcomers see the earlier messages${chat.isReadOnly ? ', and cannot write' : ''}.`;
     this.element = h('div', { class: 'stack' }, h('h3', {}, 'Invite by link'),
       h('p', { class: 'actions' }, uses, days, h('span', { class: 'composer-row' }, approval, h('label', { for: 'approval' }, 'Ask me first')),
         button('Make a link', () => attempt(make), { class: 'primary' })),
-      h('p', { class: 'muted small' }, 'People get in when this page is next open, and see the earlier messages. Removing a member ends all links.'),
-      this.warning, this.list);
+      h('p', { class: 'muted small' }, `${newcomers} Removing a member ends all links.`),
+      this.warning, this.admission, this.offer, this.list);
   }
 
   async draw(): Promise<void> {
     const { app: { invites }, chat } = this;
+    this.drawAdmission();
     if (this.revision === invites.revision || chat.group === undefined) return;
     this.revision = invites.revision;
     refill(this.requests, invites.requestsFor(chat.id).map((r) => this.request(r)));
@@ -50,6 +60,41 @@ export class LinksView {
     const listed = JSON.stringify(links.map((l) => [l.link.id, l.used, l.status]));
     if (listed !== this.listed) refill(this.list, links.toReversed().toSorted((a, b) => +(b.status === 'open') - +(a.status === 'open')).map((l) => this.link(l)));
     this.listed = listed;
+    this.open = links.filter((l) => l.status === 'open');
+    this.drawAdmission();
+    this.learnNames(links);
+  }
+
+  /** Readers post no names, and the service worker or another device may have got their requests. */
+  private learnNames(links: LinkStatus[]): void {
+    const { members, record: { names } } = this.chat;
+    const unnamed = links.flatMap((l) => l.admitted).filter(({ from }) => members.includes(from) && names[from] === undefined);
+    for (const { from, name } of unnamed) names[from] = cutName(name);
+    if (unnamed.length > 0) this.chat.changed();
+  }
+
+  /** Says when the holders of the open links get in. With notifications, the service worker answers shared links. */
+  private drawAdmission(): void {
+    const { status } = this.notifier;
+    const automatic = this.open.filter((l) => !l.link.approval);
+    const areShared = automatic.every((l) => l.shared);
+    const canImprove = automatic.length > 0 && areShared && status === 'off';
+    const sentences = [];
+    if (automatic.length > 0) {
+      sentences.push(areShared && status === 'on'
+        ? 'People get in by themselves while this device is online, even if the page is closed.'
+        : 'People get in only while this page is open.');
+    }
+    if (canImprove) sentences.push('With notifications, you can close it.');
+    if (automatic.length < this.open.length) sentences.push('Those who need approval wait for your answer here.');
+    const text = sentences.join(' ');
+    if (this.admission.textContent !== text) this.admission.textContent = text;
+    this.offer.hidden = !canImprove;
+  }
+
+  private async turnOnNotifications(): Promise<void> {
+    await this.notifier.turn(true);
+    if (this.notifier.problem !== '') throw new Error(sentenceOf(this.notifier.problem));
   }
 
   private request({ from, name }: JoinRequest): HTMLElement {

@@ -38,7 +38,8 @@ export class MeView {
     const persistence = new PersistenceCard(app, () => offers.check());
     const toNotify = notificationsOffer(app, notifier);
     const offers: Offers = new Offers(app, [toNotify, homeScreenOffer(app), persistence.offer, recoveryOffer(app)]);
-    const notifications = notificationsCard(notifier, () => {
+    const notifications = notificationsCard(app, notifier);
+    notifier.watch(() => {
       toNotify.onNotifierChange();
       offers.check();
     });

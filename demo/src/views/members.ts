@@ -5,6 +5,7 @@ import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
 import { explain, type GroupChat } from '../groupchat.js';
 import { apartFromUser, nameOf } from '../names.js';
+import type { Notifier } from '../notifier.js';
 import { duration, shortKey } from '../text.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
 import { LinksView } from './links.js';
@@ -27,9 +28,9 @@ export class MembersView {
   private drawn = '';
   private adminChange = Promise.resolve();
 
-  constructor(private readonly app: App, private readonly chat: GroupChat) {
+  constructor(private readonly app: App, notifier: Notifier, private readonly chat: GroupChat) {
     this.namesakes = namesakes(app, chat);
-    this.links = new LinksView(app, chat, (change) => this.attempt(change));
+    this.links = new LinksView(app, notifier, chat, (change) => this.attempt(change));
     this.tools = h('div', { class: 'stack' }, this.links.element,
       h('form', { class: 'stack', submit: (e: Event) => this.addByLink(e) },
         h('h3', {}, 'Add people directly'), this.contacts,
@@ -65,7 +66,8 @@ export class MembersView {
     const withKey = name === '' || this.namesakes().has(key);
     const label = withKey ? `${name} ${shortKey(key)}`.trim() : name;
     const isAdmin = chat.group?.admins.includes(key);
-    const facts = [key === app.key && 'you', key === chat.owner && 'owner', isAdmin && 'admin', contact?.known && `your contact ${contact.name}`];
+    const standing = key === chat.owner ? 'owner' : isAdmin ? 'admin' : chat.isReadOnly && 'reader';
+    const facts = [key === app.key && 'you', standing, contact?.known && `your contact ${contact.name}`];
     const remove = async (): Promise<void> => {
       if (!confirm(`Remove ${label} from the group? They keep what they have already received.`)) return;
       await app.groups.expel(chat, key);
@@ -83,9 +85,11 @@ export class MembersView {
   }
 
   private async setAdmin(key: Key, label: string, isAdmin: boolean): Promise<void> {
+    const { isReadOnly } = this.chat;
+    const powers = `${isReadOnly ? 'write, ' : ''}invite and remove people`;
     const question = isAdmin
-      ? `Make ${label} an admin? Admins can invite and remove people, and delete anybody’s messages.`
-      : `Dismiss ${label} as an admin? They stay a member, and their invitation links end.`;
+      ? `Make ${label} an admin? Admins can ${powers}, and delete anybody’s messages.`
+      : `Dismiss ${label} as an admin? They ${isReadOnly ? 'become a reader' : 'stay a member'}, and their invitation links end.`;
     if (!confirm(question)) return;
     // Each call replaces the whole list, so it must start from the result of the one before.
     const change = this.adminChange.then(async () => {

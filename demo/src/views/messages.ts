@@ -23,8 +23,8 @@ interface Surroundings {
   sight: IntersectionObserver;
   /** Returns a member's name, and whether it could be mistaken for another. */
   nameOf(key: Key): { name: string; withKey: boolean };
-  /** Reports whether a line's author has left the group or was removed, even after the line was read. */
-  isFormer(line: Line): boolean;
+  /** Returns the label of an author who cannot write now, even if that began after the line was read, or else ''. */
+  labelOf(line: Line): string;
   attempt(action: () => unknown): unknown;
 }
 
@@ -63,12 +63,12 @@ export class MessagesView {
       chat,
       sight: new IntersectionObserver((changes) => this.fetchPhotos(changes), { root: scroll, rootMargin: '200px' }),
       nameOf: (key) => this.nameOf(key),
-      isFormer: (line) => (this.members.has(app.key) ? !this.members.has(line.from) : line.former === true),
+      labelOf: (line) => this.labelOf(line),
       attempt: (action) => this.composer.attempt(action),
     };
     this.element = h('div', { class: 'pane' }, scroll, position.element);
     this.composer = new Composer(app, drafts, {
-      id: chat.id, area: this.element, explain,
+      id: chat.id, area: this.element, explain, isReader: () => chat.isReader,
       say: (text) => {
         chat.say(text);
         position.toEnd();
@@ -113,6 +113,16 @@ export class MessagesView {
       this.names.set(key, known);
     }
     return known;
+  }
+
+  private labelOf({ from, former }: Line): string {
+    const { chat, members } = this;
+    if (!members.has(chat.groups.options.self)) {
+      if (!former) return '';
+      return chat.isReadOnly ? 'not a writer' : 'no longer a member';
+    }
+    if (!members.has(from)) return 'no longer a member';
+    return chat.isReadOnly && from !== chat.owner && !chat.group!.admins.includes(from) ? 'not a writer' : '';
   }
 
   /** Fetches the photos that have come into sight, the latest first. */
@@ -182,7 +192,8 @@ class Row {
     const error = isStored ? undefined : chat.record.removed ? 'you are no longer a member' : line.error;
     const actions: Record<string, () => void> = {};
     if (error !== undefined && !chat.record.removed) {
-      Object.assign(actions, { 'Send again': () => chat.outgoing.retry(line), Discard: () => chat.outgoing.discard(line) });
+      if (!chat.isReader) actions['Send again'] = () => chat.outgoing.retry(line);
+      actions.Discard = () => chat.outgoing.discard(line);
     }
     const waiting = chat.isElsewhere ? 'will be sent at the group’s relay' : 'waiting for the relay…';
     const state = isStored ? (this.sent ??= clock(line.at)) : error === undefined ? waiting : `not sent: ${error}`;
@@ -198,12 +209,12 @@ class Row {
   private drawAuthor(): void {
     const { line, view } = this;
     const { name, withKey } = view.nameOf(line.from);
-    const isFormer = view.isFormer(line);
-    const drawn = `${isFormer} ${withKey} ${name}`;
+    const label = view.labelOf(line);
+    const drawn = `${label} ${withKey} ${name}`;
     if (drawn === this.name) return;
     this.name = drawn;
     this.who.replaceChildren(author(line.from, name, this.mine, withKey));
-    if (isFormer) this.who.append(h('span', { class: 'muted small' }, ' · no longer a member'));
+    if (label !== '') this.who.append(h('span', { class: 'muted small' }, ` · ${label}`));
   }
 
   private get isStored(): boolean {

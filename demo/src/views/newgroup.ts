@@ -11,6 +11,7 @@ export class NewGroupForm {
     id: 'creator-name', autocomplete: 'nickname', maxlength: 40, placeholder: 'What the members should call you',
   });
   private readonly naming = h('div', { class: 'stack' }, h('label', { for: 'creator-name' }, 'Your name'), this.ownName);
+  private readonly readOnly = h('input', { type: 'checkbox', id: 'read-only' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private creating = false;
 
@@ -18,6 +19,8 @@ export class NewGroupForm {
     this.element = h('form', { class: 'card stack', submit: (e: Event) => this.create(e) },
       h('h2', {}, 'Create a group'),
       h('label', { for: 'group-name' }, 'Group name'), this.title, this.naming,
+      h('p', { class: 'composer-row' }, this.readOnly,
+        h('label', { for: 'read-only' }, 'Only admins can write ', h('span', { class: 'muted small' }, '(permanent)'))),
       h('p', { class: 'muted small' },
         'The relay keeps the messages and cannot read them. People whom you add see the earlier ones too.'),
       this.problem,
@@ -42,9 +45,10 @@ export class NewGroupForm {
         if (cutName(this.ownName.value) === '') throw new Error('Enter your name.');
         await groups.rename(this.ownName.value);
       }
-      const chat = await groups.create(cutName(this.title.value));
+      const chat = await groups.create(cutName(this.title.value), this.readOnly.checked);
       this.problem.textContent = '';
       this.title.value = '';
+      this.readOnly.checked = false;
       location.hash = `#/groups/${chat.id}/members`;
     } catch (err) {
       this.problem.textContent = messageOf(err);

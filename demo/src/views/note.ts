@@ -15,15 +15,18 @@ export class NoteView {
   private readonly area: HTMLTextAreaElement;
   private readonly state = h('p', { class: 'small muted' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
-  private readonly excess = h('p', { class: 'problem' }, `The note is longer than ${mostText.toLocaleString('en')} characters. To edit it: `,
+  private readonly remedy = h('span', {}, 'To edit it: ',
     button('Delete the rest', () => this.deleteExcess(), { class: 'quiet' }));
+  private readonly excess = h('p', { class: 'problem' },
+    `The note is longer than ${mostText.toLocaleString('en')} characters. `, this.remedy);
+  private readonly reading = h('p', { class: 'small' }, 'Only admins can edit this note.');
   private value = ''; // of the textarea, before the edit that is being reported
   private composing = false;
   private timer: number | undefined;
 
   constructor(private readonly chat: GroupChat, private readonly note: Note) {
     this.area = h('textarea', {
-      'aria-label': 'Shared note', placeholder: 'Everybody in the group can read and edit this note.',
+      'aria-label': 'Shared note', placeholder: `Everybody in the group can read ${chat.isReadOnly ? '' : 'and edit '}this note.`,
       input: () => this.edit(),
       compositionstart: () => (this.composing = true),
       compositionend: () => {
@@ -31,7 +34,7 @@ export class NoteView {
         this.pullSoon();
       },
     });
-    this.element = h('div', { class: 'pane stack' }, this.problem, this.excess, this.area, this.state);
+    this.element = h('div', { class: 'pane stack' }, this.problem, this.excess, this.area, this.reading, this.state);
     this.shown.on('update', (update, origin) => origin !== note && Y.applyUpdate(note.doc, update, this));
     note.doc.on('update', this.onUpdate);
     this.pull();
@@ -43,13 +46,16 @@ export class NoteView {
   }
 
   draw(): void {
-    const { record } = this.chat;
+    const { record, isReader } = this.chat;
     const { synced } = this.note;
     const problem = this.note.problem === undefined ? '' : explain(this.note.problem);
     this.excess.hidden = this.text.length <= mostText;
-    this.area.readOnly = record.removed === true || !this.excess.hidden;
+    this.remedy.hidden = isReader;
+    this.reading.hidden = !isReader || problem !== '';
+    this.area.readOnly = record.removed === true || isReader || !this.excess.hidden;
     if (this.problem.textContent !== problem) this.problem.textContent = problem;
-    if (synced) this.state.textContent = record.noteUnsent ? 'Saving…' : '✓ Shared with the group';
+    if (isReader && record.noteUnsent) this.state.textContent = 'Your last edits stay in this browser until you are an admin.';
+    else if (synced) this.state.textContent = record.noteUnsent ? 'Saving…' : '✓ Shared with the group';
     else this.state.textContent = record.noteUnsent ? 'Your edits are only in this browser so far.' : 'This is your copy; the group may have a newer one.';
   }
 

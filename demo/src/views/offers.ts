@@ -89,7 +89,6 @@ export function notificationsOffer(app: App, notifier: Notifier): Offer & { onNo
     accept: async () => {
       await notifier.turn(true);
       if (notifier.problem !== '') showAlert('notifications', sentenceOf(notifier.problem));
-      notifier.onChange();
       return undefined;
     },
     onNotifierChange: () => (isRelayKnown = app.link === 'connected'),

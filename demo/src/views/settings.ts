@@ -8,15 +8,16 @@ import { sentenceOf } from '../text.js';
 import { sharingCost } from './devices.js';
 
 const noPush = 'This relay sends no notifications. Its operator can start it with --push-contact, or set node.Config.Push.';
+const notYet = 'This relay is private. You can turn notifications on once you have been let in, if it sends any.';
 
-export function notificationsCard(notifier: Notifier, onChange: () => void): HTMLElement {
+export function notificationsCard(app: App, notifier: Notifier): HTMLElement {
   const [about, problem] = [h('p', { class: 'muted small', role: 'status' }), h('p', { class: 'problem small', role: 'alert' })];
   let turning = false;
   const box = h('input', { type: 'checkbox', role: 'switch', id: 'notify', change: async () => {
     turning = true;
     await notifier.turn(box.checked);
     turning = false;
-    notifier.onChange();
+    draw();
   } });
   const draw = (): void => {
     const { status, registration } = notifier;
@@ -25,13 +26,10 @@ export function notificationsCard(notifier: Notifier, onChange: () => void): HTM
     problem.textContent = notifier.problem && sentenceOf(notifier.problem);
     if (status === 'blocked') about.textContent = 'Notifications are blocked in the browser’s settings for this site.';
     else if (status !== 'unsupported') about.textContent = 'They also come while this page is closed. The relay and the browser’s push service cannot read them.';
-    else if (registration?.pushManager && 'Notification' in globalThis) about.textContent = noPush;
+    else if (registration?.pushManager && 'Notification' in globalThis) about.textContent = app.isApplicant ? notYet : noPush;
     else about.textContent = 'This browser has no notifications here. Leave private browsing or, on an iPhone, add the page to the Home Screen.';
   };
-  notifier.onChange = () => {
-    draw();
-    onChange();
-  };
+  notifier.watch(draw);
   draw();
   return h('section', { class: 'card stack' }, h('h2', {}, 'Notifications'),
     h('p', { class: 'composer-row' }, box, h('label', { for: 'notify' }, 'Notify me of new messages')), about, problem);
