@@ -84,6 +84,44 @@ test("a reader's edit outlasts destroy and shutdown, which do not wait for a pro
   await edit(t, ann).shows('eggs');
 });
 
+test("the client's flush succeeds once a later provider has sent a reader's edit", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const viewer = edit(t, bob);
+  await assert.rejects(viewer.type('eggs'), readOnly);
+  viewer.provider.destroy();
+  await assert.rejects(bob.client.flush(), readOnly);
+  await setWriters(ann, bob);
+  await edit(t, bob).shows('eggs');
+  await bob.client.flush();
+  await edit(t, ann).shows('eggs');
+});
+
+test("a reader's discarded deletion is not sent at its promotion", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const editor = edit(t, ann);
+  await editor.type('milk');
+  for (const isReopened of [false, true]) {
+    let viewer = edit(t, bob);
+    await viewer.shows('milk');
+    viewer.text.delete(0, 4);
+    await assert.rejects(viewer.provider.flush(), readOnly);
+    if (isReopened) {
+      viewer.provider.destroy();
+      viewer = edit(t, bob);
+    }
+    await viewer.provider.discard();
+    assert.deepEqual(await SottoProvider.listUnsaved(bob.client, bob.group), []);
+    await bob.client.flush();
+  }
+  await setWriters(ann, bob);
+  const promoted = edit(t, bob);
+  await promoted.shows('milk');
+  await promoted.type('!');
+  await editor.shows('milk!');
+});
+
 test('a provider that is made before its client has loaded the group reports that it can write', async (t) => {
   const ann = await owner(relay);
   await ann.client.close();

@@ -101,6 +101,13 @@ export class Journal {
     this.onChange();
   }
 
+  /** Forgets all edits, including those that other providers have stored. */
+  async discard(): Promise<void> {
+    this.release(this.position);
+    await this.flush();
+    for (const [name] of await this.storage.list(this.prefix)) await this.storage.delete(name);
+  }
+
   /** Writes at once what is waiting for its turn, and resolves when the storage is idle. */
   async flush(): Promise<void> {
     this.write();

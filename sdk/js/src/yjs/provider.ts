@@ -115,7 +115,10 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     return this.#journal.unsaved;
   }
 
-  /** Whether this client is a reader of the group. Its edits then stay `unsaved` until it is made an admin. */
+  /**
+   * Whether this client is a reader of a read-only group, or has yet to load that group. A reader's edits stay `unsaved` until it
+   * is made an admin, or `discard` is called.
+   */
   get readOnly(): boolean {
     return this.group.readOnly && !this.client.group(this.group).canWrite;
   }
@@ -192,6 +195,18 @@ export class SottoProvider extends Emitter<ProviderEvents> {
       this.#detach(disconnected());
     }
     this.#shared.destroy();
+  }
+
+  /**
+   * Is like `destroy`, but deletes the document's unsent edits from the client's storage, such as a reader's. The Y.Doc and any
+   * local copy still contain them, so drop both, and open the document anew.
+   */
+  async discard(): Promise<void> {
+    this.#session?.stop(disconnected());
+    this.#detach(disconnected());
+    this.destroy();
+    await Session.endFinishing(this.client.logPort, this.#journal);
+    await this.#journal.discard();
   }
 
   #observe(): void {
@@ -276,6 +291,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   #setSynced(synced: boolean): void {
     if (synced === this.#synced) return;
     this.#synced = synced;
+    if (synced) this.#checkRole(); // the client's event `connected` may come later
     this.emit('synced', synced);
     this.emit('sync', synced);
   }

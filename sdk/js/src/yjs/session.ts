@@ -86,6 +86,13 @@ export class Session {
     });
   }
 
+  /** Ends the sending of what an earlier provider of a document has left, and waits until that stores no more. */
+  static async endFinishing(port: LogPort, journal: Journal): Promise<void> {
+    const previous = finishing.get(port)?.get(journal.prefix);
+    previous?.handOver();
+    await previous?.options.journal.flush();
+  }
+
   get signal(): AbortSignal {
     return this.controller.signal;
   }
@@ -129,7 +136,8 @@ export class Session {
 
   stop(reason: SottoError): void {
     const { port, journal } = this.options;
-    if (finishing.get(port)?.get(journal.prefix) === this) finishing.get(port)!.delete(journal.prefix);
+    // A reader's edits wait for the next provider to take them over.
+    if (finishing.get(port)?.get(journal.prefix) === this && !isReadOnly(reason)) finishing.get(port)!.delete(journal.prefix);
     this.integrity.stop();
     this.controller.abort(reason);
   }
@@ -247,16 +255,18 @@ export class Session {
     announce(replica, Y.encodeStateAsUpdate(replica.content()), replica.content()).catch(() => undefined); // the next member to open it tries again
   }
 
+  private handOver(): void {
+    this.stop(new SottoError('closed', 'a newer provider of the document has taken over the unsaved edits'));
+    this.options.onHandedOver();
+  }
+
   private async start(): Promise<void> {
     const { port, journal } = this.options;
     const previous = finishing.get(port)?.get(journal.prefix);
     await previous?.options.journal.flush();
     const hasAdopted = await this.restoreEdits();
     if (this.signal.aborted) return;
-    if (hasAdopted && previous?.options.journal.failed === false) {
-      previous.stop(new SottoError('closed', 'a newer provider of the document has taken over the unsaved edits'));
-      previous.options.onHandedOver();
-    }
+    if (hasAdopted && previous?.options.journal.failed === false) previous.handOver();
     this.uploader.start(journal.unsaved || !isEmpty(this.doc));
     onAbort(this.signal, onEvents(['visibilitychange'], () => void this.restoreEdits())); // another tab may have been closed
   }
