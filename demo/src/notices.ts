@@ -30,8 +30,13 @@ export function requestNotice(id: string, record: GroupRecord | undefined, name:
   return notice(`#/groups/${id}/members`, titleOf(record), `${cutName(name) || 'Somebody'} asks to join.`);
 }
 
-/** It has its own tag, so that it replaces neither an unread message nor a request that waits. */
-export function joinNotice(id: string, record: GroupRecord | undefined, name: string): PushNotification {
+/**
+ * It has its own tag, so that it replaces neither an unread message nor a request that waits. If its push stands for several
+ * letters, the others may be requests that only the page can answer, and the next newcomer's notification must not hide that.
+ */
+export function joinNotice(id: string, record: GroupRecord | undefined, name: string, isOneOfSeveral: boolean): PushNotification {
   const url = `#/groups/${id}`;
-  return { ...notice(url, titleOf(record), `${cutName(name) || 'Somebody'} has joined.`), tag: `${url}/joined` };
+  const text = `${cutName(name) || 'Somebody'} has joined.`;
+  if (isOneOfSeveral) return notice(`${url}/members`, titleOf(record), `${text} Tap to let in any others who wait.`);
+  return { ...notice(url, titleOf(record), text), tag: `${url}/joined` };
 }

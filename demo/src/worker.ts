@@ -78,7 +78,8 @@ async function describe(m: PushMessage): Promise<PushNotification> {
   if (m.kind === 'joinRefusal') return { title: 'Your request to join a group was refused', url: '#/groups' };
   if (m.kind === 'entry' && m.log !== chatLog) return fromOtherDevice(m.items[0]!);
   const record = (await read<GroupRecord>('group', m.group)) ?? newRecord(''); // the page may not have seen the group yet
-  if (m.kind === 'joinRequest') return (m.admitted ? joinNotice : requestNotice)(m.group, record, m.name);
+  if (m.kind === 'joinRequest' && m.admitted) return joinNotice(m.group, record, m.name, m.count > 1);
+  if (m.kind === 'joinRequest') return requestNotice(m.group, record, m.name);
   const fields = parseItem(new TextDecoder().decode(m.items.at(-1)));
   const { name, text } = fields;
   if (typeof name === 'string') record.names[m.from] = cutName(name);

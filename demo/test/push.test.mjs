@@ -141,6 +141,8 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await joinAs(bea, link, 'Bea');
     await until(() => ann.pushes().length === 1);
     assert.deepEqual(await receive(ann.pushes()[0]), [['Group: Choir', 'Bea has joined.']]);
+    const ofSeveral = await receive({ plaintext: ann.pushes()[0].plaintext.replace('"count":1', '"count":7') });
+    assert.match(ofSeveral.join(), /Bea has joined\. Tap to let in any others/);
     await bea.sees('history');
     await bea.say('hello');
     await until(() => ann.pushes().length === 2);

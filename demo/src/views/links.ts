@@ -85,6 +85,8 @@ export class LinksView {
         ? 'People get in by themselves while this device is online, even if the page is closed.'
         : 'People get in only while this page is open.');
     }
+    const expectsCrowd = automatic.some((l) => l.uses - l.used > 10); // the relay spaces out pushes, and drops some
+    if (areShared && status === 'on' && expectsCrowd) sentences.push('Keep it open if many will join at once.');
     if (canImprove) sentences.push('With notifications, you can close it.');
     if (automatic.length < this.open.length) sentences.push('Those who need approval wait for your answer here.');
     const text = sentences.join(' ');

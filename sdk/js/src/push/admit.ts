@@ -13,11 +13,17 @@ import { applicantOf, isOpenWithoutApproval, mayAdmitUnattended, type Offer, off
 import { untilAborted } from '../outbox.js';
 import type { Storage } from '../storage.js';
 import { exclusively } from '../tabs.js';
-import { type Admission, type Errand, keyTime, report, workTime } from './connect.js';
+import { type Admission, type Errand, keyTime, report } from './connect.js';
 import { hintOf, type PushedRequest, type PushMessage } from './open.js';
 import { Schedule } from './schedule.js';
 import { fetchRoster } from './visit.js';
 import { WorkerStorage } from './workerstorage.js';
+
+/**
+ * How long after a push the worker gives up, in ms. An admission takes about a dozen round trips, and several may wait for their
+ * turn. A browser that ends the worker earlier does no harm.
+ */
+const workTime = 55_000;
 
 /** The connections in a period, in all and for one link. Anybody can send a request with an unknown secret. */
 const allowances = {
@@ -53,12 +59,13 @@ class Answer {
   offer: Offer | undefined;
   /** Is aborted once the key is in the group. */
   readonly admitted = new AbortController();
+  private readonly deadline = AbortSignal.timeout(workTime);
 
   constructor(private readonly errand: Errand, private readonly request: PushedRequest) {}
 
   async run(page: Storage): Promise<void> {
     const storage = await this.copyOf(page);
-    await this.errand.withClient(storage, (client) => this.runWith(client));
+    await this.errand.withClient(storage, this.deadline, (client) => this.runWith(client));
   }
 
   /** Returns a storage that has, in memory, what the page knows of the group, the link, the records and others' cards. */
@@ -81,7 +88,7 @@ class Answer {
 
   private async runWith(client: Client): Promise<void> {
     const { errand, request } = this;
-    const book = new Book(client, () => undefined, errand.deadline);
+    const book = new Book(client, () => undefined, this.deadline);
     await client.recordTable.load();
     this.offer = await book.find(request);
     if (this.offer !== undefined && !isOpenWithoutApproval(this.offer, Date.now())) return;
@@ -94,7 +101,7 @@ class Answer {
     if (!isAllowed) return;
 
     client.connect().catch(() => undefined); // the work fails with the same error
-    await book.lookUp();
+    await client.recordTable.refresh();
     this.offer = await book.find(request);
     if (this.offer === undefined) return;
     if (!isKnown) await schedule.begin(known); // another device has made it, and more requests may follow
@@ -107,7 +114,7 @@ class Answer {
     // The group's machine repairs rosters and tells members of changes by itself, so it runs only if the answer will be yes.
     const mayAdmit = mayAdmitUnattended(offer, state, request.from, client.groupKeys.login.now());
     if (!mayAdmit) return this.noteEarlierAnswer(book, state);
-    await client.groupKeys.accepted.refresh(this.errand.deadline);
+    await client.groupKeys.accepted.refresh(this.deadline);
     await client.groupKeys.find(parseGroupName(request.group));
     await compareHere(client, request.group);
 

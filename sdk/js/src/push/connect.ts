@@ -55,7 +55,7 @@ export interface Admission {
 }
 
 /** How long after an event the worker gives up connecting, in ms. Browsers end a worker after about 30 s. */
-export const workTime = 20_000;
+const workTime = 20_000;
 
 /** How long a notification waits for its key, or for an admission. */
 export const keyTime = 10_000;
@@ -119,7 +119,7 @@ export class Errand {
   readonly records: Storage;
   readonly groups: FetchedGroups;
   readonly self: Key;
-  readonly deadline = AbortSignal.timeout(workTime);
+  private readonly deadline = AbortSignal.timeout(workTime);
 
   constructor(private readonly options: ConnectOptions, private readonly around: Surroundings) {
     this.self = around.identity.key;
@@ -214,7 +214,7 @@ export class Errand {
     const requested = (await this.joins()).map(({ terms }) => terms.group);
     const announce = (message: PushMessage, tag: string) => this.announce(message, tag);
     const logNames = (group: string) => options.logs?.(group) ?? [];
-    await this.withClient(new WorkerStorage(this.around.options.storage), (client) => {
+    await this.withClient(new WorkerStorage(this.around.options.storage), this.deadline, (client) => {
       const subscriber = new Subscriber(client, this.around.registration);
       client.connect().catch(() => undefined); // the work fails with the same error
       return client.logPort.retry((link) => {
@@ -225,8 +225,7 @@ export class Errand {
   }
 
   /** Calls f with a secondary client that has yet to connect, and closes that afterwards or at the deadline. */
-  async withClient(storage: Storage, f: (client: Client) => Promise<void>): Promise<void> {
-    const { deadline } = this;
+  async withClient(storage: Storage, deadline: AbortSignal, f: (client: Client) => Promise<void>): Promise<void> {
     const client = await untilAborted(this.newClient(storage), deadline);
     client.on('error', report);
     try {
