@@ -67,6 +67,20 @@ test("a reader's edits stay unsaved, with one error, until it is promoted", asyn
   assert.deepEqual([changes, detailsOf(bob)], [[false, true], ['read-only']]);
 });
 
+test('a reader that edits offline gets its one error at once', async (t) => {
+  const bob = await reader(relay, await owner(relay));
+  const viewer = edit(t, bob);
+  await viewer.shows('');
+  bob.client.disconnect();
+  await until(() => !bob.client.connected);
+  viewer.text.insert(0, 'eggs');
+  await Promise.resolve();
+  assert.deepEqual(detailsOf(bob), ['read-only']);
+  await bob.client.connect();
+  await assert.rejects(viewer.type('!'), readOnly);
+  assert.deepEqual(detailsOf(bob), ['read-only']);
+});
+
 test("a reader's edit outlasts destroy and shutdown, which do not wait for a promotion", async (t) => {
   const ann = await owner(relay);
   const bob = await reader(relay, ann);

@@ -5,6 +5,10 @@ import type { LogLink, RosterView } from '../logport.js';
 import { readOnlyReason } from '../reasons.js';
 import { type Source, verifyMove } from './source.js';
 
+export function readOnlyError(): SottoError {
+  return new SottoError('denied', readOnlyReason, false, 'read-only');
+}
+
 /** Reports whether an error says that the client is a reader. */
 export function isReadOnly(err: unknown): boolean {
   return asError(err).detail === 'read-only';
@@ -20,6 +24,6 @@ export async function writerView(source: Source, link: LogLink): Promise<RosterV
   const moved = await verifyMove(source, link);
   if (moved !== undefined) throw moved;
   const roster = await source.view(link);
-  if (isReader(source, roster)) throw new SottoError('denied', readOnlyReason, false, 'read-only');
+  if (isReader(source, roster)) throw readOnlyError();
   return roster;
 }

@@ -4,7 +4,8 @@ import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, SottoError } from '../errors.js';
 import { onEvents } from '../events.js';
 import type { Group } from '../groups/group.js';
-import { isReadOnly } from '../history/readonly.js';
+import { isJoined } from '../groups/machine/state.js';
+import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
 import { sleep } from '../pacer.js';
@@ -126,6 +127,11 @@ export class Session {
     this.hasWritten = true;
     if (!this.isWhole) this.onChange(); // a copy may have been loaded
     this.uploader.add(edit);
+    // Otherwise a promotion before the next connection would send the edit without any error.
+    const { port, group } = this.options;
+    if (port.isOffline() && edit.transaction.local && isJoined(group.state) && this.isReader) {
+      queueMicrotask(() => this.uploader.reportOnce(readOnlyError())); // after Yjs has ended the transaction
+    }
   }
 
   /** Resolves when the relay has stored the edits so far. */
@@ -255,7 +261,8 @@ export class Session {
     announce(replica, Y.encodeStateAsUpdate(replica.content()), replica.content()).catch(() => undefined); // the next member to open it tries again
   }
 
-  private handOver(): void {
+  /** Stops, and leaves the unsaved edits to a newer provider. */
+  handOver(): void {
     this.stop(new SottoError('closed', 'a newer provider of the document has taken over the unsaved edits'));
     this.options.onHandedOver();
   }
