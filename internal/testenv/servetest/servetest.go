@@ -117,7 +117,7 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 func (p *Process) URL() string { return "ws://" + p.Addr }
 
 // Start starts the program, and waits until it is ready. On a busy machine, a node with a short lease can miss its first renewal,
-// for which it exits. It is then started again, as a supervisor would.
+// for which it exits, or another node terminates its connections. It is then started again, as a supervisor would.
 func (p *Process) Start() {
 	p.t.Helper()
 	logged := p.log.Len()
@@ -125,7 +125,7 @@ func (p *Process) Start() {
 	Eventually(p.t, p.Addr+" is ready", func() bool {
 		select {
 		case <-p.exited:
-			require.Contains(p.t, p.log.String()[logged:], "cannot renew the lease", "%s has exited", p.Addr)
+			require.Regexp(p.t, "cannot renew the lease|SQLSTATE 57P01", p.log.String()[logged:], "%s has exited", p.Addr)
 			logged = p.log.Len()
 			p.launch()
 			return false
