@@ -242,9 +242,9 @@ export class Inbox {
   }
 
   /** Copies the header, so that a skipped letter does not keep its payload in memory. */
-  private arrival(key: string, { type, flags, id, sender, signature, time }: Frame, session: Session): Arrival {
+  private arrival(key: string, { type, flags, id, sender, signature, time, waited }: Frame, session: Session): Arrival {
     const frame = newFrame(type, {
-      flags, id: id.slice(), sender: sender.slice(), signature: signature.slice(), time: time ?? Date.now(),
+      flags, id: id.slice(), sender: sender.slice(), signature: signature.slice(), time: time ?? Date.now(), waited,
     });
     const settle = (outcome: Outcome) => {
       const done = this.settle(a, outcome).finally(() => this.settling.delete(done));
