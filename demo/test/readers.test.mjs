@@ -123,7 +123,16 @@ describe('readers and newcomers', { skip: !existsSync(browser) && `there is no $
       await until(() => isMuted(p, sport));
       assert.equal(await isMuted(p, news), false);
     }
+    // The user opens the other group before the leaving has ended, and must stay there.
+    await phone.page.evaluate((hash) => {
+      globalThis.confirm = () => {
+        location.hash = hash;
+        return true;
+      };
+    }, `#/${news}`);
     await phone.choose('Leave');
+    await phone.page.getByText('You have left Sport').waitFor({ state: 'attached' });
+    assert.equal(await phone.page.evaluate(() => location.hash), `#/${news}`);
     await ann.go(news);
     await ann.say('still here');
     for (const p of [phone, laptop]) {

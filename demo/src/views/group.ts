@@ -148,7 +148,7 @@ export class GroupView {
     try {
       await app.groups.leave(chat);
       announce(`You have left ${chat.title}`);
-      location.hash = '#/groups';
+      if (location.hash.includes(chat.id)) location.hash = '#/groups'; // the user may have opened another chat meanwhile
     } catch (err) {
       this.problem.textContent = explain(err);
     }

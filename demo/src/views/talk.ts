@@ -166,7 +166,12 @@ export class TalkView {
   private async remove(): Promise<void> {
     if (!confirm('Remove this contact and delete the conversation?')) return;
     this.app.chat.endAll(this.who);
-    if (await this.composer.attempt(() => this.app.book.remove(this.who))) location.hash = '#/chats';
+    if (await this.composer.attempt(() => this.app.book.remove(this.who))) this.returnToList();
+  }
+
+  /** Does nothing if the user has opened another chat meanwhile. */
+  private returnToList(): void {
+    if (location.hash.startsWith(`#/chats/${this.who}`)) location.hash = '#/chats';
   }
 
   private async block(): Promise<void> {
@@ -178,7 +183,7 @@ export class TalkView {
       await this.app.book.remove(this.who);
       for (const { id, inviter } of this.app.requests.list()) if (inviter === this.who) await this.app.requests.decline(id);
       this.app.log.add(`blocked ${shortKey(this.who)}; you can undo this under “More”`);
-      location.hash = '#/chats';
+      this.returnToList();
     } catch (err) {
       this.composer.report(messageOf(err));
     }
