@@ -148,7 +148,8 @@ export class GroupView {
     try {
       await app.groups.leave(chat);
       announce(`You have left ${chat.title}`);
-      if (location.hash.includes(chat.id)) location.hash = '#/groups'; // the user may have opened another chat meanwhile
+      // The list may have replaced this view already, or the user may have opened another chat.
+      if (location.hash === '#/chats' || location.hash.includes(chat.id)) location.hash = '#/groups';
     } catch (err) {
       this.problem.textContent = explain(err);
     }
