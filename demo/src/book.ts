@@ -1,7 +1,8 @@
 // Contacts, and what was said with each, as this browser stores them.
 
 import type { Spool } from '../../sdk/js/src/files/index.js';
-import type { Key, Status, Storage } from '../../sdk/js/src/index.js';
+import type { Key, Storage } from '../../sdk/js/src/index.js';
+import { awaitsFile, type Entry } from './entry.js';
 import { arrivalOf } from './readmarks.js';
 import { previewOf } from './text.js';
 
@@ -18,45 +19,6 @@ export interface Contact {
   /** How many old entries have made room for new ones. */
   dropped?: number;
 }
-
-/** How far a message or file has come. */
-export type Progress = 'sending' | Status | 'received' | 'offered' | 'running' | 'done' | 'failed';
-
-export interface Entry {
-  /** Of what has come in, with the sender's key before it: whoever sends may choose any. */
-  id: string;
-  /** The id by which receipts name an entry of ours. Earlier versions of the page put it in `id`. */
-  sentAs?: string;
-  mine: boolean;
-  at: number; // ms since 1970
-  /** Of an entry that has come in after a later one: a time just after that one's. Files and texts can overtake each other. */
-  arrival?: number;
-  kind: 'text' | 'json' | 'file';
-  text: string; // of a file: its name
-  size?: number; // of a file
-  done?: number; // likewise: how much of it has come
-  progress: Progress;
-  /** What is to be said about it: an error, or that it was not sealed. */
-  note?: string | undefined;
-  /** It is ours, and not to be sealed. */
-  signed?: boolean;
-  /** The whole text of a message of ours, until it is given to the client, and again if that refuses it. */
-  held?: string | undefined;
-  /** How often it has been sent again. */
-  attempt?: number | undefined;
-  /** When the relay stored it for the recipient, ms since 1970. */
-  storedAt?: number | undefined;
-  // The rest describes its copies for the user's other devices. Nested objects would triple the time that a talk takes to load.
-  /** The rank of the latest state that has been copied. */
-  copiedRank?: number;
-  /** Where the copies are, separated by spaces. */
-  copyPlaces?: string;
-  /** The references of the file's copies. */
-  copyFiles?: string[];
-}
-
-/** How far a message of the user's has come. */
-export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
 
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
 export const mostFileBytes = 256 << 20;
@@ -156,6 +118,16 @@ export class Book {
     return this.talks.get(key) ?? [];
   }
 
+  /** Returns the entry that has an id, or was sent under it. */
+  async find(key: Key, id: string): Promise<Entry | undefined> {
+    return this.talk(key).findLast((e) => e.id === id || e.sentAs === id);
+  }
+
+  /** Returns a whole conversation. */
+  async all(key: Key): Promise<Entry[]> {
+    return this.talk(key);
+  }
+
   /** Returns what the other person has sent, in the order in which it has arrived. The unread entries are the last. */
   incoming(key: Key): Entry[] {
     return this.talk(key).filter((e) => !e.mine).sort((a, b) => arrivalOf(a) - arrivalOf(b));
@@ -172,9 +144,8 @@ export class Book {
     return c !== undefined && c.unread >= limitOf(c);
   }
 
-  /** Says whether the content of an entry is at the relay, where another device has put it, and not here yet. */
   awaitsFile(e: Entry): boolean {
-    return e.copyFiles !== undefined && e.copyFiles.length > 0 && !this.files.has(e.id);
+    return awaitsFile(e, this.files.has(e.id));
   }
 
   async add(key: Key, name: string): Promise<void> {

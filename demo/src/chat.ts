@@ -2,8 +2,9 @@
 
 import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt, SottoError } from '../../sdk/js/src/index.js';
 import { Spool } from '../../sdk/js/src/files/index.js';
-import { type Book, type Entry, interruptedNote, mostFileBytes, type Progress } from './book.js';
+import { type Book, interruptedNote, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
+import type { Entry, Progress } from './entry.js';
 import { mostPhotoBytes, seemsPhoto } from './photos.js';
 import { duration, messageOf, plainName, shortKey, size } from './text.js';
 

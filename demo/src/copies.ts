@@ -3,10 +3,11 @@
 import { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key, Storage } from '../../sdk/js/src/index.js';
-import type { Book, Entry } from './book.js';
+import type { Book } from './book.js';
 import { copyLogs, encodeItem, type Item } from './copyformat.js';
 import { CopyReader } from './copyreader.js';
 import { type CopyLogs, CopyWriter } from './copywriter.js';
+import type { Entry } from './entry.js';
 import { serial } from './serial.js';
 import { messageOf } from './text.js';
 

@@ -2,7 +2,8 @@
 // letters").
 
 import type { Key } from '../../sdk/js/src/index.js';
-import { type Entry, interruptedNote, type Progress, type State } from './book.js';
+import { interruptedNote } from './book.js';
+import type { Entry, Progress, State } from './entry.js';
 
 export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'kind' | 'text' | 'size' | 'signed'>;
 

@@ -3,9 +3,10 @@
 import type { DeviceLogEntry } from '../../sdk/js/src/devices/index.js';
 import { openFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
-import type { Book, Entry, State } from './book.js';
+import type { Book } from './book.js';
 import { decodeItem, type Item, messageOf, rankOf, stateOf } from './copyformat.js';
 import type { CopyLogs } from './copywriter.js';
+import type { Entry, State } from './entry.js';
 import { serial } from './serial.js';
 
 export interface CopyReaderOptions {

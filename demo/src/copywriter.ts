@@ -3,8 +3,9 @@
 import type { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
-import type { Book, Entry } from './book.js';
+import type { Book } from './book.js';
 import { encodeItem, isCopyable, messageOf as copyOf, rankOf, stateOf } from './copyformat.js';
+import type { Entry } from './entry.js';
 import { mostPhotoBytes } from './photos.js';
 import { serial } from './serial.js';
 import { messageOf } from './text.js';

@@ -1,7 +1,8 @@
 // Finds the messages that have expired at the relay, which does not tell their sender.
 
 import type { Client, Key } from '../../sdk/js/src/index.js';
-import type { Book, Entry } from './book.js';
+import type { Book } from './book.js';
+import type { Entry } from './entry.js';
 
 /** How long receipts that have waited at the relay get to arrive after a login, in ms. */
 const receiptTime = 1000;
