@@ -1,0 +1,83 @@
+// What the page says when something has gone wrong: a short sentence for people, and the technical message behind it.
+
+import { messageOf, sentenceOf } from './text.js';
+
+export interface Problem {
+  text: string;
+  /** Shown only on request. It may be empty. */
+  details: string;
+}
+
+/** An error whose words have been chosen where its cause is known. */
+export class PlainError extends Error {
+  constructor(text: string, readonly details = '') {
+    super(text);
+  }
+}
+
+export const noConnection = 'There is no connection. Try again when it is back.';
+const busy = 'The relay is busy. Try again in a moment.';
+const outdated = 'The relay is too old for this. Ask its operator to update it.';
+const unknown = 'Something went wrong. Try again.';
+
+/** By the `detail` or the `code` of the SDK's errors, and by the `name` of the browser's. */
+const sentences = new Map<unknown, string>(Object.entries({
+  'token-expired': 'Your access token has expired. Ask for a new one.',
+  'banned': 'The relay’s operator has banned you.',
+  'kicked': 'The relay’s operator has disconnected you.',
+  'in-use': 'You are connected somewhere else. Close sotto there.',
+  'invitation': 'Your invitation is no longer valid. Ask for a new link.',
+  'device-code': 'This device code does not work. Make a new one.',
+  'applicant': 'This works once you have been let in.',
+  'no-logs': 'Groups do not work at this relay. Tell its operator.',
+  'read-only': 'Only the owner and the admins can write in this group.',
+  'several-links': 'There are several links here. Paste only one.',
+  'card-expired': 'They have been away for a long time. Ask them to open sotto.',
+  'deadline': 'It was not picked up in time. Send it again.',
+
+  'disconnected': noConnection,
+  'going-away': noConnection,
+  'closed': 'It was interrupted. Try again.',
+  'timeout': 'There was no answer. Try again.',
+  'rate-limited': busy,
+  'overloaded': busy,
+  'too-large': 'That is too large for this relay. Try something smaller.',
+  'quota': 'You have reached a limit of this relay. Try again later.',
+  'inbox-full': 'They have too many unread messages. Try again later.',
+  'storage-full': 'The relay is full. Tell its operator.',
+  'not-here': 'They are not online. Try again when they are.',
+  'not-found': 'The relay no longer has it.',
+  'expired': 'It has expired.',
+  'cancelled': 'The other side did not take it. Try again later.',
+  'not-authenticated': 'This relay is private. Ask for an invitation.',
+  'denied': 'You are not allowed to do that here.',
+  'replaced': 'You have opened sotto somewhere else.',
+  'key-mismatch': 'The relay is not the one that was expected. Ask its operator.',
+  'card': 'It cannot be encrypted for them yet. Ask them to open sotto.',
+  'unknown-key': 'Their device could not open it. Send it again.',
+  'unopened': 'It is damaged. Ask for it again.',
+  'malformed': 'That is not valid. Check it and try again.',
+  'weak-key': 'That address is not valid. Ask for it again.',
+  'identity': 'Your identity cannot be read in this browser.',
+  'unsupported-version': 'This needs a newer version of sotto. Reload the page.',
+  'unknown-verb': outdated,
+  'legacy-relay': outdated,
+  'legacy-session': outdated,
+
+  'QuotaExceededError': 'This device is full. Free some space.',
+  'NotAllowedError': 'The browser does not allow that. Check its settings for this site.',
+  'NotReadableError': 'The file cannot be read. Pick it again.',
+}));
+
+/** Puts an error into plain words. Strings and bare Errors are the page's own, and are already written for people. */
+export function plainly(err: unknown): Problem {
+  if (err instanceof PlainError) return { text: err.message, details: err.details };
+  const { code, detail, name } = (err ?? {}) as Record<string, unknown>;
+  if (typeof err === 'string' || (name === 'Error' && code === undefined)) return { text: sentenceOf(err), details: '' };
+  return { text: sentences.get(detail) ?? sentences.get(code) ?? sentences.get(name) ?? unknown, details: messageOf(err) };
+}
+
+/** Returns a problem with the caller's sentence, and an error as its details. */
+export function because(text: string, err: unknown): Problem {
+  return { text, details: plainly(err).details || messageOf(err) };
+}

@@ -1,0 +1,16 @@
+import { h } from '../dom.js';
+import type { Problem } from '../problems.js';
+
+/** Returns a problem's sentence with the details folded away. It has the colour of its parent. */
+export function problemView(problem: Problem | string): HTMLElement {
+  const { text, details } = typeof problem === 'string' ? { text: problem, details: '' } : problem;
+  return h('div', { class: 'explained' }, h('span', { class: 'sentence' }, text),
+    details !== '' && h('details', {}, h('summary', {}, 'Details'), h('p', {}, details)));
+}
+
+/** Puts a problem into an element, or empties it. Details that the user has opened stay open while the problem is the same. */
+export function showProblem(element: HTMLElement, problem: Problem | string | undefined): void {
+  if (!problem) return element.replaceChildren();
+  const view = problemView(problem);
+  if (view.textContent !== element.textContent) element.replaceChildren(view);
+}
