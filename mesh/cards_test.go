@@ -111,6 +111,29 @@ func TestCardFlagsAndErasure(t *testing.T) {
 	})
 }
 
+func TestFetchesFilesStaysAtItsRelay(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		near, far, id := a.login(testenv.NumberedIdentity(1)), b.login(testenv.NumberedIdentity(2)), testenv.NumberedIdentity(3)
+		const put = `"t":"put_card","fetches_files":true,"card":%q`
+		bob := a.login(id)
+		bob.request(put, base64.StdEncoding.EncodeToString(newCard(t, id, 1, time.Now())))
+		require.Contains(t, bob.response(), `"ok":true`)
+		bob.close()
+		settle()
+		assert.Contains(t, near.getCard(id), "fetches_files", "offline at this relay")
+		assert.NotContains(t, far.getCard(id), "fetches_files")
+
+		bob = b.login(id)
+		bob.request(put, base64.StdEncoding.EncodeToString(newCard(t, id, 2, time.Now())))
+		require.Contains(t, bob.response(), `"ok":true`)
+		settle()
+		assert.NotContains(t, near.getCard(id), "fetches_files", "moved away")
+		assert.Contains(t, far.getCard(id), "fetches_files")
+	})
+}
+
 func TestBadCardAnswers(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "")

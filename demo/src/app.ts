@@ -16,7 +16,7 @@ import { isPlay, type Play, type Sent, Tables } from './games/table.js';
 import { Groups, restoredPlace } from './groups.js';
 import { Invites } from './invites.js';
 import { Log } from './log.js';
-import type { Problem } from './problems.js';
+import type { Alert } from './problems.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { GroupRequests } from './requests.js';
 import { messageOf, shortKey } from './text.js';
@@ -32,7 +32,7 @@ export interface Watcher {
   servers(): void;
   blocks(): void;
   /** A problem that belongs to no entry of a conversation. */
-  alert(kind: 'clock' | 'devices' | 'failure' | 'file' | 'group' | 'relay' | 'storage' | 'unreadable', problem: Problem | string): void;
+  alert(kind: 'clock' | 'devices' | 'failure' | 'file' | 'group' | 'relay' | 'storage' | 'unreadable', problem: Alert | string): void;
 }
 
 /** The record that says that an identity has, or may get, other devices. */

@@ -10,7 +10,7 @@ import type { Note } from './note.js';
 import { Outgoing } from './outgoing.js';
 import type { RelayAddress } from './relays.js';
 import { serial } from './serial.js';
-import type { Problem } from './problems.js';
+import type { Alert } from './problems.js';
 import { cutName, messageOf } from './text.js';
 
 export const noteLog = 'notes';
@@ -29,7 +29,7 @@ export interface GroupsOptions {
   settled(): Promise<void>;
   isContact(key: Key): boolean;
   onChange(): void;
-  alert(problem: Problem | string): void;
+  alert(problem: Alert | string): void;
 }
 
 /** What a group needs from the list of groups. */

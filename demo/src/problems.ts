@@ -8,6 +8,14 @@ export interface Problem {
   details: string;
 }
 
+/** A problem that is shown above every page. */
+export interface Alert extends Problem {
+  /** Where the user can do something about it. */
+  action?: { label: string; href: string };
+  /** Reports whether the cause has gone. It is asked whenever the connection, a chat or a group changes. */
+  isOver?(): boolean;
+}
+
 /** An error whose words have been chosen where its cause is known. */
 export class PlainError extends Error {
   constructor(text: string, readonly details = '') {

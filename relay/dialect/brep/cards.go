@@ -57,15 +57,17 @@ func (h requestHandler) storeCard(ctx context.Context, q *request, card *crypto.
 	if err := h.markStoredFiles(ctx, card, storedFiles); err != nil {
 		return h.stateRefusal(err)
 	}
-	if _, b := decodeCard(value); b != nil {
-		old, err := crypto.ParseCard(b)
-		switch {
-		case err != nil:
-		case old.KeyID() == card.KeyID():
-			return h.shareCard(q, card, storedFiles)
-		case old.Serial() >= card.Serial():
-			return errCardSerial
-		}
+	_, previous := decodeCard(value)
+	old, err := crypto.ParseCard(previous)
+	unchanged := err == nil && old.KeyID() == card.KeyID()
+	if err == nil && !unchanged && old.Serial() >= card.Serial() {
+		return errCardSerial
+	}
+	if err := h.markFetchesFiles(ctx, q, card, previous); err != nil {
+		return h.stateRefusal(err)
+	}
+	if unchanged {
+		return h.shareCard(q, card, storedFiles)
 	}
 	err = state.Put(ctx, cardsBucket, key, append(encodeTime(card.NotAfter()), card.Bytes()...))
 	if err == nil && !known {
@@ -134,6 +136,13 @@ func (h requestHandler) getCard(ctx context.Context, q *request) error {
 	if err != nil {
 		return h.stateRefusal(err)
 	}
+	var mark []byte
+	if local.Card != nil {
+		mark, _, err = h.port.State().Get(ctx, fetchesFilesBucket, string(key[:]))
+		if err != nil {
+			return h.stateRefusal(err)
+		}
+	}
 	reportLegacy, _ := q.in.Get("legacy").Bool()
 	mesh, ok := h.dialect.Mesh.(cardMesh)
 	server, _ := host.Of(h.port)
@@ -141,21 +150,24 @@ func (h requestHandler) getCard(ctx context.Context, q *request) error {
 	current := ok && key != h.key && (local.Card != nil || local.Legacy) &&
 		server.HasReceiver(relay.KeyAddress(key))
 	if !ok || current {
-		h.answerCard(q, local, reportLegacy)
+		h.answerCard(q, local, mark, reportLegacy)
 		return nil
 	}
 	q = q.detached()
-	mesh.FindCard(key, local, func(r brepstore.CardRecord) { h.answerCard(q, r, reportLegacy) })
+	mesh.FindCard(key, local, func(r brepstore.CardRecord) { h.answerCard(q, r, mark, reportLegacy) })
 	return nil
 }
 
-// answerCard answers get_card. It may be called from any goroutine.
-func (h requestHandler) answerCard(q *request, r brepstore.CardRecord, reportLegacy bool) {
+// answerCard answers get_card, given the value in fetchesFilesBucket. It may be called from any goroutine.
+func (h requestHandler) answerCard(q *request, r brepstore.CardRecord, mark []byte, reportLegacy bool) {
 	switch {
 	case r.Card != nil:
 		answer := frame.AppendCard(nil, base64.StdEncoding.EncodeToString(r.Card))
 		if r.StoredFiles {
 			answer = append(answer[:len(answer)-1], `,"stored_files":true}`...)
+		}
+		if marksCard(mark, r.Card) {
+			answer = append(answer[:len(answer)-1], `,"fetches_files":true}`...)
 		}
 		h.respond(q, answer)
 	case r.Legacy && reportLegacy:

@@ -26,7 +26,7 @@ type common struct {
 	blocks, contacts                       *keyLists
 	lists                                  *mirror.Loader // of blocks and contacts
 	cards, storedFiles, v2Keys, legacyKeys table
-	lastingCards                           table
+	lastingCards, fetchesFiles             table
 	stateShare                             fairshare.Guard
 }
 
@@ -45,6 +45,7 @@ func (s *session) newCommon() any {
 		cards:        table{bucket: cardsBucket, kept: keptCards, expires: true},
 		lastingCards: table{bucket: lastingBucket, kept: keptCards},
 		storedFiles:  table{bucket: storedFilesBucket, kept: keptCards, expires: true},
+		fetchesFiles: table{bucket: fetchesFilesBucket, kept: keptCards, expires: true},
 		v2Keys:       table{bucket: v2Bucket, kept: keptV2Keys},
 		legacyKeys:   table{bucket: brepstore.LegacyBucket, kept: keptV2Keys},
 	}

@@ -23,6 +23,7 @@ func (h requestHandler) eraseLocked(ctx context.Context, q *request, recordsErr 
 		state.Delete(ctx, cardsBucket, string(h.key[:])),
 		state.Delete(ctx, lastingBucket, string(h.key[:])),
 		state.Delete(ctx, storedFilesBucket, string(h.key[:])),
+		state.Delete(ctx, fetchesFilesBucket, string(h.key[:])),
 		h.common.blocks.clear(ctx, state, h.key),
 		h.common.contacts.clear(ctx, state, h.key),
 		h.eraseGroupUse(ctx),

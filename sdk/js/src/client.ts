@@ -149,7 +149,7 @@ export class Client extends Emitter<ClientEvents> {
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
     const former = options.sharedIdentity ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
-    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former);
+    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError,
       online: () => this.connection.online(),
@@ -757,6 +757,14 @@ export class Client extends Emitter<ClientEvents> {
    */
   async isLegacy(contact: Key): Promise<boolean> {
     return this.requests.ask('get_card', { key: readKey(contact), legacy: true }).then((answer) => answer.legacy === true, () => false);
+  }
+
+  /**
+   * Asks the relay whether a contact's application has the option `fetchesFiles`, and waits for a connection if there is none.
+   * The answer is false for a contact without a card or at another relay, and at an older relay.
+   */
+  async fetchesFiles(contact: Key, signal?: AbortSignal): Promise<boolean> {
+    return this.contacts.fetchesFiles(readKey(contact), signal);
   }
 
   /**

@@ -74,7 +74,7 @@ export class Contacts {
         return await this.ask(who, k, AbortSignal.any(stops));
       } catch (err) {
         const e = asError(err);
-        const none = e.code === 'not-found' || e.code === 'unknown-verb' || e.code === 'legacy-session';
+        const none = meansNoCard(e);
         const withheld = none ? missingError(who, k) : e;
         const isStale = withheld instanceof StaleCard;
         if (quiet && isStale && usable !== undefined) return usable; // the answer is not kept, so that a letter gets its warning
@@ -118,6 +118,17 @@ export class Contacts {
   takesStoredFiles(who: Key, signal: AbortSignal): Promise<boolean> {
     return this.options.requests.ask('get_card', { key: who }, signal)
       .then((answer) => answer.stored_files === true, (err: unknown) => asError(err).code === 'not-found');
+  }
+
+  /** Implements `Client.fetchesFiles`. */
+  async fetchesFiles(who: Key, signal?: AbortSignal): Promise<boolean> {
+    try {
+      const answer = await this.options.requests.ask('get_card', { key: who }, signal);
+      return answer.fetches_files === true;
+    } catch (err) {
+      if (meansNoCard(asError(err))) return false;
+      throw err;
+    }
   }
 
   /** Notes that a contact has a card with at least that serial, as a pairing string says. */
@@ -200,6 +211,10 @@ export class Contacts {
     }
     return card;
   }
+}
+
+function meansNoCard({ code }: SottoError): boolean {
+  return code === 'not-found' || code === 'unknown-verb' || code === 'legacy-session';
 }
 
 function usableCard({ card, floor }: Contact): Card | undefined {

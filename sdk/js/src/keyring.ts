@@ -68,6 +68,7 @@ export class Keyring {
     private readonly requests: Pick<Requests, 'ask' | 'patience'>, private readonly onError: (err: SottoError) => void,
     private readonly role: { readonly secondary: boolean } = { secondary: false },
     readonly former?: FormerCards, // of a shared identity, which publishes only derived cards
+    private readonly fetchesFiles = false,
   ) {
     this.derivedKey = derivedOpenKey(identity);
   }
@@ -203,7 +204,8 @@ export class Keyring {
   }
 
   private async put(card: Card): Promise<void> {
-    await this.requests.ask('put_card', { card: base64(card.encoded), stored_files: true });
+    const flags = { stored_files: true, ...(this.fetchesFiles && { fetches_files: true }) };
+    await this.requests.ask('put_card', { card: base64(card.encoded), ...flags });
   }
 
   /** Returns this identity's card at the relay, verified, or undefined if there is none. */

@@ -58,6 +58,11 @@ export interface ClientOptions {
    */
   lateReceipts?: boolean;
   /**
+   * Tells senders at this relay that the application fetches a stored file when a letter refers to one. The client
+   * itself fetches nothing. Senders ask with `Client.fetchesFiles`. Default: false.
+   */
+  fetchesFiles?: boolean;
+  /**
    * Discards every message that is not sealed, with an `error` event whose detail is `not-sealed`. A relay can make up an
    * unsigned message from any sender, and repeat a signed one. Default: false.
    */
