@@ -2,8 +2,11 @@
 
 import type { Spool } from '../../sdk/js/src/files/index.js';
 import type { Key, Storage } from '../../sdk/js/src/index.js';
-import { awaitsFile, type Entry } from './entry.js';
+import { isBehind } from './copyformat.js';
+import { awaitsFile, type Entry, interruptedNote, isPending } from './entry.js';
 import { arrivalOf } from './readmarks.js';
+import { Talk } from './talk.js';
+import { type BlockList, isBlockList, isEntryList, noBlocks, TalkStore } from './talkstore.js';
 import { previewOf } from './text.js';
 
 export interface Contact {
@@ -18,22 +21,25 @@ export interface Contact {
   preview?: string;
   /** How many old entries have made room for new ones. */
   dropped?: number;
+  /** Another device has had this person as a contact. The news of that can come after the conversation. */
+  wasKnown?: boolean;
 }
 
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
 export const mostFileBytes = 256 << 20;
 
-/** The note of a transfer that has ended with the page. It may go on later, or on another device. */
-export const interruptedNote = 'interrupted';
+/** A conversation with a stranger keeps so many messages, and as many files. */
+const mostOfStranger = 100;
 
-/** A conversation keeps so many messages, and as many files. */
-const mostEntries = { contact: 1000, stranger: 100 };
+/** Only so many of the latest messages count as unread, because those are loaded and drawn at once. */
+const mostUnread = 1000;
+
 const mostContacts = 500;
 
 export class Book {
   private readonly contacts = new Map<Key, Contact>();
-  private readonly talks = new Map<Key, Entry[]>();
-  /** The stored files, by the id of their entry. The browser keeps their content on disk. */
+  private readonly talks = new Map<Key, Talk>();
+  /** The stored files of the entries that have been loaded, by their ids. The browser keeps their content on disk. */
   readonly files = new Map<string, Blob>();
   /** The temporary copies of files that came during this visit. WebKit goes on reading from them after they are stored. */
   readonly spools = new Map<string, Spool>();
@@ -46,8 +52,12 @@ export class Book {
   onContact = async (_key: Key, _name: string | undefined): Promise<void> => {};
   onMute = async (_key: Key, _muted: boolean): Promise<void> => {};
   onDelete = async (_key: Key, _entries: Entry[], _isAll: boolean): Promise<void> => {};
-  /** For each talk, the write that is running, and the one that waits for it. */
-  private readonly writes = new Map<Key, { running: Promise<void>; next?: Promise<void> }>();
+  /** Is told when earlier entries have been loaded for the user. */
+  onEarlier = (): void => {};
+  /** Entries are copied to the user's other devices, and stay loaded until then. */
+  isCopied = false;
+  /** The conversation that is shown. Its entries stay loaded while the user reads earlier ones. */
+  private view: { key: Key; isScrolledUp(): boolean } | undefined;
   private closed = false;
 
   /** onChange is told whose talk or entry in the list of contacts is another. */
@@ -62,21 +72,36 @@ export class Book {
   }
 
   async loadTalks(): Promise<void> {
-    const [talks, files] = await Promise.all([this.readAll('talk'), this.readAll('file')]);
-    for (const key of this.contacts.keys()) {
-      const talk = talks.has(key) ? talks.get(key) : [];
-      if (isTalk(talk)) {
-        this.talks.set(key, talk);
+    const [talks, lists] = await Promise.all([this.readAll('talk'), this.readAll('blocklist')]);
+    for (const key of new Set([...this.contacts.keys(), ...lists.keys()])) {
+      const recent = talks.has(key) ? talks.get(key) : [];
+      const list = lists.has(key) ? lists.get(key) : noBlocks;
+      if (isEntryList(recent) && isBlockList(list) && !this.unreadable.has(key)) {
+        this.talks.set(key, this.newTalk(key, recent, list));
       } else {
         this.contacts.delete(key);
         this.unreadable.add(key);
       }
     }
-    await this.loadFiles(files);
-    for (const [key, talk] of this.talks) this.talks.set(key, talk.map((e) => (this.wasInterrupted(e) ? interrupted(e) : e)));
+    // Blocks without a contact are left from a removal that was interrupted.
+    await Promise.all([...this.talks].map(([key, talk]) => (this.contacts.has(key) ? talk.open() : this.forget(key))));
     for (const c of this.contacts.values()) { // earlier releases have stored no preview
       if (c.preview !== this.previewOf(c.key)) this.saveContact(c).catch(() => undefined); // the next visit tries again
     }
+  }
+
+  private newTalk(key: Key, recent: Entry[], list: BlockList): Talk {
+    return new Talk(new TalkStore(this.storage, (kind) => this.place(kind, key), list), recent, {
+      unread: () => this.contacts.get(key)?.unread ?? 0,
+      isPending: (e) => isPending(e, this.files.has(e.id)),
+      isUncopied: isBehind,
+      isInUse: (entries) => (this.view?.key === key && this.view.isScrolledUp()) || (this.isCopied && entries.some(isBehind)),
+      prepare: async (entries) => {
+        await Promise.all(entries.filter((e) => e.kind === 'file' && !this.files.has(e.id)).map((e) => this.loadFile(e)));
+        for (const e of entries) if (this.wasInterrupted(e)) Object.assign(e, { progress: 'failed', note: interruptedNote });
+      },
+      onUnload: () => this.onChange(key),
+    });
   }
 
   /** Reports whether a stored entry was in progress when the page ended, and cannot go on. */
@@ -90,19 +115,18 @@ export class Book {
     return new Map((await this.storage.list(prefix)).map(([name, value]) => [name.slice(prefix.length), value]));
   }
 
-  /** Takes the stored files, and deletes those whose entry was not completed before the page ended. */
-  private async loadFiles(files: Map<string, unknown>): Promise<void> {
-    for (const [id, value] of files) {
-      const talk = this.talks.get(id.split('/')[0]!);
-      if (talk === undefined || !isStoredFile(value)) continue; // it may be from a newer version
-      if (talk.some((e) => e.id === id && (e.mine || e.progress === 'done' || e.progress === 'offered'))) this.files.set(id, value.blob);
-      else await this.storage.delete(this.place('file', id));
-    }
+  /** Takes the stored file of an entry, or deletes it if the entry was not completed before the page ended. */
+  private async loadFile({ id, mine, progress }: Entry): Promise<void> {
+    const value = await this.storage.get(this.place('file', id));
+    if (!isStoredFile(value)) return; // it may be from a newer version
+    if (mine || progress === 'done' || progress === 'offered') this.files.set(id, value.blob);
+    else await this.storage.delete(this.place('file', id));
   }
 
   /** Keeps nothing more, and takes nothing: another page does from now on, and has read what was kept. */
   close(): void {
     this.closed = true;
+    for (const talk of this.talks.values()) talk.close();
   }
 
   /** Those we have added or heard of, the latest first. */
@@ -114,23 +138,43 @@ export class Book {
     return this.contacts.get(key);
   }
 
+  /** Returns the loaded entries, which include the latest, the unread and the pending ones. */
   talk(key: Key): Entry[] {
-    return this.talks.get(key) ?? [];
+    return this.talks.get(key)?.loaded ?? [];
+  }
+
+  /** Returns the parts of a conversation that reading it by pages needs. */
+  pages(key: Key): Pick<Talk, 'latest' | 'hasEarlier' | 'isDamaged' | 'loadAround' | 'loadUncopied'> | undefined {
+    return this.talks.get(key);
   }
 
   /** Returns the entry that has an id, or was sent under it. */
   async find(key: Key, id: string): Promise<Entry | undefined> {
-    return this.talk(key).findLast((e) => e.id === id || e.sentAs === id);
+    const isWanted = (e: Entry): boolean => e.id === id || e.sentAs === id;
+    if (!this.talk(key).some(isWanted)) await this.talks.get(key)?.loadAround([id]);
+    return this.talk(key).findLast(isWanted);
   }
 
   /** Returns a whole conversation. */
   async all(key: Key): Promise<Entry[]> {
+    await this.talks.get(key)?.loadAll();
     return this.talk(key);
   }
 
-  /** Returns what the other person has sent, in the order in which it has arrived. The unread entries are the last. */
+  async loadEarlier(key: Key): Promise<void> {
+    await this.talks.get(key)?.loadEarlier();
+    this.onEarlier();
+    this.onChange(key);
+  }
+
+  setView(view: Book['view']): void {
+    if (this.view !== undefined) this.talks.get(this.view.key)?.tidy();
+    this.view = view;
+  }
+
+  /** Returns the latest of what the other person has sent, in the order of its arrival. The unread entries are the last. */
   incoming(key: Key): Entry[] {
-    return this.talk(key).filter((e) => !e.mine).sort((a, b) => arrivalOf(a) - arrivalOf(b));
+    return this.talk(key).filter((e) => !e.mine).sort((a, b) => arrivalOf(a) - arrivalOf(b)).slice(-mostUnread);
   }
 
   /** Says whether there is a place for somebody: strangers make room, contacts don't. */
@@ -138,10 +182,10 @@ export class Book {
     return this.contacts.has(key) || this.contacts.size < mostContacts || this.stranger !== undefined;
   }
 
-  /** Says whether another entry could displace one that is unread. */
+  /** Says whether a stranger has to wait until the user has read the conversation. */
   isFull(key: Key): boolean {
     const c = this.contacts.get(key);
-    return c !== undefined && c.unread >= limitOf(c);
+    return c !== undefined && !c.known && c.unread >= mostOfStranger;
   }
 
   awaitsFile(e: Entry): boolean {
@@ -161,8 +205,8 @@ export class Book {
     const old = this.contacts.get(key);
     if (added === undefined) {
       if (!old?.known) return;
-      Object.assign(old, { known: false, name: '' });
-      return this.talk(key).length === 0 ? this.forget(key) : this.saveContact(old);
+      Object.assign(old, { known: false, wasKnown: true, name: '' });
+      return this.isEmpty(key) ? this.forget(key) : this.saveContact(old);
     }
     if ((old?.known && old.name === added.name) || !this.hasPlaceFor(key)) return;
     await this.saveContact(Object.assign(this.ensure(key), { known: true, name: added.name, last: old?.last ?? added.at }));
@@ -170,27 +214,35 @@ export class Book {
 
   /** Removes a contact and the conversation, on all of the user's devices. */
   async remove(key: Key): Promise<void> {
-    await this.onDelete(key, this.talk(key), true);
+    await this.onDelete(key, await this.all(key), true);
     await Promise.all([this.onContact(key, undefined), this.onMute(key, false), this.forget(key)]);
   }
 
   private async forget(key: Key): Promise<void> {
+    const talk = this.talks.get(key);
     this.contacts.delete(key);
-    this.talks.delete(key);
-    const files = [...this.files.keys()].filter((id) => id.startsWith(`${key}/`));
+    talk?.clear();
     if (this.closed) return;
-    await Promise.all([
-      ...files.map((id) => this.deleteFile(id)),
-      this.storage.delete(this.place('contact', key)),
-      this.storage.delete(this.place('talk', key)),
-    ]);
+    await Promise.all([this.storage.delete(this.place('contact', key)), this.deleteFilesOf(key), talk?.save()]);
+    if (!this.contacts.has(key)) this.talks.delete(key); // otherwise a message has begun it again
     this.onChange(key);
+  }
+
+  private async deleteFilesOf(key: Key): Promise<void> {
+    const deletions = [...this.files.keys()].filter((id) => id.startsWith(`${key}/`)).map((id) => this.deleteFile(id));
+    const [others] = await Promise.all([this.storage.list(this.place('file', `${key}/`)), ...deletions]);
+    await Promise.all(others.map(([name]) => this.storage.delete(name)));
+  }
+
+  private isEmpty(key: Key): boolean {
+    return !this.talks.get(key)?.length;
   }
 
   /** Deletes a message on all of the user's devices. */
   async delete(key: Key, e: Entry): Promise<void> {
     await this.onDelete(key, [e], false);
-    this.drop(key, [e]);
+    const loaded = await this.find(key, e.id);
+    this.drop(key, [loaded ?? e]);
     await this.save(key);
   }
 
@@ -201,8 +253,8 @@ export class Book {
     const gone = new Set(entries);
     const theirs = this.incoming(key);
     c.unread -= theirs.slice(Math.max(0, theirs.length - c.unread)).filter((e) => gone.has(e)).length;
-    this.talks.set(key, this.talk(key).filter((e) => !gone.has(e)));
-    for (const { id } of entries) this.deleteFile(id).catch(() => undefined); // the next visit tries again
+    this.talks.get(key)!.remove(entries);
+    for (const { id } of entries) this.deleteFile(id).catch(() => undefined); // it goes with the conversation at the latest
   }
 
   /** Stores a conversation. That of a stranger is removed when it has become empty. */
@@ -210,7 +262,9 @@ export class Book {
     if (this.closed) throw new Error('another tab has taken over');
     const c = this.contacts.get(key);
     if (c === undefined) return;
-    if (!c.known && this.talk(key).length === 0) return this.forget(key);
+    if (!c.known && this.isEmpty(key)) return this.forget(key);
+    const talk = this.talks.get(key)!;
+    if (talk.hasEarlier && talk.latest.length === 0) await talk.loadEarlier(); // for the preview
     await Promise.all([this.saveContact(c), this.saveTalk(key)]);
   }
 
@@ -229,49 +283,48 @@ export class Book {
     const c = this.contacts.get(key);
     if (c === undefined || c.unread <= left) return;
     c.unread = left;
+    this.talks.get(key)?.tidy();
     await this.saveContact(c);
   }
 
   /** Sets an entry of a talk, or changes the one that has its id. */
   async put(key: Key, e: Entry): Promise<void> {
     if (this.closed) throw new Error('another tab has taken over');
+    if (!e.mine && this.talks.get(key)?.hasEarlier) await this.find(key, e.id);
     const c = this.ensure(key);
-    const talk = this.talks.get(key)!;
-    const i = talk.findIndex((t) => t.id === e.id);
-    if (i >= 0) {
-      Object.assign(talk[i]!, { ...e, note: e.note });
+    const old = this.talk(key).findLast((t) => t.id === e.id);
+    if (old !== undefined) {
+      Object.assign(old, { ...e, note: e.note });
       await this.saveTalk(key);
     } else {
       const previous = e.mine ? undefined : this.incoming(key).at(-1);
       if (previous !== undefined && e.at <= arrivalOf(previous)) e.arrival = arrivalOf(previous) + 1;
-      this.insert(c, e, e.mine ? talk.length : 1 + talk.findLastIndex((t) => t.mine || precedes(t, e)), limitOf(c));
+      this.talks.get(key)!.insertRecent(e, (t) => e.mine || t.mine || precedes(t, e));
+      this.count(c, e);
       await this.save(key);
     }
   }
 
   /**
    * Adds an entry from another device, at its time but not before the entry that it followed there, since clocks differ. It is
-   * stored by the next call of `save`. The news that its sender is a contact may come later.
+   * stored by the next call of `save`. Its place must have been loaded.
    */
   insertCopy(key: Key, e: Entry, after: string | undefined, isOfContact: boolean): void {
     const c = this.ensure(key);
-    const index = 1 + this.talk(key).findLastIndex((t) => t.at <= e.at || t.id === after);
-    this.insert(c, e, index, isOfContact ? mostEntries.contact : limitOf(c));
+    if (isOfContact) c.wasKnown = true;
+    this.talks.get(key)!.insert(e, (t) => t.at <= e.at || t.id === after);
+    this.count(c, e);
   }
 
-  private insert(c: Contact, e: Entry, index: number, limit: number): void {
-    const talk = this.talk(c.key);
-    talk.splice(index, 0, e);
-    c.last = talk.length === 1 ? e.at : Math.max(c.last, e.at);
-    if (!e.mine) c.unread++;
-    if (talk.length <= limit) return;
-    const alike = talk.filter((t) => t !== e && (t.kind === 'file') === (e.kind === 'file'));
-    for (const old of alike.slice(0, Math.max(0, alike.length + 1 - limit))) {
-      talk.splice(talk.indexOf(old), 1);
-      c.dropped = (c.dropped ?? 0) + 1;
-      this.deleteFile(old.id).catch(() => undefined); // the next visit tries again
-    }
-    if (c.unread > limit) c.unread = Math.min(c.unread, talk.filter((t) => !t.mine).length);
+  /** Accounts for an entry that has been inserted. A stranger's may displace the oldest of its kind. */
+  private count(c: Contact, e: Entry): void {
+    c.last = this.talks.get(c.key)!.length === 1 ? e.at : Math.max(c.last, e.at);
+    if (!e.mine) c.unread = Math.min(c.unread + 1, mostUnread);
+    if (!isStranger(c)) return;
+    const alike = this.talk(c.key).filter((t) => t !== e && (t.kind === 'file') === (e.kind === 'file'));
+    if (alike.length < mostOfStranger) return;
+    this.drop(c.key, [alike[0]!]);
+    c.dropped = (c.dropped ?? 0) + 1;
   }
 
   /** Stores a file, and then its entry. Both survive a reload once it has resolved. */
@@ -282,6 +335,7 @@ export class Book {
     await this.storage.set(name, { version: 1, blob });
     const stored = await this.storage.get(name); // unlike blob, it takes no memory
     this.files.set(e.id, isStoredFile(stored) ? stored.blob : blob);
+    await this.find(key, e.id); // it may have been unloaded meanwhile
     await this.put(key, e);
   }
 
@@ -293,7 +347,7 @@ export class Book {
 
   /** Changes an entry, if it is there. */
   async change(key: Key, id: string, f: (e: Entry) => Partial<Entry>, keep = true): Promise<void> {
-    const e = this.talks.get(key)?.find((t) => t.id === id);
+    const e = this.talk(key).findLast((t) => t.id === id) ?? (await this.find(key, id));
     if (e === undefined) return;
     Object.assign(e, f(e));
     if (keep) await this.saveTalk(key);
@@ -305,7 +359,8 @@ export class Book {
     const talk = this.talk(key);
     const [from, to] = [talk.indexOf(e), talk.findLastIndex(hasOvertaken)];
     if (from < 0 || to <= from) return;
-    talk.splice(to, 0, ...talk.splice(from, 1));
+    this.talks.get(key)!.remove([e]);
+    this.talks.get(key)!.insert(e, (other) => other === talk[to]);
     await Promise.all([this.saveContact(this.ensure(key)), this.saveTalk(key)]);
   }
 
@@ -316,14 +371,14 @@ export class Book {
       if (this.contacts.size >= mostContacts) this.makeRoom();
       c = { key, name: '', known: false, unread: 0, last: Date.now() };
       this.contacts.set(key, c);
-      this.talks.set(key, []);
+      if (!this.talks.has(key)) this.talks.set(key, this.newTalk(key, [], noBlocks));
     }
     return c;
   }
 
   /** The one of whom nothing was heard for longest. */
   private get stranger(): Contact | undefined {
-    return this.list().findLast((c) => !c.known);
+    return this.list().findLast(isStranger);
   }
 
   private makeRoom(): void {
@@ -345,24 +400,7 @@ export class Book {
 
   private async saveTalk(key: Key): Promise<void> {
     this.onChange(key);
-    if (this.closed) return;
-    const writes = this.writes.get(key);
-    if (writes === undefined) return this.writeTalk(key);
-    // A talk is stored whole, so all changes during one write share the next.
-    writes.next ??= writes.running.catch(() => undefined).then(() => this.writeTalk(key));
-    return writes.next;
-  }
-
-  private writeTalk(key: Key): Promise<void> {
-    const running = this.storeTalk(key);
-    const writes: { running: Promise<void>; next?: Promise<void> } = { running };
-    this.writes.set(key, writes);
-    return running.finally(() => writes.next === undefined && this.writes.delete(key));
-  }
-
-  private async storeTalk(key: Key): Promise<void> {
-    if (this.closed) throw new Error('another tab has taken over');
-    if (this.talks.has(key)) await this.storage.set(this.place('talk', key), this.talks.get(key));
+    if (!this.closed) await this.talks.get(key)?.save();
   }
 
   private place(what: string, key: string): string {
@@ -370,8 +408,8 @@ export class Book {
   }
 }
 
-function limitOf(c: Contact): number {
-  return mostEntries[c.known ? 'contact' : 'stranger'];
+function isStranger(c: Contact): boolean {
+  return !c.known && !c.wasKnown;
 }
 
 /** The client hands messages over in order, and files beside them. So only a file's place depends on times, which may be a second off. */
@@ -387,12 +425,4 @@ function isContact(value: unknown): value is Contact {
 export function isStoredFile(value: unknown): value is { blob: Blob } {
   const file = value as { version?: unknown; blob?: unknown } | null | undefined;
   return file?.version === 1 && file.blob instanceof Blob;
-}
-
-function isTalk(value: unknown): value is Entry[] {
-  return Array.isArray(value) && value.every((e: Partial<Entry> | null) => typeof e?.text === 'string' && typeof e.at === 'number');
-}
-
-function interrupted(e: Entry): Entry {
-  return { ...e, progress: 'failed', note: interruptedNote };
 }

@@ -2,9 +2,9 @@
 
 import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt, SottoError } from '../../sdk/js/src/index.js';
 import { Spool } from '../../sdk/js/src/files/index.js';
-import { type Book, interruptedNote, mostFileBytes } from './book.js';
+import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
-import type { Entry, Progress } from './entry.js';
+import { type Entry, interruptedNote, type Progress } from './entry.js';
 import { mostPhotoBytes, seemsPhoto } from './photos.js';
 import { duration, messageOf, plainName, shortKey, size } from './text.js';
 
@@ -223,7 +223,8 @@ export class Chat {
   }
 
   async receipt(r: Receipt): Promise<void> {
-    const entry = this.entryOf(r);
+    await this.book.find(r.to, r.id);
+    const entry = this.book.talk(r.to).findLast((e) => (e.sentAs ?? e.id) === r.id); // it may have got its id meanwhile
     if (entry === undefined) {
       this.early.set(r.id, r);
       if (this.early.size > 256) this.early.delete(this.early.keys().next().value!);
@@ -242,10 +243,6 @@ export class Chat {
     if (progress === 'read' && e.kind === 'file' && e.size! > mostPhotoBytes) await this.book.deleteFile(e.id);
   }
 
-  private entryOf(r: Receipt): Entry | undefined {
-    return this.book.talk(r.to).findLast((e) => (e.sentAs ?? e.id) === r.id);
-  }
-
   /** Explains why a sealed message stays at the relay, if the reason is the recipient's client. */
   private async warnIfLegacy(to: Key, id: string): Promise<void> {
     if (!(await this.client().isLegacy(to))) return;
@@ -255,7 +252,7 @@ export class Chat {
 
   /** Marks a message as failed, and returns whether a conversation has it. */
   async refused(r: Receipt & { error: Error }): Promise<boolean> {
-    const entry = this.entryOf(r);
+    const entry = await this.book.find(r.to, r.id);
     if (entry !== undefined) await this.book.change(r.to, entry.id, () => ({ progress: 'failed', note: r.error.message }));
     return entry !== undefined;
   }

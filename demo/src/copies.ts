@@ -67,6 +67,7 @@ export class Copies {
       onLeftover: (place, file) => void this.queue({ version: 1, places: [place], files: file ? [file] : [] }).catch(onProblem),
     });
     this.current = { client, logs, writer };
+    book.isCopied = true;
     for (const name of logNames) {
       logs[name].follow(async (entries, hasGap) => {
         if (hasGap && name === 'contacts' && !this.hasErased) {
@@ -109,7 +110,7 @@ export class Copies {
   async delete(chat: Key, entries: Entry[], isAll: boolean): Promise<void> {
     if (this.current === undefined || entries.length === 0) return;
     for (const { id } of entries) this.deleted.add(id);
-    const until = Math.max(...entries.map(({ at }) => at));
+    const until = entries.reduce((latest, { at }) => Math.max(latest, at), 0);
     await this.queue({
       version: 1,
       item: isAll ? { type: 'clear', chat, until } : { type: 'delete', chat, id: entries[0]!.id },
@@ -124,7 +125,7 @@ export class Copies {
     if (current === undefined) return;
     this.hasErased = true;
     for (const name of logNames) await current.logs[name].erase().catch(ignore('unsupported-version')); // a relay without logs
-    const entries = book.list().flatMap(({ key }) => book.talk(key));
+    const entries = (await Promise.all(book.list().map(({ key }) => book.all(key)))).flat();
     await eraseFiles(current.client, entries.flatMap(({ copyFiles }) => copyFiles ?? []));
   }
 

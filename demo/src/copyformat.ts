@@ -2,8 +2,7 @@
 // letters").
 
 import type { Key } from '../../sdk/js/src/index.js';
-import { interruptedNote } from './book.js';
-import type { Entry, Progress, State } from './entry.js';
+import { type Entry, interruptedNote, type Progress, type State } from './entry.js';
 
 export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'kind' | 'text' | 'size' | 'signed'>;
 
@@ -31,6 +30,11 @@ export function isCopyable({ mine, progress, note }: Pick<Entry, 'mine' | 'progr
 /** Returns a number that is greater for each later state of a message. */
 export function rankOf(mine: boolean, { progress, attempt = 0 }: State): number {
   return attempt * ranksPerAttempt + (mine ? ownSteps : theirSteps).indexOf(progress);
+}
+
+/** Reports whether the other devices lack an entry, or its state. */
+export function isBehind(entry: Entry): boolean {
+  return isCopyable(entry) && (entry.copiedRank === undefined || rankOf(entry.mine, entry) > entry.copiedRank);
 }
 
 export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): State {

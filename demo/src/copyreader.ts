@@ -42,12 +42,21 @@ export class CopyReader {
       const item = decodeItem(data);
       if (item === undefined) onProblem(new Error('a message is from a newer version of this page; reload it'));
       if (item === undefined || book.unreadable.has(item.chat)) continue;
+      await this.loadFor(item);
       this.apply(item, log, `${log}/${id}`);
       changed.add(item.chat);
       hasFile ||= item.type === 'message' && item.file !== undefined;
     }
     await Promise.all([...changed].map((chat) => book.save(chat)));
     if (hasFile) this.fetchFiles();
+  }
+
+  /** Loads the entries that an item concerns. */
+  private async loadFor(item: Item): Promise<void> {
+    const { book } = this.options;
+    if (item.type === 'clear') await book.all(item.chat);
+    else if (item.type !== 'message') await book.find(item.chat, item.id);
+    else await book.pages(item.chat)?.loadAround([item.message.id, item.after ?? item.message.id], item.message.at);
   }
 
   private apply(item: Item, log: keyof CopyLogs, place: string): void {

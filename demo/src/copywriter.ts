@@ -4,7 +4,7 @@ import type { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book } from './book.js';
-import { encodeItem, isCopyable, messageOf as copyOf, rankOf, stateOf } from './copyformat.js';
+import { encodeItem, isBehind, isCopyable, messageOf as copyOf, rankOf, stateOf } from './copyformat.js';
 import type { Entry } from './entry.js';
 import { mostPhotoBytes } from './photos.js';
 import { serial } from './serial.js';
@@ -32,9 +32,11 @@ export class CopyWriter {
   private readonly due = { texts: new Set<Key>(), files: new Set<Key>() };
 
   private readonly copyTexts = serial(() => this.drain(this.due.texts, async (chat) => {
-    const entries = this.book.talk(chat).filter((entry) => isBehind(entry) && !this.needsUpload(entry));
-    for (let i = 0; i < entries.length; i += mostAtOnce) {
-      await Promise.all(entries.slice(i, i + mostAtOnce).map((entry) => this.copy(chat, entry)));
+    for (;;) {
+      const block = (await this.book.pages(chat)?.loadUncopied()) ?? [];
+      if (block.length === 0) return this.copyWithoutFiles(chat, this.book.talk(chat));
+      await this.copyWithoutFiles(chat, block);
+      this.look(chat); // for its files
     }
   }));
 
@@ -71,6 +73,13 @@ export class CopyWriter {
     while (isBehind(entry) && this.book.talk(chat).includes(entry)) {
       if (!this.running.has(entry)) this.running.set(entry, this.write(chat, entry).finally(() => this.running.delete(entry)));
       await this.running.get(entry);
+    }
+  }
+
+  private async copyWithoutFiles(chat: Key, candidates: Entry[]): Promise<void> {
+    const entries = candidates.filter((entry) => isBehind(entry) && !this.needsUpload(entry));
+    for (let i = 0; i < entries.length; i += mostAtOnce) {
+      await Promise.all(entries.slice(i, i + mostAtOnce).map((entry) => this.copy(chat, entry)));
     }
   }
 
@@ -133,11 +142,6 @@ export class CopyWriter {
       return undefined;
     }
   }
-}
-
-/** Reports whether the other devices lack an entry, or its state. */
-function isBehind(entry: Entry): boolean {
-  return isCopyable(entry) && (entry.copiedRank === undefined || rankOf(entry.mine, entry) > entry.copiedRank);
 }
 
 /** Reports whether an upload has failed for a reason that another attempt would meet too. */

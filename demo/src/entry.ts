@@ -41,6 +41,9 @@ export interface Entry {
 /** How far a message of the user's has come. */
 export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
 
+/** The note of a transfer that has ended with the page. It may go on later, or on another device. */
+export const interruptedNote = 'interrupted';
+
 /** Says whether the content of an entry is at the relay, where another device has put it, and not here yet. */
 export function awaitsFile(entry: Entry, hasFile: boolean): boolean {
   return entry.copyFiles !== undefined && entry.copyFiles.length > 0 && !hasFile;

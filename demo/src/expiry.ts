@@ -21,14 +21,15 @@ export function expiryOf(entry: Entry, talk: Entry[], lifetime: number): number 
   return hasAnswered ? Infinity : storedAt + lifetime;
 }
 
-/** Calls onExpired for each expired message, for as long as the client is connected. */
+/** Calls onExpired for each expired message while the client is connected. Old ones are checked when the user loads them. */
 export function watchExpiry(client: Client, book: Book, onExpired: (to: Key, entry: Entry, lifetime: number) => void): void {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const check = (lifetime: number): void => {
     let next = Date.now() + Math.min(lifetime, longestPause);
     for (const { key } of book.list()) {
-      for (const entry of book.talk(key)) {
-        const expiry = expiryOf(entry, book.talk(key), lifetime);
+      const latest = book.pages(key)?.latest ?? []; // a gap could hide an answer
+      for (const entry of latest) {
+        const expiry = expiryOf(entry, latest, lifetime);
         if (expiry <= Date.now()) onExpired(key, entry, lifetime);
         else next = Math.min(next, expiry);
       }
@@ -37,6 +38,7 @@ export function watchExpiry(client: Client, book: Book, onExpired: (to: Key, ent
   };
   const schedule = (lifetime: number, delay: number): void => {
     clearTimeout(timer);
+    book.onEarlier = () => schedule(lifetime, receiptTime);
     if (client.connected) timer = setTimeout(() => check(lifetime), delay);
   };
   client.on('connected', async () => schedule((await client.lifetimes()).letters, receiptTime));

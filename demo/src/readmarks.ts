@@ -11,7 +11,7 @@ export interface Incoming {
 }
 
 /** Shortens an id, since the shared map has little room. A part of it would not do: those of files end alike. */
-function hashOf(id: string): number {
+export function hashOf(id: string): number {
   let hash = 0x811c9dc5; // FNV-1a
   for (let i = 0; i < id.length; i++) hash = Math.imul(hash ^ id.charCodeAt(i), 0x01000193);
   return hash >>> 0;

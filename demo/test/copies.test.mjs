@@ -19,7 +19,7 @@ const mine = (id, at, progress = 'written') => ({ ...theirs(id, at), mine: true,
 const copyOf = (message, after) => ({ type: 'message', chat, message, after: after && `${chat}/${after}` });
 
 function device() {
-  const book = new Book({ set: async () => {}, delete: async () => {} }, 'me', () => {});
+  const book = new Book({ set: async () => {}, delete: async () => {}, list: async () => [] }, 'me', () => {});
   const [deleted, leftovers] = [new Set(), []];
   const reader = new CopyReader({ book, deleted, onLeftover: (place) => leftovers.push(place), onRemove() {}, onProblem: assert.fail });
   let count = 0;

@@ -177,6 +177,7 @@ describe('the layout', { skip: !existsSync(browser) && `there is no ${browser}` 
       await tab.evaluate(async ([self, key, all, count]) => {
         const storage = new sotto.IndexedDBStorage();
         const talk = all.map((text, at) => ({ id: `${key}/${at}`, mine: false, at, kind: 'text', text, progress: 'received' }));
+        await storage.delete(`demo/blocklist/${self}/${key}`);
         await storage.set(`demo/talk/${self}/${key}`, talk);
         await storage.set(`demo/contact/${self}/${key}`, { key, name: 'Mum', known: true, unread: count, last: 999 });
       }, [ann.key, mum.key, texts, unread]);
@@ -185,13 +186,13 @@ describe('the layout', { skip: !existsSync(browser) && `there is no ${browser}` 
       await ann.sees('<999>');
     };
     await openWith(0);
-    assert.deepEqual(await said(), texts.slice(900));
+    assert.deepEqual(await said(), texts.slice(950));
     const top = await page.locator('.messages').evaluate((list) => {
       list.scrollTop = 0;
       return list.querySelector('.said').getBoundingClientRect().y;
     });
-    await ann.sees('<800>');
-    assert.ok(Math.abs((await page.getByText('<900>').boundingBox()).y - top) < 2, 'the view has jumped');
+    await ann.sees('<850>');
+    assert.ok(Math.abs((await page.getByText('<950>').boundingBox()).y - top) < 2, 'the view has jumped');
 
     await openWith(350);
     assert.equal(await page.locator('.divider + li .said').textContent(), '<650>');

@@ -53,12 +53,14 @@ export class TalkView {
       label: 'Messages',
       head: this.start,
       drawHead: () => this.drawStart(),
-      items: () => app.book.talk(who),
+      items: () => app.book.pages(who)?.latest ?? [],
       unread: () => lastOf(app.book.talk(who).filter((e) => !e.mine), app.book.get(who)?.unread ?? 0),
       authorOf: (e) => (e.mine ? app.key : who),
       newRow: (e) => new TalkRow(app, who, e, (action) => this.composer.attempt(action)),
       seen: (left) => void app.book.seen(who, left),
+      nearStart: () => this.loadEarlier(),
     });
+    app.book.setView({ key: who, isScrolledUp: () => !this.timeline.position.atEnd });
     this.element = h('section', { class: 'talk', 'aria-label': 'Conversation' },
       this.head, this.stranger, this.details, this.timeline.scroll, this.timeline.position.element);
     this.composer = new Composer(app, drafts, {
@@ -90,6 +92,7 @@ export class TalkView {
 
   close(): void {
     this.unwatch();
+    this.app.book.setView(undefined);
     this.timeline.close();
   }
 
@@ -101,13 +104,26 @@ export class TalkView {
     this.known = new Set(entries.map(({ id }) => id));
     timeline.draw();
     if (known === undefined || unread === 0) return;
-    for (const e of entries) if (!e.mine && !known.has(e.id)) timeline.include(e); // a file can come before earlier text
+    const added = lastOf(this.app.book.incoming(this.who), unread).filter(({ id }) => !known.has(id));
+    for (const e of added) timeline.include(e); // a file can come before earlier text
     timeline.position.keep();
   }
 
-  private drawStart(): void {
+  private loadEarlier(): void {
+    const { book } = this.app;
+    if (book.pages(this.who)?.hasEarlier) void this.composer.attempt(() => book.loadEarlier(this.who));
+  }
+
+  private describeStart(): string {
+    const pages = this.app.book.pages(this.who);
+    if (pages?.hasEarlier) return 'Loading earlier messages…';
+    if (pages?.isDamaged) return 'Some earlier messages are damaged in this browser.';
     const dropped = this.app.book.get(this.who)?.dropped;
-    const start = dropped ? `To save space, this browser has deleted the oldest messages or files: ${dropped} so far.` : '';
+    return dropped ? `This browser has not kept the oldest messages or files: ${dropped} in all.` : '';
+  }
+
+  private drawStart(): void {
+    const start = this.describeStart();
     if (this.start.textContent !== start) this.start.textContent = start;
   }
 

@@ -7,6 +7,9 @@ import { Position } from './position.js';
 /** So many rows are made at a time, so that a long chat does not freeze the page. */
 const batch = 100;
 
+/** A list opens with so many of its latest rows. More follow at once if they do not fill it twice. */
+const firstRows = 50;
+
 /** Messages of one author form a run while they are less than so many ms apart. */
 const runGap = 5 * 60_000;
 
@@ -103,7 +106,7 @@ export class Timeline<T extends Item> {
   /** Returns the index of the first item that has a row, is unread, or is among the latest. */
   private firstWanted(items: T[]): number {
     const [unread] = this.source.unread();
-    return items.findIndex((item, i) => i >= items.length - batch || item === unread || this.rows.has(item.id));
+    return items.findIndex((item, i) => i >= items.length - firstRows || item === unread || this.rows.has(item.id));
   }
 
   /** Updates the rows of the items and drops all others. It makes up to a batch of new ones. */

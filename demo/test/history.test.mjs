@@ -1,0 +1,45 @@
+// A long chat between two, in the browser.
+
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { test } from 'node:test';
+import { enter } from './devicekit.mjs';
+import { storeChat, waitForStored } from './historykit.mjs';
+import { browser, buildSotto, launch, loadSDK, Person, programAt, Relay } from './kit.mjs';
+
+const count = process.env.TEST_FULL_SIZE ? 3000 : 1100;
+const skip = !existsSync(browser) && `there is no ${browser}`;
+
+/** Scrolls up to the first message, and returns the first word of each. */
+async function readFromStart({ page }) {
+  await page.waitForFunction(() => {
+    document.querySelector('.messages')?.scrollTo(0, 0);
+    return document.querySelector('.messages .said')?.textContent.startsWith('<0>');
+  }, undefined, { polling: 100, timeout: 300_000 });
+  return (await page.locator('.messages .said').allTextContents()).map((text) => text.split(' ')[0]);
+}
+
+test('recovery brings a whole long chat, which is loaded as the user scrolls', { skip }, async (t) => {
+  const relay = new Relay(buildSotto());
+  const [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
+  t.after(() => chromium.close().then(() => relay.stop()));
+  const [old, fresh, mum] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay), programAt(t, sdk, relay)]);
+  await storeChat(old, mum.key, count);
+  await mum.send(old.key, `<${count}>`);
+  await waitForStored(old, count + 1);
+  await old.page.reload();
+  await old.go('me');
+  await old.click('Show my recovery key');
+
+  const recoveryKey = await old.page.locator('#recovery-key').textContent();
+  await Promise.all([fresh.page.waitForEvent('load'), enter(fresh, recoveryKey)]);
+  await waitForStored(fresh, count + 1);
+  await fresh.page.reload();
+  await fresh.go(`chats/${mum.key}`);
+  await fresh.sees(`<${count}>`);
+  assert.deepEqual(await readFromStart(fresh), Array.from({ length: count + 1 }, (_, n) => `<${n}>`));
+
+  await fresh.choose(/^Delete( for me)?$/, '<0>');
+  await waitForStored(old, count);
+  assert.deepEqual([...old.faults, ...fresh.faults], []);
+});
