@@ -14,8 +14,10 @@ import { Copies } from './copies.js';
 import { watchExpiry } from './expiry.js';
 import { isPlay, type Play, type Sent, Tables } from './games/table.js';
 import { Groups, restoredPlace } from './groups.js';
+import { Introductions, isIntroduction } from './introductions.js';
 import { Invites } from './invites.js';
 import { Log } from './log.js';
+import { People } from './people.js';
 import type { Alert } from './problems.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { GroupRequests } from './requests.js';
@@ -54,6 +56,8 @@ export class App {
   readonly blocks: Blocks;
   readonly chat: Chat;
   readonly groups: Groups;
+  readonly people: People;
+  readonly introductions: Introductions;
   readonly invites: Invites;
   readonly requests: GroupRequests;
   readonly tables: Tables;
@@ -87,10 +91,17 @@ export class App {
       isContact: (who) => this.book.get(who)?.known === true,
       onChange: () => this.tell('groups'), alert: (text) => this.tell('alert', 'group', text),
     });
+    const logError = (err: unknown): void => this.log.add(messageOf(err), true);
+    this.people = new People(this.book, this.groups, this.blocks, logError);
+    this.chat.labelOf = (who) => this.people.label(who);
+    this.introductions = new Introductions({
+      storage, self: key, people: this.people, client: () => this.client, ownName: () => this.groups.name,
+      contactsArrived: () => this.choices.contactsArrived(), onError: logError,
+    });
     this.invites = new Invites(this.groups);
-    this.requests = new GroupRequests(this.groups);
+    this.requests = new GroupRequests(this.groups, this.people);
     this.choices = new Choices({
-      book: this.book, blocks: this.blocks, groups: this.groups, requests: this.requests,
+      book: this.book, blocks: this.blocks, groups: this.groups, people: this.people, requests: this.requests,
       isShared: () => this.isShared,
       onOtherDevice: () => void this.share().catch((err: unknown) => this.reportUnshared(err)),
       onError: (err) => this.reportUnshared(err),
@@ -98,11 +109,14 @@ export class App {
     this.watch({
       talk: (who) => {
         this.choices.compareContact(who);
+        this.requests.reconsider(who);
         this.copies.look(who);
         this.chat.endAnswered(who);
       },
       groups: () => this.choices.compareGroups(),
     });
+    const { check } = this.introductions;
+    this.watch({ link: check, talk: check, groups: check });
     this.tables = new Tables({
       self: key,
       find: (game, signal) => this.client.findMatch(`sotto-demo/${game}`, signal),
@@ -242,7 +256,10 @@ export class App {
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 },
       acceptFile: async (o) => !(await this.isBlocked(o.from)) && this.chat.offered(o),
-      acceptGroup: (owner, id, inviter) => this.requests.decide(owner, id, inviter),
+      acceptGroup: async (owner, id, inviter) => {
+        if (owner !== this.key) await this.awaitContact(inviter);
+        return this.requests.decide(owner, id, inviter);
+      },
       token: (relay) => (this.pass?.isInUse && this.pass.relay === relay ? this.pass.token : this.tokens.get(relay)),
       lateReceipts: true,
       sharedIdentity: this.isShared,
@@ -277,7 +294,9 @@ export class App {
     });
     client.on('message', async (m) => {
       const play = m.type === 'json' && m.protection === 'sealed' ? playOf(m.text) : undefined;
+      if (play !== undefined && isIntroduction(play)) return this.introductions.take(m.from, play);
       if (play !== undefined) return this.tables.take(m.from, play);
+      this.introductions.heardFrom(m.from);
       if (await this.isBlocked(m.from)) return client.discard(m);
       const what = `${m.protection} ${m.type} from ${shortKey(m.from)}, ${m.bytes.length} bytes`;
       if (!this.book.hasPlaceFor(m.from) || this.book.unreadable.has(m.from)) {
@@ -291,11 +310,11 @@ export class App {
     client.on('refused', async (r) => {
       const byRecipient = r.error.code === 'cancelled' || r.error.code === 'unknown-key';
       if (!(await this.chat.refused(r)) && byRecipient && this.book.get(r.to)?.known) {
-        this.tell('alert', 'failure', `A message or file for ${shortKey(r.to)} did not arrive: ${r.error.message}.`);
+        this.tell('alert', 'failure', `A message or file for ${this.people.label(r.to)} did not arrive: ${r.error.message}.`);
       }
     });
     client.on('unreadable', ({ from, error }) => {
-      const text = error.message.replace(/^.*?: a/, 'A').replace(from, () => this.book.get(from)?.name || shortKey(from));
+      const text = error.message.replace(/^.*?: a/, 'A').replace(from, () => this.people.label(from));
       const advice = '. If you use sotto on several devices, choose “Show my recovery key” under “Me” on each, ' +
         'so that all of them can open new messages.';
       this.tell('alert', 'unreadable', text.replace(/; if several devices .*/, advice)); // the SDK's advice is for programmers
@@ -320,7 +339,13 @@ export class App {
     this.tell('link');
   }
 
+  /** Somebody whom this device does not know may be a contact on another, or be blocked there. */
+  private async awaitContact(key: Key): Promise<void> {
+    if (!this.book.get(key)?.known) await this.choices.contactsArrived();
+  }
+
   private async isBlocked(key: Key): Promise<boolean> {
+    await this.awaitContact(key);
     return !this.book.get(key)?.known && this.blocks.has(key);
   }
 

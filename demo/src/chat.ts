@@ -38,6 +38,8 @@ const mostText = 20_000;
 const steps: Progress[] = ['sending', 'queued', 'written', 'handed', 'stored', 'read'];
 
 export class Chat {
+  /** Returns what the page calls somebody. */
+  labelOf = shortKey;
   private readonly offers = new Map<string, (accept: boolean | 'later') => void>();
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
   /** Later messages wait for a file until it is `offered` or `overdue`. */
@@ -82,7 +84,7 @@ export class Chat {
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
   private hasRoom(from: Key): boolean {
     if (!this.book.isFull(from)) return true;
-    this.alert(`More messages from ${this.book.get(from)!.name || shortKey(from)} are waiting at the relay. Read the conversation, then reload the page.`);
+    this.alert(`More messages from ${this.labelOf(from)} are waiting at the relay. Read the conversation, then reload the page.`);
     return false;
   }
 
@@ -117,7 +119,7 @@ export class Chat {
       else if (!this.book.get(sender)?.known) waiting++;
     }
     const hasRoom = waiting < mostFromStrangers && this.book.hasPlaceFor(from);
-    this.alert(`${shortKey(from)}, who is not a contact, offers you a file. ` + (hasRoom
+    this.alert(`${this.labelOf(from)} offers you a file. ` + (hasRoom
       ? 'Accept or refuse it under “Chats”.'
       : 'It was postponed, because there are too many offers or contacts. Answer or remove some, then reconnect.'));
     return hasRoom;

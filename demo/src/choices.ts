@@ -7,6 +7,8 @@ import type { Blocks } from './blocks.js';
 import type { Book } from './book.js';
 import type { GroupChat } from './groupchat.js';
 import type { Groups } from './groups.js';
+import { lacksName } from './names.js';
+import type { People } from './people.js';
 import { countAfter, type Incoming, isReadMark, markOf } from './readmarks.js';
 import type { GroupRequests } from './requests.js';
 import { cutName } from './text.js';
@@ -15,6 +17,7 @@ export interface ChoicesOptions {
   book: Book;
   blocks: Blocks;
   groups: Groups;
+  people: People;
   requests: GroupRequests;
   isShared(): boolean;
   /** The map shows that the identity has another device. */
@@ -25,6 +28,9 @@ export interface ChoicesOptions {
 /** How long leaving a group waits for the relay to take the news for the other devices, in ms. */
 const flushPatience = 2000;
 
+/** How long letters, files and invitations of unknown senders wait for the contacts, in ms. */
+const contactsPatience = 15_000;
+
 /** Shortens a contact's key or a group's name, since the map has little room. */
 function shortID(chat: string): string {
   return chat.split('/').map((part) => part.slice(0, 16)).join('/');
@@ -32,16 +38,26 @@ function shortID(chat: string): string {
 
 export class Choices {
   private map: SharedMap | undefined;
+  /** Brings the map of the present client up to date. */
+  private fetchMap: (() => Promise<void>) | undefined;
+  /** The result of `contactsArrived` for this connection. */
+  private arrival: Promise<void> | undefined;
   /** For each chat, the last message that this device had read when it last looked. */
   private readonly positions = new Map<string, string>();
   /** For each group, the state in which it was last compared with the map. */
   private compared = new WeakMap<GroupChat, string>();
 
   constructor(private readonly options: ChoicesOptions) {
-    const { book, blocks, groups, requests } = options;
-    book.onContact = (key, name) => this.set(`contact/${key}`, name === undefined ? undefined : [name, Date.now()]);
+    const { book, blocks, groups, people, requests } = options;
+    book.onContact = async (key, name) => {
+      const value = name === undefined ? undefined : [name, Date.now()];
+      await Promise.all([this.set(`contact/${key}`, value), this.set(`called/${shortID(key)}`, undefined)]);
+    };
+    // It has its own key, so that it cannot replace a name that the user has typed on a device that is offline.
+    people.onLearn = (key, name) => this.set(`called/${shortID(key)}`, name);
     book.onMute = (key, muted) => this.set(`muted/${shortID(key)}`, muted || undefined);
     groups.onMute = book.onMute;
+    groups.onHide = (id, hidden) => this.set(`hidden/${shortID(id)}`, hidden || undefined);
     groups.onRename = (name) => this.set('name', name);
     groups.onLeave = (id, hasLeft) => this.setLeft(id, hasLeft);
     blocks.onBlock = (name, isBlocked) => this.set(`blocked/${name}`, isBlocked || undefined);
@@ -49,7 +65,30 @@ export class Choices {
   }
 
   /** Opens the map of a new client. It does not wait for the relay. */
-  async listen(client: Client): Promise<void> {
+  listen(client: Client): Promise<void> {
+    const opened = this.open(client);
+    this.arrival = undefined;
+    this.fetchMap = async () => {
+      await opened;
+      // Reading one record brings all of them up to date.
+      await client.records.read('map/messenger/0', { signal: AbortSignal.timeout(contactsPatience) });
+      await this.compareBlocks(this.map!);
+    };
+    client.on('disconnected', () => (this.arrival = undefined));
+    return opened;
+  }
+
+  /**
+   * Resolves when this device has the contacts and blocks that the others had shared before it connected. It also resolves if
+   * the relay keeps no records or takes too long.
+   */
+  async contactsArrived(): Promise<void> {
+    if (!this.options.isShared()) return;
+    this.arrival ??= this.fetchMap?.().catch(() => undefined); // the map reports its own failures
+    await this.arrival;
+  }
+
+  private async open(client: Client): Promise<void> {
     const map = await SharedMap.open(client, 'messenger');
     this.map = map;
     map.on('error', this.options.onError);
@@ -84,7 +123,7 @@ export class Choices {
     const known = book.get(key)?.known ? book.get(key) : undefined;
     this.compare(`contact/${key}`, known && [known.name, known.last], (value) => {
       const [name, at] = Array.isArray(value) ? (value as unknown[]) : [];
-      book.adopt(key, typeof name === 'string' ? { name: cutName(name), at: Number(at) || 0 } : undefined).catch(onError);
+      book.adopt(key, typeof name === 'string' ? { name: this.nameOf(key, name), at: Number(at) || 0 } : undefined).catch(onError);
     });
     const contact = book.get(key);
     if (contact === undefined) return;
@@ -92,6 +131,12 @@ export class Choices {
       book.adoptMute(key, value === true).catch(onError);
     });
     this.compareRead(key, book.incoming(key), contact.unread, (left) => book.seen(key, left).catch(onError));
+  }
+
+  /** A contact that the user has not named goes by the name that it has chosen. */
+  private nameOf(key: Key, name: string): string {
+    const chosen = lacksName({ key, name }) ? this.map!.get(`called/${shortID(key)}`) : undefined;
+    return cutName(typeof chosen === 'string' ? chosen : name);
   }
 
   /** Must be called when the user's name or any group has changed. */
@@ -115,6 +160,7 @@ export class Choices {
     const { record } = chat;
     groups.adoptLeaving(chat, map.get(`left/${shortID(chat.id)}`) === true).catch(onError);
     this.compare(`muted/${shortID(chat.id)}`, record.muted || undefined, (value) => groups.adoptMute(chat, value === true));
+    this.compare(`hidden/${shortID(chat.id)}`, record.hidden || undefined, (value) => groups.adoptHiding(chat, value === true));
     const theirs = record.lines.filter(({ from }) => from !== '' && from !== groups.options.self);
     const incoming = theirs.map(({ id, entry, at }) => ({ id: entry ?? id, at }));
     this.compareRead(chat.id, incoming, record.unread, (left) => chat.seen(left));

@@ -216,7 +216,7 @@ export class GroupChat {
 
   /** Notes that the user has asked to join, and shows the link's title until the chat has one. */
   joinedByLink(title: string): void {
-    Object.assign(this.record, { opened: true, byLink: true }, this.record.title === '' && { title, secondhand: true });
+    Object.assign(this.record, { opened: true }, this.record.title === '' && { title, secondhand: true });
     this.updateName();
     this.changed();
   }

@@ -38,6 +38,10 @@ export interface GroupRecord {
   /** The title is another member's word. */
   secondhand?: boolean;
   names: Record<Key, string>;
+  /** The owner and the other members, for the service worker and a page that is offline. Earlier releases stored none. */
+  members?: Key[];
+  /** Likewise, whether there is an admin besides the owner. */
+  hasAdmin?: boolean;
   lines: Line[];
   /** The user's messages that have not come back from the log. */
   unsent: Line[];
@@ -56,8 +60,8 @@ export interface GroupRecord {
   /** Whether the user is a reader, for a page that is offline. Only a read-only group has it. */
   reader?: boolean;
   muted?: boolean;
-  /** The user has asked to join. */
-  byLink?: boolean;
+  /** The owner has left the group to its admins. */
+  hidden?: boolean;
   /** The user has looked at the group. Until then, a stranger's group is not told the user's name. */
   opened?: boolean;
   /** The note has edits that the relay may lack. */

@@ -4,10 +4,11 @@ import { openChat } from '../../sdk/js/src/chat/index.js';
 import { openLog } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key } from '../../sdk/js/src/index.js';
 import { mostGroups } from './acceptance.js';
-import { explain, GroupChat, type GroupHost, type GroupsOptions, noteLog } from './groupchat.js';
+import { GroupChat, type GroupHost, type GroupsOptions, noteLog } from './groupchat.js';
 import { type GroupRecord, isGroupRecord, newRecord } from './grouprecord.js';
+import { because, noConnection } from './problems.js';
 import type { RelayAddress } from './relays.js';
-import { cutName, messageOf } from './text.js';
+import { cutName } from './text.js';
 
 const restoringTime = 24 * 3600 * 1000;
 
@@ -24,6 +25,7 @@ export class Groups implements GroupHost {
   /** These are told of the user's choices, for the other devices. */
   onRename = async (_name: string): Promise<void> => {};
   onMute = async (_id: string, _muted: boolean): Promise<void> => {};
+  onHide = async (_id: string, _hidden: boolean): Promise<void> => {};
   onLeave = async (_id: string, _hasLeft: boolean): Promise<void> => {};
   private readonly chats = new Map<string, GroupChat>();
   private closed = false;
@@ -75,6 +77,7 @@ export class Groups implements GroupHost {
     });
     client.on('groupMembers', (group) => {
       const chat = this.chats.get(group.name);
+      if (chat !== undefined) keepRoster(chat, group);
       if (chat?.isReadOnly) { // the user may have gained or lost the right to write
         chat.updateName();
         chat.changed();
@@ -147,8 +150,10 @@ export class Groups implements GroupHost {
       await visitor.connect();
       await client.announceMove(chat.group!, visitor, client.server.url.split('?')[0]!);
     } catch {
-      this.options.alert(`The group “${chat.title}” is here now, but its former relay ${former.url} could not be told. ` +
-        'Check its members, and ask them to select this relay.');
+      this.options.alert({
+        text: `“${chat.title}” is here now, but its former relay could not be told. Ask the members to select this relay.`,
+        details: `Anybody who was removed at ${former.url} may be a member again, so check the members.`,
+      });
     } finally {
       clearTimeout(timer);
       await visitor?.close();
@@ -173,7 +178,7 @@ export class Groups implements GroupHost {
       await this.onLeave(chat.id, false);
       throw err;
     }
-    await Promise.all([this.forget(chat), this.onMute(chat.id, false)]);
+    await Promise.all([this.forget(chat), this.onMute(chat.id, false), this.onHide(chat.id, false)]);
   }
 
   /**
@@ -192,10 +197,37 @@ export class Groups implements GroupHost {
     for (const what of ['note', 'group']) await this.options.storage.delete(this.place(what, chat.id));
   }
 
-  async mute(chat: GroupChat, muted: boolean): Promise<void> {
-    const told = this.onMute(chat.id, muted);
+  mute(chat: GroupChat, muted: boolean): Promise<void> {
+    return this.setSilence(chat, muted, false);
+  }
+
+  /** Reports whether the user owns a group that can go on without them. */
+  canHide({ owner, record }: GroupChat): boolean {
+    return owner === this.options.self && record.hasAdmin === true && !record.removed;
+  }
+
+  /** A group is back in the list while it has no admin, or if a device of an earlier release has unmuted it. */
+  isHidden(chat: GroupChat): boolean {
+    return chat.record.hidden === true && chat.record.muted === true && this.canHide(chat);
+  }
+
+  /** Leaves a group to its admins, or undoes that. Its members are told nothing. */
+  hide(chat: GroupChat, hidden: boolean): Promise<void> {
+    return this.setSilence(chat, hidden, hidden);
+  }
+
+  private async setSilence(chat: GroupChat, muted: boolean, hidden: boolean): Promise<void> {
+    const told = Promise.all([this.onMute(chat.id, muted), this.onHide(chat.id, hidden)]);
     this.adoptMute(chat, muted);
+    this.adoptHiding(chat, hidden);
     await told;
+  }
+
+  adoptHiding(chat: GroupChat, hidden: boolean): void {
+    if ((chat.record.hidden ?? false) === hidden) return;
+    chat.record.hidden = hidden;
+    chat.changed();
+    this.options.onChange(); // `changed` may still be waiting for the storage
   }
 
   adoptMute(chat: GroupChat, muted: boolean): void {
@@ -233,7 +265,7 @@ export class Groups implements GroupHost {
   async write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void> {
     if (this.closed || this.chats.get(chat.id) !== chat) return;
     await this.options.storage.set(this.place(what, chat.id), value).catch((err: unknown) =>
-      this.options.alert(`The browser could not store a group (${messageOf(err)}). Free some space, or a reload will lose what is not sent yet.`));
+      this.options.alert(because('This device could not save a group. Free some space before you close the page.', err)));
   }
 
   private follow(group: Group): void {
@@ -243,7 +275,9 @@ export class Groups implements GroupHost {
       this.onLeave(id, false).catch(() => undefined); // at worst, a later removal deletes the group without a notice
       this.add(id, newRecord(''));
     }
-    this.chats.get(id)!.follow(group);
+    const chat = this.chats.get(id)!;
+    chat.follow(group);
+    keepRoster(chat, group);
   }
 
   private add(id: string, record: GroupRecord): GroupChat {
@@ -255,7 +289,7 @@ export class Groups implements GroupHost {
   async connectedClient(): Promise<Client> {
     await this.options.settled();
     const client = this.options.client();
-    if (!client.connected) throw new Error('There is no connection to the relay. Try again when it is back.');
+    if (!client.connected) throw new Error(noConnection);
     return client;
   }
 
@@ -264,11 +298,21 @@ export class Groups implements GroupHost {
   }
 }
 
+function keepRoster(chat: GroupChat, group: Group): void {
+  const { record } = chat;
+  const members = [group.owner, ...group.members];
+  const hasAdmin = group.admins.length > 0;
+  if (record.hasAdmin === hasAdmin && record.members?.join() === members.join()) return;
+  record.members = members;
+  record.hasAdmin = hasAdmin;
+  chat.changed();
+}
+
 async function createHosted(client: Client, readOnly: boolean): Promise<Group> {
   const group = await client.createGroup({ readOnly });
   await openChat(client, group, { lazy: true }).catch(async (err: unknown) => {
     await client.leaveGroup(group);
-    throw new Error(explain(err));
+    throw err;
   });
   return group;
 }

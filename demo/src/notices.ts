@@ -3,7 +3,7 @@
 import type { Key } from '../../sdk/js/src/index.js';
 import type { PushNotification } from '../../sdk/js/src/push/index.js';
 import type { GroupRecord } from './grouprecord.js';
-import { apartFromUser, nameOf, withAlikeNames } from './names.js';
+import { apartFromUser, type Circle, type Person, withAlikeNames } from './names.js';
 import { cutName, shortKey } from './text.js';
 
 /** A chat has one notification, which the next replaces. */
@@ -11,8 +11,8 @@ function notice(url: string, title: string, body: string): PushNotification {
   return { url, title, body: body.slice(0, 500), tag: url, icon: 'icon-192.png', ...{ renotify: true } };
 }
 
-export function contactNotice(c: { key: Key; name: string; known: boolean }, text: string): PushNotification {
-  return notice(`#/chats/${c.key}`, nameOf(c), text);
+export function contactNotice(person: Person, text: string): PushNotification {
+  return notice(`#/chats/${person.key}`, person.label, text);
 }
 
 /** Any member can give a group a title, so it must not pass for the name of a contact. */
@@ -20,14 +20,20 @@ function titleOf(record: GroupRecord | undefined): string {
   return record?.title ? `Group: ${record.title}` : 'Unnamed group';
 }
 
-export function groupNotice(id: string, record: GroupRecord | undefined, from: Key, text: string): PushNotification {
-  const name = apartFromUser(record?.names[from] ?? '', ''); // the user's own name is among the record's
-  const who = name === '' || withAlikeNames(Object.entries(record!.names)).has(from) ? `${name} ${shortKey(from)}`.trim() : name;
+export function groupNotice(
+  id: string, record: GroupRecord, from: Key, text: string, contacts: Circle['contacts'],
+): PushNotification {
+  const name = apartFromUser(record.names[from] ?? '', ''); // the user's own name is among the record's
+  const named = contacts.filter((c) => c.name !== '').map((c): [Key, string] => [c.key, c.name]);
+  const needsKey = name === '' || withAlikeNames([...Object.entries(record.names), ...named]).has(from);
+  const who = needsKey ? `${name} ${shortKey(from)}`.trim() : name;
   return notice(`#/groups/${id}`, titleOf(record), `${who}: ${text}`);
 }
 
 export function requestNotice(id: string, record: GroupRecord | undefined, name: string): PushNotification {
-  return notice(`#/groups/${id}/members`, titleOf(record), `${cutName(name) || 'Somebody'} asks to join.`);
+  const shown = notice(`#/groups/${id}/members`, titleOf(record), `${cutName(name) || 'Somebody'} asks to join.`);
+  // Even a link that has ended causes a push, and browsers require a notification for each.
+  return record?.hidden && record.muted ? { ...shown, silent: true } : shown;
 }
 
 /**

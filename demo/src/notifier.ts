@@ -123,14 +123,14 @@ export class Notifier {
 
   /** Returns what can notify: an id, a count that rises with each cause, and the notification for the latest. Muted chats never rise. */
   private chats(): [string, number, () => PushNotification][] {
-    const { book, groups, invites, key } = this.app;
+    const { book, groups, invites, people, key } = this.app;
     type Chat = ReturnType<Notifier['chats']>[number];
     return [
-      ...book.list().map((c): Chat => [c.key, c.muted ? -1 : c.unread, () => contactNotice(c, book.talk(c.key).findLast((e) => !e.mine)?.text ?? '')]),
+      ...book.list().map((c): Chat => [c.key, c.muted ? -1 : c.unread, () => contactNotice(people.get(c.key), book.talk(c.key).findLast((e) => !e.mine)?.text ?? '')]),
       ...groups.list().flatMap(({ id, record }): Chat[] => [
         [id, record.muted ? -1 : record.unread, () => {
           const line = record.lines.findLast(({ from }) => from !== '' && from !== key);
-          return groupNotice(id, record, line?.from ?? '', line?.text ?? '');
+          return groupNotice(id, record, line?.from ?? '', line?.text ?? '', book.list());
         }],
         [`${id}/requests`, invites.requestsFor(id).length, () => requestNotice(id, record, invites.requestsFor(id).at(-1)?.name ?? '')],
       ]),

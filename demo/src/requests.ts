@@ -3,7 +3,7 @@
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import { hasRoomForRequest, mostGroups } from './acceptance.js';
 import type { Groups } from './groups.js';
-import { shortKey } from './text.js';
+import type { People } from './people.js';
 
 export interface GroupRequest {
   /** The group's name, as in `group.name`. Its title is not known before the user has joined. */
@@ -25,7 +25,7 @@ export class GroupRequests {
   onAnswer = (_id: string, _accept: boolean): void => {};
   private readonly open = new Map<string, Open>();
 
-  constructor(private readonly groups: Groups) {}
+  constructor(private readonly groups: Groups, private readonly people: People) {}
 
   /** A new client asks again about every open invitation. */
   listen(client: Client): void {
@@ -50,19 +50,29 @@ export class GroupRequests {
     if (waiting !== undefined) return waiting.answer;
 
     const refuse = (remedy: string): false => {
-      alert(`An invitation to a group of ${shortKey(owner)} was refused. ${remedy}, and ask to be added again.`);
+      alert(`An invitation from ${this.people.label(inviter)} was refused. ${remedy}, and ask to be added again.`);
       return false;
     };
     if (known === undefined && groups.list().length >= mostGroups.all) return refuse('Leave some groups');
     if (isTrusted) return true;
     if (!hasRoomForRequest(owner, this.list().map((request) => request.owner), groups.isRestoring)) {
-      return refuse('Answer the other requests or add its owner as a contact');
+      return refuse('Answer the other requests');
     }
     let resolve!: (accept: boolean) => void;
     const answer = new Promise<boolean>((settle) => (resolve = settle));
     this.open.set(id, { request: { id, owner, inviter, at: Date.now() }, answer, resolve });
     onChange();
     return answer;
+  }
+
+  /** Accepts the open invitations of somebody who has become a contact. */
+  reconsider(key: Key): void {
+    const { groups } = this;
+    if (this.open.size === 0 || !groups.options.isContact(key)) return;
+    const room = Math.max(0, mostGroups.all - groups.list().length);
+    const theirs = this.list().filter(({ owner, inviter }) => owner === key || inviter === key);
+    if (theirs.length > room) return; // the user has to choose
+    for (const { id } of theirs) this.settle(id, true);
   }
 
   async accept(id: string): Promise<void> {

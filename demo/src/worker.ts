@@ -8,10 +8,11 @@ import {
 import { mostGroups } from './acceptance.js';
 import type { Contact } from './book.js';
 import { decodeItem } from './copyformat.js';
-import { type GroupRecord, knownTitleOf, newRecord } from './grouprecord.js';
+import { type GroupRecord, isGroupRecord, knownTitleOf, newRecord } from './grouprecord.js';
+import { type Person, personOf } from './names.js';
 import { contactNotice, groupNotice, joinNotice, requestNotice } from './notices.js';
 import { loadRelayURLs, relayBeside } from './relays.js';
-import { cutName, shortKey } from './text.js';
+import { cutName } from './text.js';
 import { Tokens } from './tokens.js';
 
 /** The build defines it. A new digest makes this a new worker, which browsers install by themselves. */
@@ -61,8 +62,24 @@ async function read<T>(what: 'contact' | 'group', id: string): Promise<T | undef
   return (await storage.get(`demo/${what}/${(await loadIdentity(storage))!.key}/${id}`)) as T | undefined;
 }
 
+async function readAll(what: 'contact' | 'group' | 'name'): Promise<unknown[]> {
+  const { key } = (await loadIdentity(storage))!;
+  return (await storage.list(`demo/${what}/${key}/`)).map(([, value]) => value);
+}
+
+async function readContacts(): Promise<Contact[]> {
+  return ((await readAll('contact')) as Contact[]).filter((c) => typeof c?.key === 'string' && typeof c.name === 'string');
+}
+
+async function readPerson(key: Key): Promise<Person> {
+  const [identity, contacts, [ownName = '']] = await Promise.all([loadIdentity(storage), readContacts(), readAll('name')]);
+  const isContact = contacts.some((c) => c.key === key && c.known);
+  const groups = isContact ? [] : (await readAll('group')).filter(isGroupRecord).toSorted((a, b) => b.last - a.last);
+  return personOf(key, { self: identity!.key, ownName: String(ownName), contacts, groups });
+}
+
 async function fromContact(key: Key, text: string): Promise<PushNotification> {
-  return contactNotice((await read('contact', key)) ?? { key, name: '', known: false }, text);
+  return contactNotice(await readPerson(key), text);
 }
 
 /** Describes the copy of a letter that another device has taken. */
@@ -85,7 +102,7 @@ async function describe(m: PushMessage): Promise<PushNotification> {
   if (typeof name === 'string') record.names[m.from] = cutName(name);
   const isByOwner = m.group.startsWith(m.from);
   record.title = cutName(titleAfter(knownTitleOf(record), fields, isByOwner).text);
-  return groupNotice(m.group, record, m.from, typeof text === 'string' ? text : 'is in the group');
+  return groupNotice(m.group, record, m.from, typeof text === 'string' ? text : 'is in the group', await readContacts());
 }
 
 /** Describes a push that cannot be opened, such as a photo's. Its origin is only the relay's word. */
@@ -96,8 +113,8 @@ async function guess({ claimedGroup, claimedFrom }: PushHint): Promise<PushNotif
     return { icon, url: `#/groups/${claimedGroup}`, body: title ? `Probably in “${title}”` : '' };
   }
   if (claimedFrom === (await loadIdentity(storage))!.key) return { icon, url: '#/chats' }; // the copy of a long letter
-  const contact = claimedFrom ? await read<Contact>('contact', claimedFrom) : undefined;
-  return { icon, url: `#/chats/${claimedFrom ?? ''}`, body: contact?.known ? `Probably from ${contact.name || shortKey(contact.key)}` : '' };
+  const person = claimedFrom ? await readPerson(claimedFrom) : undefined;
+  return { icon, url: `#/chats/${claimedFrom ?? ''}`, body: person?.known || person?.group ? `Probably from ${person.label}` : '' };
 }
 
 /** A stranger's group stays silent until the user has accepted it in the page. */

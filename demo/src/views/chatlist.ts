@@ -6,9 +6,8 @@ import { h, unreadMark } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import type { GroupChat } from '../groupchat.js';
 import { hasOnlyFile } from '../grouprecord.js';
-import { nameOf } from '../names.js';
 import { previewLength, previewOf, shortTime } from '../text.js';
-import { avatar, groupAvatar, suggestionFor } from './contact.js';
+import { avatar, groupAvatar } from './contact.js';
 
 /** All that a row shows. */
 interface Summary {
@@ -16,6 +15,8 @@ interface Summary {
   isGroup: boolean;
   name: string;
   label: string;
+  tag: string;
+  isHidden: boolean;
   preview: string;
   last: number;
   unread: number;
@@ -23,7 +24,11 @@ interface Summary {
 }
 
 export class ChatList {
-  readonly element = h('ul', { class: 'contacts', 'aria-label': 'Chats and groups' });
+  private readonly shown = h('ul', { class: 'contacts', 'aria-label': 'Chats and groups' });
+  private readonly hidden = h('ul', { class: 'contacts', 'aria-label': 'Hidden groups' });
+  private readonly fold = h('details', { class: 'hidden-groups', hidden: true },
+    h('summary', { class: 'muted small' }, 'Hidden groups'), this.hidden);
+  readonly element = h('div', {}, this.shown, this.fold);
   private readonly rows = new Map<string, Row>();
 
   constructor(private readonly app: App, private readonly drafts: Drafts) {}
@@ -44,8 +49,15 @@ export class ChatList {
       this.rows.delete(id);
     }
     const focused = this.element.querySelector<HTMLElement>(':focus');
+    this.fill(this.shown, summaries.filter(({ isHidden }) => !isHidden), open);
+    this.fill(this.hidden, summaries.filter(({ isHidden }) => isHidden), open);
+    this.fold.hidden = this.hidden.childElementCount === 0;
+    if (focused !== document.activeElement) focused?.focus(); // a row loses it when it moves
+  }
+
+  private fill(list: HTMLElement, summaries: Summary[], open: string | undefined): void {
     const today = new Date().toDateString();
-    let next = this.element.firstElementChild;
+    let next = list.firstElementChild;
     for (const summary of summaries) {
       const { id } = summary;
       const row = this.rows.get(id) ?? new Row(summary);
@@ -53,16 +65,14 @@ export class ChatList {
       row.draw(summary, id === open ? '' : this.drafts.get(id).slice(0, previewLength), today);
       row.link.ariaCurrent = id === open ? 'true' : null;
       if (row.element === next) next = next.nextElementSibling;
-      else this.element.insertBefore(row.element, next);
+      else list.insertBefore(row.element, next);
     }
-    if (focused !== document.activeElement) focused?.focus(); // a row loses it when it moves
   }
 
-  private ofContact(c: Contact): Summary {
-    const name = c.name || (suggestionFor(this.app, c.key)?.name ?? '');
-    const { preview = '' } = c;
-    const label = nameOf({ ...c, name });
-    return { id: c.key, isGroup: false, name, label, preview, last: c.last, unread: c.unread, muted: c.muted === true };
+  private ofContact({ key, preview = '', last, unread, muted }: Contact): Summary {
+    const { name, label, group } = this.app.people.get(key);
+    const tag = group === undefined ? '' : 'new';
+    return { id: key, isGroup: false, name, label, tag, isHidden: false, preview, last, unread, muted: muted === true };
   }
 
   private ofGroup(chat: GroupChat): Summary {
@@ -73,8 +83,13 @@ export class ChatList {
     if (removed) preview = 'You are no longer a member';
     else if (chat.waiting) preview = 'Waiting for another member';
     else if (requests > 0) preview = 'Somebody asks to join';
+    else if (chat.record.hidden && !chat.record.hasAdmin) preview = 'This group has no admin any more';
     const { id, title } = chat;
-    return { id, isGroup: true, name: title, label: title, preview, last, unread: unread + requests, muted: muted === true };
+    const isHidden = this.app.groups.isHidden(chat) && requests === 0; // nobody else can answer them
+    return {
+      id, isGroup: true, name: title, label: title, tag: 'group', isHidden, preview, last,
+      unread: unread + requests, muted: muted === true,
+    };
   }
 }
 
@@ -93,12 +108,12 @@ class Row {
     const state = JSON.stringify([summary, draft, today]);
     if (state === this.drawn) return;
     this.drawn = state;
-    const { id, isGroup, name, label, preview, last, unread, muted } = summary;
+    const { id, isGroup, name, label, tag, preview, last, unread, muted } = summary;
     this.link.classList.toggle('is-muted', muted);
     this.link.replaceChildren(
       isGroup ? groupAvatar(id) : avatar({ key: id, name }),
       h('span', { class: 'grow' },
-        h('span', { class: 'title' }, h('span', { class: 'name clip' }, label), isGroup && h('span', { class: 'tag' }, 'group')),
+        h('span', { class: 'title' }, h('span', { class: 'name clip' }, label), tag !== '' && h('span', { class: 'tag' }, tag)),
         h('span', { class: 'muted small clip' }, draft !== '' && h('span', { class: 'draft' }, 'Draft: '), draft || preview)),
       h('span', { class: 'aside' }, h('span', { class: 'muted' }, muted && 'muted · ', shortTime(last)), unreadMark(unread)),
     );

@@ -5,7 +5,8 @@ import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
 import { icon } from '../icons.js';
-import { nameFromSuggestion, withAlikeNames } from '../names.js';
+import { withAlikeNames } from '../names.js';
+import { PlainError } from '../problems.js';
 import { probablySameRelay, sameRelay } from '../relays.js';
 import { hue, shortKey } from '../text.js';
 
@@ -46,19 +47,10 @@ export function namesakes(app: App, chat: GroupChat): () => Set<Key> {
   };
 }
 
-/** Returns the name that somebody uses in a group with the user, unless it is a contact, and that group's title. */
-export function suggestionFor(app: App, key: Key): { name: string; group: string } | undefined {
-  const chat = app.book.get(key)?.known ? undefined : app.groups.list().find(({ record }) => !record.removed && record.names[key]);
-  if (chat === undefined) return undefined;
-  const { names } = chat.record;
-  const others = [...Object.entries(names), [app.key, 'You'], [app.key, app.groups.name]].map(([other, name]) => ({ key: other!, name: name! }));
-  return { name: nameFromSuggestion(key, names[key]!, [...app.book.list(), ...others]), group: chat.title };
-}
-
 /** Reads another person's key, pairing string or link. Returns nothing if the user takes a step back. */
 export async function readContact(app: App, text: string): Promise<Key | undefined> {
   const key = await readAnyKey(app, text);
-  if (key === app.key) throw new Error('that is your own key; enter the key of the person you want to add');
+  if (key === app.key) throw new Error('That is your own key. Enter the other person’s.');
   return key;
 }
 
@@ -71,7 +63,8 @@ async function readAnyKey(app: App, text: string): Promise<Key | undefined> {
 export async function acceptPairing(app: App, p: Pairing): Promise<Key | undefined> {
   const ours = app.relay?.key;
   if (sameRelay(p.url, app.url) && p.relay !== undefined && ours !== undefined && p.relay !== ours) {
-    throw new Error('this contact gives a different key for the relay than the one it presented: find out why before you continue');
+    throw new PlainError('This contact’s link does not match your relay. Ask them for a new one.',
+      'It gives a different key for the relay than the one that the relay has presented. Either may be forged.');
   }
   const elsewhere = p.relay === undefined || ours === undefined ? !probablySameRelay(p.url, app.url) : p.relay !== ours;
   if (elsewhere && !confirm(`This contact uses another relay, ${p.url}.\n\nMessages are delivered only if it is linked with yours, or if you select it under “Relay”. Add the contact anyway?`)) return undefined;

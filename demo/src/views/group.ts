@@ -1,18 +1,21 @@
 // One group: its head, and the choice between its messages, note and members.
 
 import type { App } from '../app.js';
-import { announce, button, h, unreadMark } from '../dom.js';
+import { button, h, unreadMark } from '../dom.js';
 import type { Drafts } from '../drafts.js';
-import { explain, type GroupChat } from '../groupchat.js';
+import type { GroupChat } from '../groupchat.js';
 import { type Icon, icon } from '../icons.js';
 import type { Notifier } from '../notifier.js';
-import { cutName, messageOf, shortKey } from '../text.js';
+import { because, plainly } from '../problems.js';
+import { cutName } from '../text.js';
 import { backLink, groupAvatar } from './contact.js';
+import { leaveGroup } from './leaving.js';
 import { MembersView } from './members.js';
 import { type Actions, menuButton } from './menu.js';
 import { MessagesView } from './messages.js';
 import type { NoteView } from './note.js';
 import { ElsewhereBanner } from './otherrelay.js';
+import { showProblem } from './problem.js';
 
 export class GroupView {
   readonly element: HTMLElement;
@@ -20,10 +23,12 @@ export class GroupView {
   private readonly subtitle = h('p', { class: 'muted clip' });
   private readonly back = backLink();
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;
-  private readonly notice = h('span', { role: 'status' });
+  private readonly notice = h('span', { class: 'grow', role: 'status' });
   private readonly retry = button('Try again', () => this.chat.follow(this.chat.group!), { class: 'quiet' });
-  private readonly banner = h('p', { class: 'banner small' }, this.notice, ' ', this.retry);
-  private readonly problem = h('p', { class: 'banner problem', role: 'alert' });
+  private readonly unhide = button('Come back', () => this.attempt(this.app.groups.hide(this.chat, false)), { class: 'quiet' });
+  private readonly banner = h('div', { class: 'banner composer-row small', 'data-banner': 'chat' },
+    this.notice, this.retry, this.unhide);
+  private readonly problem = h('p', { class: 'banner problem', role: 'alert', 'data-banner': 'failure' });
   private readonly place = h('div', { class: 'pane' });
   private readonly elsewhere: ElsewhereBanner;
   private readonly messages: MessagesView;
@@ -79,7 +84,7 @@ export class GroupView {
 
   private drawHead(): void {
     const { app, chat, pane } = this;
-    const { removed, unread } = chat.record;
+    const { unread } = chat.record;
     this.title.textContent = chat.title;
     const { length } = chat.members;
     this.subtitle.textContent = length > 1 ? `Group of ${length}` : 'Group';
@@ -88,9 +93,15 @@ export class GroupView {
     const notice = this.describe();
     if (this.notice.textContent !== notice) this.notice.textContent = notice;
     this.banner.hidden = notice === '';
-    this.banner.classList.toggle('bad', removed || chat.problem !== '');
+    this.banner.classList.toggle('bad', chat.problem !== '');
     this.retry.hidden = chat.problem === '';
+    this.unhide.hidden = !this.hasSteppedBack || !this.retry.hidden;
     this.elsewhere.draw();
+  }
+
+  private get hasSteppedBack(): boolean {
+    const { hidden, muted, removed } = this.chat.record;
+    return hidden === true && muted === true && !removed;
   }
 
   private menu(): Actions {
@@ -98,7 +109,7 @@ export class GroupView {
     return {
       ...(this.chat.owner === this.app.key && !removed && { Rename: () => this.rename() }),
       [muted ? 'Unmute' : 'Mute']: () => this.attempt(this.app.groups.mute(this.chat, !muted)),
-      [removed ? 'Delete' : 'Leave']: () => this.leave(),
+      [removed ? 'Delete' : 'Leave']: () => this.attempt(this.leave()),
     };
   }
 
@@ -109,16 +120,17 @@ export class GroupView {
   }
 
   private describe(): string {
-    const { app, chat } = this;
-    const { removed, lines, byLink } = chat.record;
-    if (removed) return 'You are no longer a member of this group. What you have received stays here until you delete it.';
+    const { chat } = this;
+    const { removed, hasAdmin } = chat.record;
+    if (removed) return 'You are no longer a member of this group. Its messages stay here until you delete it.';
     if (chat.waiting) {
-      return 'This browser lacks the group’s key, which the relay does not know. ' + (chat.members.length > 1
-        ? 'The name and the messages appear once another member has been online.' : 'Only another member could give it back, and this group has none.');
+      return chat.members.length > 1
+        ? 'The messages appear once another member has been online.'
+        : 'This device cannot open the group, and there is no other member to let it in.';
     }
     if (chat.isElsewhere) return ''; // which has its own banner
-    const isStrange = chat.owner !== app.key && !byLink && !app.book.get(chat.owner)?.known && !lines.some((line) => line.from === app.key);
-    return chat.problem || (isStrange ? `The owner of this group, ${shortKey(chat.owner)}, is not one of your contacts.` : '');
+    if (chat.problem || !this.hasSteppedBack) return chat.problem;
+    return hasAdmin ? 'You have left this group to its admins.' : 'This group has no admin any more. Choose one under “Members”.';
   }
 
   private async showNote(): Promise<void> {
@@ -131,28 +143,20 @@ export class GroupView {
     } catch (err) {
       if (this.pane !== 'note') return;
       this.place.replaceChildren();
-      this.problem.textContent = `The note could not be loaded (${messageOf(err)}). Reload the page when you are online.`;
+      showProblem(this.problem, because('The note could not be loaded. Reload the page when you are online.', err));
     }
   }
 
   private attempt(change: Promise<void>): void {
     this.problem.textContent = '';
-    change.catch((err: unknown) => (this.problem.textContent = explain(err)));
+    change.catch((err: unknown) => showProblem(this.problem, plainly(err)));
   }
 
   private async leave(): Promise<void> {
     const { app, chat } = this;
-    const question = chat.owner === app.key ? 'You own this group, so leaving ends it for everybody, and erases its messages and note from the relay and this browser. Continue?'
-      : `${chat.record.removed ? 'Delete the group’s' : 'Leave this group, and delete its'} messages and note from your devices?`;
-    if (!confirm(question)) return;
-    try {
-      await app.groups.leave(chat);
-      announce(`You have left ${chat.title}`);
-      // The list may have replaced this view already, or the user may have opened another chat.
-      if (location.hash === '#/chats' || location.hash.includes(chat.id)) location.hash = '#/groups';
-    } catch (err) {
-      this.problem.textContent = explain(err);
-    }
+    if (!(await leaveGroup(app, chat))) return;
+    // The list may have replaced this view already, or the user may have opened another chat.
+    if (location.hash === '#/chats' || location.hash.includes(chat.id)) location.hash = '#/groups';
   }
 }
 

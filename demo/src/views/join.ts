@@ -3,7 +3,7 @@
 import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
-import { cutName, sentenceOf, shortKey, time } from '../text.js';
+import { cutName, sentenceOf, time } from '../text.js';
 import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
 import { offerRelay } from './otherrelay.js';
 
@@ -97,7 +97,8 @@ export class JoinView {
         this.draw();
       }, (err: unknown) => (problem.textContent = sentenceOf(err)));
     };
-    const maker = this.app.book.get(link.maker);
+    const maker = this.app.people.get(link.maker);
+    const source = maker.known ? `The link says that it is from your contact ${maker.label}. ` : '';
     const seen = link.readOnly
       ? 'Its maker will see your name, and the members your key.'
       : 'The members will see your name and key.';
@@ -105,8 +106,7 @@ export class JoinView {
       h('h2', {}, `Join ${titleOf(link)}?`), link.readOnly && h('p', {}, 'This link is for reading. Only admins can write.'),
     ];
     const form = h('form', { class: 'card stack', submit }, ...heading(),
-      h('p', { class: 'muted small' }, `The link says that it is from ${maker?.known ? `your contact ${maker.name || shortKey(link.maker)}` : 'somebody who is not a contact'}. ` +
-        `Anybody can make one with any name. ${seen}`),
+      h('p', { class: 'muted small' }, `${source}Join only if you trust whoever sent you this link. ${seen}`),
       h('label', { for: 'join-as' }, 'Your name'), name, problem, this.elsewhere, this.status,
       h('p', { class: 'actions' }, h('button', { class: 'primary' }, 'Join'), button('Not now', () => this.forget(), { class: 'quiet' })));
     // Whoever has chats here already would get a second identity on the Home Screen.

@@ -8,6 +8,8 @@ import { apartFromUser } from '../names.js';
 import type { Notifier } from '../notifier.js';
 import { cutName, sentenceOf, shortKey, time } from '../text.js';
 import { author } from './contact.js';
+import { admissionAt, promotionCommand } from './guests.js';
+import { problemView } from './problem.js';
 import { qr } from './qr.js';
 
 const day = 24 * 3600 * 1000;
@@ -16,7 +18,7 @@ export class LinksView {
   readonly element: HTMLElement;
   readonly requests = h('ul', { class: 'people', 'aria-label': 'Requests to join' });
   private readonly list = h('ul', { class: 'stack links', 'aria-label': 'Invitation links' });
-  private readonly warning = h('p', { class: 'problem', role: 'status' });
+  private readonly warning = h('div', { class: 'stack small', role: 'status' });
   private readonly admission = h('p', { class: 'small', role: 'status' });
   private readonly offer = h('p', { hidden: true },
     button('Turn on notifications', () => this.attempt(() => this.turnOnNotifications()), { class: 'quiet' }));
@@ -37,10 +39,7 @@ export class LinksView {
       const page = location.origin + location.pathname;
       const terms = { name: chat.record.title, uses: +uses.value, lifetime: +days.value * day, approval: approval.checked, page };
       await app.invites.links.create(chat.group!, terms);
-      const reason = await app.invites.links.whyNoPass();
-      this.warning.textContent = reason === undefined
-        ? ''
-        : `The link works only for people who can already use this relay: ${reason}.`;
+      await this.drawWarning();
     };
     const newcomers = `Newcomers see the earlier messages${chat.isReadOnly ? ', and cannot write' : ''}.`;
     this.element = h('div', { class: 'stack' }, h('h3', {}, 'Invite by link'),
@@ -63,6 +62,15 @@ export class LinksView {
     this.open = links.filter((l) => l.status === 'open');
     this.drawAdmission();
     this.learnNames(links);
+  }
+
+  private async drawWarning(): Promise<void> {
+    const { client, invites, key } = this.app;
+    const details = await invites.links.whyNoPass();
+    if (details === undefined) return this.warning.replaceChildren();
+    const text = 'The link works only for people who can already use this relay. Its operator can change that.';
+    const mayBeGuest = (await admissionAt(client)) === 'guests' && (await this.app.tokens.get(this.app.url)) === undefined;
+    this.warning.replaceChildren(problemView({ text, details }), mayBeGuest ? promotionCommand(key) : '');
   }
 
   /** Readers post no names, and the service worker or another device may have got their requests. */

@@ -3,12 +3,17 @@
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
-import { explain, type GroupChat } from '../groupchat.js';
-import { apartFromUser, nameOf } from '../names.js';
+import type { GroupChat } from '../groupchat.js';
+import { icon } from '../icons.js';
+import { apartFromUser } from '../names.js';
 import type { Notifier } from '../notifier.js';
+import { plainly } from '../problems.js';
 import { duration, shortKey } from '../text.js';
+import { choose } from './choice.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
+import { admissionAt, promotionCommand } from './guests.js';
 import { LinksView } from './links.js';
+import { showProblem } from './problem.js';
 
 const notAdmitted = 'This relay is private. Somebody who cannot use it yet also needs an invitation link or an access token.';
 
@@ -55,8 +60,10 @@ export class MembersView {
     this.count.textContent = members.length === 0 ? 'The members are not known' : `${members.length} ${members.length === 1 ? 'member' : 'members'}`;
     refill(this.members, members.map((key) => this.member(key)));
     refill(this.contacts, contacts.filter((c) => members.length > 0 && !members.includes(c.key)).map((c) => h('li', {},
-      avatar(c), h('span', { class: 'grow clip' }, nameOf(c)),
-      button('Add', () => this.attempt(() => this.add(c.key)), { class: 'quiet', 'aria-label': `Add ${nameOf(c)}`, 'data-key': c.key }))));
+      avatar(c), h('span', { class: 'grow clip' }, this.app.people.label(c.key)),
+      button('Add', () => this.attempt(() => this.add(c.key)), {
+        class: 'quiet', 'aria-label': `Add ${this.app.people.label(c.key)}`, 'data-key': c.key,
+      }))));
   }
 
   private member(key: Key): HTMLElement {
@@ -67,15 +74,20 @@ export class MembersView {
     const label = withKey ? `${name} ${shortKey(key)}`.trim() : name;
     const isAdmin = chat.group?.admins.includes(key);
     const standing = key === chat.owner ? 'owner' : isAdmin ? 'admin' : chat.isReadOnly && 'reader';
-    const facts = [key === app.key && 'you', standing, contact?.known && `your contact ${contact.name}`];
+    const asContact = contact?.name === name ? 'your contact' : `your contact ${contact?.name}`;
+    const facts = [key === app.key && 'you', standing, contact?.known && asContact];
     const remove = async (): Promise<void> => {
       if (!confirm(`Remove ${label} from the group? They keep what they have already received.`)) return;
       await app.groups.expel(chat, key);
       announce('Member removed');
     };
     const role = isAdmin ? 'Dismiss admin' : 'Make admin';
-    return h('li', { class: 'member' }, avatar({ key, name }),
-      h('span', { class: 'grow' }, author(key, key === app.key ? name : apartFromUser(name, app.groups.name), false, withKey), h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · '))),
+    const about = [avatar({ key, name }), h('span', { class: 'grow' },
+      author(key, key === app.key ? name : apartFromUser(name, app.groups.name), false, withKey),
+      h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · ')))];
+    const link = { class: 'person', href: `#/chats/${key}`, title: `Write to ${label}`, 'data-key': `write-${key}` };
+    return h('li', { class: 'member' },
+      key === app.key ? h('span', { class: 'person' }, ...about) : h('a', link, ...about, icon('chats')),
       key !== chat.owner && (chat.owner === app.key || (chat.isAdmin && !isAdmin)) && h('span', { class: 'member-actions' },
         chat.owner === app.key && button(role, () => this.attempt(() => this.setAdmin(key, label, !isAdmin)), {
           class: 'quiet', 'aria-label': `${role}: ${label}`, 'data-key': `role-${key}`,
@@ -85,12 +97,11 @@ export class MembersView {
   }
 
   private async setAdmin(key: Key, label: string, isAdmin: boolean): Promise<void> {
-    const { isReadOnly } = this.chat;
-    const powers = `${isReadOnly ? 'write, ' : ''}invite and remove people`;
-    const question = isAdmin
-      ? `Make ${label} an admin? Admins can ${powers}, and delete anybody’s messages.`
-      : `Dismiss ${label} as an admin? They ${isReadOnly ? 'become a reader' : 'stay a member'}, and their invitation links end.`;
-    if (!confirm(question)) return;
+    const standing = this.chat.isReadOnly ? 'become a reader' : 'stay a member';
+    const agrees = isAdmin
+      ? await this.confirmAdmin(key, label)
+      : confirm(`Dismiss ${label} as an admin? They ${standing}, and their invitation links end.`);
+    if (!agrees) return;
     // Each call replaces the whole list, so it must start from the result of the one before.
     const change = this.adminChange.then(async () => {
       const client = await this.app.groups.connectedClient();
@@ -101,6 +112,20 @@ export class MembersView {
     this.adminChange = change.catch(() => undefined);
     await change;
     announce(isAdmin ? `${label} is an admin` : `${label} is no longer an admin`);
+  }
+
+  /** The relay does not say who is a guest, so the question covers both cases. */
+  private async confirmAdmin(key: Key, label: string): Promise<boolean> {
+    const admission = await admissionAt(await this.app.groups.connectedClient());
+    const question = `Make ${label} an admin?`;
+    const adding = admission === 'anybody' ? 'invite' : 'add';
+    const powers = `Admins can ${this.chat.isReadOnly ? 'write, ' : ''}${adding} and remove people, and delete anybody’s messages.`;
+    if (admission === 'anybody') return confirm(`${question} ${powers}`);
+    if (admission === 'listed') return confirm(`${question} ${powers} Only its operator can let new people into this relay.`);
+    const limit = `This relay is private. If ${label} came in by an invitation link, they are a guest, ` +
+      'and cannot invite anybody new until the relay’s operator runs this command.';
+    const answer = await choose(question, [h('p', {}, powers), h('p', {}, limit), promotionCommand(key)], ['Make admin']);
+    return answer !== undefined;
   }
 
   private addByLink(e: Event): Promise<void> {
@@ -117,14 +142,9 @@ export class MembersView {
   private async add(key: Key): Promise<void> {
     await this.app.groups.invite(this.chat, key);
     announce('Member added');
-    void this.isRelayPrivate().then((isPrivate) => (this.warning.textContent = isPrivate ? notAdmitted : ''));
-  }
-
-  /** Only a private relay says whether it admits guests. */
-  private async isRelayPrivate(): Promise<boolean> {
-    const answer = await this.app.client.capabilities().catch(() => ({}));
-    const { features, unavailable } = answer as { features?: string[]; unavailable?: Record<string, string> };
-    return features?.includes('guests') === true || unavailable?.guests !== undefined;
+    void admissionAt(this.app.client).then((admission) => {
+      this.warning.textContent = admission === 'anybody' ? '' : notAdmitted;
+    }, () => undefined); // the member has been added all the same
   }
 
   private async attempt(change: () => Promise<unknown>): Promise<void> {
@@ -133,7 +153,7 @@ export class MembersView {
       await change();
       if (document.activeElement === document.body) this.count.focus(); // the button is gone
     } catch (err) {
-      this.problem.textContent = explain(err);
+      showProblem(this.problem, plainly(err));
       this.problem.scrollIntoView({ block: 'nearest' });
     }
   }

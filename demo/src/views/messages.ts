@@ -213,7 +213,9 @@ class Row {
     const drawn = `${label} ${withKey} ${name}`;
     if (drawn === this.name) return;
     this.name = drawn;
-    this.who.replaceChildren(author(line.from, name, this.mine, withKey));
+    const shown = author(line.from, name, this.mine, withKey);
+    // The menu has this for the keyboard, since the name is out of sight on all but the first of somebody's messages.
+    this.who.replaceChildren(this.mine ? shown : h('a', { href: `#/chats/${line.from}`, class: 'person', tabindex: -1 }, shown));
     if (label !== '') this.who.append(h('span', { class: 'muted small' }, ` · ${label}`));
   }
 
@@ -226,6 +228,7 @@ class Row {
     const actions: Actions = {};
     if (hasOnlyFile(line)) actions['Copy name'] = () => view.attempt(() => copyText(line.file!.name));
     else actions['Copy text'] = () => view.attempt(() => copyText(line.text));
+    if (!this.mine) actions['Write privately'] = () => location.assign(`#/chats/${line.from}`);
     if (this.isStored && chat.canDelete(line)) actions.Delete = () => view.attempt(() => this.delete());
     return actions;
   }

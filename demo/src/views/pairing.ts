@@ -5,7 +5,7 @@ import type { Key } from '../../../sdk/js/src/index.js';
 import { devicePurpose, exchangeContacts, join, parseCode, PurposeError } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
-import { nameFromSuggestion } from '../names.js';
+import { lacksName, nameInCircle } from '../names.js';
 import { probablySameRelay } from '../relays.js';
 import { cutName, messageOf, sentenceOf } from '../text.js';
 import { acceptPairing } from './contact.js';
@@ -63,7 +63,11 @@ async function goToRelay(app: App, url: string): Promise<boolean> {
 export async function addPeer(app: App, channel: Channel, ownName: string, givenName = ''): Promise<Key | undefined> {
   const { pairing, name } = await exchangeContacts(channel, { pairing: await app.pairing(), name: ownName });
   const key = await acceptPairing(app, pairing);
-  if (key !== undefined) await app.book.add(key, givenName || app.book.get(key)?.name || nameFromSuggestion(key, name, app.book.list()));
+  if (key === undefined) return undefined;
+  const old = app.book.get(key);
+  const earlierName = old === undefined || lacksName(old) ? '' : old.name;
+  await app.book.add(key, givenName || earlierName || nameInCircle(key, name, app.people.circle));
+  if (ownName === '') await app.introductions.owe(key);
   return key;
 }
 

@@ -3,9 +3,8 @@
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
-import { nameOf } from '../names.js';
-import { sentenceOf, shortKey } from '../text.js';
-import { groupAvatar, suggestionFor } from './contact.js';
+import { sentenceOf } from '../text.js';
+import { groupAvatar } from './contact.js';
 
 export class RequestsView {
   readonly element: HTMLElement;
@@ -28,11 +27,8 @@ export class RequestsView {
   }
 
   private describe(key: Key): string {
-    const contact = this.app.book.get(key);
-    if (contact?.known) return nameOf(contact);
-    const suggestion = suggestionFor(this.app, key);
-    if (suggestion === undefined) return `${shortKey(key)}, who is not a contact`;
-    return `${shortKey(key)}, who is not a contact, and is called ${suggestion.name} in “${suggestion.group}”`;
+    const { label, group } = this.app.people.get(key);
+    return group === undefined ? label : `${label}, who is in “${group}” with you`;
   }
 
   private row(id: string, inviter: string): HTMLElement {

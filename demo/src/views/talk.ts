@@ -6,10 +6,10 @@ import { announce, button, coalesced, copyButton, h } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import type { Entry } from '../entry.js';
 import { icon } from '../icons.js';
-import { nameOf } from '../names.js';
+import type { Person } from '../names.js';
 import { cutName, messageOf, shortKey } from '../text.js';
 import { Composer } from './composer.js';
-import { avatar, backLink, suggestionFor } from './contact.js';
+import { avatar, backLink } from './contact.js';
 import type { Actions } from './menu.js';
 import { lastOf } from './position.js';
 import { TalkRow } from './talkrow.js';
@@ -21,7 +21,7 @@ export class TalkView {
   private readonly timeline: Timeline<Entry>;
   private readonly composer: Composer;
   private readonly head = h('div', { class: 'talk-head' });
-  private readonly stranger = h('div', { class: 'banner composer-row small' });
+  private readonly stranger = h('div', { class: 'banner composer-row small', 'data-banner': 'chat' });
   private readonly details = h('div', { class: 'banner stack small', id: 'details', hidden: true });
   private readonly opener = h('button', {
     type: 'button', class: 'tool', 'aria-label': 'Details', 'aria-expanded': 'false', 'aria-controls': 'details',
@@ -128,22 +128,37 @@ export class TalkView {
   }
 
   private drawHead(): void {
-    const { name = '', known = false } = this.app.book.get(this.who) ?? {};
-    const suggestion = suggestionFor(this.app, this.who);
-    const c = { key: this.who, name: name || (suggestion?.name ?? ''), known };
-    const state = JSON.stringify([c, suggestion]);
+    const person = this.app.people.get(this.who);
+    const { known, label } = person;
+    const hasWritten = this.app.book.talk(this.who).some((e) => !e.mine);
+    const state = JSON.stringify([person, !known && hasWritten]);
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
-    this.head.replaceChildren(backLink(), avatar(c), h('h2', { class: 'grow clip' }, nameOf(c)), this.opener);
-    const source = suggestion && `${shortKey(c.key)} has chosen this name in the group “${suggestion.group}”.`;
+    this.head.replaceChildren(backLink(), avatar(person), h('h2', { class: 'grow clip' }, label), this.opener);
     this.stranger.hidden = known;
-    this.stranger.replaceChildren(
-      h('p', { class: 'grow muted' }, source ?? 'This is not one of your contacts.'),
-      button('Add', () => this.add(c.name), { class: 'primary' }), button('Block', () => this.block(), { class: 'quiet' }),
-    );
+    this.stranger.replaceChildren(...this.introduction(person, hasWritten));
     const actions: Actions = known ? { Rename: () => this.rename(), Remove: () => this.remove(), Block: () => this.block() } : {};
-    const buttons = Object.entries(actions).map(([label, action]) => button(label, action, { class: 'quiet' }));
+    const buttons = Object.entries(actions).map(([text, action]) => button(text, action, { class: 'quiet' }));
     this.actions.replaceChildren(...buttons, this.muter);
+  }
+
+  /** Says who somebody is that is not a contact yet. */
+  private introduction({ name, label, group }: Person, hasWritten: boolean): HTMLElement[] {
+    const about = (text: string): HTMLElement => h('p', { class: 'grow muted' }, text);
+    const block = button('Block', () => this.block(), { class: 'quiet' });
+    if (group === undefined) {
+      return [about('This is not one of your contacts.'), button('Add', () => this.add(name), { class: 'primary' }), block];
+    }
+    const member = `${label} is in “${group}” with you.`;
+    if (!hasWritten) return [about(`${member} Writing adds them to your contacts.`)];
+    const accept = button('Accept', () => this.composer.attempt(() => this.acceptMember()), { class: 'primary' });
+    return [about(`${member} Accept or reply to add them to your contacts.`), accept, block];
+  }
+
+  /** Anybody may have got hold of a group's link, so a member becomes a contact only by the user's own action. */
+  private async acceptMember(): Promise<void> {
+    const { people } = this.app;
+    if (people.get(this.who).group !== undefined) await people.accept(this.who);
   }
 
   private toggleDetails(): void {
@@ -158,7 +173,7 @@ export class TalkView {
 
   private async add(suggestion: string): Promise<void> {
     const name = prompt('What do you want to call this contact?', suggestion);
-    if (name !== null) await this.composer.attempt(() => this.app.book.add(this.who, cutName(name) || suggestion));
+    if (name !== null) await this.composer.attempt(() => this.app.people.accept(this.who, cutName(name)));
   }
 
   private async rename(): Promise<void> {
@@ -181,7 +196,7 @@ export class TalkView {
 
   private async block(): Promise<void> {
     if (!confirm('Block this person, and delete the conversation?')) return;
-    if (this.app.link !== 'connected') this.composer.report('There is no connection: the sender will be blocked once it is back.');
+    if (this.app.link !== 'connected') this.composer.report('They will be blocked once the connection is back.');
     try {
       await this.app.blocks.block(this.who);
       this.app.chat.endAll(this.who);
@@ -195,15 +210,17 @@ export class TalkView {
   }
 
   private async say(text: string): Promise<void> {
+    await this.acceptMember();
     await this.app.chat.say(this.who, this.asJSON.checked ? 'json' : 'text', text, this.signed.checked);
     this.timeline.position.toEnd();
   }
 
-  private sendFile(file: File): Promise<void> {
+  private async sendFile(file: File): Promise<void> {
+    const accepted = this.acceptMember(); // waiting for it would let the next file overtake this one
     const stored = this.app.chat.sendFile(this.who, file, this.signed.checked);
-    announce(`Offered ${file.name}`);
+    announce(`Sending ${file.name}`);
     this.timeline.position.toEnd();
-    return stored;
+    await Promise.all([accepted, stored]);
   }
 }
 
