@@ -59,7 +59,7 @@ test('a pairing link and its QR code lead to a contact', { skip }, async () => {
 test('what is no pairing link is refused in words', { skip }, async () => {
   await ann.go('new');
   for (const [wrong, want] of [
-    ['nonsense', 'not a pairing string'], [ann.key, 'that is your own key'], ['ff'.repeat(32), 'weak-key'],
+    ['nonsense', 'not a pairing string'], [ann.key, 'That is your own key'], ['ff'.repeat(32), 'weak-key'],
     [(await pairingOf(ben)).replace(/relay=.{43}/, 'relay=' + 'A'.repeat(42) + 'E'), /a different key|weak-key/],
   ]) {
     await ann.page.getByLabel('Pairing link or key').fill(wrong);

@@ -64,7 +64,6 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ben.page.getByRole('link', { name: title }).click();
     await ben.sees('before <i>Ben</i>', 'Ann');
     assert.equal(await ben.page.getByRole('log').getByText(short(ann)).count(), 0);
-    await shows(ben, 'is not one of your contacts');
     await ben.page.getByRole('link', { name: 'Back to the list' }).click();
     await ben.page.getByRole('link', { name: 'Chats', exact: true }).waitFor();
   });

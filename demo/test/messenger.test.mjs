@@ -223,11 +223,13 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     }
     await owner.send(bob.key, 'psst');
     await bob.go('chats');
-    await bob.page.getByRole('link', { name: `Contact ${owner.key.slice(0, 6)}: B0b (stranger)` }).click();
+    await bob.page.getByRole('link', { name: `Contact ${owner.key.slice(0, 6)}: B0b` }).click();
     await log.append(JSON.stringify({ name: 'Olga' }));
-    await bob.page.getByRole('heading', { name: 'Olga (stranger)' }).waitFor();
+    await bob.page.getByRole('heading', { name: 'Olga', exact: true }).waitFor();
     bob.answer = 'Olga from work';
-    await bob.page.getByRole('region', { name: 'Conversation' }).getByRole('button', { name: 'Add' }).click();
+    await bob.page.getByRole('region', { name: 'Conversation' }).getByRole('button', { name: 'Accept' }).click();
+    await bob.click('Details');
+    await bob.click('Rename');
     await bob.page.getByRole('heading', { name: 'Olga from work', exact: true }).waitFor();
   });
 

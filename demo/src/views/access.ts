@@ -14,12 +14,14 @@ export class AccessForm {
   private readonly token = h('input', { id: 'access-token', type: 'password', required: true, autocomplete: 'off' });
   private readonly entry = h('div', { class: 'stack' },
     h('label', { for: 'access-token' }, 'Access token'), this.token, h('button', { class: 'primary' }, 'Connect'));
+  private readonly guestHint = h('p', { class: 'small' },
+    'If a new link fails too, its sender may be a guest here, who cannot invite. Ask the group’s owner for a link.');
   private readonly linking = h('p', { class: 'muted small' }, 'If you use this page on another device, ',
     h('a', { href: '#/me/link' }, 'link this one to it'), '.');
 
   constructor(private readonly app: App) {
     this.element = h('form', { id: 'access', class: 'card stack', hidden: true, submit: (e: Event) => this.submit(e) },
-      this.reason, this.entry, this.linking,
+      this.reason, this.guestHint, this.entry, this.linking,
       h('p', { class: 'muted small' }, 'The relay’s operator can let you in by your key: ', h('span', { class: 'mono' }, app.key)));
     app.watch({ link: () => void this.draw() });
     void this.draw();
@@ -31,6 +33,7 @@ export class AccessForm {
     const code = app.link === 'ended' ? (app.why as { code?: string } | undefined)?.code : undefined;
     this.element.hidden = code !== 'not-authenticated' && code !== 'denied';
     this.entry.hidden = code === 'denied' && !hadToken;
+    this.guestHint.hidden = !app.refusesInvitation;
     this.linking.hidden = app.isShared;
     if (this.element.hidden) this.reason.textContent = '';
     else if (code === 'denied') this.reason.textContent = `This relay does not let you in (${messageOf(app.why)}).`;

@@ -6,6 +6,7 @@ import type { App } from '../app.js';
 import { announce, button, copyButton, copyRow, h } from '../dom.js';
 import { time } from '../text.js';
 import { addPeer, codeFragment, explainPairing, type OwnName, purpose } from './pairing.js';
+import { showProblem } from './problem.js';
 import { qr } from './qr.js';
 
 export class InvitationView {
@@ -46,7 +47,7 @@ export class InvitationView {
       this.drawOffer(invitation);
       this.drawStatus();
       const key = await addPeer(app, await invitation.wait(stop.signal), this.name.value);
-      if (key === undefined) throw new Error('the contact was not added, and the code is used up');
+      if (key === undefined) throw new Error('The contact was not added. Make a new code to try again.');
       announce('Contact added');
       if (!stop.signal.aborted) location.hash = `#/chats/${key}`;
     } catch (err) {
@@ -55,7 +56,7 @@ export class InvitationView {
       this.offer.replaceChildren();
       this.command.replaceChildren();
       this.drawStatus();
-      this.problem.textContent = app.isApplicant ? 'Codes work once this private relay has let you in.' : explainPairing(err);
+      showProblem(this.problem, app.isApplicant ? 'Codes work once this private relay has let you in.' : explainPairing(err));
     }
   }
 

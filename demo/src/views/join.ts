@@ -64,6 +64,8 @@ export class JoinView {
     const { pending } = this.app.invites;
     if (!isOnHomeScreen() || text !== null || pending.length > 0 || !this.isPageEmpty()) this.welcome.remove();
     else if (this.welcome.parentNode === null) this.element.prepend(this.welcome);
+    // The client forgets a request only some time after the group is listed.
+    this.list.hidden = !this.app.isApplicant && pending.length > 0 && pending.every((p) => !p.error && this.isMember(p.link));
     if (pending === this.pending && this.isApplicant === this.app.isApplicant) return;
     this.isApplicant = this.app.isApplicant;
     const joined = this.pending.find(({ link }) => this.isMember(link) && !pending.some((p) => p.link.group === link.group));

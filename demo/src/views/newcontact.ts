@@ -3,9 +3,11 @@
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, h } from '../dom.js';
+import { plainly } from '../problems.js';
 import { cutName, messageOf } from '../text.js';
 import { readContact } from './contact.js';
 import { addPeer, codeIn, explainPairing, OwnName, redeem } from './pairing.js';
+import { showProblem } from './problem.js';
 
 export class NewContactForm {
   readonly element: HTMLElement;
@@ -75,7 +77,7 @@ export class NewContactForm {
       if (this.element.isConnected) location.hash = `#/chats/${key}`;
     } catch (err) {
       if ((err as Error).name === 'AbortError') return;
-      this.problem.textContent = code === undefined ? messageOf(err) : explainPairing(err);
+      showProblem(this.problem, code === undefined ? plainly(err) : explainPairing(err));
       this.who.focus();
     } finally {
       this.joining = undefined;

@@ -6,6 +6,7 @@ import { devicePurpose, exchangeContacts, join, parseCode, PurposeError } from '
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import { lacksName, nameInCircle } from '../names.js';
+import { because, PlainError, plainly, type Problem } from '../problems.js';
 import { probablySameRelay } from '../relays.js';
 import { cutName, messageOf, sentenceOf } from '../text.js';
 import { acceptPairing } from './contact.js';
@@ -44,9 +45,17 @@ export class OwnName {
 
 /** Redeems a code. It resolves to undefined if the user does not want to use the code's relay. */
 export async function redeem(app: App, text: string, signal: AbortSignal): Promise<Channel | undefined> {
-  const code = parseCode(text);
+  const code = readCode(text);
   if (code.relay !== undefined && !probablySameRelay(code.relay, app.url) && !(await goToRelay(app, code.relay))) return undefined;
   return join(app.client, code, { purpose, channels: app.channels, signal });
+}
+
+function readCode(text: string): ReturnType<typeof parseCode> {
+  try {
+    return parseCode(text);
+  } catch (err) {
+    throw new PlainError(sentenceOf(err)); // it names the mistyped word
+  }
 }
 
 async function goToRelay(app: App, url: string): Promise<boolean> {
@@ -71,11 +80,20 @@ export async function addPeer(app: App, channel: Channel, ownName: string, given
   return key;
 }
 
-/** Returns an error of pairing as a sentence. */
-export function explainPairing(err: unknown): string {
+/** What the codes of errors mean during pairing. */
+const sentences = new Map<unknown, string>([
+  ['refused', 'The code was wrong, or somebody else tried it. Use a new one.'],
+  ['expired', 'The code has expired. Make a new one.'],
+  ['not-found', 'Nobody is waiting with this code. Check it, or ask for a new one.'],
+  ['closed', 'The other side has left. Use a new code.'],
+  ['timeout', 'The other side did not answer. Use a new code.'],
+]);
+
+export function explainPairing(err: unknown): Problem | string {
   if (err instanceof PurposeError && err.purpose === devicePurpose) {
     return 'This code is for linking a device. If it is yours, enter it under “Me”, “I already use sotto on another device”.';
   }
   if (err instanceof PurposeError) return 'This code is not for adding a contact. If it is from sotto share, use it with sotto get.';
-  return sentenceOf(err);
+  const text = sentences.get((err as { code?: string }).code);
+  return text === undefined ? plainly(err) : because(text, err);
 }
