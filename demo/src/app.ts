@@ -6,6 +6,8 @@ import {
   Client, type Identity, IndexedDBStorage, type Key, loadOrCreateIdentity, MemoryStorage, type Pairing, type RelayInfo,
   replaceIdentity,
 } from '../../sdk/js/src/index.js';
+import type { AlertKind } from './alertqueue.js';
+import { newerData, undelivered, unreadable, unshared, wrongClock } from './alerts.js';
 import { Blocks } from './blocks.js';
 import { Book } from './book.js';
 import { Chat } from './chat.js';
@@ -18,7 +20,7 @@ import { Introductions, isIntroduction } from './introductions.js';
 import { Invites } from './invites.js';
 import { Log } from './log.js';
 import { People } from './people.js';
-import type { Alert } from './problems.js';
+import { type Alert, because } from './problems.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { GroupRequests } from './requests.js';
 import { messageOf, shortKey } from './text.js';
@@ -34,7 +36,7 @@ export interface Watcher {
   servers(): void;
   blocks(): void;
   /** A problem that belongs to no entry of a conversation. */
-  alert(kind: 'clock' | 'devices' | 'failure' | 'file' | 'group' | 'relay' | 'storage' | 'unreadable', problem: Alert | string): void;
+  alert(kind: AlertKind, problem: Alert | string): void;
 }
 
 /** The record that says that an identity has, or may get, other devices. */
@@ -65,6 +67,8 @@ export class App {
   private readonly choices: Choices;
   private readonly copies: Copies;
   private isClosed = false;
+  /** Grows whenever there is no connection. */
+  private interruptions = 0;
   /** That of the invitation link which the page shows. It is presented only once a relay has refused the client. */
   private pass: { token: string; relay: string; isInUse: boolean } | undefined;
   private readonly watchers = new Set<Partial<Watcher>>();
@@ -151,6 +155,12 @@ export class App {
     return this.identity.key;
   }
 
+  /** Whether the relay does not let the client in. */
+  get isRefused(): boolean {
+    const code = (this.why as { code?: string } | undefined)?.code;
+    return this.link === 'ended' && (code === 'not-authenticated' || code === 'denied');
+  }
+
   /** Whether the relay has refused the client with a reason about its invitation (spec guests.md). */
   get refusesInvitation(): boolean {
     return this.link === 'ended' && (this.why as { detail?: string } | undefined)?.detail === 'invitation';
@@ -172,6 +182,17 @@ export class App {
   watch(w: Partial<Watcher>): () => void {
     this.watchers.add(w);
     return () => void this.watchers.delete(w);
+  }
+
+  /** Shows a problem above every page. */
+  alert(kind: AlertKind, problem: Alert | string): void {
+    this.tell('alert', kind, problem);
+  }
+
+  /** Returns `isOver` for a problem that the next login reports again if it persists. */
+  private untilNextLogin(): () => boolean {
+    const { interruptions } = this;
+    return () => this.link === 'connected' && this.interruptions > interruptions;
   }
 
   /** Resolves once the page is no longer "connecting". */
@@ -222,7 +243,7 @@ export class App {
   /** Adds a relay to the list if it is new, and connects to it. With a key, the relay must have that one. */
   async useRelay(url: string, key?: Key): Promise<void> {
     const objection = this.allowed.objection(url);
-    if (objection !== undefined) throw new Error(objection);
+    if (objection !== undefined) throw objection;
     if (!this.client.servers.some((s) => sameRelay(s.url, url))) await this.client.addServer(url);
     await this.client.selectServer(url, key);
     if (this.relay?.url !== this.url) this.relay = undefined;
@@ -233,7 +254,7 @@ export class App {
   private async leaveForbiddenRelay(): Promise<void> {
     const objection = this.allowed.objection(this.url);
     if (objection === undefined) return;
-    this.tell('alert', 'relay', `${objection} The page now uses its own relay.`);
+    this.alert('relay', because('Your relay is no longer allowed here, so the page now uses its own.', objection));
     await this.useRelay(this.allowed.home);
   }
 
@@ -310,23 +331,18 @@ export class App {
     client.on('refused', async (r) => {
       const byRecipient = r.error.code === 'cancelled' || r.error.code === 'unknown-key';
       if (!(await this.chat.refused(r)) && byRecipient && this.book.get(r.to)?.known) {
-        this.tell('alert', 'failure', `A message or file for ${this.people.label(r.to)} did not arrive: ${r.error.message}.`);
+        this.alert('failure', undelivered(r.to, this.people.label(r.to), r.error));
       }
     });
-    client.on('unreadable', ({ from, error }) => {
-      const text = error.message.replace(/^.*?: a/, 'A').replace(from, () => this.people.label(from));
-      const advice = '. If you use sotto on several devices, choose “Show my recovery key” under “Me” on each, ' +
-        'so that all of them can open new messages.';
-      this.tell('alert', 'unreadable', text.replace(/; if several devices .*/, advice)); // the SDK's advice is for programmers
-    });
-    client.on('clock', ({ message }) => this.tell('alert', 'clock', `Wrong time: ${message}.`));
+    client.on('unreadable', ({ from, error }) => this.alert('unreadable', unreadable(this.people.label(from), error, this.isShared)));
+    client.on('clock', ({ skew, message }) => this.alert('clock', wrongClock(skew, message, this.untilNextLogin())));
     client.on('file', (p) => this.chat.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));
     client.on('insecure', () => log.add('the connection to the relay is not encrypted; direct messages are still end-to-end encrypted', true));
     client.on('warning', ({ kind, message }) => log.add(message, kind !== 'online'));
     client.on('error', (err) => {
       log.add(messageOf(err), true);
-      if ((err as { code?: string }).code === 'unsupported-version') this.tell('alert', 'storage', err.message);
+      if ((err as { code?: string }).code === 'unsupported-version') this.alert('storage', newerData(err));
     });
     client.on('serversChanged', () => this.tell('servers'));
   }
@@ -385,7 +401,7 @@ export class App {
     this.log.add(messageOf(err), true);
     // An applicant of a private relay has no records yet.
     if (this.isShared && !this.isClosed && (err as { code?: string }).code !== 'denied') {
-      this.tell('alert', 'devices', `Your contacts and settings may not be the same on all your devices: ${messageOf(err)}.`);
+      this.alert('devices', unshared(err, this.untilNextLogin()));
     }
   }
 
@@ -420,6 +436,7 @@ export class App {
   }
 
   private setLink(link: Link, why?: Error): void {
+    if (link !== 'connected') this.interruptions++;
     this.link = link;
     this.why = why;
     this.tell('link');

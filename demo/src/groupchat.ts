@@ -10,8 +10,8 @@ import type { Note } from './note.js';
 import { Outgoing } from './outgoing.js';
 import type { RelayAddress } from './relays.js';
 import { serial } from './serial.js';
-import type { Alert } from './problems.js';
-import { cutName, messageOf } from './text.js';
+import { aboutGroup, type Alert, type Problem } from './problems.js';
+import { cutName } from './text.js';
 
 export const noteLog = 'notes';
 
@@ -48,25 +48,6 @@ export interface GroupHost {
   write(what: 'group' | 'note', chat: GroupChat, value: unknown): Promise<void>;
 }
 
-/** Says why a group's log cannot be used, or its members cannot be changed. */
-export function explain(err: unknown): string {
-  const { code, detail } = err as Partial<SottoError>;
-  if (err instanceof MovedError) return `This group has moved to the relay ${err.url}.`;
-  if (code === 'not-here') return 'This group is at another relay.';
-  if (detail === 'loses-history') {
-    return 'This browser lacks the group’s key, so the change would lose its history. Try again when another member is online.';
-  }
-  if (code === 'not-authenticated') return 'The relay does not let you in at present.';
-  if (detail === 'read-only') return 'Only admins can write in this group.';
-  if (detail === 'applicant') {
-    return 'Groups work once the maker of your invitation link has let you in.';
-  }
-  if (detail === 'no-logs') {
-    return `This relay keeps no group history, so groups do not work here. Tell its operator: ${messageOf(err)}.`;
-  }
-  return messageOf(err);
-}
-
 export class GroupChat {
   readonly owner: Key;
   readonly files: GroupFiles;
@@ -74,9 +55,9 @@ export class GroupChat {
   /** Undefined until the client has connected. */
   group: Group | undefined;
   /** Why the log is not being read. */
-  problem = '';
+  problem: Problem | undefined;
   /** Why earlier messages could not be loaded. */
-  pageProblem = '';
+  pageProblem: Problem | undefined;
   /** How long the relay keeps messages, in ms, if it has said so. */
   lifetime: number | undefined;
   /** This browser lacks the group's key. */
@@ -113,7 +94,7 @@ export class GroupChat {
     const { storage, client, onChange } = groups.options;
     this.owner = id.split('/')[0]!;
     this.files = new GroupFiles(storage, groups.place('groupfile', `${id}/`), client, onChange);
-    this.outgoing = new Outgoing(record, this.files, { chat: () => this.chat, explain, changed: this.changed });
+    this.outgoing = new Outgoing(record, this.files, { chat: () => this.chat, changed: this.changed });
   }
 
   get title(): string {
@@ -193,7 +174,7 @@ export class GroupChat {
     const { code } = err as Partial<SottoError>;
     if (code === 'not-in-room') return this.removed();
     this.stop();
-    this.problem = explain(err);
+    this.problem = aboutGroup(err);
     this.isElsewhere = code === 'not-here';
     if (err instanceof MovedError) this.record.movedTo = { url: err.url, key: err.relayKey };
     this.changed();
@@ -202,14 +183,18 @@ export class GroupChat {
   stop(): void {
     this.reading?.abort();
     this.reading = this.chat = this.page = this.told = undefined;
-    this.problem = this.pageProblem = '';
+    this.problem = undefined;
+    this.pageProblem = undefined;
     this.isElsewhere = false;
     this.note?.then((note) => note.disconnect(), () => undefined);
   }
 
   removed(): void {
     this.stop();
-    if (!this.record.removed && !this.leaving) this.groups.options.alert(`You are no longer a member of the group “${this.title}”.`);
+    if (!this.record.removed && !this.leaving) {
+      const text = `You are no longer a member of the group “${this.title}”.`;
+      this.groups.options.alert({ text, details: '', isOver: () => !this.record.removed || this.leaving });
+    }
     [this.record.removed, this.waiting] = [true, false];
     this.changed();
   }
@@ -234,7 +219,7 @@ export class GroupChat {
     const { record, chat } = this;
     if (chat === undefined || this.paging || !record.shortened || this.beginsElsewhere) return;
     const { signal } = this.reading!;
-    [this.paging, this.pageProblem, this.spare] = [true, '', record.lines.length];
+    [this.paging, this.pageProblem, this.spare] = [true, undefined, record.lines.length];
     this.groups.options.onChange();
     try {
       for (let added = 0; added === 0 && record.shortened;) {
@@ -245,7 +230,7 @@ export class GroupChat {
         if (record.lines[0] === first) added = this.prepend(page); // otherwise it may not adjoin them
       }
     } catch (err) {
-      if (!signal.aborted) this.pageProblem = explain(err);
+      if (!signal.aborted) this.pageProblem = aboutGroup(err);
     }
     [this.paging, this.spare] = [false, record.lines.length];
     this.changed();

@@ -26,6 +26,8 @@ export interface Line {
   upload?: string;
   /** Why the relay did not store it. */
   error?: string;
+  /** The technical message. Earlier releases have it in `error`, and lack this field. */
+  errorDetails?: string;
 }
 
 export interface GroupRecord {

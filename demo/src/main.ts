@@ -5,10 +5,11 @@ import { browserProblem } from './browser.js';
 import { announce, button, byID, h, ignoreConfirmingEnter, unreadMark } from './dom.js';
 import { icon } from './icons.js';
 import { Notifier } from './notifier.js';
+import { plainly } from './problems.js';
 import { relayBeside } from './relays.js';
-import { messageOf } from './text.js';
 import { AccessForm } from './views/access.js';
-import { showAlert } from './views/alerts.js';
+import { showAlerts } from './views/alerts.js';
+import { showOneBannerAtATime } from './views/banners.js';
 import { ChatsView } from './views/chats.js';
 import { showConnection } from './views/connection.js';
 import { GamesView } from './views/games.js';
@@ -17,6 +18,7 @@ import { MeView } from './views/me.js';
 import { MoreView } from './views/more.js';
 import { NewView } from './views/new.js';
 import { codeFragment } from './views/pairing.js';
+import { problemView } from './views/problem.js';
 import { RelayView } from './views/relay.js';
 import { RoomsView } from './views/rooms.js';
 
@@ -142,6 +144,8 @@ async function show(app: App): Promise<void> {
     showUnread();
   };
 
+  showOneBannerAtATime();
+  showAlerts(app);
   byID('alerts').after(new AccessForm(app).element);
   showConnection(app, byID('link'), fail);
   const showUnread = (): void => {
@@ -152,13 +156,18 @@ async function show(app: App): Promise<void> {
     links[0]!.querySelector('.unread')?.remove();
     links[0]!.append(unreadMark(total) || '');
   };
-  app.watch({ talk: showUnread, groups: showUnread, alert: showAlert });
+  app.watch({ talk: showUnread, groups: showUnread });
   if (['', '#/chats'].includes(location.hash)) {
     route();
     await nextFrame();
   }
   await app.finishOpening();
-  if (app.book.unreadable.size + app.groups.unreadable.size > 0) showAlert('book', 'Some conversations are damaged or from a newer version of this page. They were left unchanged.');
+  if (app.book.unreadable.size + app.groups.unreadable.size > 0) {
+    app.alert('storage', {
+      text: 'Some chats cannot be opened. Tell the relay’s operator.',
+      details: 'They are damaged or from a newer version of this page, and were left unchanged.',
+    });
+  }
   addEventListener('hashchange', route);
   route();
 }
@@ -184,11 +193,11 @@ function notice(text: string, label: string, click: () => void): HTMLElement {
 }
 
 function fail(err: unknown): void {
-  const text = messageOf(err);
+  const problem = plainly(err);
   byID('link').replaceChildren('not started');
-  main.replaceChildren(h('div', { class: 'card notice' }, h('h1', {}, 'sotto cannot start'), h('p', {}, text),
+  main.replaceChildren(h('div', { class: 'card notice' }, h('h1', {}, 'sotto cannot start'), problemView(problem),
     (err as { code?: string }).code === 'identity' && button('Start with a new address', () => void startOver().catch(fail))));
-  announce(text);
+  announce(problem.text);
 }
 
 async function startOver(): Promise<void> {

@@ -8,6 +8,7 @@ import {
 import type { App } from './app.js';
 import { Dismissal } from './dismissal.js';
 import { contactNotice, groupNotice, requestNotice } from './notices.js';
+import { aboutNotifications, noConnection, type Problem } from './problems.js';
 import { serial } from './serial.js';
 import { messageOf } from './text.js';
 
@@ -16,7 +17,7 @@ declare const trustedTypes: { createPolicy(name: string, rules: object): { creat
 export class Notifier {
   /** Undefined until it is known. */
   status: PushState['status'] | undefined;
-  problem = '';
+  problem: Problem | undefined;
   registration: ServiceWorkerRegistration | undefined;
   private client: Client | undefined; // whose subscription has been resumed
   private told = ''; // the choice that the subscription has
@@ -37,13 +38,13 @@ export class Notifier {
       if (JSON.stringify(choice) !== this.told) {
         this.told = JSON.stringify(choice);
         await updatePush(client, registration, choice);
-        this.problem = '';
+        this.problem = undefined;
       }
       const { status, error } = await pushState(client, registration);
-      if (this.status === 'failed' || error) this.problem = error?.message ?? '';
+      if (this.status === 'failed' || error) this.problem = error && aboutNotifications(error);
       this.status = status;
     } catch (err) {
-      this.problem = messageOf(err);
+      this.problem = aboutNotifications(err);
     }
     this.onChange();
   });
@@ -69,7 +70,7 @@ export class Notifier {
       if (JSON.stringify(this.choice()) !== this.told) this.refresh();
     };
     app.watch({ talk: changed, groups: changed, link: () => {
-      if (this.problem !== '') this.told = ''; // so that it is tried again
+      if (this.problem !== undefined) this.told = ''; // so that it is tried again
       this.refresh();
     } });
     this.register().catch((err: unknown) => {
@@ -87,12 +88,12 @@ export class Notifier {
   /** Call it directly from a click, or Safari does not ask the user. */
   async turn(on: boolean): Promise<void> {
     const { app: { client }, registration } = this;
-    this.problem = '';
+    this.problem = undefined;
     try {
-      if (on && !client.connected && this.app.link !== 'connecting') throw new Error('there is no connection to the relay; try again when it is back');
+      if (on && !client.connected && this.app.link !== 'connecting') throw new Error(noConnection);
       await (on ? enablePush(client, registration!, this.choice()) : registration && disablePush(client, registration));
     } catch (err) {
-      this.problem = messageOf(err);
+      this.problem = aboutNotifications(err);
     }
     if (registration) this.status = (await pushState(client, registration)).status;
     this.onChange();

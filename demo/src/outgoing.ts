@@ -7,6 +7,7 @@ import { mostFileBytes } from './book.js';
 import type { GroupFiles } from './groupfiles.js';
 import { type GroupRecord, type Line, textOfFile } from './grouprecord.js';
 import { mostPhotoBytes } from './photos.js';
+import { aboutGroup } from './problems.js';
 import { serial } from './serial.js';
 import { plainName, size } from './text.js';
 
@@ -15,7 +16,6 @@ const mostUnsent = 100;
 export interface OutgoingHost {
   /** Returns the chat once the reader has caught up. */
   chat(): Chat | undefined;
-  explain(err: unknown): string;
   changed(): void;
 }
 
@@ -66,6 +66,7 @@ export class Outgoing {
 
   retry(line: Line): void {
     delete line.error;
+    delete line.errorDetails;
     this.flush();
   }
 
@@ -109,8 +110,9 @@ export class Outgoing {
       await stored;
     } catch (err) {
       this.sending.delete(line);
+      const { text, details } = aboutGroup(err);
       if ((err as Partial<SottoError>).code === 'not-here') this.refusing = chat;
-      else line.error = this.host.explain(err);
+      else Object.assign(line, { error: text, errorDetails: details });
       this.flush();
     }
   }

@@ -34,11 +34,12 @@ const sentences = new Map<unknown, string>(Object.entries({
   'banned': 'The relay’s operator has banned you.',
   'kicked': 'The relay’s operator has disconnected you.',
   'in-use': 'You are connected somewhere else. Close sotto there.',
-  'invitation': 'Your invitation is no longer valid. Ask for a new link.',
+  'invitation': 'This invitation does not let you in. Ask for a new link.',
   'device-code': 'This device code does not work. Make a new one.',
   'applicant': 'This works once you have been let in.',
   'no-logs': 'Groups do not work at this relay. Tell its operator.',
-  'read-only': 'Only the owner and the admins can write in this group.',
+  'read-only': 'Only admins can write in this group.',
+  'loses-history': 'That would lose the group’s history. Try again when another member is online.',
   'several-links': 'There are several links here. Paste only one.',
   'card-expired': 'They have been away for a long time. Ask them to open sotto.',
   'deadline': 'It was not picked up in time. Send it again.',
@@ -54,6 +55,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'inbox-full': 'They have too many unread messages. Try again later.',
   'storage-full': 'The relay is full. Tell its operator.',
   'not-here': 'They are not online. Try again when they are.',
+  'not-in-room': 'You are no longer a member.',
   'not-found': 'The relay no longer has it.',
   'expired': 'It has expired.',
   'cancelled': 'The other side did not take it. Try again later.',
@@ -67,7 +69,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'malformed': 'That is not valid. Check it and try again.',
   'weak-key': 'That address is not valid. Ask for it again.',
   'identity': 'Your identity cannot be read in this browser.',
-  'unsupported-version': 'This needs a newer version of sotto. Reload the page.',
+  'unsupported-version': 'This page or its relay cannot do that. Ask the relay’s operator.',
   'unknown-verb': outdated,
   'legacy-relay': outdated,
   'legacy-session': outdated,
@@ -77,12 +79,37 @@ const sentences = new Map<unknown, string>(Object.entries({
   'NotReadableError': 'The file cannot be read. Pick it again.',
 }));
 
-/** Puts an error into plain words. Strings and bare Errors are the page's own, and are already written for people. */
-export function plainly(err: unknown): Problem {
+/**
+ * Puts an error into plain words. Strings and bare Errors are the page's own, and are already written for people.
+ * `special` has the sentences for codes that mean something particular to the caller.
+ */
+export function plainly(err: unknown, special: Record<string, string> = {}): Problem {
   if (err instanceof PlainError) return { text: err.message, details: err.details };
   const { code, detail, name } = (err ?? {}) as Record<string, unknown>;
   if (typeof err === 'string' || (name === 'Error' && code === undefined)) return { text: sentenceOf(err), details: '' };
-  return { text: sentences.get(detail) ?? sentences.get(code) ?? sentences.get(name) ?? unknown, details: messageOf(err) };
+  const text = [detail, code, name].map((key) => special[String(key)] ?? sentences.get(key)).find(Boolean);
+  return { text: text ?? unknown, details: messageOf(err) };
+}
+
+/** For what the user has typed or pasted. Only the SDK's own message says what is wrong with it. */
+export function aboutInput(err: unknown, special?: Record<string, string>): Problem {
+  return plainly((err as { code?: string }).code === 'malformed' ? messageOf(err) : err, special);
+}
+
+export function aboutGroup(err: unknown): Problem {
+  return plainly(err, {
+    'not-here': 'This group is at another relay.',
+    'not-authenticated': 'The relay does not let you in at present.',
+  });
+}
+
+export function aboutNotifications(err: unknown): Problem {
+  const { byRelay } = err as { byRelay?: boolean };
+  return plainly(err, {
+    denied: byRelay
+      ? 'The relay cannot notify this browser. Tell its operator.'
+      : 'The browser does not allow notifications. Check its settings for this site.',
+  });
 }
 
 /** Returns a problem with the caller's sentence, and an error as its details. */

@@ -1,6 +1,7 @@
 // The relays that the page's Content-Security-Policy lets it use.
 
 import { type Key, normalizeRelayURL, parseRelayURL } from '../../sdk/js/src/index.js';
+import { PlainError } from './problems.js';
 
 export interface RelayAddress {
   url: string;
@@ -46,10 +47,10 @@ export class AllowedRelays {
   }
 
   /** Explains why the page cannot use a relay, or returns undefined if it can. */
-  objection(url: string): string | undefined {
+  objection(url: string): PlainError | undefined {
     if (this.atOriginOf(url) !== undefined) return undefined;
-    return `This page is not allowed to connect to ${new URL(url).origin}. Ask its operator to run sotto serve with ` +
-      `--demo-relay ${normalizeRelayURL(url)}.`;
+    return new PlainError(`This page is not allowed to connect to ${new URL(url).origin}. Ask its operator.`,
+      `The operator can allow it by running sotto serve with --demo-relay ${normalizeRelayURL(url)}.`);
   }
 
   /** Reads the address of a relay or of its demo page. It throws unless the relay is allowed. */
@@ -58,7 +59,7 @@ export class AllowedRelays {
     const byHost = this.urls.find((url) => new URL(url).host === typed.toLowerCase().replace(/\/$/, ''));
     const url = byHost ?? parseRelayURL(typed).replace(/(?<!\/)\/demo(\/(index\.html)?)?$/, '/');
     const objection = this.objection(url);
-    if (objection !== undefined) throw new Error(objection);
+    if (objection !== undefined) throw objection;
     const named = this.urls.find((other) => sameRelay(other, url) || sameRelay(other, `${url}/brep`));
     return named ?? (new URL(url).pathname === '/' ? this.atOriginOf(url)! : url);
   }

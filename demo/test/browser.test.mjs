@@ -431,7 +431,7 @@ test('a second tab asks before it takes over, and the first returns when it clos
   await second.getByRole('button', { name: 'Use it here' }).click();
   await second.locator('#link[data-link="connected"]').waitFor();
   await ann.page.getByRole('heading', { name: 'another tab' }).waitFor();
-  assert.equal(await ann.page.locator('#link button, #pages a').count(), 0);
+  assert.equal(await ann.page.locator('#connection button, #pages a').count(), 0);
   await second.close();
   await ann.connected();
 });
@@ -518,9 +518,9 @@ test('a relay that has another key is not trusted before the user agrees', { ski
   other.port = relay.port;
   await other.start();
   relay = other;
-  await ann.page.getByRole('button', { name: 'Relay key changed' }).click();
+  await ann.page.getByRole('button', { name: 'Review' }).click();
   await ann.connected();
-  await ben.page.getByRole('button', { name: 'Relay key changed' }).waitFor();
+  await ben.page.getByRole('button', { name: 'Review' }).waitFor();
 });
 
 test('a page that comes over http from elsewhere says why it does not work', { skip }, async () => {

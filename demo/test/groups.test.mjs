@@ -308,11 +308,11 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await relay.stop();
     await ann.say('refused');
     await restart('--no-logs');
-    await ann.sees('refused', 'not sent: This relay keeps no group history');
+    await ann.sees('refused', 'Groups do not work at this relay');
     await ann.go('new/group');
     await ann.page.getByLabel('Group name').fill('Third');
     await click(ann, 'Create');
-    await ann.page.getByRole('alert').getByText('This relay keeps no group history').waitFor();
+    await ann.page.getByRole('alert').getByText('Groups do not work at this relay').waitFor();
     await relay.stop();
     await restart();
     await ann.go(path);
@@ -325,7 +325,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await relay.stop();
     relay = Object.assign(new Relay(relay.program), { port: relay.port });
     await relay.start();
-    await click(ann, 'Relay key changed');
+    await click(ann, 'Review');
     await click(ann, 'Move it here');
     await ann.say('moved');
     await ann.sees('moved', /\d:\d\d/);

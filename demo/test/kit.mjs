@@ -236,6 +236,13 @@ export class Person {
     return this.page.getByRole('button', { name, exact: true }).click();
   }
 
+  /** Unfolds the details that contain a text, and waits until it can be read. */
+  async unfold(text) {
+    const details = this.page.locator('.explained details').filter({ hasText: text, visible: true }).first();
+    if ((await details.getAttribute('open')) === null) await details.locator('summary').click();
+    await details.getByText(text).waitFor();
+  }
+
   /** Disconnects from the relay until the next reload, and shows a page of the application. */
   async disconnect(then) {
     await this.go('relay');

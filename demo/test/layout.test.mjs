@@ -208,9 +208,9 @@ describe('the layout', { skip: !existsSync(browser) && `there is no ${browser}` 
       const identity = await sotto.loadOrCreateIdentity(new sotto.IndexedDBStorage());
       await new sotto.Client({ url, identity, secondary: false }).connect();
     }, relay.url);
-    const reason = page.getByText('Another device or program has connected with this identity.');
+    const reason = page.getByText('You have opened sotto somewhere else.');
     await reason.waitFor();
-    assert.ok((await page.locator('#link').boundingBox()).height > 20, 'it is only for screen readers');
+    assert.ok((await page.locator('#connection').boundingBox()).height > 20, 'it is only for screen readers');
     await auditPage(ann, 'an ended connection');
   });
 

@@ -103,13 +103,13 @@ describe('linking a device', { skip: !existsSync(browser) && `there is no ${brow
     await fresh.click('The words match');
     await wordsOf(old);
     await old.click('Cancel');
-    await shows(fresh, 'Linking was declined on the other device');
+    await shows(fresh, 'Linking was declined');
 
     await enter(fresh, await offer(old));
     await fresh.click('Replace');
     await Promise.all([wordsOf(old), wordsOf(fresh)]);
     await fresh.click('Cancel');
-    await shows(old, 'Linking was declined on the other device');
+    await shows(old, 'Linking was declined');
     assert.equal(await old.page.locator('#device-words').count(), 0);
     await fresh.page.reload();
     assert.equal(await fresh.keyOf(), fresh.key);

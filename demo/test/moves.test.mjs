@@ -144,8 +144,8 @@ describe('a group at another relay', { skip: !existsSync(browser) && `there is n
   });
 
   test('a page that may not follow says what can be done', async () => {
-    await shows(cat, `--demo-relay ${address(home)}`);
-    await shows(cat, 'different identity');
+    await cat.unfold(`--demo-relay ${address(home)}`);
+    await cat.unfold('different identity');
     assert.equal(await cat.page.getByRole('button', { name: 'Use that relay' }).count(), 0);
     await auditPage(cat, 'a forbidden relay');
   });

@@ -92,7 +92,7 @@ test('one link lets a fresh browser into a private relay, and then admits nobody
   await bob.locator('#link[data-link="connected"]').waitFor();
 
   const late = await visit(link);
-  await late.getByText('The invitation link has been used up; ask for a new one.').waitFor();
+  await late.locator('#access').filter({ hasText: /does not let you in.*has been used up/ }).waitFor();
   await late.getByRole('button', { name: 'Join', exact: true }).waitFor({ state: 'hidden' });
 
   await ann.getByLabel('Pairing link or key').fill(await late.locator('#access .mono').textContent());

@@ -81,7 +81,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await bob.go('me');
     bob.made.replacement = { endpoint: 'ftp://127.0.0.1/' };
     await bob.page.getByRole('switch').click();
-    await bob.page.getByRole('alert').getByText(/endpoint|push service/i).waitFor();
+    await bob.unfold(/endpoint|push service/i);
     assert.equal(await bob.page.getByRole('switch').isChecked(), false);
     delete bob.made.replacement;
     await turnOn(bob, 1);

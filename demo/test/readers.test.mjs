@@ -75,7 +75,7 @@ describe('readers and newcomers', { skip: !existsSync(browser) && `there is no $
     await auditPage(ann, 'the label');
 
     await ben.page.reload();
-    await ben.sees('queued', 'not sent: Only admins');
+    await ben.sees('queued', /Only admins.*not sent/);
     await holds(ben.page.getByLabel('Draft', { exact: true }), 'typed');
     await message.or(buttonOf(ben, 'Send again')).filter({ visible: true }).waitFor({ state: 'detached' });
     await auditPage(ben, 'the draft');

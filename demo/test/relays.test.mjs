@@ -102,7 +102,7 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
 
 test('an allowed relay can be used, and another one is explained', options, async () => {
   await addRelay(`ws://far.test:${other.port}`);
-  await ann.page.getByRole('alert').getByText(`--demo-relay ws://far.test:${other.port}`).waitFor();
+  await ann.unfold(`--demo-relay ws://far.test:${other.port}`);
   await auditPage(ann, 'relays');
   await addRelay(` HTTP://127.0.0.1:${other.port}/demo/#/chats `);
   await isAt(other);
@@ -139,7 +139,7 @@ test('the page leaves a relay that is no longer allowed', options, async () => {
   home.args = [];
   await home.start();
   await ann.page.reload();
-  await ann.page.locator('#alert-relay').getByText('--demo-relay').waitFor();
+  await ann.unfold('--demo-relay');
   await isAt(home);
   await click(`Remove ws://127.0.0.1:${other.port}/brep`);
   await ann.page.locator('.servers li').nth(1).waitFor({ state: 'detached' });

@@ -182,9 +182,9 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await ben.open();
     await ben.go(`chats/${ann.key}`);
     await ben.sees('resealed');
-    await ben.page.locator('#alerts').getByText(/stays at the relay.*If you use sotto on several devices/).waitFor();
+    await ben.unfold(/stays at the relay.*If you use sotto on several devices/);
     await ann.sees('lost', 'send it again');
-    await ben.page.locator('#alerts').getByText('15 minutes ahead').waitFor();
+    await ben.unfold('15 minutes ahead');
     await auditPage(ben, 'warnings');
   });
 });

@@ -28,7 +28,7 @@ export async function openChannel(channels: Channels, table: Pick<Table, 'game' 
 export function explainFailure(err: unknown): string {
   if (codeOf(err) === 'unsupported-version') return 'This relay is too old for this game: it does not support channels. Choose another relay, or ask its operator to upgrade it.';
   if ((err as Error).name === 'TimeoutError') return 'No connection to your opponent could be made. Their page or their relay may be too old for this game.';
-  return `The connection to your opponent has failed (${(err as Error).message}).`;
+  return 'The connection to your opponent has failed.';
 }
 
 function codeOf(err: unknown): unknown {

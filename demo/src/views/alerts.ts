@@ -1,11 +1,43 @@
-import { button, byID, h } from '../dom.js';
-import type { Problem } from '../problems.js';
+// The banner for problems that belong to no message and no form.
+
+import { AlertQueue, type QueuedAlert } from '../alertqueue.js';
+import type { App } from '../app.js';
+import { button, byID, coalesced, h } from '../dom.js';
 import { problemView } from './problem.js';
 
-/** Shows a problem above every page until it is dismissed. It replaces an earlier one of the same kind. */
-export function showAlert(kind: string, problem: Problem | string): void {
-  const id = `alert-${kind}`;
-  document.getElementById(id)?.remove();
-  const row: HTMLElement = h('p', { id, class: 'problem small' }, problemView(problem), button('Dismiss', () => row.remove(), { class: 'quiet' }));
-  byID('alerts').append(row);
+/** Shows each alert above every page, until it is dismissed or its cause has gone. */
+export function showAlerts(app: App): void {
+  const queue = new AlertQueue();
+  let shown: HTMLElement | undefined;
+  const draw = coalesced(() => {
+    const alert = queue.next();
+    const row = alert && alertRow(alert, () => {
+      queue.dismiss(alert);
+      draw();
+    });
+    if (row?.textContent === shown?.textContent) return;
+    shown?.remove();
+    shown = row;
+    if (row !== undefined) byID('alerts').append(row);
+  });
+  app.watch({
+    link: draw, talk: draw, groups: draw,
+    alert: (kind, problem) => {
+      const alert = typeof problem === 'string' ? { text: problem, details: '' } : problem;
+      app.log.add(`${alert.text} ${alert.details}`.trim());
+      queue.add({ ...alert, kind });
+      draw();
+    },
+  });
+  addEventListener('focus', draw); // the user may have changed the system's settings
+}
+
+function alertRow(alert: QueuedAlert, dismiss: () => void): HTMLElement {
+  const { kind, action } = alert;
+  const isFailure = kind === 'storage' || kind === 'failure';
+  return h('div', { id: `alert-${kind}`, class: isFailure ? 'problem small' : 'problem calm small', 'data-banner': 'alert' },
+    problemView(alert),
+    h('span', { class: 'composer-row' },
+      action && h('a', { class: 'button quiet', href: action.href, click: dismiss }, action.label),
+      action ? button('×', dismiss, { class: 'tool', 'aria-label': 'Dismiss' }) : button('Dismiss', dismiss, { class: 'quiet' })));
 }

@@ -1,16 +1,18 @@
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
-import { messageOf, shortKey } from '../text.js';
+import { plainly } from '../problems.js';
+import { shortKey } from '../text.js';
+import { showProblem, showWaiting } from './problem.js';
 
 /** Returns the list of blocked senders, which is hidden while it is empty. */
 export function blockedCard(app: App): HTMLElement {
   const list = h('ul', { class: 'servers' });
   const problem = h('p', { class: 'problem', role: 'alert' });
   const card = h('section', { class: 'card stack', hidden: true }, h('h2', {}, 'Blocked at this relay'), list, problem);
-  const report = (err: unknown): void => void (problem.textContent = messageOf(err));
+  const report = (err: unknown): void => showProblem(problem, plainly(err));
   const unblock = async (key: Key): Promise<void> => {
-    if (app.link !== 'connected') report('There is no connection: the sender will be unblocked once it is back.');
+    if (app.link !== 'connected') showWaiting(problem, 'There is no connection: the sender will be unblocked once it is back.');
     await app.blocks.unblock(key);
     problem.textContent = '';
     announce(`Unblocked ${shortKey(key)}`);

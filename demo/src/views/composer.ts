@@ -4,8 +4,10 @@ import type { App } from '../app.js';
 import { announce, button, h, submitOnEnter } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import { icon } from '../icons.js';
+import type { Problem } from '../problems.js';
 import { cutName } from '../text.js';
 import { FilePicker } from './picker.js';
+import { showProblem, showWaiting } from './problem.js';
 
 /** What a composer writes to. */
 interface Recipient {
@@ -15,7 +17,7 @@ interface Recipient {
   area: HTMLElement;
   say(text: string): unknown;
   sendFile(file: File): unknown;
-  explain(err: unknown): string;
+  explain(err: unknown): Problem | string;
   /** Reports whether the user can only read at present. */
   isReader?(): boolean;
 }
@@ -74,8 +76,12 @@ export class Composer {
     if (matchMedia('(hover: hover)').matches) (this.writing.hidden ? this.name : this.text).focus();
   }
 
-  report(problem: string): void {
-    this.problem.textContent = problem;
+  report(problem: Problem | string): void {
+    showProblem(this.problem, problem);
+  }
+
+  reportWaiting(text: string): void {
+    showWaiting(this.problem, text);
   }
 
   /** Runs an action, and shows its error. It resolves to whether the action has succeeded. */

@@ -5,7 +5,10 @@ import { type Offer, offerIdentity, type Question, UnconfirmedError } from '../.
 import { silenceOthers } from '../../../sdk/js/src/push/index.js';
 import type { App } from '../app.js';
 import { button, copyButton, h } from '../dom.js';
-import { sentenceOf, time } from '../text.js';
+import { noConnection, plainly, type Problem } from '../problems.js';
+import { time } from '../text.js';
+import { aboutLinking } from './linkingproblems.js';
+import { showProblem } from './problem.js';
 import { qr } from './qr.js';
 import { compareWords } from './question.js';
 
@@ -58,7 +61,7 @@ export class DevicesCard {
       const subject = count === 1 ? 'One device is' : `${count} devices are`;
       this.finish(this.outcome, count === 0 ? 'No other device gets notifications from this relay.' : `${subject} silenced.`);
     } catch (err) {
-      this.finish(this.problem, sentenceOf(err));
+      this.finish(this.problem, plainly(err));
     }
   }
 
@@ -75,20 +78,20 @@ export class DevicesCard {
       return true;
     };
     try {
-      if (!app.client.connected) throw new Error('there is no connection to the relay; try again when it is back');
+      if (!app.client.connected) throw new Error(noConnection);
       const offer = offerIdentity(app.client, { confirm, relay: app.url, channels: app.channels });
       handover = offer.handOver(offering.signal);
       this.drawOffer(offer);
       await handover;
       this.finish(this.outcome, 'The other device is linked.');
     } catch (err) {
-      if (!offering.signal.aborted || err instanceof UnconfirmedError) this.finish(this.problem, sentenceOf(err));
+      if (!offering.signal.aborted || err instanceof UnconfirmedError) this.finish(this.problem, aboutLinking(err));
     }
   }
 
-  private finish(place: HTMLElement, text: string): void {
+  private finish(place: HTMLElement, outcome: Problem | string): void {
     this.hide();
-    place.textContent = text;
+    showProblem(place, outcome);
     if (document.activeElement === document.body) this.start.focus({ preventScroll: true });
   }
 

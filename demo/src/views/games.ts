@@ -3,9 +3,11 @@
 import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
 import type { Game, Table } from '../games/table.js';
-import { messageOf, shortKey } from '../text.js';
+import { plainly } from '../problems.js';
+import { shortKey } from '../text.js';
 import type { PlayGame } from './playing.js';
 import { playPong } from './pong.js';
+import { problemView } from './problem.js';
 import { playRPS } from './rps.js';
 import { playTicTacToe } from './tictactoe.js';
 
@@ -49,7 +51,7 @@ export class GamesView {
     } catch (err) {
       this.choose();
       if (stop.signal.aborted) return;
-      this.element.append(h('p', { class: 'problem wide', role: 'alert' }, messageOf(err)));
+      this.element.append(h('p', { class: 'problem wide', role: 'alert' }, problemView(plainly(err))));
     }
   }
 

@@ -6,7 +6,7 @@ import type { Drafts } from '../drafts.js';
 import type { GroupChat } from '../groupchat.js';
 import { type Icon, icon } from '../icons.js';
 import type { Notifier } from '../notifier.js';
-import { because, plainly } from '../problems.js';
+import { aboutGroup, because, type Problem } from '../problems.js';
 import { cutName } from '../text.js';
 import { backLink, groupAvatar } from './contact.js';
 import { leaveGroup } from './leaving.js';
@@ -15,7 +15,7 @@ import { type Actions, menuButton } from './menu.js';
 import { MessagesView } from './messages.js';
 import type { NoteView } from './note.js';
 import { ElsewhereBanner } from './otherrelay.js';
-import { showProblem } from './problem.js';
+import { problemView, showProblem } from './problem.js';
 
 export class GroupView {
   readonly element: HTMLElement;
@@ -28,7 +28,7 @@ export class GroupView {
   private readonly unhide = button('Come back', () => this.attempt(this.app.groups.hide(this.chat, false)), { class: 'quiet' });
   private readonly banner = h('div', { class: 'banner composer-row small', 'data-banner': 'chat' },
     this.notice, this.retry, this.unhide);
-  private readonly problem = h('p', { class: 'banner problem', role: 'alert', 'data-banner': 'failure' });
+  private readonly problem = h('p', { class: 'banner with-action problem small', role: 'alert', 'data-banner': 'failure' });
   private readonly place = h('div', { class: 'pane' });
   private readonly elsewhere: ElsewhereBanner;
   private readonly messages: MessagesView;
@@ -91,10 +91,10 @@ export class GroupView {
     setUnread(this.tabs.chat, pane === 'chat' ? 0 : unread);
     setUnread(this.tabs.members, app.invites.requestsFor(chat.id).length);
     const notice = this.describe();
-    if (this.notice.textContent !== notice) this.notice.textContent = notice;
+    showProblem(this.notice, notice);
     this.banner.hidden = notice === '';
-    this.banner.classList.toggle('bad', chat.problem !== '');
-    this.retry.hidden = chat.problem === '';
+    this.banner.classList.toggle('bad', chat.problem !== undefined);
+    this.retry.hidden = chat.problem === undefined;
     this.unhide.hidden = !this.hasSteppedBack || !this.retry.hidden;
     this.elsewhere.draw();
   }
@@ -119,7 +119,7 @@ export class GroupView {
     if (chosen !== '' && chosen !== title) this.attempt(this.chat.rename(chosen));
   }
 
-  private describe(): string {
+  private describe(): Problem | string {
     const { chat } = this;
     const { removed, hasAdmin } = chat.record;
     if (removed) return 'You are no longer a member of this group. Its messages stay here until you delete it.';
@@ -129,7 +129,7 @@ export class GroupView {
         : 'This device cannot open the group, and there is no other member to let it in.';
     }
     if (chat.isElsewhere) return ''; // which has its own banner
-    if (chat.problem || !this.hasSteppedBack) return chat.problem;
+    if (chat.problem || !this.hasSteppedBack) return chat.problem ?? '';
     return hasAdmin ? 'You have left this group to its admins.' : 'This group has no admin any more. Choose one under “Members”.';
   }
 
@@ -143,13 +143,19 @@ export class GroupView {
     } catch (err) {
       if (this.pane !== 'note') return;
       this.place.replaceChildren();
-      showProblem(this.problem, because('The note could not be loaded. Reload the page when you are online.', err));
+      this.report(because('The note could not be loaded. Reload the page when you are online.', err));
     }
+  }
+
+  /** The failure covers the other banners, so it can be dismissed. */
+  private report(problem: Problem): void {
+    const dismiss = button('Dismiss', () => this.problem.replaceChildren(), { class: 'quiet' });
+    this.problem.replaceChildren(problemView(problem), dismiss);
   }
 
   private attempt(change: Promise<void>): void {
     this.problem.textContent = '';
-    change.catch((err: unknown) => showProblem(this.problem, plainly(err)));
+    change.catch((err: unknown) => this.report(aboutGroup(err)));
   }
 
   private async leave(): Promise<void> {

@@ -3,9 +3,11 @@
 import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
-import { cutName, sentenceOf, time } from '../text.js';
+import { because, plainly, type Problem } from '../problems.js';
+import { cutName, time } from '../text.js';
 import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
 import { offerRelay } from './otherrelay.js';
+import { problemView, showProblem } from './problem.js';
 
 const place = 'sotto-demo/join';
 
@@ -73,7 +75,7 @@ export class JoinView {
     this.pending = pending;
     this.list.replaceChildren(...pending.map((p) => h('section', { class: 'card stack' },
       h('h2', {}, p.error ? `You cannot join ${titleOf(p.link)}` : `Waiting to join ${titleOf(p.link)}`),
-      p.error ? h('p', { class: 'bad' }, sentenceOf(p.error)) : waitingNote(this.app, p),
+      p.error ? problemView(aboutJoining(p.error)) : waitingNote(this.app, p),
       button(p.error ? 'Dismiss' : 'Cancel the request', () => p.cancel(), { class: 'quiet' }))));
   }
 
@@ -85,7 +87,7 @@ export class JoinView {
       const record = groups.get(link.group)?.record;
       if (link.expires.getTime() < Date.now() && (record === undefined || record.removed)) throw new JoinError('expired');
     } catch (err) {
-      problem.textContent = sentenceOf(err);
+      showProblem(problem, aboutJoining(err));
       return h('section', { class: 'card stack' }, h('h2', {}, 'This link does not work'), problem, button('Dismiss', () => this.forget(), { class: 'quiet' }));
     }
     this.link = link;
@@ -97,7 +99,7 @@ export class JoinView {
       groups.rename(name.value).then(() => {
         if (sessionStorage.getItem(place) === text) sessionStorage.setItem(agreedPlace, '');
         this.draw();
-      }, (err: unknown) => (problem.textContent = sentenceOf(err)));
+      }, (err: unknown) => showProblem(problem, plainly(err)));
     };
     const maker = this.app.people.get(link.maker);
     const source = maker.known ? `The link says that it is from your contact ${maker.label}. ` : '';
@@ -136,13 +138,13 @@ export class JoinView {
       sessionStorage.removeItem(agreedPlace);
       this.joining = undefined;
       if ((err as { code?: string }).code === 'not-here') this.offerRelayOf(link);
-      else this.problem.textContent = sentenceOf(err);
+      else showProblem(this.problem, aboutJoining(err));
       this.draw();
     }
   }
 
   private offerRelayOf({ relay: url, relayKey: key }: Link): void {
-    const text = `This invitation is for another relay, ${url || `whose key is ${key}`}. Select that one, and then join.`;
+    const text = `This invitation is for another relay${url && `, ${url}`}. Select that one, and then join.`;
     this.elsewhere.replaceChildren(h('p', {}, text), ...offerRelay(this.app, { url, key }));
     this.elsewhere.hidden = false;
   }
@@ -180,6 +182,19 @@ function waitingText({ approval, expires }: Link, isApplicant: boolean, deadline
   }
   const advice = approval ? 'Unless they have seen your request, ask them for a new link.' : 'Ask them for a new link.';
   return `Whoever made the link has not answered, and it has expired. ${advice}`;
+}
+
+const refusals = {
+  'used-up': 'This link has been used up. Ask for a new one.',
+  'expired': 'This link has expired. Ask for a new one.',
+  'revoked': 'This link has ended. Ask for a new one.',
+  'declined': 'Your request was declined.',
+  'full': 'The group is full. Ask an admin to make room.',
+};
+
+function aboutJoining(err: unknown): Problem {
+  if (err instanceof JoinError) return because(refusals[err.reason], err);
+  return plainly(err, { malformed: 'This is not a whole invitation link. Copy all of it again.' });
 }
 
 function titleOf(link: Link): string {

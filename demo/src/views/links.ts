@@ -6,7 +6,8 @@ import { button, copyButton, h, refill } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
 import { apartFromUser } from '../names.js';
 import type { Notifier } from '../notifier.js';
-import { cutName, sentenceOf, shortKey, time } from '../text.js';
+import { PlainError } from '../problems.js';
+import { cutName, shortKey, time } from '../text.js';
 import { author } from './contact.js';
 import { admissionAt, promotionCommand } from './guests.js';
 import { problemView } from './problem.js';
@@ -104,7 +105,8 @@ export class LinksView {
 
   private async turnOnNotifications(): Promise<void> {
     await this.notifier.turn(true);
-    if (this.notifier.problem !== '') throw new Error(sentenceOf(this.notifier.problem));
+    const { problem } = this.notifier;
+    if (problem !== undefined) throw new PlainError(problem.text, problem.details);
   }
 
   private request({ from, name }: JoinRequest): HTMLElement {

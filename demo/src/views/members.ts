@@ -7,7 +7,7 @@ import type { GroupChat } from '../groupchat.js';
 import { icon } from '../icons.js';
 import { apartFromUser } from '../names.js';
 import type { Notifier } from '../notifier.js';
-import { plainly } from '../problems.js';
+import { aboutGroup } from '../problems.js';
 import { duration, shortKey } from '../text.js';
 import { choose } from './choice.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
@@ -153,7 +153,7 @@ export class MembersView {
       await change();
       if (document.activeElement === document.body) this.count.focus(); // the button is gone
     } catch (err) {
-      showProblem(this.problem, plainly(err));
+      showProblem(this.problem, aboutGroup(err));
       this.problem.scrollIntoView({ block: 'nearest' });
     }
   }

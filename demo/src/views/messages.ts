@@ -4,9 +4,10 @@ import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import type { Drafts } from '../drafts.js';
-import { explain, type GroupChat } from '../groupchat.js';
+import type { GroupChat } from '../groupchat.js';
 import { hasOnlyFile, type Line } from '../grouprecord.js';
 import { apartFromUser } from '../names.js';
+import { aboutGroup, type Problem } from '../problems.js';
 import { clock, size } from '../text.js';
 import { Bubble, copyText } from './bubble.js';
 import { Composer } from './composer.js';
@@ -14,6 +15,7 @@ import { author, namesakes } from './contact.js';
 import type { Actions } from './menu.js';
 import { FileView, said, save } from './parts.js';
 import { lastOf } from './position.js';
+import { showProblem } from './problem.js';
 import { Timeline } from './timeline.js';
 
 /** What a row needs from the view. */
@@ -56,7 +58,7 @@ export class MessagesView {
         return row;
       },
       seen: (left) => chat.seen(left),
-      nearStart: () => chat.pageProblem === '' && void chat.loadEarlier(),
+      nearStart: () => chat.pageProblem === undefined && void chat.loadEarlier(),
     });
     const { scroll, position } = this.timeline;
     const surroundings: Surroundings = {
@@ -68,7 +70,7 @@ export class MessagesView {
     };
     this.element = h('div', { class: 'pane' }, scroll, position.element);
     this.composer = new Composer(app, drafts, {
-      id: chat.id, area: this.element, explain, isReader: () => chat.isReader,
+      id: chat.id, area: this.element, explain: aboutGroup, isReader: () => chat.isReader,
       say: (text) => {
         chat.say(text);
         position.toEnd();
@@ -100,9 +102,8 @@ export class MessagesView {
   }
 
   private drawHead(): void {
-    const status = this.describeStart();
-    if (this.status.textContent !== status) this.status.textContent = status;
-    this.retry.hidden = this.chat.pageProblem === '' || !this.chat.isCurrent;
+    showProblem(this.status, this.describeStart());
+    this.retry.hidden = this.chat.pageProblem === undefined || !this.chat.isCurrent;
   }
 
   private nameOf(key: Key): { name: string; withKey: boolean } {
@@ -135,17 +136,24 @@ export class MessagesView {
   }
 
   /** Says what comes before the first line. */
-  private describeStart(): string {
+  private describeStart(): Problem | string {
     const { record, problem, pageProblem, isCurrent } = this.chat;
     if (this.chat.waiting) return '';
     if (!record.shortened && record.lines[0]?.from === '') return ''; // the row of that gap says it
     if (!record.shortened && record.expired) return 'Any earlier messages have expired, or the relay has lost them.';
     if (!record.shortened && (isCurrent || record.cursor !== '')) return 'This is the start of the history.';
     if (this.chat.beginsElsewhere) return 'Earlier messages are at a relay that the group has left.';
-    if (record.removed || problem !== '') return 'Earlier messages cannot be loaded.';
+    if (record.removed || problem !== undefined) return 'Earlier messages cannot be loaded.';
     if (!isCurrent) return 'Waiting for the relay…';
-    return pageProblem === '' ? 'Loading earlier messages…' : `Earlier messages could not be loaded: ${pageProblem}`;
+    if (pageProblem === undefined) return 'Loading earlier messages…';
+    return { ...pageProblem, text: `Earlier messages could not be loaded. ${pageProblem.text}` };
   }
+}
+
+function errorOf({ error, errorDetails }: Line): Problem | undefined {
+  if (error === undefined) return undefined;
+  if (errorDetails === undefined) return { text: 'The relay did not take it.', details: error };
+  return { text: error, details: errorDetails };
 }
 
 function gapRow(line: Line): { element: HTMLElement; draw(): void; close(): void } {
@@ -162,6 +170,7 @@ class Row {
   private readonly file: FileView | undefined;
   private readonly who = h('p', { class: 'author' });
   private readonly state = h('p', { class: 'meta' });
+  private readonly problem = h('div', { class: 'problem calm small' });
   private readonly actions = h('span', { class: 'actions' });
   private readonly mine: boolean;
   private name: string | undefined;
@@ -176,6 +185,7 @@ class Row {
       mine: this.mine, author: this.who, file: this.file?.element, text: hasOnlyFile(line) ? undefined : said(line.text),
       buttons: this.actions, meta: this.state, menu: () => this.menu(),
     }).element;
+    this.actions.before(this.problem);
     if (this.file !== undefined) view.sight.observe(this.element);
   }
 
@@ -189,16 +199,17 @@ class Row {
     this.line = line;
     const { isStored } = this;
     this.drawAuthor();
-    const error = isStored ? undefined : chat.record.removed ? 'you are no longer a member' : line.error;
+    const error = isStored ? undefined : chat.record.removed ? 'You are no longer a member.' : errorOf(line);
     const actions: Record<string, () => void> = {};
     if (error !== undefined && !chat.record.removed) {
       if (!chat.isReader) actions['Send again'] = () => chat.outgoing.retry(line);
       actions.Discard = () => chat.outgoing.discard(line);
     }
     const waiting = chat.isElsewhere ? 'will be sent at the group’s relay' : 'waiting for the relay…';
-    const state = isStored ? (this.sent ??= clock(line.at)) : error === undefined ? waiting : `not sent: ${error}`;
+    const state = isStored ? (this.sent ??= clock(line.at)) : error === undefined ? waiting : 'not sent';
     const text = line.file === undefined ? state : this.drawFile(state, actions);
     if (this.state.textContent !== text) this.state.textContent = text;
+    showProblem(this.problem, error ?? (line.file && chat.files.state(line.file.ref || line.id).problem));
     this.state.classList.toggle('bad', error !== undefined);
     this.element.classList.toggle('unsent', !isStored);
     if (Object.keys(actions).join() === this.labels) return;
@@ -237,13 +248,13 @@ class Row {
   private drawFile(state: string, actions: Record<string, () => void>): string {
     const { chat, line } = this;
     const file = line.file!;
-    const { blob, done, problem, lost } = chat.files.state(file.ref || line.id);
+    const { blob, done, lost } = chat.files.state(file.ref || line.id);
     void this.file!.show(blob);
     this.file!.progress(done && done / file.size);
     if (file.ref === '' && actions.Discard === undefined) actions.Cancel = () => chat.outgoing.discard(line);
     if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => this.view.attempt(() => this.download());
     if (done && file.ref === '') return `${size(done)} of ${size(file.size)} uploaded`;
-    return [size(file.size), problem, state].filter(Boolean).join(' · ');
+    return `${size(file.size)} · ${state}`;
   }
 
   private async download(): Promise<void> {

@@ -5,11 +5,14 @@ import { type Code, parseCode, PurposeError, receiveIdentity } from '../../../sd
 import type { App } from '../app.js';
 import { h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
+import type { Problem } from '../problems.js';
 import { probablySameRelay } from '../relays.js';
 import { sentenceOf } from '../text.js';
 import { isLikeRecoveryKey } from '../tokens.js';
 import { isInSafari, isOnHomeScreen } from './homescreen.js';
+import { aboutLinking } from './linkingproblems.js';
 import { codeIn, purpose as contactPurpose } from './pairing.js';
+import { showProblem } from './problem.js';
 import { ask, compareWords, showProgress } from './question.js';
 
 const connectTimeout = 15_000; // in ms
@@ -77,7 +80,7 @@ export class NewDeviceView {
         return location.reload();
       }
     } catch (err) {
-      if (!signal.aborted) this.problem.textContent = explain(err);
+      if (!signal.aborted) showProblem(this.problem, explain(err));
       if (needsToken(err)) this.element.classList.add('needs-token'); // which shows the form for one
     }
     this.working = undefined;
@@ -163,11 +166,10 @@ function needsToken(err: unknown): boolean {
   return (code === 'not-authenticated' || code === 'denied') && detail !== 'device-code';
 }
 
-function explain(err: unknown): string {
+function explain(err: unknown): Problem | string {
   if (needsToken(err)) return 'This relay is private. Enter your access token above, and continue. Or use your recovery key.';
   if (err instanceof PurposeError) {
     return sentenceOf(err.purpose === contactPurpose ? isForContacts : 'this code is not for linking a device');
   }
-  if ((err as Error).name === 'TimeoutError') return 'The relay does not answer. Check your connection, and try again.';
-  return sentenceOf(err);
+  return aboutLinking(err);
 }

@@ -2,7 +2,9 @@
 
 import type { App } from '../app.js';
 import { h } from '../dom.js';
-import { cutName, messageOf } from '../text.js';
+import { plainly } from '../problems.js';
+import { cutName } from '../text.js';
+import { showProblem } from './problem.js';
 
 export class NewGroupForm {
   readonly element: HTMLElement;
@@ -51,7 +53,7 @@ export class NewGroupForm {
       this.readOnly.checked = false;
       location.hash = `#/groups/${chat.id}/members`;
     } catch (err) {
-      this.problem.textContent = messageOf(err);
+      showProblem(this.problem, plainly(err));
     }
     this.creating = false;
   }

@@ -2,8 +2,10 @@
 
 import * as Y from 'yjs';
 import { button, h } from '../dom.js';
-import { explain, type GroupChat } from '../groupchat.js';
+import type { GroupChat } from '../groupchat.js';
 import type { Note } from '../note.js';
+import { aboutGroup } from '../problems.js';
+import { showProblem } from './problem.js';
 
 const mostText = 100_000;
 
@@ -17,7 +19,7 @@ export class NoteView {
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly remedy = h('span', {}, 'To edit it: ',
     button('Delete the rest', () => this.deleteExcess(), { class: 'quiet' }));
-  private readonly excess = h('p', { class: 'problem' },
+  private readonly excess = h('p', { class: 'problem calm' },
     `The note is longer than ${mostText.toLocaleString('en')} characters. `, this.remedy);
   private readonly reading = h('p', { class: 'small' }, 'Only admins can edit this note.');
   private value = ''; // of the textarea, before the edit that is being reported
@@ -48,12 +50,12 @@ export class NoteView {
   draw(): void {
     const { record, isReader } = this.chat;
     const { synced } = this.note;
-    const problem = this.note.problem === undefined ? '' : explain(this.note.problem);
+    const problem = this.note.problem === undefined ? '' : aboutGroup(this.note.problem);
     this.excess.hidden = this.text.length <= mostText;
     this.remedy.hidden = isReader;
     this.reading.hidden = !isReader || problem !== '';
     this.area.readOnly = record.removed === true || isReader || !this.excess.hidden;
-    if (this.problem.textContent !== problem) this.problem.textContent = problem;
+    showProblem(this.problem, problem);
     if (isReader && record.noteUnsent) this.state.textContent = 'Your last edits stay in this browser until you are an admin.';
     else if (synced) this.state.textContent = record.noteUnsent ? 'Saving…' : '✓ Shared with the group';
     else this.state.textContent = record.noteUnsent ? 'Your edits are only in this browser so far.' : 'This is your copy; the group may have a newer one.';

@@ -3,8 +3,6 @@
 import type { App } from '../app.js';
 import { button, byID, coalesced, h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
-import { sentenceOf } from '../text.js';
-import { showAlert } from './alerts.js';
 import { isInSafari } from './homescreen.js';
 
 export interface Offer {
@@ -59,7 +57,7 @@ export class Offers {
       if (result === undefined) row.remove();
       else row.replaceChildren(result, button('Dismiss', close, { class: 'quiet' }));
     };
-    const row: HTMLElement = h('p', { class: 'small suggestion', id: `${offer.name}-offer` }, offer.text,
+    const row: HTMLElement = h('p', { class: 'small suggestion', id: `${offer.name}-offer`, 'data-banner': 'offer' }, offer.text,
       h('span', {}, button(offer.label, accept, { class: 'quiet' }), button('No thanks', close, { class: 'plain' })));
     this.shown = { offer, row, isAnswered: false };
     byID('alerts').append(row);
@@ -88,7 +86,8 @@ export function notificationsOffer(app: App, notifier: Notifier): Offer & { onNo
     isDue: () => isRelayKnown && (app.isShared || hasBegun(app)),
     accept: async () => {
       await notifier.turn(true);
-      if (notifier.problem !== '') showAlert('notifications', sentenceOf(notifier.problem));
+      const { problem } = notifier;
+      if (problem !== undefined) app.alert('notifications', { ...problem, isOver: () => notifier.status === 'on' });
       return undefined;
     },
     onNotifierChange: () => (isRelayKnown = app.link === 'connected'),

@@ -3,43 +3,47 @@
 import type { App } from '../app.js';
 import { button, h } from '../dom.js';
 import type { GroupChat } from '../groupchat.js';
+import { plainly } from '../problems.js';
 import type { RelayAddress } from '../relays.js';
-import { sentenceOf, shortKey } from '../text.js';
+import { shortKey } from '../text.js';
+import { problemView, showProblem } from './problem.js';
 
-const ownPageWarning = 'On that relay’s own page you would have a different identity, which needs its own invitation. ' +
-  'Never give another operator’s page your recovery key or a device code.';
+const keepSecrets = 'Never give another operator’s page your recovery key or a device code.';
+const ownPage = 'On that relay’s own page you would have a different identity, which needs its own invitation.';
 
 /** Somebody else has chosen the address, and an operator may be asked to paste it into a shell. */
 const plainWebURL = /^(ws|http)s?:\/\/[\w.:/~%-]+$/i;
 
 /** Returns a button that selects a relay in this page, or says what stands in the way. */
 export function offerRelay(app: App, relay: RelayAddress | undefined): HTMLElement[] {
-  const warning = h('p', { class: 'muted' }, ownPageWarning);
   if (relay === undefined || !plainWebURL.test(relay.url)) {
     const link = h('a', { href: '#/relay' }, 'Relay');
-    return [h('p', {}, 'Ask a member for the relay’s wss:// address, and add that under ', link, '.'), warning];
+    return [h('p', {}, 'Ask a member for the relay’s wss:// address, and add that under ', link, '.'),
+      problemView({ text: keepSecrets, details: ownPage })];
   }
   let url: string;
   try {
     url = app.allowed.read(relay.url);
   } catch (err) {
-    return [h('p', {}, sentenceOf(err)), warning];
+    const { text, details } = plainly(err);
+    return [problemView({ text, details: `${details}\n${ownPage}` }), h('p', { class: 'muted' }, keepSecrets)];
   }
   const problem = h('p', { class: 'problem', role: 'alert' });
   const select = (): Promise<void> => app.useRelay(url, relay.key).catch((err: unknown) => {
-    problem.textContent = (err as { code?: string }).code === 'key-mismatch'
-      ? 'This browser knows a different key for that address, so it has not switched. Ask the relay’s operator why.'
-      : sentenceOf(err);
+    showProblem(problem, plainly(err, { 'key-mismatch': 'This browser knows a different key for that relay. Ask its operator why.' }));
   });
   return [
     h('p', { class: 'actions' }, button('Use that relay', select, { class: 'primary' })), problem,
-    h('p', { class: 'muted' }, 'You keep your identity. Other chats may have to wait until you switch back. ', ownPageWarning),
+    problemView({
+      text: 'Other chats may have to wait until you switch back.',
+      details: `You keep your identity. ${ownPage} ${keepSecrets}`,
+    }),
   ];
 }
 
 /** Says where a group is while the selected relay does not have it. */
 export class ElsewhereBanner {
-  readonly element = h('div', { class: 'banner small stack elsewhere', role: 'status', tabindex: 0 });
+  readonly element = h('div', { class: 'banner small stack elsewhere', 'data-banner': 'chat', role: 'status', tabindex: 0 });
   private drawn = '';
 
   constructor(private readonly app: App, private readonly chat: GroupChat, private readonly move: () => void) {}

@@ -8,6 +8,11 @@ export function problemView(problem: Problem | string): HTMLElement {
     details !== '' && h('details', {}, h('summary', {}, 'Details'), h('p', {}, details)));
 }
 
+/** Says, in the place of a problem but not in its colour, what an action is waiting for. */
+export function showWaiting(element: HTMLElement, text: string): void {
+  element.replaceChildren(h('span', { class: 'muted' }, text));
+}
+
 /** Puts a problem into an element, or empties it. Details that the user has opened stay open while the problem is the same. */
 export function showProblem(element: HTMLElement, problem: Problem | string | undefined): void {
   if (!problem) return element.replaceChildren();

@@ -4,7 +4,9 @@ import { fingerprint } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import type { Line } from '../log.js';
 import { button, coalesced, copyButton, h } from '../dom.js';
+import { plainly } from '../problems.js';
 import { messageOf } from '../text.js';
+import { showProblem } from './problem.js';
 import { ServersCard } from './servers.js';
 
 export class RelayView {
@@ -46,7 +48,7 @@ export class RelayView {
     const fact = (name: string, ...value: (string | Node)[]) => [h('dt', {}, name), h('dd', {}, ...value)];
     this.facts.replaceChildren(
       ...fact('Address', h('span', { class: 'mono' }, app.client.server.url)),
-      ...fact('Connection', { connecting: 'connecting', connected: 'connected', offline: 'offline; reconnecting automatically', disconnected: 'disconnected', ended: `ended: ${messageOf(app.why)}` }[app.link]),
+      ...fact('Connection', { connecting: 'connecting', connected: 'connected', offline: 'offline; reconnecting automatically', disconnected: 'disconnected', ended: 'not connected' }[app.link]),
       ...(key === undefined ? [] : [
         ...fact('Key', h('span', { class: 'copy-row' }, h('span', { class: 'mono' }, key), copyButton('relay key', () => key))),
         ...fact('Fingerprint', words, app.relay!.firstContact ? ' (first connection: verify it with the operator)' : ''),
@@ -66,7 +68,7 @@ export class RelayView {
     try {
       this.can.textContent = JSON.stringify(await this.app.client.capabilities(), null, 2);
     } catch (err) {
-      this.can.textContent = messageOf(err);
+      showProblem(this.can, plainly(err));
     }
   }
 

@@ -3,8 +3,9 @@
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h, refill } from '../dom.js';
-import { sentenceOf } from '../text.js';
+import { plainly } from '../problems.js';
 import { groupAvatar } from './contact.js';
+import { showProblem } from './problem.js';
 
 export class RequestsView {
   readonly element: HTMLElement;
@@ -34,7 +35,7 @@ export class RequestsView {
   private row(id: string, inviter: string): HTMLElement {
     const about = `request-${id}`;
     const answer = (label: string, how: string, action: () => Promise<void>): HTMLElement => button(label, () => {
-      action().catch((err: unknown) => (this.problem.textContent = sentenceOf(err)));
+      action().catch((err: unknown) => showProblem(this.problem, plainly(err)));
     }, { class: how, 'aria-describedby': about, 'data-key': `${label} ${id}` });
     return h('li', {}, groupAvatar(id),
       h('div', { class: 'grow' },

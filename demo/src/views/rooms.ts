@@ -5,8 +5,10 @@ import type { JoinedRoom, Key, Room } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h } from '../dom.js';
 import { apartFromUser } from '../names.js';
+import { plainly } from '../problems.js';
 import { cutName, messageOf, time } from '../text.js';
 import { author } from './contact.js';
+import { showProblem, showWaiting } from './problem.js';
 
 const mostLines = 300;
 
@@ -50,7 +52,8 @@ export class RoomsView {
 
   private async enter(name: string, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
-    this.problem.textContent = this.app.link === 'connected' ? '' : 'There is no connection: you will enter the room once it is back.';
+    this.problem.textContent = '';
+    if (this.app.link !== 'connected') showWaiting(this.problem, 'There is no connection: you will enter the room once it is back.');
     try {
       await this.leave();
       localStorage.setItem('sotto-nick', this.nick.value);
@@ -62,7 +65,7 @@ export class RoomsView {
       this.element.classList.add('has-talk');
       talk.entered(room);
     } catch (err) {
-      if (!signal.aborted) this.problem.textContent = messageOf(err);
+      if (!signal.aborted) showProblem(this.problem, plainly(err));
     }
   }
 
@@ -130,7 +133,7 @@ class RoomTalk {
     } catch (err) {
       state.textContent = 'failed';
       this.text.value ||= text;
-      this.problem.textContent = messageOf(err);
+      showProblem(this.problem, plainly(err));
     }
   }
 

@@ -3,7 +3,8 @@
 import type { Server } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { button, coalesced, h } from '../dom.js';
-import { messageOf } from '../text.js';
+import { aboutInput } from '../problems.js';
+import { showProblem } from './problem.js';
 
 export class ServersCard {
   readonly element: HTMLElement;
@@ -49,7 +50,7 @@ export class ServersCard {
     try {
       await f();
     } catch (err) {
-      this.problem.textContent = messageOf(err);
+      showProblem(this.problem, aboutInput(err));
     }
   }
 }

@@ -4,10 +4,14 @@ import { formatRecoveryKey } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { button, copyRow, h } from '../dom.js';
 import type { Notifier } from '../notifier.js';
-import { sentenceOf } from '../text.js';
+import { plainly } from '../problems.js';
 import { sharingCost } from './devices.js';
+import { showProblem } from './problem.js';
 
-const noPush = 'This relay sends no notifications. Its operator can start it with --push-contact, or set node.Config.Push.';
+const noPush = {
+  text: 'This relay sends no notifications. Ask its operator.',
+  details: 'The operator can start it with --push-contact, or set node.Config.Push.',
+};
 const notYet = 'This relay is private. You can turn notifications on once you have been let in, if it sends any.';
 
 export function notificationsCard(app: App, notifier: Notifier): HTMLElement {
@@ -23,10 +27,10 @@ export function notificationsCard(app: App, notifier: Notifier): HTMLElement {
     const { status, registration } = notifier;
     if (!turning) box.checked = status === 'on' || status === 'failed';
     box.disabled = status === undefined || status === 'unsupported' || status === 'blocked';
-    problem.textContent = notifier.problem && sentenceOf(notifier.problem);
+    showProblem(problem, notifier.problem);
     if (status === 'blocked') about.textContent = 'Notifications are blocked in the browser’s settings for this site.';
     else if (status !== 'unsupported') about.textContent = 'They also come while this page is closed. The relay and the browser’s push service cannot read them.';
-    else if (registration?.pushManager && 'Notification' in globalThis) about.textContent = app.isApplicant ? notYet : noPush;
+    else if (registration?.pushManager && 'Notification' in globalThis) showProblem(about, app.isApplicant ? notYet : noPush);
     else about.textContent = 'This browser has no notifications here. Leave private browsing or, on an iPhone, add the page to the Home Screen.';
   };
   notifier.watch(draw);
@@ -70,7 +74,7 @@ export class RecoveryCard {
       this.shown.replaceChildren(copyRow('Your recovery key', text, 'recovery key'), save);
       save.focus();
     } catch (err) {
-      this.problem.textContent = sentenceOf(err);
+      showProblem(this.problem, plainly(err));
     }
   }
 }

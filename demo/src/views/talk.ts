@@ -7,7 +7,8 @@ import type { Drafts } from '../drafts.js';
 import type { Entry } from '../entry.js';
 import { icon } from '../icons.js';
 import type { Person } from '../names.js';
-import { cutName, messageOf, shortKey } from '../text.js';
+import { because, plainly, type Problem } from '../problems.js';
+import { cutName, shortKey } from '../text.js';
 import { Composer } from './composer.js';
 import { avatar, backLink } from './contact.js';
 import type { Actions } from './menu.js';
@@ -196,7 +197,7 @@ export class TalkView {
 
   private async block(): Promise<void> {
     if (!confirm('Block this person, and delete the conversation?')) return;
-    if (this.app.link !== 'connected') this.composer.report('They will be blocked once the connection is back.');
+    if (this.app.link !== 'connected') this.composer.reportWaiting('They will be blocked once the connection is back.');
     try {
       await this.app.blocks.block(this.who);
       this.app.chat.endAll(this.who);
@@ -205,7 +206,7 @@ export class TalkView {
       this.app.log.add(`blocked ${shortKey(this.who)}; you can undo this under “More”`);
       this.returnToList();
     } catch (err) {
-      this.composer.report(messageOf(err));
+      this.composer.report(plainly(err));
     }
   }
 
@@ -224,6 +225,6 @@ export class TalkView {
   }
 }
 
-function explain(err: unknown): string {
-  return err instanceof SyntaxError ? `Invalid JSON: ${err.message}` : messageOf(err);
+function explain(err: unknown): Problem {
+  return err instanceof SyntaxError ? because('Invalid JSON.', err) : plainly(err);
 }
