@@ -100,6 +100,10 @@ export class Book {
         await Promise.all(entries.filter((e) => e.kind === 'file' && !this.files.has(e.id)).map((e) => this.loadFile(e)));
         for (const e of entries) if (this.wasInterrupted(e)) Object.assign(e, { progress: 'failed', note: interruptedNote });
       },
+      protect: async (entries) => {
+        // A message must not fail for lack of the room to write a file again.
+        for (const { id } of entries.filter((e) => this.files.has(e.id))) await this.protectFile(id).catch(() => undefined);
+      },
       onUnload: () => this.onChange(key),
     });
   }
@@ -121,6 +125,22 @@ export class Book {
     if (!isStoredFile(value)) return; // it may be from a newer version
     if (mine || progress === 'done' || progress === 'offered') this.files.set(id, value.blob);
     else await this.storage.delete(this.place('file', id));
+  }
+
+  /** A page of an earlier release deletes the files of entries that it does not see, unless they have a later version. */
+  private async protectFile(id: string): Promise<void> {
+    const value = await this.storage.get(this.place('file', id));
+    if (!isStoredFile(value) || value.version === 2 || !this.files.has(id) || this.closed) return;
+    const blob = await this.storeFile(id, 2, value.blob);
+    if (this.files.has(id)) this.files.set(id, blob);
+  }
+
+  /** Returns the stored blob, which takes no memory. */
+  private async storeFile(id: string, version: number, blob: Blob): Promise<Blob> {
+    const name = this.place('file', id);
+    await this.storage.set(name, { version, blob });
+    const stored = await this.storage.get(name);
+    return isStoredFile(stored) ? stored.blob : blob;
   }
 
   /** Keeps nothing more, and takes nothing: another page does from now on, and has read what was kept. */
@@ -331,10 +351,7 @@ export class Book {
   async putFile(key: Key, e: Entry, blob: Blob): Promise<void> {
     if (this.closed) throw new Error('another tab has taken over');
     this.ensure(key);
-    const name = this.place('file', e.id);
-    await this.storage.set(name, { version: 1, blob });
-    const stored = await this.storage.get(name); // unlike blob, it takes no memory
-    this.files.set(e.id, isStoredFile(stored) ? stored.blob : blob);
+    this.files.set(e.id, await this.storeFile(e.id, 1, blob));
     await this.find(key, e.id); // it may have been unloaded meanwhile
     await this.put(key, e);
   }
@@ -422,7 +439,7 @@ function isContact(value: unknown): value is Contact {
   return typeof c?.key === 'string' && typeof c.name === 'string' && typeof c.last === 'number' && !('version' in c);
 }
 
-export function isStoredFile(value: unknown): value is { blob: Blob } {
+export function isStoredFile(value: unknown): value is { version: number; blob: Blob } {
   const file = value as { version?: unknown; blob?: unknown } | null | undefined;
-  return file?.version === 1 && file.blob instanceof Blob;
+  return (file?.version === 1 || file?.version === 2) && file.blob instanceof Blob;
 }
