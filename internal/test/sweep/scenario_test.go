@@ -50,6 +50,7 @@ var steps = []struct {
 	{"topics", (*scenario).useTopics},
 	{"group", (*scenario).makeGroup},
 	{"file", (*scenario).storeFile},
+	{"flag", (*scenario).changeApplication},
 	{"records", (*scenario).keepRecords},
 	{"guest", (*scenario).inviteGuest},
 	{"ban", (*scenario).ban},

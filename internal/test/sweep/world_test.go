@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/cardflag"
 	"github.com/sotto-relay/sotto/internal/testenv/pushcount"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
@@ -167,6 +168,8 @@ type person struct {
 	token    string
 	store    inbox.State // may be nil
 
+	fetchesFiles bool // the flag beside its card
+
 	lastSuite atomic.Value // of the letters that have been read
 
 	running context.Context // of the readers
@@ -197,8 +200,12 @@ func (p *person) login(ctx context.Context) (*client.Client, error) {
 			w.failed.Store(r.ID, err)
 		}
 	}
+	dial := w.dial
+	if p.fetchesFiles {
+		dial = cardflag.Dial(dial)
+	}
 	return client.New(ctx, &client.Config{
-		Identity: p.identity, Dial: w.dial, Token: p.token, Store: p.store, Visible: true, SealedOnly: true,
+		Identity: p.identity, Dial: dial, Token: p.token, Store: p.store, Visible: true, SealedOnly: true,
 		AcceptGroup: func(context.Context, client.Invitation) bool { return true },
 		Logger:      w.log.With("who", p.name),
 		Trace:       &client.Trace{Settled: report, Revoked: report},

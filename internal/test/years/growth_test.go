@@ -78,7 +78,8 @@ func (h *host) checkStore() {
 // emptied by then, or be added here.
 func (w *world) itemsAllowed(bucket string, files int) int {
 	switch bucket {
-	case "brep-cards", "brep-lasting-cards-v1", "brep-stored-files-v1", "brep-v2", "guests-v1": // each has a size limit too
+	case "brep-cards", "brep-lasting-cards-v1", "brep-stored-files-v1", "brep-fetches-files-v1",
+		"brep-v2", "guests-v1": // each has a size limit too
 		return headcount + w.strangers
 	case "brep-used-groups-v1", "brep-log-room-v1":
 		if w.lifetimes != defaultLifetimes {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/cardflag"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
 )
@@ -136,6 +137,7 @@ func (d *device) config(h *host) *client.Config {
 	}
 	if d.store != nil {
 		config.Store = d.store
+		config.Dial = cardflag.Dial(h.dial) // as the messenger does
 	}
 	d.watchWarnings(h, config)
 	return config
