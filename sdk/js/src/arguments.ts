@@ -81,7 +81,9 @@ export function checkSendFile(file: Blob, options: SendFileOptions): void {
   check('the file', file, aBlob);
   // A transfer passes the other statuses of a message on its way to `read`.
   const until = { ...aStatus, wanted: oneOf('stored', 'read').wanted };
-  checkOptions(options, { until, onProgress: aFunction, onOffered: aFunction, onStored: aFunction, signal: aSignal });
+  checkOptions(options, {
+    until, onStart: aFunction, onProgress: aFunction, onOffered: aFunction, onStored: aFunction, signal: aSignal,
+  });
   check('the option name', options.name ?? (file as File).name, { ...aString, wanted: 'a string, unless the file is a File' });
 }
 

@@ -31,6 +31,7 @@ export class FileSender {
     const signal = o.signal ? AbortSignal.any([o.signal, stop.signal]) : stop.signal;
     const header = { name, size: file.size, sha256: await sha256Of(file, signal) };
     const sending = new Sending(to, transfer, file, header, this.send, await untilAborted(this.route(to, signal), signal));
+    o.onStart?.(hex(transfer));
     const key = to + hex(transfer);
     this.running.set(key, sending);
     try {

@@ -16,6 +16,8 @@ export interface SendFileOptions {
   name?: string;
   /** Called with the number of bytes that the recipient has confirmed, and the total. */
   onProgress?(done: number, size: number): void;
+  /** Called before the offer is sent, with the id that the recipient sees as `transfer`. */
+  onStart?(id: string): void;
   /** Called once, when the relay has taken the offer. A message that is sent afterwards cannot overtake it. */
   onOffered?(): void;
   /** Called when the whole file has been left at the relay, because the recipient did not answer. A late receipt will have this id. */

@@ -1,4 +1,4 @@
-import { type Bytes, fromHex, random, u64, view } from '../bytes.js';
+import { type Bytes, fromHex, hex, random, u64, view } from '../bytes.js';
 import { aBoolean, aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../check.js';
 import type { Client } from '../client.js';
 import { untilAborted } from '../outbox.js';
@@ -29,6 +29,11 @@ export interface PutFileOptions {
    * `openPublicFile`, even if the relay is private. Leave it off for the attachments of chats.
    */
   link?: boolean;
+  /**
+   * Called with the file's token, and awaited, before anything is sent. An application that stores the token can erase an
+   * upload that was cut off by its own end.
+   */
+  onStart?(token: string): unknown;
   /** Called with the number of bytes that have reached the relay, which never falls, and the total if that is known. */
   onProgress?(done: number, size: number | undefined): void;
   /** An abort cancels the upload. */
@@ -47,7 +52,7 @@ const eraseTime = 3000;
  */
 export async function putFile(client: Client, content: FileContent, options: PutFileOptions = {}): Promise<FileRef> {
   checkOptions(options, {
-    name: aString, type: aString, size: aSize, ttl: anAmount, link: aBoolean, onProgress: aFunction, signal: aSignal,
+    name: aString, type: aString, size: aSize, ttl: anAmount, link: aBoolean, onStart: aFunction, onProgress: aFunction, signal: aSignal,
   });
   const remote = new Remote(client);
   const inherited = (field: 'name' | 'type') => (aString.test((content as File)?.[field]) ? (content as File)[field] : '');
@@ -87,6 +92,7 @@ class Upload {
 
   /** Stores all segments, several at a time. Each is kept until it is stored, so that the same bytes can be sent again. */
   private async send(): Promise<void> {
+    await this.options.onStart?.(hex(this.token));
     const key = importKey(this.key);
     const pending: Promise<Bytes>[] = [];
     let spare: Bytes | undefined;
