@@ -84,7 +84,10 @@ export class App {
       onRemove: (_, entries) => this.chat.end(entries), alert: (text) => this.tell('alert', 'devices', text),
     });
     this.book.onDelete = (who, entries, isAll) => this.copies.delete(who, entries, isAll);
-    this.chat = new Chat(this.book, this.copies, () => this.client, (text) => this.tell('alert', 'file', text));
+    this.chat = new Chat({
+      storage, self: key, book: this.book, copies: this.copies, client: () => this.client,
+      alert: (text) => this.tell('alert', 'file', text), onError: (err) => this.log.add(messageOf(err), true),
+    });
     this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
     this.groups = new Groups({
       storage, identity, self: key, client: () => this.client, settled: () => this.settled(),
@@ -115,7 +118,7 @@ export class App {
         this.choices.compareContact(who);
         this.requests.reconsider(who);
         this.copies.look(who);
-        this.chat.endAnswered(who);
+        this.chat.look(who);
       },
       groups: () => this.choices.compareGroups(),
     });
@@ -143,7 +146,7 @@ export class App {
   /** Loads the conversations, and connects. */
   async finishOpening(): Promise<void> {
     await Promise.all([this.book.loadTalks(), this.groups.loadFiles()]);
-    this.chat.restoreOffers();
+    await this.chat.restore().catch((err: unknown) => this.log.add(messageOf(err), true));
     await this.runClient();
   }
 
@@ -276,17 +279,19 @@ export class App {
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
       url, identity, storage, backoff: { min: 300, max: 5000 },
-      acceptFile: async (o) => !(await this.isBlocked(o.from)) && this.chat.offered(o),
+      acceptFile: async (o) => !(await this.isBlocked(o.from)) && this.chat.offers.offered(o),
       acceptGroup: async (owner, id, inviter) => {
         if (owner !== this.key) await this.awaitContact(inviter);
         return this.requests.decide(owner, id, inviter);
       },
       token: (relay) => (this.pass?.isInUse && this.pass.relay === relay ? this.pass.token : this.tokens.get(relay)),
       lateReceipts: true,
+      fetchesFiles: true,
       sharedIdentity: this.isShared,
       secondary: false, // the page itself runs in one tab at a time
     }));
     this.channels = new Channels(client);
+    this.chat.listen(client, this.isShared);
     this.groups.listen(client);
     this.invites.listen(client);
     this.requests.listen(client);
@@ -304,7 +309,6 @@ export class App {
       log.add(`connected to ${relay.url}${relay.firstContact ? ', for the first time' : ''}`);
       this.setLink('connected');
       this.checkApplicant().catch(() => undefined); // the next login asks again
-      for (const { key } of this.book.list()) this.chat.sendWaiting(key);
     });
     client.on('disconnected', ({ error, retryIn }) => {
       if (client !== this.client || retryIn === Infinity || error.code === 'closed') return;
@@ -336,7 +340,7 @@ export class App {
     });
     client.on('unreadable', ({ from, error }) => this.alert('unreadable', unreadable(this.people.label(from), error, this.isShared)));
     client.on('clock', ({ skew, message }) => this.alert('clock', wrongClock(skew, message, this.untilNextLogin())));
-    client.on('file', (p) => this.chat.file(p));
+    client.on('file', (p) => this.chat.offers.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));
     client.on('insecure', () => log.add('the connection to the relay is not encrypted; direct messages are still end-to-end encrypted', true));
     client.on('warning', ({ kind, message }) => log.add(message, kind !== 'online'));
@@ -414,6 +418,7 @@ export class App {
 
   /** Erases what the relay has of the user, except for the messages in groups. */
   async erase(): Promise<void> {
+    await this.chat.tokens.eraseAll();
     await this.copies.erase();
     await this.client.erase();
     await this.blocks.clear();

@@ -3,7 +3,8 @@
 import type { Spool } from '../../sdk/js/src/files/index.js';
 import type { Key, Storage } from '../../sdk/js/src/index.js';
 import { isBehind } from './copyformat.js';
-import { awaitsFile, type Entry, interruptedNote, isPending } from './entry.js';
+import { awaitsFile, type Entry, interruptedNote, isPending, isTransfer } from './entry.js';
+import { recognizeAttachment } from './letters.js';
 import { arrivalOf } from './readmarks.js';
 import { Talk } from './talk.js';
 import { type BlockList, isBlockList, isEntryList, noBlocks, TalkStore } from './talkstore.js';
@@ -97,6 +98,7 @@ export class Book {
       isUncopied: isBehind,
       isInUse: (entries) => (this.view?.key === key && this.view.isScrolledUp()) || (this.isCopied && entries.some(isBehind)),
       prepare: async (entries) => {
+        entries.forEach(recognizeAttachment); // earlier releases have stored them as texts
         await Promise.all(entries.filter((e) => e.kind === 'file' && !this.files.has(e.id)).map((e) => this.loadFile(e)));
         for (const e of entries) if (this.wasInterrupted(e)) Object.assign(e, { progress: 'failed', note: interruptedNote });
       },
@@ -431,7 +433,7 @@ function isStranger(c: Contact): boolean {
 
 /** The client hands messages over in order, and files beside them. So only a file's place depends on times, which may be a second off. */
 function precedes(known: Entry, next: Entry): boolean {
-  return next.kind === 'file' ? known.at <= next.at : known.kind !== 'file' || known.at < next.at;
+  return isTransfer(next) ? known.at <= next.at : !isTransfer(known) || known.at < next.at;
 }
 
 function isContact(value: unknown): value is Contact {

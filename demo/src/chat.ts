@@ -1,12 +1,18 @@
 // What is said with contacts: messages and files on their way, and how far they are.
 
-import type { Body, Client, FileOffer, FileProgress, Key, Letter, Receipt, SottoError } from '../../sdk/js/src/index.js';
-import { Spool } from '../../sdk/js/src/files/index.js';
+import type { Body, Client, Key, Letter, Receipt, SendOptions, SottoError, Storage } from '../../sdk/js/src/index.js';
 import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
-import { type Entry, interruptedNote, type Progress } from './entry.js';
-import { mostPhotoBytes, seemsPhoto } from './photos.js';
+import { Downloads } from './downloads.js';
+import { type Entry, idOf, isLarge, isPhoto, notes, type Progress } from './entry.js';
+import { FileTokens } from './filetokens.js';
+import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
+import { Offers } from './offers.js';
+import { mostPhotoBytes } from './photos.js';
+import { Retractions } from './retractions.js';
+import { hasCode } from './storedfiles.js';
 import { duration, messageOf, plainName, shortKey, size } from './text.js';
+import { Uploads } from './uploads.js';
 
 /** So many files go to one contact at a time. Its client refuses a fifth. */
 const mostAtOnce = 3;
@@ -14,22 +20,8 @@ const mostAtOnce = 3;
 /** How long later messages wait for the offer of a file while there is a connection, in ms. */
 const offerPatience = 8000;
 
-/** How long an offer that another device has answered stays open here, so that the sender hears that device first, in ms. */
-const answerLead = 30_000;
-
 /** A signed file travels in one message, together with its name and signature. */
 const mostSignedBytes = (4 << 20) - 1024;
-
-/** The most unanswered files from strangers: half of the client's transfers, so that contacts keep the rest. */
-const mostFromStrangers = 8;
-
-const signedNote = 'signed, not encrypted';
-
-const classicalNote = 'encrypted, but not post-quantum';
-
-/** It is stored and copied to the user's other devices, and marks the entries that can be sent anyway. */
-const absentNote = 'this contact has probably been away for over 44 days, and their encryption keys have expired; ' +
-  'send it again when they have been online';
 
 /** Longer texts are cut. */
 const mostText = 20_000;
@@ -37,10 +29,29 @@ const mostText = 20_000;
 /** The order in which a message gets further: what was handed over and is not acknowledged is kept. */
 const steps: Progress[] = ['sending', 'queued', 'written', 'handed', 'stored', 'read'];
 
+export interface ChatOptions {
+  storage: Storage;
+  self: Key;
+  book: Book;
+  copies: Copies;
+  client(): Client;
+  alert(text: string): void;
+  /** Work in the background has failed. It is tried again after the next login. */
+  onError(err: unknown): void;
+}
+
 export class Chat {
   /** Returns what the page calls somebody. */
   labelOf = shortKey;
-  private readonly offers = new Map<string, (accept: boolean | 'later') => void>();
+  readonly offers: Offers;
+  readonly downloads: Downloads;
+  readonly retractions: Retractions;
+  readonly tokens: FileTokens;
+  private readonly uploads: Uploads;
+  private readonly book: Book;
+  private readonly copies: Copies;
+  private readonly client: () => Client;
+  private readonly alert: (text: string) => void;
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
   /** Later messages wait for a file until it is `offered` or `overdue`. */
   private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
@@ -48,37 +59,79 @@ export class Chat {
   private readonly anyway = new WeakSet<Entry>();
   private readonly early = new Map<string, Receipt>(); // that came before the id was known
 
-  constructor(
-    private readonly book: Book,
-    private readonly copies: Copies,
-    private readonly client: () => Client,
-    private readonly alert: (text: string) => void,
-  ) {}
+  constructor({ storage, self, book, copies, client, alert, onError }: ChatOptions) {
+    this.book = book;
+    this.copies = copies;
+    this.client = client;
+    this.alert = alert;
+    const tokens = new FileTokens(storage, self, onError);
+    this.tokens = tokens;
+    this.offers = new Offers(book, copies, (from) => this.hasRoom(from), alert);
+    this.uploads = new Uploads({ book, tokens, client, onEnd: () => this.sendAllWaiting() });
+    this.downloads = new Downloads(book, client);
+    const deleteOwn = (chat: Key, id: string): Promise<void> => copies.withdraw(chat, id);
+    this.retractions = new Retractions({ storage, self, tokens, client, deleteOwn, onError });
+  }
+
+  /** Takes up what an earlier visit has left, which may have been one of an earlier release. The book must be loaded. */
+  async restore(): Promise<void> {
+    await this.copies.load();
+    this.offers.restore();
+    for (const { key } of this.book.list()) {
+      for (const e of [...this.book.talk(key)]) {
+        const retracted = retractedBy(key, e);
+        if (retracted !== undefined) await this.copies.withdraw(key, retracted, e.id);
+        // Each new offer of a file that cannot wait at the relay would add a message to the recipient's chat.
+        if (e.mine && e.progress === 'running' && e.size! > mostPhotoBytes) {
+          await this.book.change(key, e.id, () => ({ progress: 'failed', note: notes.needsBoth }));
+        }
+      }
+    }
+  }
+
+  /** Begins with a new client. */
+  listen(client: Client, isShared: boolean): void {
+    this.tokens.listen(client, isShared);
+    client.on('receipt', (r) => this.retractions.receipt(r));
+    client.on('connected', () => {
+      this.sendAllWaiting();
+      this.downloads.resume();
+      this.retractions.resume();
+    });
+  }
+
+  /** Must be called when a conversation or a contact has changed. */
+  look(chat: Key): void {
+    this.offers.look(chat);
+    this.downloads.look(chat);
+  }
 
   /** Takes a message of somebody's. It is acknowledged when it is stored, also for the user's other devices. */
   async receive(m: Letter): Promise<void> {
-    if (!this.hasRoom(m.from)) return this.client().skip(m);
-    const sealed = m.protection === 'sealed' || m.protection === 'encrypted';
-    const entry: Entry = {
-      id: idOf(m.from, m.id), mine: false, at: m.time.getTime(), kind: 'text', text: '', progress: 'received',
-      ...(!sealed && { note: `not sealed (${m.protection}): relays could read it` }),
-      ...(m.suite === 2 && { note: classicalNote }),
-    };
-    this.copies.arrived(entry);
-    if (m.type === 'raw') {
-      entry.text = `${m.bytes.length} bytes of binary data`;
-    } else if (m.type === 'file') {
-      Object.assign(entry, { kind: 'file', text: plainName(m.name!), size: m.bytes.length, progress: 'done' });
-      if (!this.book.get(m.from)?.known) return this.holdFile(m, entry);
-      await this.book.putFile(m.from, entry, new Blob([m.bytes]));
-      return this.copies.secure(m.from, entry.id);
-    } else {
-      const text = m.type === 'json' ? pretty(m.text) : m.text;
-      Object.assign(entry, { kind: m.type, text: text.slice(0, mostText) });
-      if (text.length > mostText) entry.note = `truncated from ${size(m.bytes.length)}`;
+    const entry = entryFor(m);
+    if (this.copies.isDeleted(entry.id)) return;
+    const retracted = retractedBy(m.from, entry);
+    if (retracted !== undefined) {
+      await this.copies.withdraw(m.from, retracted);
+      return this.client().acknowledgeAfter(m, this.copies.finishDeletions());
     }
-    const stored = this.book.put(m.from, entry);
+    if (!this.hasRoom(m.from)) return this.client().skip(m);
+    this.copies.arrived(entry);
+    if (m.type === 'file') return this.receiveFile(m, entry);
+    if (entry.ref !== undefined && this.book.get(m.from)?.known) entry.progress = 'done';
+    // A letter that is delivered again must not undo the user's answer to its file.
+    const isRepeat = entry.ref !== undefined && (await this.book.find(m.from, entry.id)) !== undefined;
+    const stored = isRepeat ? this.book.save(m.from) : this.book.put(m.from, entry);
     this.client().acknowledgeAfter(m, stored.then(() => this.copies.secure(m.from, entry.id)));
+  }
+
+  private async receiveFile(m: Letter, entry: Entry): Promise<void> {
+    const content = new Blob([m.bytes]);
+    if (!this.book.get(m.from)?.known) {
+      return this.offers.admitsStranger(m.from) ? this.offers.hold(m.from, entry, content) : this.client().skip(m);
+    }
+    await this.book.putFile(m.from, entry, content);
+    await this.copies.secure(m.from, entry.id);
   }
 
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
@@ -86,43 +139,6 @@ export class Chat {
     if (!this.book.isFull(from)) return true;
     this.alert(`More messages from ${this.labelOf(from)} are waiting at the relay. Read the conversation, then reload the page.`);
     return false;
-  }
-
-  /** Stores a stranger's file that came in one message, until the user accepts or refuses it. */
-  private async holdFile(m: Letter, entry: Entry): Promise<void> {
-    if (!this.announceStranger(m.from)) return this.client().skip(m);
-    this.askAbout(m.from, entry.id);
-    await this.book.putFile(m.from, { ...entry, progress: 'offered' }, new Blob([m.bytes]));
-  }
-
-  /** Offers the files again that were held when the page ended. The book must be loaded. */
-  restoreOffers(): void {
-    for (const { key } of this.book.list()) {
-      for (const e of this.book.talk(key)) if (e.progress === 'offered' && this.book.files.has(e.id)) this.askAbout(key, e.id);
-    }
-  }
-
-  private askAbout(from: Key, id: string): void {
-    this.offers.set(id, (accept) => {
-      if (accept === 'later') return;
-      if (!accept) void this.book.deleteFile(id);
-      void this.book.change(from, id, () => (accept ? { progress: 'done' } : { progress: 'failed', note: 'refused' }));
-    });
-  }
-
-  /** Tells the user about a stranger's file, and returns whether there is room to offer it. */
-  private announceStranger(from: Key): boolean {
-    let waiting = 0;
-    for (const id of this.offers.keys()) {
-      const sender = id.split('/')[0]!;
-      if (!this.book.talk(sender).some((e) => e.id === id)) this.answer(id, false); // newer entries have displaced it
-      else if (!this.book.get(sender)?.known) waiting++;
-    }
-    const hasRoom = waiting < mostFromStrangers && this.book.hasPlaceFor(from);
-    this.alert(`${this.labelOf(from)} offers you a file. ` + (hasRoom
-      ? 'Accept or refuse it under “Chats”.'
-      : 'It was postponed, because there are too many offers or contacts. Answer or remove some, then reconnect.'));
-    return hasRoom;
   }
 
   /** Sends a text or a JSON value. */
@@ -147,24 +163,52 @@ export class Chat {
     this.sendWaiting(to);
   }
 
-  /** Sends what waits, in order, also since an earlier visit. A recipient takes only a few files at a time. */
-  sendWaiting(to: Key): void {
+  private sendAllWaiting(): void {
+    for (const { key } of this.book.list()) this.sendWaiting(key);
+  }
+
+  /** Sends what waits, also since an earlier visit. Uploads start at once, and letters go in order. */
+  private sendWaiting(to: Key): void {
     const { connected } = this.client();
-    const talk = this.book.talk(to);
-    const waiting = talk.filter((t) => t.mine && (t.progress === 'sending' || t.progress === 'running'));
-    for (const e of waiting) if (connected && e.kind === 'file' && !this.turns.has(e)) this.awaitOffer(to, e);
+    const waiting = this.book.talk(to).filter((t) => t.mine && (t.progress === 'sending' || t.progress === 'running'));
+    for (const e of waiting) {
+      if (!connected || e.kind !== 'file') continue;
+      if (!this.turns.has(e)) this.awaitOffer(to, e);
+      this.uploads.start(to, e);
+    }
+    let isBehindUpload = false; // on a slow link, texts overtake photos, but those keep their order
     for (const e of waiting) {
       const { held } = e;
       if (e.kind === 'file') {
-        const file = this.book.files.get(e.id);
-        const running = talk.filter((t) => this.sending.has(t.id) && t.progress !== 'stored').length;
-        if (connected && file !== undefined && running < mostAtOnce && !this.sending.has(e.id)) void this.transfer(to, e, file);
+        if (connected && !isBehindUpload) this.dispatch(to, e);
+        if (isLarge(e)) continue;
         if ((this.turns.get(e) ?? 'awaited') === 'awaited') return;
+        isBehindUpload ||= this.uploads.routeOf(e) === undefined;
       } else if (held !== undefined) {
         this.book.change(to, e.id, () => ({ held: undefined })).catch(() => undefined); // deliver stores the entry again
         void this.deliver(to, e, bodyOf(e.kind, held), held);
       }
     }
+  }
+
+  /** Sends a file on its route, if it has one. A recipient takes only a few live transfers at a time. */
+  private dispatch(to: Key, e: Entry): void {
+    const route = this.uploads.routeOf(e);
+    if (route === undefined || this.sending.has(e.id)) return;
+    if (route === 'stored') return void this.announce(to, e);
+    const file = this.book.files.get(e.id);
+    const running = this.book.talk(to).filter((t) => this.sending.has(t.id) && t.ref === undefined && t.progress !== 'stored');
+    const places = isPhoto(e) ? mostAtOnce : mostAtOnce - 1; // other files wait for consent, and leave a place for photos
+    if (file !== undefined && running.length < places) void this.transfer(to, e, file);
+  }
+
+  /** Sends the letter for a stored file. If a reload makes the page repeat it, it has the same id. */
+  private async announce(to: Key, e: Entry): Promise<void> {
+    const stop = new AbortController();
+    this.sending.set(e.id, { to, stop });
+    this.takePlace(to, e);
+    const options = { idempotencyKey: `${e.ref!} ${e.attempt ?? 0}`, signal: stop.signal };
+    await this.deliver(to, e, attachmentLetter(e.text, e.ref!), undefined, options).finally(() => this.sending.delete(e.id));
   }
 
   private awaitOffer(to: Key, e: Entry): void {
@@ -180,11 +224,12 @@ export class Chat {
   /** Says whether an entry has failed, and all of its content is still here. */
   canRetry(e: Entry): boolean {
     if (!e.mine || e.progress !== 'failed') return false;
-    return e.kind === 'file' ? this.book.files.has(e.id) : e.held !== undefined || e.text.length < mostText;
+    if (e.kind === 'file') return this.book.files.has(e.id) || (e.ref !== undefined && e.note !== notes.fileMissing);
+    return e.held !== undefined || e.text.length < mostText;
   }
 
   canSendAnyway(e: Entry): boolean {
-    return this.canRetry(e) && e.note === absentNote;
+    return this.canRetry(e) && e.note === notes.absent;
   }
 
   /** With `anyway`, the entry is sent even if the recipient's card has expired. */
@@ -192,9 +237,10 @@ export class Chat {
     if (anyway) this.anyway.add(e);
     else this.anyway.delete(e);
     this.turns.delete(e);
+    this.uploads.reset(e);
     const attempt = (e.attempt ?? 0) + 1;
     const { held } = e;
-    const note = e.signed ? signedNote : undefined;
+    const note = e.signed ? notes.signed : undefined;
     await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, done: 0, note, held: undefined }));
     if (e.kind === 'file') this.sendWaiting(to);
     else await this.deliver(to, e, bodyOf(e.kind, held ?? e.text), held);
@@ -212,14 +258,16 @@ export class Chat {
   }
 
   /** `held` is the whole text, which the entry keeps if the client refuses it. */
-  private async deliver(to: Key, entry: Entry, body: Body, held?: string): Promise<void> {
+  private async deliver(to: Key, entry: Entry, body: Body, held?: string, more: SendOptions = {}): Promise<void> {
     try {
-      const options = { until: 'queued', protection: entry.signed ? 'signed' : 'sealed' } as const;
+      const options = { ...more, until: 'queued', protection: entry.signed ? 'signed' : 'sealed' } as const;
       const { id, status, suite } = await this.withConsent(to, entry, () => this.client().send(to, body, options));
-      await this.book.change(to, entry.id, () => ({ sentAs: id, progress: status, ...(suite === 2 && { note: classicalNote }) }));
+      await this.book.change(to, entry.id, () => ({ sentAs: id, progress: status, ...(suite === 2 && { note: notes.classical }) }));
       const early = this.early.get(id);
       if (early !== undefined) await this.receipt(early);
     } catch (err) {
+      if (more.signal?.aborted) return;
+      if (entry.ref !== undefined && hasCode(err, 'closed')) return; // the next client sends it
       await this.book.change(to, entry.id, () => ({ progress: 'failed', note: noteOf(err), held }));
     }
   }
@@ -248,8 +296,8 @@ export class Chat {
   /** Explains why a sealed message stays at the relay, if the reason is the recipient's client. */
   private async warnIfLegacy(to: Key, id: string): Promise<void> {
     if (!(await this.client().isLegacy(to))) return;
-    const note = 'the relay says that this contact uses MERK-BREP and cannot open it; if that is true, send it as “signed only”, under “Developer options”';
-    await this.book.change(to, id, (e) => ({ note: e.note === signedNote ? e.note : note }));
+    const note = `${notes.legacy} and cannot open it; if that is true, send it as “signed only”, under “Developer options”`;
+    await this.book.change(to, id, (e) => ({ note: e.note === notes.signed ? e.note : note }));
   }
 
   /** Marks a message as failed, and returns whether a conversation has it. */
@@ -269,14 +317,15 @@ export class Chat {
       await this.book.change(to, id, () => ({ progress: 'running', done: 0 }));
       await this.withConsent(to, e, () => this.client().sendFile(to, file, {
         name, signal: stop.signal,
+        onStart: (sentAs) => void this.book.change(to, id, () => ({ sentAs })),
         onOffered: () => setTimeout(() => this.offerTaken(to, e), 2), // the recipient orders by the relay's time, which is in whole ms
-        onStored: (sentAs) => void this.book.change(to, id, () => ({ sentAs, progress: 'stored', storedAt: Date.now() }))
+        onStored: () => void this.book.change(to, id, () => ({ progress: 'stored', storedAt: Date.now() }))
           .then(() => this.sendWaiting(to)),
         onProgress: (done) => void this.book.change(to, id, () => ({ done }), false),
       }));
       await this.advance(to, e, 'read');
     } catch (err) {
-      const note = stop.signal.aborted ? 'cancelled' : noteOf(err);
+      const note = stop.signal.aborted ? notes.cancelled : noteOf(err);
       if (!stop.signal.aborted || e.progress !== 'failed') await this.book.change(to, id, () => ({ progress: 'failed', note }));
     } finally {
       this.sending.delete(id);
@@ -284,26 +333,37 @@ export class Chat {
     }
   }
 
-  /** Lets later messages go. If some have gone already, the file takes the place that it has for the recipient. */
   private offerTaken(to: Key, e: Entry): void {
-    void this.book.moveBehind(to, e, (t) => t.mine && t.progress !== 'failed' && (t.kind === 'file' ? this.turns.get(t) === 'offered' : t.held === undefined));
-    this.turns.set(e, 'offered');
+    this.takePlace(to, e);
     this.sendWaiting(to);
   }
 
+  /** Lets later messages go. If some have gone already, the file takes the place that it has for the recipient. */
+  private takePlace(to: Key, e: Entry): void {
+    const hasGone = (t: Entry): boolean => {
+      if (t.kind !== 'file') return t.held === undefined;
+      return this.turns.get(t) === 'offered' || (t.ref !== undefined && t.progress !== 'sending');
+    };
+    void this.book.moveBehind(to, e, (t) => t.mine && t.progress !== 'failed' && hasGone(t));
+    this.turns.set(e, 'offered');
+  }
+
   canCancel(e: Entry): boolean {
-    return e.kind === 'file' && !e.signed && (e.progress === 'sending' || (this.sending.has(e.id) && (e.progress === 'running' || e.progress === 'stored')));
+    if (!e.mine || e.kind !== 'file' || e.signed) return false;
+    const isLeftAtRelay = e.progress === 'stored' && e.ref === undefined && this.sending.has(e.id);
+    return e.progress === 'sending' || e.progress === 'running' || isLeftAtRelay;
   }
 
   async cancel(to: Key, e: Entry): Promise<void> {
-    this.sending.get(e.id)?.stop.abort();
-    await this.book.change(to, e.id, () => ({ progress: 'failed', note: 'cancelled' }));
+    this.end([e]);
+    const ref = isUnannounced(e) ? undefined : e.ref;
+    await this.book.change(to, e.id, () => ({ progress: 'failed', note: notes.cancelled, ref }));
     this.sendWaiting(to);
   }
 
   /** Gives up a message that the relay has dropped, so that the user can send it again. */
   async expire(to: Key, e: Entry, lifetime: number): Promise<void> {
-    const note = `it has expired after ${duration(lifetime)} at the relay, without a receipt`;
+    const note = `${notes.expired} ${duration(lifetime)} at the relay, without a receipt`;
     const changed = this.book.change(to, e.id, () => ({ progress: 'failed', note }));
     this.sending.get(e.id)?.stop.abort();
     await changed;
@@ -313,109 +373,27 @@ export class Chat {
   async delete(who: Key, e: Entry): Promise<void> {
     this.end([e]);
     await this.book.delete(who, e);
+    this.sendWaiting(who);
   }
 
   /** Refuses the offers among some entries, and gives up their transfers. */
   end(entries: Entry[]): void {
-    for (const { id } of entries) {
-      this.answer(id, false);
-      this.sending.get(id)?.stop.abort();
+    const ids = new Set(entries.map(({ id }) => id));
+    this.downloads.stop((id) => ids.has(id));
+    for (const e of entries) {
+      if (e.kind !== 'file') continue;
+      this.offers.answer(e.id, false);
+      this.sending.get(e.id)?.stop.abort();
+      this.uploads.stop(e);
+      if (isUnannounced(e)) this.tokens.discard(e.id).catch(() => undefined); // the file expires
     }
-  }
-
-  /** Asks the user about a file, unless it is a contact's photo. */
-  async offered(o: FileOffer): Promise<false | 'later' | WritableStream<Uint8Array>> {
-    const entry: Entry = {
-      id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
-    };
-    // The relay delivers a stored file again if the page ended before acknowledging it.
-    if (this.book.files.has(entry.id)) return new WritableStream({ close: () => this.copies.secure(o.from, entry.id) });
-    if (!this.hasRoom(o.from)) return 'later';
-    if (o.size > mostFileBytes) {
-      await this.book.put(o.from, { ...entry, progress: 'failed', note: `this page takes files of up to ${size(mostFileBytes)}; ask for a smaller one` });
-      return false;
-    }
-    this.copies.arrived(entry);
-    const known = this.book.get(o.from)?.known;
-    if (known && seemsPhoto(o)) {
-      entry.progress = 'running';
-      await this.book.put(o.from, entry);
-      return this.sink(o.from, entry);
-    }
-    if (!known && !this.announceStranger(o.from)) return 'later';
-    const answer = new Promise<boolean | 'later'>((resolve) => this.offers.set(entry.id, resolve));
-    await this.book.put(o.from, entry);
-    const accept = await answer;
-    if (accept === false) await this.book.change(o.from, entry.id, () => ({ progress: 'failed', note: 'the file was refused' }));
-    return accept === true ? this.sink(o.from, entry) : accept;
-  }
-
-  /** Returns a stream that stores a file when it is closed. Only after that is the sender told that it has arrived. */
-  private async sink(from: Key, entry: Entry): Promise<WritableStream<Uint8Array>> {
-    const spool = await Spool.open(entry.size!);
-    const writer = spool.stream.getWriter();
-    return new WritableStream({
-      write: (chunk) => writer.write(chunk),
-      abort: (reason) => writer.abort(reason),
-      close: async () => {
-        await writer.close();
-        if (!this.book.talk(from).some((e) => e.id === entry.id)) {
-          await spool.discard();
-          throw new Error('the conversation no longer has this file');
-        }
-        this.book.spools.set(entry.id, spool);
-        await this.book.putFile(from, { ...entry, done: entry.size!, progress: 'done' }, spool.blob()).catch((err: unknown) => {
-          this.book.deleteFile(entry.id).catch(() => undefined); // the next visit tries again
-          throw new Error(`the browser could not store it (${messageOf(err)}); free some space, for example by removing conversations`);
-        });
-        await this.copies.secure(from, entry.id);
-      },
-    });
-  }
-
-  async file(p: FileProgress): Promise<void> {
-    const id = idOf(p.from, p.transfer);
-    const ended = p.whole || p.error !== undefined;
-    if (ended) this.offers.delete(id);
-    const talk = this.book.talk(p.from);
-    const entry = talk.findLast((e) => e.id === id);
-    if (entry === undefined || entry.progress === 'done') return;
-    const isRepeat = (e: Entry): boolean =>
-      e.progress === 'done' && e.text === entry.text && e.size === entry.size && e.at > entry.at;
-    // The sender's page has been reloaded, and has sent the file again.
-    if (p.error?.code === 'cancelled' && entry.progress === 'running' && talk.some(isRepeat)) {
-      return this.book.delete(p.from, entry);
-    }
-    const note = p.error?.code === 'closed' ? interruptedNote : p.error?.message;
-    await this.book.change(p.from, id, (e) => ({
-      done: p.done, progress: p.whole ? 'done' : p.error ? 'failed' : 'running', ...(p.error && { note: e.note ?? note }),
-    }), ended);
-  }
-
-  /** Reports whether this device has the offer of a file. */
-  canAnswer(e: Entry): boolean {
-    return e.progress === 'offered' && this.offers.has(e.id);
-  }
-
-  /** Ends the offers that another device has answered, because the client takes only a few at a time. */
-  endAnswered(from: Key): void {
-    for (const { id, progress } of this.book.talk(from)) {
-      const decide = this.offers.get(id);
-      if (decide === undefined || (progress !== 'done' && progress !== 'failed')) continue;
-      this.offers.delete(id);
-      setTimeout(() => decide('later'), answerLead);
-    }
-  }
-
-  /** Accepts an offer, or refuses it. */
-  answer(id: string, accept: boolean): void {
-    this.offers.get(id)?.(accept);
-    this.offers.delete(id);
   }
 
   /** Refuses what a contact offers, and gives up what is on its way there: nobody could do so later. */
   endAll(who: Key): void {
-    for (const id of this.offers.keys()) if (id.startsWith(`${who}/`)) this.answer(id, false);
+    this.end(this.book.talk(who));
+    this.offers.refuseAll(who);
+    this.downloads.stop((id) => id.startsWith(`${who}/`));
     for (const { to, stop } of this.sending.values()) if (to === who) stop.abort();
   }
 }
@@ -425,19 +403,36 @@ function isAbsence(err: unknown): boolean {
 }
 
 function noteOf(err: unknown): string {
-  return isAbsence(err) ? absentNote : messageOf(err);
+  return isAbsence(err) ? notes.absent : messageOf(err);
 }
 
 function newEntry(to: Key, kind: Entry['kind'], text: string, signed: boolean): Entry {
-  return { id: idOf(to, crypto.randomUUID()), mine: true, at: Date.now(), kind, text, progress: 'sending', ...(signed && { signed, note: signedNote }) };
+  return { id: idOf(to, crypto.randomUUID()), mine: true, at: Date.now(), kind, text, progress: 'sending', ...(signed && { signed, note: notes.signed }) };
 }
 
 function bodyOf(kind: 'text' | 'json', text: string): Body {
   return kind === 'json' ? { json: JSON.parse(text) as unknown } : text;
 }
 
-function idOf(from: Key, id: string): string {
-  return `${from}/${id}`;
+/** Reports whether a file has been uploaded, but its recipient has not been told. */
+function isUnannounced(e: Entry): boolean {
+  return e.mine && e.ref !== undefined && e.sentAs === undefined;
+}
+
+function entryFor(m: Letter): Entry {
+  const sealed = m.protection === 'sealed' || m.protection === 'encrypted';
+  const entry: Entry = {
+    id: idOf(m.from, m.id), mine: false, at: m.time.getTime(), kind: 'text', text: '', progress: 'received',
+    ...(!sealed && { note: `${notes.unsealed} (${m.protection}): relays could read it` }),
+    ...(m.suite === 2 && { note: notes.classical }),
+  };
+  if (m.type === 'raw') return { ...entry, text: `${m.bytes.length} bytes of binary data` };
+  if (m.type === 'file') return { ...entry, kind: 'file', text: plainName(m.name!), size: m.bytes.length, progress: 'done' };
+  const text = m.type === 'json' ? pretty(m.text) : m.text;
+  Object.assign(entry, { kind: m.type, text: text.slice(0, mostText) });
+  if (text.length > mostText) entry.note = `${notes.truncated} ${size(m.bytes.length)}`;
+  else recognizeAttachment(entry);
+  return entry;
 }
 
 function pretty(json: string): string {

@@ -8,7 +8,6 @@ import { copyLogs, encodeItem, type Item } from './copyformat.js';
 import { CopyReader } from './copyreader.js';
 import { type CopyLogs, CopyWriter } from './copywriter.js';
 import type { Entry } from './entry.js';
-import { serial } from './serial.js';
 import { messageOf } from './text.js';
 
 export interface CopiesOptions {
@@ -25,6 +24,8 @@ interface Deletion {
   version: 1;
   /** What tells the other devices. */
   item?: Item;
+  /** The logs that get the item. Default: both. */
+  logs?: string[];
   /** The copies to delete, each as the name of its log, a slash and its id. */
   places: string[];
   files: string[];
@@ -32,29 +33,26 @@ interface Deletion {
 
 const logNames = ['contacts', 'strangers'] as const;
 
+/** So many of the latest deletions for both sides are remembered, since each may have overtaken its message or a copy. */
+const mostWithdrawn = 1000;
+
 export class Copies {
   /** Undefined while the identity is not shared. */
   private current: { client: Client; logs: CopyLogs; writer: CopyWriter } | undefined;
   private readonly deleted = new Set<string>();
+  private withdrawn: string[] = [];
+  private finishing = Promise.resolve();
   private readonly reported = new Set<string>();
   private hasErased = false; // a gap in the logs is no news then
 
-  private readonly finishDeletions = serial(async () => {
-    const { current, options: { storage } } = this;
-    if (current === undefined) return;
-    const stored = await storage.list(this.place('')).catch(() => []);
-    for (const [name, deletion] of stored as [string, Deletion | null][]) {
-      if (deletion?.version !== 1) continue;
-      try {
-        await finish(current.client, current.logs, deletion);
-        await storage.delete(name);
-      } catch (err) {
-        this.report(err);
-      }
-    }
-  });
-
   constructor(private readonly options: CopiesOptions) {}
+
+  /** Must be called before the client connects. */
+  async load(): Promise<void> {
+    const stored = await this.options.storage.get(this.withdrawnPlace);
+    if (Array.isArray(stored)) this.withdrawn = stored as string[];
+    for (const id of this.withdrawn) this.deleted.add(id);
+  }
 
   /** Begins with a new client of a shared identity. */
   listen(client: Client): void {
@@ -64,7 +62,10 @@ export class Copies {
     const writer = new CopyWriter(client, logs, book, onProblem);
     const reader = new CopyReader({
       client, book, deleted: this.deleted, onRemove, onProblem,
-      onLeftover: (place, file) => void this.queue({ version: 1, places: [place], files: file ? [file] : [] }).catch(onProblem),
+      onLeftover: (place, file, item) => {
+        this.queue({ version: 1, item, logs: [logOf(place)], places: [place], files: file ? [file] : [] }).catch(onProblem);
+      },
+      onRetraction: (chat, id, letter) => this.withdraw(chat, id, letter),
     });
     this.current = { client, logs, writer };
     book.isCopied = true;
@@ -81,7 +82,7 @@ export class Copies {
     client.on('connected', () => {
       for (const { key } of book.list()) writer.look(key);
       reader.fetchFiles();
-      this.finishDeletions();
+      void this.finishDeletions();
     });
   }
 
@@ -119,6 +120,54 @@ export class Copies {
     });
   }
 
+  isDeleted(id: string): boolean {
+    return this.deleted.has(id);
+  }
+
+  /** Deletes messages that their author has taken back: here, on the other devices, and if they arrive later. */
+  async withdraw(chat: Key, ...ids: string[]): Promise<void> {
+    const { book, storage, onRemove } = this.options;
+    for (const id of ids) {
+      const entry = await book.find(chat, id);
+      if (entry === undefined && this.withdrawn.includes(id)) continue;
+      this.deleted.add(id);
+      if (this.current !== undefined) {
+        const places = entry?.copyPlaces?.split(' ') ?? [];
+        // A stranger must not be able to fill the contacts' log.
+        const logs = [book.get(chat)?.known ? 'contacts' : 'strangers', ...places.map(logOf)];
+        await this.queue({ version: 1, item: { type: 'delete', chat, id }, logs, places, files: entry?.copyFiles ?? [] });
+      }
+      this.withdrawn = [...this.withdrawn, id].slice(-mostWithdrawn);
+      await storage.set(this.withdrawnPlace, this.withdrawn);
+      const loaded = await book.find(chat, id);
+      if (loaded === undefined) continue;
+      onRemove(chat, [loaded]);
+      book.drop(chat, [loaded]);
+      await book.save(chat);
+    }
+  }
+
+  /** Resolves when the deletions so far have been tried at the relay. Those that fail are tried again later. */
+  finishDeletions(): Promise<void> {
+    this.finishing = this.finishing.then(() => this.finishStored());
+    return this.finishing;
+  }
+
+  private async finishStored(): Promise<void> {
+    const { current, options: { storage } } = this;
+    if (current === undefined) return;
+    const stored = await storage.list(this.place('')).catch(() => []);
+    for (const [name, deletion] of stored as [string, Deletion | null][]) {
+      if (deletion?.version !== 1) continue;
+      try {
+        await finish(current.client, current.logs, deletion);
+        await storage.delete(name);
+      } catch (err) {
+        this.report(err);
+      }
+    }
+  }
+
   /** Erases all copies at the relay. The devices keep their chats, and copy only what is new. */
   async erase(): Promise<void> {
     const { current, options: { book } } = this;
@@ -131,7 +180,7 @@ export class Copies {
 
   private async queue(deletion: Deletion): Promise<void> {
     await this.options.storage.set(this.place(`${Date.now()}-${crypto.randomUUID()}`), deletion);
-    this.finishDeletions();
+    void this.finishDeletions();
   }
 
   /** Tells the user of each problem once, unless it is only that the client has stopped. */
@@ -142,15 +191,23 @@ export class Copies {
     this.options.alert(`Your chats may not be the same on all your devices: ${text}.`);
   }
 
+  private get withdrawnPlace(): string {
+    return `demo/withdrawn-v1/${this.options.self}`;
+  }
+
   private place(id: string): string {
     return `demo/deletion/${this.options.self}/${id}`;
   }
 }
 
-async function finish(client: Client, logs: CopyLogs, { item, places, files }: Deletion): Promise<void> {
+function logOf(place: string): string {
+  return place.split('/')[0]!;
+}
+
+async function finish(client: Client, logs: CopyLogs, { item, logs: told, places, files }: Deletion): Promise<void> {
   for (const name of logNames) {
     // A chat can have copies in both logs, and a device reads each at its own pace.
-    if (item !== undefined) await logs[name].append(encodeItem(item));
+    if (item !== undefined && (told?.includes(name) ?? true)) await logs[name].append(encodeItem(item));
     await logs[name].delete(places.filter((place) => place.startsWith(`${name}/`)).map((place) => place.slice(name.length + 1)));
   }
   await eraseFiles(client, files);

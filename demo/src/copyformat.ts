@@ -3,11 +3,12 @@
 
 import type { Key } from '../../sdk/js/src/index.js';
 import { type Entry, interruptedNote, type Progress, type State } from './entry.js';
+import { attachmentLetter, recognizeAttachment } from './letters.js';
 
 export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'kind' | 'text' | 'size' | 'signed'>;
 
 export type Item = { chat: Key } & (
-  | { type: 'message'; message: Message; after?: string | undefined; file?: string | undefined }
+  | { type: 'message'; message: Message; after?: string | undefined; file?: string | undefined; attachment?: string | undefined }
   | { type: 'state'; id: string; state: State }
   | { type: 'delete'; id: string }
   | { type: 'clear'; until: number });
@@ -37,11 +38,29 @@ export function isBehind(entry: Entry): boolean {
   return isCopyable(entry) && (entry.copiedRank === undefined || rankOf(entry.mine, entry) > entry.copiedRank);
 }
 
+/** Reports whether the copies lack the present attempt of a message. */
+export function isNewAttempt({ copiedRank, attempt = 0 }: Entry): boolean {
+  return copiedRank === undefined || copiedRank < attempt * ranksPerAttempt;
+}
+
 export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): State {
   return { progress, note, sentAs, attempt, storedAt };
 }
 
-export function messageOf(entry: Message): Message {
+/** Returns the copy of an entry. That of an attachment is its letter, which a page of an earlier release can show. */
+export function copyOf(entry: Entry): Message {
+  if (entry.ref === undefined) return messageOf(entry);
+  return messageOf({ ...entry, kind: 'text', text: attachmentLetter(entry.text, entry.ref) });
+}
+
+/** Returns the entry for a copy. A page of an earlier release copies an attachment's letter without the field `attachment`. */
+export function entryOf({ chat, message, attachment }: Item & { type: 'message' }): Entry {
+  const entry: Entry = messageOf(message);
+  if ((attachment !== undefined || !entry.mine) && entry.id.startsWith(`${chat}/`)) recognizeAttachment(entry);
+  return entry;
+}
+
+function messageOf(entry: Message): Message {
   const { id, mine, at, arrival, kind, text, size, signed } = entry;
   const fields = Object.entries({ id, mine, at, arrival, kind, text, size, signed, ...stateOf(entry) });
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as Message;
@@ -67,7 +86,7 @@ export function decodeItem(data: Uint8Array): Item | undefined {
 function isComplete(item: Record<string, unknown>, chat: Key): boolean {
   switch (item.type) {
     case 'message':
-      return isMessage(fieldsOf(item.message), chat) && isOptional(item.after, 'string') && isOptional(item.file, 'string');
+      return isMessage(fieldsOf(item.message), chat) && [item.after, item.file, item.attachment].every((v) => isOptional(v, 'string'));
     case 'state':
       return typeof item.id === 'string' && isState(fieldsOf(item.state), true);
     case 'delete':

@@ -4,18 +4,21 @@ import type { DeviceLogEntry } from '../../sdk/js/src/devices/index.js';
 import { openFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book } from './book.js';
-import { decodeItem, type Item, messageOf, rankOf, stateOf } from './copyformat.js';
+import { decodeItem, entryOf, type Item, rankOf, stateOf } from './copyformat.js';
 import type { CopyLogs } from './copywriter.js';
 import type { Entry, State } from './entry.js';
+import { retractedBy } from './letters.js';
 import { serial } from './serial.js';
 
 export interface CopyReaderOptions {
   client: Client;
   book: Book;
-  /** The ids of the messages that were deleted during this visit. */
+  /** The ids of the messages that were deleted during this visit, or lately by their authors. */
   deleted: Set<string>;
   /** A copy has turned up of a message that is deleted. */
-  onLeftover(place: string, file: string | undefined): void;
+  onLeftover(place: string, file: string | undefined, item: Item): void;
+  /** A page of an earlier release has copied a letter that deletes a message, instead of acting on it. */
+  onRetraction(chat: Key, id: string, letter: string): Promise<void>;
   /** The conversation is about to lose these entries. */
   onRemove(chat: Key, entries: Entry[]): void;
   onProblem(err: unknown): void;
@@ -44,6 +47,7 @@ export class CopyReader {
       if (item === undefined || book.unreadable.has(item.chat)) continue;
       await this.loadFor(item);
       this.apply(item, log, `${log}/${id}`);
+      if (item.type === 'message') await this.applyRetraction(item.chat, item.message);
       changed.add(item.chat);
       hasFile ||= item.type === 'message' && item.file !== undefined;
     }
@@ -70,24 +74,34 @@ export class CopyReader {
         return;
       }
       case 'delete':
+        this.options.deleted.add(item.id); // its letter may still come
         return this.remove(item.chat, talk.filter(({ id }) => id === item.id));
       case 'clear':
         return this.remove(item.chat, talk.filter(({ at }) => at <= item.until));
     }
   }
 
-  private applyMessage({ chat, message, after, file }: Item & { type: 'message' }, log: keyof CopyLogs, place: string): void {
+  private applyMessage(item: Item & { type: 'message' }, log: keyof CopyLogs, place: string): void {
+    const { chat, message, after, file } = item;
     const { book, deleted, onLeftover } = this.options;
-    if (deleted.has(message.id)) return onLeftover(place, file);
+    if (deleted.has(message.id)) return onLeftover(place, file, { type: 'delete', chat, id: message.id });
+    const copy = entryOf(item);
     let entry = book.talk(chat).findLast(({ id }) => id === message.id);
     if (entry === undefined) {
       if (!book.hasPlaceFor(chat)) return;
-      entry = messageOf(message);
+      entry = copy;
       book.insertCopy(chat, entry, after, log === 'contacts');
     }
     entry.copyPlaces = [...new Set(entry.copyPlaces?.split(' ')).add(place)].join(' ');
     if (file !== undefined && !entry.copyFiles?.includes(file)) (entry.copyFiles ??= []).push(file);
+    const isResent = copy.ref !== undefined && (copy.attempt ?? 0) > (entry.attempt ?? 0);
+    if (isResent) Object.assign(entry, { ref: copy.ref, loss: undefined });
     advance(entry, message);
+  }
+
+  private async applyRetraction(chat: Key, letter: Entry): Promise<void> {
+    const id = retractedBy(chat, letter);
+    if (id !== undefined) await this.options.onRetraction(chat, id, letter.id);
   }
 
   private remove(chat: Key, entries: Entry[]): void {

@@ -4,10 +4,11 @@ import type { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book } from './book.js';
-import { encodeItem, isBehind, isCopyable, messageOf as copyOf, rankOf, stateOf } from './copyformat.js';
+import { copyOf, encodeItem, isBehind, isCopyable, isNewAttempt, rankOf, stateOf } from './copyformat.js';
 import type { Entry } from './entry.js';
 import { mostPhotoBytes } from './photos.js';
 import { serial } from './serial.js';
+import { isRefusal } from './storedfiles.js';
 import { messageOf } from './text.js';
 
 /** Strangers have a log of their own, so that they cannot push the contacts' messages out. */
@@ -98,12 +99,14 @@ export class CopyWriter {
     if (!isCopyable(entry) && file === undefined) return; // it is being sent again
     const log = this.book.get(chat)?.known ? this.logs.contacts : this.logs.strangers;
     const state = stateOf(isCopyable(entry) ? entry : { ...entry, progress: 'written' });
-    if (entry.copiedRank === undefined || !entry.mine) { // the content of a file follows its offer
+    const attachment = entry.ref;
+    const mayHaveNewFile = attachment !== undefined && isNewAttempt(entry);
+    if (entry.copiedRank === undefined || mayHaveNewFile || !entry.mine) { // the content of a file follows its offer
       const message = { ...copyOf(entry), ...state };
       const after = talk[talk.indexOf(entry) - 1]?.id;
       const notify = entry.copiedRank === undefined && this.isNews(chat, entry);
       const append = (text: string): Promise<string> =>
-        log.append(encodeItem({ type: 'message', chat, message: { ...message, text }, after, file }), { notify });
+        log.append(encodeItem({ type: 'message', chat, message: { ...message, text }, after, file, attachment }), { notify });
       await append(message.text).catch((err: unknown) => {
         if ((err as { code?: string }).code !== 'too-large') throw err;
         return append(`${message.text.slice(0, excerptLength)}… (too long to copy; another device has the rest)`);
@@ -124,11 +127,11 @@ export class CopyWriter {
     return this.live.has(entry) && contact.unread > 0 && !contact.muted;
   }
 
-  /** Of a file that is larger than a photo can be, the other devices get only the name. */
+  /** An attachment is at the relay already. Of another file that is larger than a photo, the other devices get only the name. */
   private needsUpload(entry: Entry): boolean {
     const blob = this.book.files.get(entry.id);
     const isDue = entry.mine ? entry.copiedRank === undefined : entry.progress === 'done';
-    return isDue && blob !== undefined && blob.size <= mostPhotoBytes;
+    return isDue && entry.ref === undefined && blob !== undefined && blob.size <= mostPhotoBytes;
   }
 
   /** Returns a reference that also erases the file, or undefined if the relay does not take it. */
@@ -147,6 +150,5 @@ export class CopyWriter {
 /** Reports whether an upload has failed for a reason that another attempt would meet too. */
 function isLasting(err: unknown): boolean {
   const isUnreadable = err instanceof DOMException; // the browser has lost the file
-  const { code = '' } = err as { code?: string };
-  return isUnreadable || ['unsupported-version', 'too-large', 'quota', 'storage-full', 'denied'].includes(code);
+  return isUnreadable || isRefusal(err);
 }

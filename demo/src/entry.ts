@@ -1,6 +1,7 @@
 // A message or file in a chat between two.
 
-import type { Status } from '../../sdk/js/src/index.js';
+import type { Key, Status } from '../../sdk/js/src/index.js';
+import { seemsPhoto } from './photos.js';
 
 /** How far a message or file has come. */
 export type Progress = 'sending' | Status | 'received' | 'offered' | 'running' | 'done' | 'failed';
@@ -18,6 +19,10 @@ export interface Entry {
   text: string; // of a file: its name
   size?: number; // of a file
   done?: number; // likewise: how much of it has come
+  /** Of an attachment: the reference of its stored file, without the token. A stranger's is `received` until it is accepted. */
+  ref?: string | undefined;
+  /** Why the stored file cannot be fetched, once this device has found that out. */
+  loss?: 'gone' | 'damaged' | undefined;
   progress: Progress;
   /** What is to be said about it: an error, or that it was not sealed. */
   note?: string | undefined;
@@ -38,6 +43,23 @@ export interface Entry {
   copyFiles?: string[];
 }
 
+/** The page's own notes, or their beginnings. They are stored and copied between releases, so they must not change. */
+export const notes = {
+  absent: 'this contact has probably been away for over 44 days, and their encryption keys have expired; ' +
+    'send it again when they have been online',
+  cancelled: 'cancelled',
+  classical: 'encrypted, but not post-quantum',
+  expired: 'it has expired after',
+  fileMissing: 'neither the relay nor this browser has the file',
+  legacy: 'the relay says that this contact uses MERK-BREP',
+  needsBoth: 'the file could not be left at the relay, and the page was closed before it had arrived',
+  refused: 'the file was refused',
+  signed: 'signed, not encrypted',
+  tooLarge: 'this page takes files of up to',
+  truncated: 'truncated from',
+  unsealed: 'not sealed',
+};
+
 /** How far a message of the user's has come. */
 export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
 
@@ -49,7 +71,36 @@ export function awaitsFile(entry: Entry, hasFile: boolean): boolean {
   return entry.copyFiles !== undefined && entry.copyFiles.length > 0 && !hasFile;
 }
 
+export function idOf(chat: Key, id: string): string {
+  return `${chat}/${id}`;
+}
+
+/** Reports whether an entry has a stored file that is neither refused nor known to be lost. */
+export function isFetchable({ ref, loss, mine, progress }: Entry): boolean {
+  return ref !== undefined && loss === undefined && (mine || progress !== 'failed');
+}
+
+/** Reports whether an entry is a file that travels beside the letters, and so may overtake them. */
+export function isTransfer({ kind, ref }: Entry): boolean {
+  return kind === 'file' && ref === undefined;
+}
+
+export function isPhoto({ text, size }: Entry): boolean {
+  return size !== undefined && seemsPhoto({ name: text, size });
+}
+
+/** Reports whether an entry is a photo that is at the relay, and not here yet. */
+export function awaitsPhoto(entry: Entry, hasFile: boolean): boolean {
+  return !hasFile && isFetchable(entry) && isPhoto(entry);
+}
+
+/** Reports whether a file may take so long that later messages do not wait for it. */
+export function isLarge(entry: Entry): boolean {
+  return !isPhoto(entry) && entry.size! > 1 << 20;
+}
+
 /** Reports whether the page has work to do for an entry. Such an entry is always loaded, however old it is. */
 export function isPending(entry: Entry, hasFile: boolean): boolean {
-  return ['sending', 'queued', 'offered', 'running'].includes(entry.progress) || awaitsFile(entry, hasFile);
+  const isUnderWay = ['sending', 'queued', 'offered', 'running'].includes(entry.progress);
+  return isUnderWay || awaitsFile(entry, hasFile) || awaitsPhoto(entry, hasFile);
 }

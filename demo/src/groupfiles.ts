@@ -1,11 +1,14 @@
 // The files of one group. The relay stores them; the browser keeps photos, and whatever is not uploaded yet.
 
 import type { Chat, ChatFile } from '../../sdk/js/src/chat/index.js';
-import { eraseFile, openFile, Spool, type StoredFile } from '../../sdk/js/src/files/index.js';
+import { eraseFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Storage } from '../../sdk/js/src/index.js';
 import { isStoredFile, mostFileBytes } from './book.js';
+import { losses, tooLargeFile } from './entrywords.js';
 import { seemsPhoto } from './photos.js';
-import { keptFileName, messageOf, size } from './text.js';
+import { PlainError, plainly, type Problem } from './problems.js';
+import { download, hasCode, inSteps } from './storedfiles.js';
+import { keptFileName, size } from './text.js';
 
 export interface Attachment {
   /** Empty until the file is uploaded. */
@@ -20,7 +23,7 @@ export interface FileState {
   blob?: Blob | undefined;
   /** The bytes that have been transferred, while it is waiting for a transfer or in one. */
   done?: number | undefined;
-  problem?: string | undefined;
+  problem?: Problem | string | undefined;
   /** Trying again will not help. */
   lost?: boolean;
   stop: AbortController;
@@ -95,13 +98,13 @@ export class GroupFiles {
 
   private async download(file: Attachment, state: FileState): Promise<void> {
     try {
-      if (file.size > mostFileBytes) throw new Error(`this page takes files of up to ${size(mostFileBytes)}`);
-      const stored = await openFile(this.client(), file.ref, { signal: state.stop.signal, onProgress: this.reporter(state) });
-      state.blob = await collect(stored, state.stop.signal);
+      if (file.size > mostFileBytes) throw new PlainError(tooLargeFile, `This page takes up to ${size(mostFileBytes)}.`);
+      const spool = await download(this.client(), file.ref, state.stop.signal, this.reporter(state));
+      state.blob = spool.blob('application/octet-stream');
       if (seemsPhoto(file) && !state.stop.signal.aborted) await this.keep(file.ref, state.blob);
     } catch (err) {
       state.lost = isLost(err) || file.size > mostFileBytes;
-      state.problem = isLost(err) ? 'this file has expired or was erased; ask its sender to send it again' : messageOf(err);
+      state.problem = isLost(err) ? losses.gone : plainly(err);
     }
     state.done = undefined;
     this.onChange();
@@ -110,20 +113,11 @@ export class GroupFiles {
   /** Returns a function that notes progress, and shows it in steps of 2%. */
   private reporter(state: FileState): (done: number, total?: number) => void {
     state.done = 0;
-    return (done, total = 0) => {
-      if (done - (state.done ?? 0) < total / 50) return;
+    return inSteps((done) => {
       state.done = done;
       this.onChange();
-    };
+    });
   }
-}
-
-/** Like the file's own `blob`, but a large file's temporary copy is deleted as soon as it is no longer wanted. */
-async function collect(file: StoredFile, unwanted: AbortSignal): Promise<Blob> {
-  const spool = await Spool.open(file.size);
-  unwanted.addEventListener('abort', () => void spool.discard());
-  await file.stream.pipeTo(spool.stream, { signal: unwanted });
-  return spool.blob('application/octet-stream');
 }
 
 /** Returns what the browser keeps of a message's file. */
@@ -132,5 +126,5 @@ export function attachmentOf(file: ChatFile): Attachment {
 }
 
 function isLost(err: unknown): boolean {
-  return (err as { code?: string }).code === 'not-found';
+  return hasCode(err, 'not-found');
 }

@@ -10,6 +10,7 @@ import type { Contact } from './book.js';
 import { decodeItem } from './copyformat.js';
 import { type GroupRecord, isGroupRecord, knownTitleOf, newRecord } from './grouprecord.js';
 import { type Person, personOf } from './names.js';
+import { summaryOf } from './letters.js';
 import { contactNotice, groupNotice, joinNotice, requestNotice } from './notices.js';
 import { loadRelayURLs, relayBeside } from './relays.js';
 import { cutName } from './text.js';
@@ -85,11 +86,11 @@ async function fromContact(key: Key, text: string): Promise<PushNotification> {
 /** Describes the copy of a letter that another device has taken. */
 async function fromOtherDevice(data: Uint8Array): Promise<PushNotification> {
   const item = decodeItem(data);
-  return item?.type === 'message' ? fromContact(item.chat, item.message.text) : { url: '#/chats' };
+  return item?.type === 'message' ? fromContact(item.chat, summaryOf(item.message.text)) : { url: '#/chats' };
 }
 
 async function describe(m: PushMessage): Promise<PushNotification> {
-  if (m.kind === 'letter') return fromContact(m.from, m.text ?? m.letter.name ?? 'New message');
+  if (m.kind === 'letter') return fromContact(m.from, summaryOf(m.text ?? m.letter.name ?? 'New message'));
   if (m.kind === 'file') return fromContact(m.from, m.name);
   if (m.kind === 'invitation') return { title: 'You are invited to a group', url: '#/groups' };
   if (m.kind === 'joinRefusal') return { title: 'Your request to join a group was refused', url: '#/groups' };

@@ -96,7 +96,7 @@ describe('long absences', { skip }, () => {
       const pushed = bob.pushes().length;
       await ann.say(`a push after ${days}`);
       await until(() => bob.pushes().length > pushed);
-      await laptop.sees(`a push after ${days}`, 'stored');
+      await laptop.sees(`a push after ${days}`, '✓ sent');
       await bob.open();
       for (const p of [ann, laptop]) await p.sees(`a push after ${days}`, '✓✓');
     });
@@ -124,7 +124,7 @@ describe('long absences', { skip }, () => {
       await ann.page.reload();
       await ann.sees(text, 'away for over 44 days');
       await anyway();
-      await ann.sees(text, 'stored by the relay');
+      await ann.sees(text, '✓ sent');
 
       await bob.open();
       await reads(bob, family, `missed for ${days}`);

@@ -139,7 +139,7 @@ test('names, messages, rooms and files are text, whatever is in them', { skip },
   await ann.say(`${markup} javascript:alert(1)`);
   await ben.sees(markup);
   await ann.page.setInputFiles('#pick', { name: `<img src=x>\u202egpj.exe`, mimeType: 'text/html', buffer: Buffer.from(markup) });
-  const accept = ben.page.getByRole('button', { name: 'Accept <img src=x>gpj.exe' }); // not "exe.jpg"
+  const accept = ben.page.getByRole('button', { name: 'Download <img src=x>gpj.exe' }); // not "exe.jpg"
   await accept.click();
   const save = ben.page.getByRole('link', { name: 'Save <img src=x>gpj.exe' });
   const [download] = await Promise.all([ben.page.waitForEvent('download'), save.dispatchEvent('click')]);
@@ -172,7 +172,7 @@ test('a file of 20 MB that is dropped arrives intact', { skip }, async () => {
     const sum = await crypto.subtle.digest('SHA-256', bytes);
     return Array.from(new Uint8Array(sum), (b) => b.toString(16).padStart(2, '0')).join('');
   });
-  await ben.page.getByRole('button', { name: 'Accept holiday.bin' }).click();
+  await Promise.all([ben.page.waitForEvent('download'), ben.click('Download holiday.bin')]);
   const save = ben.page.getByRole('link', { name: 'Save holiday.bin' });
   await save.waitFor();
   const [download] = await Promise.all([ben.page.waitForEvent('download'), save.dispatchEvent('click')]);
@@ -183,23 +183,17 @@ test('a file of 20 MB that is dropped arrives intact', { skip }, async () => {
   await ann.sees('holiday.bin', 'received');
 });
 
-test('a file that is not wanted is refused, and one from a stranger is offered too', { skip }, async () => {
+test('a removed contact can be added again, and a stranger’s file needs consent', { skip }, async () => {
   const file = (name) => ({ name, mimeType: 'text/plain', buffer: Buffer.alloc(100_000) });
-  await ann.page.setInputFiles('#pick', file('unwanted.txt'));
-  await ben.page.getByRole('button', { name: 'Refuse unwanted.txt' }).click();
-  await ann.sees('unwanted.txt', 'not delivered');
-  await ann.page.setInputFiles('#pick', file('forgotten.txt'));
-  await ben.page.getByRole('button', { name: 'Refuse forgotten.txt' }).waitFor();
   await ben.click('Details');
-  await ben.page.getByRole('button', { name: 'Remove' }).click(); // and who could refuse it then?
-  await ann.sees('forgotten.txt', 'not delivered');
+  await ben.page.getByRole('button', { name: 'Remove' }).click();
+  await ben.page.waitForURL(/#\/chats$/);
   await ben.add(ann, wide('Ann'));
   await ben.say('hello again');
   await ann.sees('hello again', 'received');
   const eve = await Person.come(chromium, relay);
   await eve.add(ben, 'Ben');
   await eve.page.setInputFiles('#pick', file('strange.txt'));
-  await ben.page.locator('#alert-file').getByRole('button', { name: 'Dismiss' }).click();
   await eve.say('who am I?');
   await ben.go('chats');
   await ben.page.getByRole('link', { name: /stranger/ }).click();
@@ -211,7 +205,7 @@ test('a file that is not wanted is refused, and one from a stranger is offered t
   await ben.page.waitForURL(/#\/chats$/);
   await ben.page.getByRole('link', { name: /stranger/ }).waitFor({ state: 'detached' });
   await eve.say('while blocked');
-  await eve.sees('while blocked', /not delivered|stored/);
+  await eve.sees('while blocked', /not delivered|✓ sent/);
   await ben.page.reload();
   await ben.page.getByRole('link', { name: 'More' }).click();
   await ben.page.getByRole('button', { name: 'Unblock' }).click();
@@ -229,11 +223,11 @@ test('a page that was away gets its messages, over a restart of the relay', { sk
   await ben.page.close();
   await ann.go(`chats/${ben.key}`);
   await ann.say('while you were away');
-  await ann.sees('while you were away', 'stored by the relay');
+  await ann.sees('while you were away', '✓ sent');
   await relay.stop();
   await ann.page.locator('#link[data-link="offline"]').waitFor();
   await ann.say('while nobody was there');
-  await ann.sees('while nobody was there', 'waiting for the relay');
+  await ann.sees('while nobody was there', 'waiting to be sent');
   await ann.go('rooms');
   await ann.page.getByRole('button', { name: 'Enter' }).click();
   await ann.page.getByRole('alert').filter({ hasText: 'There is no connection' }).waitFor();
@@ -251,7 +245,7 @@ test('a page that was away gets its messages, over a restart of the relay', { sk
   await ann.page.locator('#room').fill('lobby');
   await ann.page.getByRole('button', { name: 'Leave' }).click();
   await ann.go(`chats/${ben.key}`);
-  await ann.sees('while nobody was there', 'stored by the relay');
+  await ann.sees('while nobody was there', '✓ sent');
   await ben.open();
   await ben.page.getByRole('link', { name: /Ann.*2 unread/ }).click();
   await ben.sees('while you were away');
@@ -403,7 +397,7 @@ describe('side by side', { concurrency: true }, () => {
     await fay.say('are you there?');
     await eve.say('nobody hears me');
     await eve.page.locator('#link[data-link="offline"]').waitFor();
-    await fay.sees('are you there?', 'stored by the relay');
+    await fay.sees('are you there?', '✓ sent');
     assert.equal(await eve.page.getByText('are you there?').count(), 0);
     assert.equal(await fay.page.getByText('nobody hears me').count(), 0);
     await eve.offline(false);

@@ -1,22 +1,17 @@
 // One person on several devices.
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { enter, link } from './devicekit.mjs';
 import {
   auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay, scratch,
 } from './kit.mjs';
 import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
+import { releasedPage, releases, releasesFrom, upgrade } from './releasekit.mjs';
 
 const phoneSize = { viewport: { width: 390, height: 760 } };
 const frameTypes = { append: 0x30 };
-
-const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203'];
-const releasesFrom = (first) => releases.slice(releases.indexOf(first));
 
 const row = (p, text) => p.page.locator('.contacts li').filter({ hasText: text });
 const message = (p, text) => p.page.locator('.messages li').filter({ hasText: text });
@@ -28,37 +23,6 @@ async function recoveryKeyOf(p) {
   await p.go('me');
   await p.click('Show my recovery key');
   return p.page.locator('#recovery-key').textContent();
-}
-
-/** Opens the page as a release has built it. It returns undefined in a checkout without that commit. */
-async function releasedPage(chromium, relay, release) {
-  const dir = scratch();
-  try {
-    const cwd = fileURLToPath(new URL('../..', import.meta.url));
-    execFileSync('git', ['archive', '-o', join(dir, 'dist.tar'), release, 'demo/dist'], { cwd });
-  } catch {
-    return undefined;
-  }
-  execFileSync('tar', ['xf', 'dist.tar'], { cwd: dir });
-  const p = new Person();
-  p.relay = { url: `${relay.url}demo/` };
-  p.context = await chromium.newContext({ serviceWorkers: 'block', permissions: ['local-network-access'] });
-  p.context.setDefaultTimeout(90_000);
-  await p.context.route(/\/demo\/(?!relays\.json)/, (route) => {
-    const file = new URL(route.request().url()).pathname.replace(/\/$/, '/index.html').replace('/demo/', 'demo/dist/');
-    return route.fulfill({ path: join(dir, file) });
-  });
-  await p.open();
-  p.key = await p.keyOf();
-  if (!releasesFrom('d6342203').includes(release)) p.ready = async () => {}; // it does not insist on a name
-  return p;
-}
-
-/** Replaces a released page by the current one, which finds its storage. */
-async function upgrade(p) {
-  await p.context.unrouteAll();
-  await p.page.reload();
-  await p.page.locator('#pages [href="#/more"]').waitFor();
 }
 
 describe('one person on several devices', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
@@ -149,20 +113,23 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
 
     await t.test('an offered file shows on both, and either answers it for both', async () => {
       const send = (p, name) => p.page.setInputFiles('#pick', { name, mimeType: 'application/pdf', buffer: Buffer.alloc(40_000) });
+      await gran.go(toAnn); // a released page sends and takes live transfers
+      for (const p of [phone, laptop]) await p.go(`chats/${gran.key}`);
       for (const [name, device, answer] of [['refused.pdf', phone, 'Refuse'], ['taken.pdf', laptop, 'Accept']]) {
-        await send(bob, name);
+        await send(gran, name);
         for (const p of [phone, laptop]) await p.sees(name, 'offered to you');
         await device.page.locator('#say').click();
         await device.click(`${answer} ${name}`);
       }
       await send(laptop, 'own.pdf');
-      await bob.click('Accept own.pdf');
+      await gran.click('Accept own.pdf');
       for (const p of [phone, laptop]) {
-        await p.sees('refused.pdf', 'was refused');
+        await p.sees('refused.pdf', '· refused');
         for (const name of ['taken.pdf', 'own.pdf']) await p.page.getByRole('link', { name: `Save ${name}` }).waitFor();
         assert.equal(await p.page.getByRole('button', { name: /^Accept/ }).count(), 0);
       }
-      await bob.sees('taken.pdf', '✓✓');
+      await gran.sees('taken.pdf', '✓✓');
+      for (const p of [phone, laptop]) await p.go(toBob);
     });
 
     await t.test('the released page chats with both devices and with the friend', async () => {
@@ -487,7 +454,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     bot.disconnect();
     await ann.add(bot, 'Bot');
     await ann.say('too late');
-    await ann.sees('too late', /not delivered.*expired after 2 seconds/);
+    await ann.sees('too late', /did not pick it up in time.*expired after 2 seconds.*not delivered/);
     await bot.connect();
     await ann.click('Send again');
     await ann.sees('too late', '✓✓');

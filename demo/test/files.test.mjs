@@ -1,4 +1,4 @@
-// Files that the demo has received survive a reload.
+// At a relay that stores no files, they travel as live transfers. Those that the demo has received survive a reload.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
@@ -26,7 +26,7 @@ function countStoredFiles() {
 
 describe('received files', { skip: !existsSync(browser) }, () => {
   before(async () => {
-    relay = new Relay(buildSotto());
+    relay = new Relay(buildSotto(), ['--limit', 'file-ttl=0']);
     [chromium] = await Promise.all([launch(), relay.start()]);
     [ann, ben] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay)]);
     await ann.add(ben, 'Ben');
@@ -77,7 +77,7 @@ describe('received files', { skip: !existsSync(browser) }, () => {
     await pick('lost.png', content(1000));
     await click('Accept lost.png');
     await ben.sees('lost.png', 'could not store it');
-    await ann.sees('lost.png', /not delivered|stored by the relay/);
+    await ann.sees('lost.png', /not delivered|✓ sent/);
     await ben.page.reload();
   });
 
@@ -98,5 +98,24 @@ describe('received files', { skip: !existsSync(browser) }, () => {
     await click('Block');
     await ben.page.waitForURL(/#\/chats$/);
     assert.equal(await ben.page.evaluate(countStoredFiles), 0);
+  });
+
+  test('large files hold up no photo, are not offered again at each opening, and can be sent again or deleted', async () => {
+    ben = await Person.come(chromium, relay);
+    await Promise.all([ann.add(ben, 'Bea'), ben.add(ann, 'Ann')]);
+    const rows = (name) => ben.page.locator('.messages li').filter({ hasText: name });
+    for (const name of ['1.mp4', '2.mp4', '3.mp4']) await pick(name, Buffer.alloc((10 << 20) + 1));
+    await pick('next.png', content(1000));
+    await ann.sees('next.png', '✓✓');
+    await click('Refuse 2.mp4');
+    await ann.sees('2.mp4', 'They did not accept it.');
+    await ann.choose('Delete for both', 'next.png');
+    await rows('next.png').waitFor({ state: 'detached' });
+    await ann.page.reload();
+    await ann.sees('1.mp4', /when you are both online|✓ sent/);
+    await ann.click('Send again 2.mp4');
+    await click('Accept 2.mp4');
+    await ann.sees('2.mp4', '✓✓');
+    assert.equal(await rows('1.mp4').count(), 1);
   });
 });

@@ -280,9 +280,10 @@ export async function loadPushService() {
 }
 
 /** Returns a connected client that is not the page, and closes it when the test ends. */
-export async function programAt(t, sdk, relay) {
+export async function programAt(t, sdk, relay, options = {}) {
   const WebSocket = createRequire(join(root, 'sdk/js/'))('ws');
-  const client = new sdk.Client({ url: relay.url, WebSocket, identity: await sdk.Identity.generate(), acceptGroup: () => true });
+  const identity = await sdk.Identity.generate();
+  const client = new sdk.Client({ url: relay.url, WebSocket, identity, acceptGroup: () => true, ...options });
   t.after(() => client.close());
   await client.connect();
   return client;

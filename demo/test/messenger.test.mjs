@@ -95,7 +95,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
   test('what was sent offline goes out in order after a reload, and is confirmed although its sender is away', async () => {
     await bob.disconnect(`chats/${alice.key}`);
     await alice.say('are you there?');
-    await alice.sees('are you there?', 'stored by the relay');
+    await alice.sees('are you there?', '✓ sent');
     await alice.disconnect(`chats/${bob.key}`);
     await alice.say('look');
     await pick(alice, 'tunnel.png');
@@ -103,27 +103,25 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await previews(alice, 1);
     await alice.sees('do you like it?');
     await alice.page.reload();
-    await alice.sees('tunnel.png', 'stored by the relay');
+    await alice.sees('tunnel.png', '✓ sent');
     await alice.disconnect(`chats/${bob.key}`);
     await bob.page.reload();
     await previews(bob, 1);
     await bob.sees('do you like it?');
     for (const p of [alice, bob]) assert.deepEqual(await said(p), ['are you there?', 'look', 'tunnel.png', 'do you like it?']);
     await bob.say('yes');
-    await bob.sees('yes', 'stored by the relay');
+    await bob.sees('yes', '✓ sent');
     await alice.page.reload();
     for (const text of ['are you there?', 'tunnel.png']) await alice.sees(text, '✓✓');
     await previews(alice, 1);
   });
 
-  test('a refused file can be sent again, and only raster images are previewed', async () => {
+  test('only raster images are previewed', async () => {
     await pick(alice, 'scan.dat');
     await alice.say('no hurry');
     await bob.sees('no hurry');
-    await bob.click('Refuse scan.dat');
-    await alice.click('Send again scan.dat');
-    await bob.click('Accept scan.dat');
-    await alice.page.locator('.messages li:last-child').getByAltText('scan.dat').waitFor();
+    await bob.click('Download scan.dat');
+    await alice.page.getByAltText('scan.dat').waitFor();
     await pick(alice, 'vector.png', Buffer.from('<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'));
     await bob.page.getByRole('link', { name: 'Save vector.png' }).waitFor();
     await previews(bob, 2);
@@ -176,7 +174,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     const [notes, huge, gone] = await Promise.all([Buffer.from('notes'), Buffer.alloc((10 << 20) + 1), png()].map((b) => sdk.putFile(owner, b)));
     await sdk.eraseFile(owner, gone);
     for (const [name, ref] of Object.entries({ 'notes.txt': notes, 'huge.png': huge, 'gone.png': gone, 'bad.png': 'junk' })) await post(name, ref);
-    await bob.sees('gone.png', 'expired or was erased');
+    await bob.sees('gone.png', 'expired or was deleted');
     await bob.sees('[File: bad.png]');
     assert.doesNotMatch(await row(bob, 'notes.txt').textContent(), /\[File/);
     assert.equal(await bob.page.getByRole('button', { name: 'Download' }).count(), 2);

@@ -164,7 +164,7 @@ async function checkMail(sotto, nameOfPage, nameOfProgram) {
   await sotto('send', nameOfPage, '-m', 'from the terminal');
   await ann.sees('from the terminal');
   await ann.say('from the page');
-  await ann.sees('from the page', 'stored');
+  await ann.sees('from the page', '✓ sent');
   assert.match((await sotto('recv')).stdout, new RegExp(`${nameOfPage}.*from the page`, 's'));
 }
 

@@ -210,7 +210,10 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     await bob.page.setInputFiles('#pick', { name: 'photo.png', mimeType: 'image/png', buffer: Buffer.alloc(20_000) });
     await until(() => alice.pushes().length > 1);
     const receive = await pushReceiver(alice, new URL(relay.url).origin);
-    assert.match((await receive(alice.pushes()[1]))[0][1], /^Probably from Robert/);
+    assert.match((await receive(alice.pushes()[1]))[0][1], /^photo\.png(\n\(the latest.*)?$/);
+    await bob.say('long '.repeat(2000));
+    await until(() => alice.pushes().length > 2);
+    assert.ok((await receive(alice.pushes()[2])).some(([, body]) => body.startsWith('Probably from Robert')));
     assert.deepEqual([...alice.faults, ...bob.faults], []);
   });
 });

@@ -123,10 +123,10 @@ test('messages wait while the user is disconnected', options, async () => {
   await click('Disconnect');
   await ben.go(`chats/${ann.key}`);
   await ben.say('are you there?');
-  await ben.sees('are you there?', 'stored by the relay');
+  await ben.sees('are you there?', '✓ sent');
   await ann.go(`chats/${ben.key}`);
   await ann.say('written offline');
-  await ann.sees('written offline', 'waiting for the relay');
+  await ann.sees('written offline', 'waiting to be sent');
   await ann.go('relay');
   await click('Connect');
   await ben.sees('written offline');

@@ -172,12 +172,12 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
       for (const [name] of await storage.list('card/')) await storage.delete(name);
     });
     await ann.say('lost');
-    await ann.sees('lost', 'stored');
+    await ann.sees('lost', '✓ sent');
     await ann.page.evaluate(sdk);
     await ann.page.evaluate(() => new sotto.IndexedDBStorage().get('identity')); // waits for earlier writes
     await ann.page.reload(); // the content is gone, and cannot be resealed
     await ann.say('resealed');
-    await ann.sees('resealed', 'stored');
+    await ann.sees('resealed', '✓ sent');
     await ben.context.clock.setSystemTime(Date.now() + 15 * 60_000);
     await ben.open();
     await ben.go(`chats/${ann.key}`);

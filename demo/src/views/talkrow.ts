@@ -2,17 +2,16 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
+import { mostFileBytes } from '../book.js';
 import { button, h } from '../dom.js';
-import type { Entry } from '../entry.js';
+import { type Entry, isFetchable, isLarge, isPhoto } from '../entry.js';
+import { availabilityOf, explanationOf, isDeclined, losses, stateWord, tooLargeFile } from '../entrywords.js';
+import type { Problem } from '../problems.js';
 import { clock, size } from '../text.js';
 import { Bubble, copyText } from './bubble.js';
 import type { Actions } from './menu.js';
-import { FileView, said } from './parts.js';
-
-const words: Record<Entry['progress'], string> = {
-  sending: 'waiting to be sent…', queued: 'waiting for the relay…', written: 'sent', stored: '✓ stored by the relay', handed: '✓ delivered',
-  read: '✓✓', received: '', offered: 'offered to you', running: 'in progress', done: '', failed: 'failed',
-};
+import { FileView, said, save } from './parts.js';
+import { problemView } from './problem.js';
 
 const anywayQuestion = 'Send with weaker encryption until this contact is back?\n\n' +
   'The relay still cannot read your messages. But a copy of them could be read later by somebody who steals the contact’s ' +
@@ -24,7 +23,7 @@ export class TalkRow {
   private readonly state = h('span', { class: 'state' });
   /** Says in words what two ticks mean. */
   private readonly receipt = h('span', { class: 'unseen' });
-  private readonly actions = h('span', { class: 'actions' });
+  private readonly actions = h('div', { class: 'actions' });
   private readonly file: FileView | undefined;
   private drawn = '';
 
@@ -33,6 +32,7 @@ export class TalkRow {
     private readonly attempt: (action: () => unknown) => unknown,
   ) {
     const { kind, text, mine, at } = entry;
+    if (mine) app.chat.retractions.prepare(who);
     this.file = kind === 'file' ? new FileView(text) : undefined;
     this.element = new Bubble({
       mine,
@@ -47,21 +47,28 @@ export class TalkRow {
 
   draw(entry: Entry): void {
     this.entry = entry;
-    const { progress, note, done = 0, size: total = 0, id, mine } = entry;
+    const { progress, size: total = 0, id, mine } = entry;
     const blob = mine || progress === 'done' ? this.app.book.files.get(id) : undefined;
+    const done = this.transferred(entry);
     void this.file?.show(blob);
-    this.file?.progress(progress === 'running' ? done / total : undefined);
-    const amount = this.file && (progress === 'running' ? `${size(done)} of ${size(total)}` : size(total));
-    const word = mine && progress === 'failed' ? 'not delivered' : words[progress];
-    const state = [amount, word, note].filter(Boolean).map((part) => ` · ${part}`).join('');
+    this.file?.progress(done === undefined ? undefined : done / total);
+    const parts = done === undefined
+      ? [this.file && size(total), this.expiry(entry), stateWord(entry)]
+      : [`${size(done)} of ${size(total)}`];
+    const state = parts.filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
-    const { book, chat } = this.app;
-    const stage = [progress, blob !== undefined, book.awaitsFile(entry), chat.canAnswer(entry), chat.canSendAnyway(entry)].join();
+    this.state.classList.toggle('bad', progress === 'failed' && !isDeclined(entry));
+    const explanation = this.explanationOf(entry);
+    const actions = this.actionsOf(entry);
+    const stage = JSON.stringify([progress === 'read', explanation, Object.keys(actions)]);
     if (stage === this.drawn) return;
     this.drawn = stage;
     this.receipt.textContent = progress === 'read' ? ' received' : '';
-    this.state.classList.toggle('bad', progress === 'failed');
-    this.actions.replaceChildren(...this.actionsOf(entry));
+    const buttons = Object.entries(actions).map(([label, action]) => button(label, () => this.attempt(action), {
+      class: label === 'Accept' ? 'primary' : 'quiet', 'aria-label': this.file && `${label} ${entry.text}`,
+    }));
+    this.actions.replaceChildren(...buttons);
+    if (explanation !== undefined) this.actions.prepend(h('div', { class: 'why small muted' }, problemView(explanation)));
   }
 
   close(): void {
@@ -70,9 +77,11 @@ export class TalkRow {
 
   private menu(): Actions {
     const { kind, text } = this.entry;
+    const canRetract = this.app.chat.retractions.isPossible(this.who, this.entry);
     return {
       [kind === 'file' ? 'Copy name' : 'Copy text']: () => this.attempt(() => copyText(text)),
-      Delete: () => this.attempt(() => this.delete()),
+      'Delete for me': () => this.attempt(() => this.delete()),
+      ...(canRetract && { 'Delete for both': () => this.attempt(() => this.retract()) }),
     };
   }
 
@@ -81,30 +90,62 @@ export class TalkRow {
     await this.app.chat.delete(this.who, this.entry);
   }
 
+  private async retract(): Promise<void> {
+    if (!confirm('Delete this message for both of you? They may have seen or saved it already.')) return;
+    await this.app.chat.retractions.retract(this.who, this.entry);
+  }
+
   private async sendAnyway(): Promise<void> {
     if (confirm(anywayQuestion)) await this.app.chat.retry(this.who, this.entry, true);
   }
 
-  private actionsOf(e: Entry): HTMLElement[] {
-    const { chat } = this.app;
-    const action = (label: string, click: () => unknown, how = 'quiet') =>
-      button(label, click, { class: how, 'aria-label': this.file && `${label} ${e.text}` });
-    if (chat.canAnswer(e)) return [action('Accept', () => chat.answer(e.id, true), 'primary'), action('Refuse', () => chat.answer(e.id, false))];
-    if (chat.canCancel(e)) return [action('Cancel', () => chat.cancel(this.who, e))];
-    if (chat.canRetry(e)) {
-      const again = action('Send again', () => chat.retry(this.who, e));
-      return chat.canSendAnyway(e) ? [again, action('Send anyway', () => this.sendAnyway())] : [again];
-    }
-    const hint = this.whereIsFile(e);
-    return hint === undefined ? [] : [h('span', { class: 'small muted' }, hint)];
+  private async download(): Promise<void> {
+    const { entry, app: { book, chat } } = this;
+    await chat.downloads.fetch(this.who, entry);
+    const blob = book.files.get(entry.id);
+    if (blob !== undefined && !isPhoto(entry)) await save(blob, entry.text);
   }
 
-  private whereIsFile(e: Entry): string | undefined {
-    const { book, isShared } = this.app;
+  /** Returns how many bytes of a file have been transferred, while it is on its way. */
+  private transferred(e: Entry): number | undefined {
+    if (e.progress === 'running') return e.done ?? 0;
+    if (e.progress === 'sending') return e.done || undefined;
+    return this.app.chat.downloads.progressOf(e);
+  }
+
+  /** A photo that is here is kept, so its expiry does not matter. */
+  private expiry(e: Entry): string | undefined {
+    const isKept = this.app.book.files.has(e.id) && (isPhoto(e) || !e.mine);
+    return isFetchable(e) && !isKept ? availabilityOf(e.ref!) : undefined;
+  }
+
+  private actionsOf(e: Entry): Actions {
+    const { who, app: { chat } } = this;
+    const { offers, downloads } = chat;
+    if (offers.canAnswer(e)) return { Accept: () => offers.answer(e.id, true), Refuse: () => offers.answer(e.id, false) };
+    if (chat.canCancel(e)) return { Cancel: () => chat.cancel(who, this.entry) };
+    const again = { 'Send again': () => chat.retry(who, this.entry) };
+    if (chat.canSendAnyway(e)) return { ...again, 'Send anyway': () => this.sendAnyway() };
+    if (chat.canRetry(e)) return again;
+    if (!downloads.canFetch(e)) return {};
+    if (downloads.needsConsent(who, e)) return { Accept: () => downloads.fetch(who, e), Refuse: () => downloads.refuse(who, e) };
+    return { Download: () => this.download() };
+  }
+
+  private explanationOf(e: Entry): Problem | string | undefined {
+    if (e.mine && e.progress === 'running' && isLarge(e)) return 'Keep this page open until it has arrived.';
+    const isMissing = e.kind === 'file' && e.progress !== 'failed' && !this.app.book.files.has(e.id);
+    return (isMissing ? this.whereIsFile(e) : undefined) ?? explanationOf(e);
+  }
+
+  private whereIsFile(e: Entry): Problem | string | undefined {
+    const { book, chat, isShared } = this.app;
+    if (e.loss !== undefined) return losses[e.loss];
+    if (e.ref !== undefined) return e.size! > mostFileBytes ? tooLargeFile : chat.downloads.problemOf(e);
+    if (chat.offers.canAnswer(e)) return undefined;
     if (e.progress === 'offered' && isShared) return 'This was offered to your other device. Tap the chat to answer here.';
     if (book.awaitsFile(e)) return 'This file has not come from your other device yet.';
-    if (e.progress !== 'done' || book.files.has(e.id)) return undefined;
-    if (isShared) return 'This file is only on the device that has received it.';
-    return 'This file is not stored in this browser; ask the sender to send it again.';
+    if (e.progress !== 'done') return undefined;
+    return isShared ? 'This file is only on the device that has received it.' : 'This file is no longer here. Ask for it again.';
   }
 }

@@ -1,0 +1,56 @@
+// The two texts that have a meaning in a chat between two (spec messenger.md, "Attachments" and "Deleting for both sides").
+// They are texts so that a page of an earlier release shows something useful, and copies them for the other devices.
+
+import { parseRef } from '../../sdk/js/src/files/index.js';
+import type { Key } from '../../sdk/js/src/index.js';
+import { type Entry, notes } from './entry.js';
+import { keptFileName } from './text.js';
+
+export function attachmentLetter(name: string, ref: string): string {
+  return `[File: ${safeName(name)}]\nTo get it, reload this page, or run: sotto get ${ref}`;
+}
+
+/** Returns the fields of an entry for the file that a letter announces. The size is the one that a download verifies. */
+export function parseAttachment(text: string): { kind: 'file'; text: string; size: number; ref: string } | undefined {
+  const match = /^\[File: ([^\n]*)\]\nTo get it, reload this page, or run: sotto get ([\w-]{178})$/.exec(text);
+  if (match === null) return undefined;
+  try {
+    const ref = parseRef(match[2]!);
+    return { kind: 'file', text: safeName(match[1]!), size: ref.size, ref: String(ref) };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Turns an entry whose text announces a file into that file. */
+export function recognizeAttachment(entry: Entry): void {
+  if (isSealedText(entry) && entry.progress !== 'sending') Object.assign(entry, parseAttachment(entry.text));
+}
+
+export function retractionLetter(sentAs: string): string {
+  return `[Deleted message: ${sentAs}]`;
+}
+
+function parseRetraction(text: string): string | undefined {
+  return /^\[Deleted message: ([0-9a-f]{32})\]$/.exec(text)?.[1];
+}
+
+/** Returns the id of the entry that a letter deletes. Only what its sender has written has an id of this form. */
+export function retractedBy(from: Key, letter: Entry): string | undefined {
+  const sentAs = !letter.mine && isSealedText(letter) ? parseRetraction(letter.text) : undefined;
+  return sentAs && `${from}/${sentAs}`;
+}
+
+/** Returns what a notification says about a letter. */
+export function summaryOf(text: string): string {
+  if (parseRetraction(text) !== undefined) return 'A message was deleted.';
+  return parseAttachment(text)?.text ?? text;
+}
+
+function isSealedText({ kind, signed, note }: Entry): boolean {
+  return kind === 'text' && !signed && !note?.startsWith(notes.unsealed);
+}
+
+function safeName(name: string): string {
+  return keptFileName(name.replace(/[/\\\p{Cc}]/gu, '_')).replace(/\p{Surrogate}/gu, '_');
+}

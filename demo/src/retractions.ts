@@ -1,0 +1,117 @@
+// The author's part of deleting a message for both sides (spec messenger.md, "Deleting for both sides").
+
+import type { Client, Key, Receipt, Storage } from '../../sdk/js/src/index.js';
+import type { Entry } from './entry.js';
+import type { FileTokens } from './filetokens.js';
+import { retractionLetter } from './letters.js';
+import { serial } from './serial.js';
+
+/** How long a deletion is repeated for a recipient who does not confirm it, in ms. */
+const patience = 365 * 86_400_000;
+
+/** How long the relay's answer about a recipient's flag is used before it is asked again, in ms. */
+const flagLifetime = 60_000;
+
+/** It is stored until the recipient has confirmed it. */
+interface Retraction {
+  version: 1;
+  chat: Key;
+  id: string;
+  sentAs: string;
+  hasFile: boolean;
+  at: number;
+  /** The letter that the relay has taken last. */
+  letter?: { id: string; at: number };
+}
+
+export interface RetractionsOptions {
+  storage: Storage;
+  self: Key;
+  tokens: FileTokens;
+  client(): Client;
+  /** Deletes a message on the user's own devices, if it is still there. */
+  deleteOwn(chat: Key, id: string): Promise<void>;
+  onError(err: unknown): void;
+}
+
+export class Retractions {
+  /** Whether a recipient's page understands deletions. That is stored too, for when there is no connection. */
+  private readonly flags = new Map<Key, boolean>();
+  private readonly askedAt = new Map<Key, number>();
+  /** The places of the records, by the ids of their letters. */
+  private readonly unconfirmed = new Map<string, string>();
+
+  /** Must be called after each login. */
+  readonly resume = serial(async () => {
+    const { storage, onError } = this.options;
+    const stored = (await storage.list(this.place('retraction', '')).catch(() => [])) as [string, Retraction | null][];
+    await Promise.all(stored.map(([place, record]) => record?.version === 1 && this.send(place, record).catch(onError)));
+  });
+
+  constructor(private readonly options: RetractionsOptions) {}
+
+  /** Finds out, in the background, what `isPossible` needs to know about a chat. */
+  prepare(chat: Key): void {
+    if (Date.now() - (this.askedAt.get(chat) ?? 0) < flagLifetime) return;
+    this.askedAt.set(chat, Date.now());
+    this.learnFlag(chat).catch(() => this.askedAt.delete(chat));
+  }
+
+  isPossible(chat: Key, e: Entry): boolean {
+    const isSent = e.mine && e.progress !== 'sending' && letterOf(e) !== undefined;
+    return isSent && (e.ref !== undefined || this.flags.get(chat) === true);
+  }
+
+  /** Resolves when the message is gone from this device. The rest is done when there is a connection, also after a reload. */
+  async retract(chat: Key, e: Entry): Promise<void> {
+    const { storage, deleteOwn } = this.options;
+    const record: Retraction = { version: 1, chat, id: e.id, sentAs: letterOf(e)!, hasFile: e.kind === 'file', at: Date.now() };
+    await storage.set(this.place('retraction', e.id), record);
+    await deleteOwn(chat, e.id);
+    this.resume();
+  }
+
+  async receipt({ id, status }: Receipt): Promise<void> {
+    const place = this.unconfirmed.get(id);
+    if (place === undefined || status !== 'read') return;
+    this.unconfirmed.delete(id);
+    await this.options.storage.delete(place);
+  }
+
+  private async send(place: string, record: Retraction): Promise<void> {
+    const { storage, tokens, deleteOwn } = this.options;
+    const { chat, id, letter } = record;
+    const client = this.options.client();
+    if (letter === undefined) {
+      await deleteOwn(chat, id);
+      if (record.hasFile) await tokens.erase(id).catch(this.options.onError); // a full log must not keep the letter back
+    } else {
+      this.unconfirmed.set(letter.id, place);
+      if (Date.now() - record.at > patience) return storage.delete(place);
+      if (Date.now() - letter.at < (await client.lifetimes()).letters) return;
+    }
+    const receipt = await client.send(chat, retractionLetter(record.sentAs), { quiet: true });
+    this.unconfirmed.set(receipt.id, place);
+    await storage.set(place, { ...record, letter: { id: receipt.id, at: Date.now() } });
+    await this.receipt(receipt);
+  }
+
+  private async learnFlag(chat: Key): Promise<void> {
+    const { storage, client } = this.options;
+    const place = this.place('fetches-files-v1', chat);
+    const wasSet = (await storage.get(place)) === true;
+    this.flags.set(chat, wasSet);
+    const isSet = await client().fetchesFiles(chat);
+    this.flags.set(chat, isSet);
+    if (isSet !== wasSet) await (isSet ? storage.set(place, true) : storage.delete(place));
+  }
+
+  private place(what: string, id: string): string {
+    return `demo/${what}/${this.options.self}/${id}`;
+  }
+}
+
+/** Returns the id under which the recipient has an entry. Earlier releases have made that the entry's own id. */
+function letterOf(e: Entry): string | undefined {
+  return e.sentAs ?? /^[0-9a-f]{32}$/.exec(e.id)?.[0];
+}
