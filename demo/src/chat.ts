@@ -75,7 +75,7 @@ export class Chat {
 
   /** Takes up what an earlier visit has left, which may have been one of an earlier release. The book must be loaded. */
   async restore(): Promise<void> {
-    await this.copies.load();
+    await Promise.all([this.copies.load(), this.retractions.load()]);
     this.offers.restore();
     for (const { key } of this.book.list()) {
       for (const e of [...this.book.talk(key)]) {

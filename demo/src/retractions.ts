@@ -43,12 +43,16 @@ export class Retractions {
 
   /** Must be called after each login. */
   readonly resume = serial(async () => {
-    const { storage, onError } = this.options;
-    const stored = (await storage.list(this.place('retraction', '')).catch(() => [])) as [string, Retraction | null][];
-    await Promise.all(stored.map(([place, record]) => record?.version === 1 && this.send(place, record).catch(onError)));
+    const stored = await this.records().catch(() => []);
+    await Promise.all(stored.map(([place, record]) => this.send(place, record).catch(this.options.onError)));
   });
 
   constructor(private readonly options: RetractionsOptions) {}
+
+  /** Must be called before the client connects, since receipts may wait at the relay. */
+  async load(): Promise<void> {
+    for (const [place, { letter }] of await this.records()) if (letter !== undefined) this.unconfirmed.set(letter.id, place);
+  }
 
   /** Finds out, in the background, what `isPossible` needs to know about a chat. */
   prepare(chat: Key): void {
@@ -86,11 +90,10 @@ export class Retractions {
       await deleteOwn(chat, id);
       if (record.hasFile) await tokens.erase(id).catch(this.options.onError); // a full log must not keep the letter back
     } else {
-      this.unconfirmed.set(letter.id, place);
       if (Date.now() - record.at > patience) return storage.delete(place);
       if (Date.now() - letter.at < (await client.lifetimes()).letters) return;
     }
-    const receipt = await client.send(chat, retractionLetter(record.sentAs), { quiet: true });
+    const receipt = await client.send(chat, retractionLetter(record.sentAs), { quiet: true, idempotencyKey: `delete ${id}` });
     this.unconfirmed.set(receipt.id, place);
     await storage.set(place, { ...record, letter: { id: receipt.id, at: Date.now() } });
     await this.receipt(receipt);
@@ -104,6 +107,11 @@ export class Retractions {
     const isSet = await client().fetchesFiles(chat);
     this.flags.set(chat, isSet);
     if (isSet !== wasSet) await (isSet ? storage.set(place, true) : storage.delete(place));
+  }
+
+  private async records(): Promise<[string, Retraction][]> {
+    const stored = (await this.options.storage.list(this.place('retraction', ''))) as [string, Retraction][];
+    return stored.filter(([, record]) => record?.version === 1);
   }
 
   private place(what: string, id: string): string {

@@ -156,7 +156,6 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
 
     await t.test('removing the chat erases no file, erasing the data does, and fetched photos stay', async () => {
       await openChat(annLaptop, bob);
-      await until(async () => (await records(annLaptop, 'retraction')).length === 0);
       await annLaptop.click('Details');
       await annLaptop.click('Remove');
       await annLaptop.page.waitForURL(/#\/chats$/);

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { enter, link } from './devicekit.mjs';
 import {
-  auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay, scratch,
+  auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay,
 } from './kit.mjs';
 import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
 import { releasedPage, releases, releasesFrom, upgrade } from './releasekit.mjs';
@@ -172,10 +172,10 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     await t.test('what one device deletes goes on the other', async () => {
       await Promise.all([phone.go(family), bob.go(family)]);
       await phone.sees('from the laptop');
-      await phone.choose(/^Delete/, 'from the laptop');
+      await phone.choose('Delete for me', 'from the laptop');
       for (const p of [laptop, bob]) await message(p, 'from the laptop').waitFor({ state: 'detached' });
       await Promise.all([phone.go(toBob), laptop.go(toBob), bob.go(toAnn)]);
-      await laptop.choose(/^Delete/, 'one!');
+      await laptop.choose('Delete for me', 'one!');
       await message(phone, 'one!').waitFor({ state: 'detached' });
       await bob.sees('one!');
       await laptop.go(`chats/${gran.key}`);

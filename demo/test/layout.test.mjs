@@ -126,7 +126,7 @@ describe('the layout', { skip: !existsSync(browser) && `there is no ${browser}` 
     await ann.go(chat);
     await page.getByText('answer 5', { exact: true }).last().tap();
     await auditPage(ann, 'a menu');
-    await page.getByRole('menuitem', { name: 'Delete' }).tap();
+    await page.getByRole('menuitem', { name: 'Delete for me' }).tap();
     await page.getByRole('log').getByText('answer 5').waitFor({ state: 'detached' });
     assert.match(ann.asked, /The other person keeps/);
 
