@@ -8,6 +8,7 @@ import { copyLogs, encodeItem, type Item } from './copyformat.js';
 import { CopyReader } from './copyreader.js';
 import { type CopyLogs, CopyWriter } from './copywriter.js';
 import type { Entry } from './entry.js';
+import { because, type Problem } from './problems.js';
 import { messageOf } from './text.js';
 
 export interface CopiesOptions {
@@ -16,7 +17,7 @@ export interface CopiesOptions {
   book: Book;
   /** Another device has deleted these entries. */
   onRemove(chat: Key, entries: Entry[]): void;
-  alert(text: string): void;
+  alert(problem: Problem): void;
 }
 
 /** What a deletion has yet to do at the relay. It is stored until then. */
@@ -73,8 +74,10 @@ export class Copies {
       logs[name].follow(async (entries, hasGap) => {
         if (hasGap && name === 'contacts' && !this.hasErased) {
           // An expired log does not show whether anything was added after this device had read it.
-          alert('If you have used another device since this one was last open, some of its messages may be missing here: ' +
-            'the relay no longer has them.');
+          alert({
+            text: 'Messages from your other devices may be missing here.',
+            details: 'If you have used another device since this one was last open, the relay no longer has all of its messages.',
+          });
         }
         await reader.take(name, entries);
       });
@@ -188,7 +191,7 @@ export class Copies {
     const text = messageOf(err);
     if ((err as { code?: string }).code === 'closed' || this.reported.has(text) || !this.current?.client.connected) return;
     this.reported.add(text);
-    this.options.alert(`Your chats may not be the same on all your devices: ${text}.`);
+    this.options.alert(because('Your chats may not be the same on all your devices.', err));
   }
 
   private get withdrawnPlace(): string {

@@ -76,9 +76,9 @@ export class FileTokens {
 
   /** Erases all attachments at the present relay. */
   async eraseAll(): Promise<void> {
-    for (const record of [...(await this.records()).values()]) {
-      if (record.relay === this.relay) await this.eraseNow(record);
-    }
+    await this.client.capabilities(); // it waits for a login, which shows which relay that is
+    const records = [...(await this.records()).values()].filter(({ relay }) => relay === this.relay);
+    await Promise.all(records.map((record) => this.eraseNow(record)));
     await this.log?.erase().catch(ignoreMissingLogs);
   }
 
