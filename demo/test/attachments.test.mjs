@@ -204,7 +204,8 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     const user = await User.come(t, relay.program, relay);
     for (const name of ['own.png', 'kept.png']) {
       const dir = scratch();
-      await user.runs('get', (await row(old, `[File: ${name}]`).locator('.said').textContent()).split(' ').at(-1), '--dir', dir);
+      const text = await row(old, `[File: ${name}]`).locator('.said').textContent();
+      await user.runs('get --yes --dir', dir, text.split(' ').at(-1));
       assert.ok(existsSync(join(dir, name)));
     }
     await old.choose('Delete', 'own.png');
@@ -256,7 +257,8 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
       const { slice } = Blob.prototype;
       Blob.prototype.slice = function (...range) {
         const part = slice.apply(this, range);
-        return this.size < 2e6 ? part : { arrayBuffer: () => gate.then(() => part.arrayBuffer()) };
+        if (this.size >= 2e6) part.arrayBuffer = () => gate.then(() => Blob.prototype.arrayBuffer.call(part));
+        return part;
       };
     });
     const videos = ['1.mp4', '2.mp4', '3.mp4'];

@@ -1,9 +1,10 @@
 // At a relay that stores no files, they travel as live transfers. Those that the demo has received survive a reload.
 
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { browser, buildSotto, launch, Person, Relay } from './kit.mjs';
+import { browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
 
 let chromium, relay, ann, ben;
 
@@ -104,7 +105,11 @@ describe('received files', { skip: !existsSync(browser) }, () => {
     ben = await Person.come(chromium, relay);
     await Promise.all([ann.add(ben, 'Bea'), ben.add(ann, 'Ann')]);
     const rows = (name) => ben.page.locator('.messages li').filter({ hasText: name });
-    for (const name of ['1.mp4', '2.mp4', '3.mp4']) await pick(name, Buffer.alloc((10 << 20) + 1));
+    const path = join(scratch(), '1.mp4');
+    writeFileSync(path, Buffer.alloc((10 << 20) + 1));
+    await ann.page.setInputFiles('#pick', path);
+    await ben.sees('1.mp4');
+    for (const name of ['2.mp4', '3.mp4']) await pick(name, Buffer.alloc((1 << 20) + 1));
     await pick('next.png', content(1000));
     await ann.sees('next.png', '✓✓');
     await click('Refuse 2.mp4');

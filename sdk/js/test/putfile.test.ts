@@ -78,6 +78,15 @@ before(async () => {
 
 after(() => closeClients().then(() => relay.stop()));
 
+test('onStart gets the token, and nothing is sent if it fails', async () => {
+  const tap = await Tap.at(relay);
+  await assert.rejects(putFile(tap.client, content(1), { onStart: () => Promise.reject(new Error('no room')) }), /no room/);
+  assert.deepEqual(tap.sent, []);
+  const tokens: string[] = [];
+  const ref = await putFile(tap.client, content(1), { onStart: (token) => tokens.push(token) });
+  assert.deepEqual(tokens, [ref.token]);
+});
+
 test('Go and the SDK read and erase the files of each other, at the boundary sizes', async (t) => {
   const peer = await startPeer(await buildPeer(), relay, ann.key);
   t.after(peer.stop);
