@@ -11,7 +11,8 @@ const toleratedSkew = 5 * 60_000;
 const passing = ['disconnected', 'going-away', 'internal', 'overloaded', 'rate-limited', 'timeout'];
 
 export function undelivered(to: Key, name: string, err: Error): Alert {
-  return { ...because(`Something that you sent to ${name} did not arrive.`, err), action: { label: 'Open', href: `#/chats/${to}` } };
+  const action = { label: 'Open', href: `#/chats/${to}` };
+  return { ...because(`Something that you sent to ${name} did not arrive.`, err), action };
 }
 
 export function unreadable(name: string, err: Error, isShared: boolean): Alert {

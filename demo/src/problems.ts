@@ -105,10 +105,10 @@ export function aboutGroup(err: unknown): Problem {
 
 export function aboutNotifications(err: unknown): Problem {
   const { byRelay } = err as { byRelay?: boolean };
+  const refused = 'The relay cannot notify this browser. Tell its operator.';
   return plainly(err, {
-    denied: byRelay
-      ? 'The relay cannot notify this browser. Tell its operator.'
-      : 'The browser does not allow notifications. Check its settings for this site.',
+    malformed: refused,
+    denied: byRelay ? refused : 'The browser does not allow notifications. Check its settings for this site.',
   });
 }
 

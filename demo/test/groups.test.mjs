@@ -288,6 +288,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.choose('Leave');
     assert.match(ann.asked, /ends it for everybody/);
     await shows(ann, 'Select a chat');
+    await ben.page.locator('#alert-group', { hasText: 'no longer a member' }).getByRole('button', { name: 'Dismiss' }).click();
     await shows(ben, 'no longer a member');
     assert.equal(await note(ben).isEditable(), false);
     await ann.page.reload();

@@ -182,9 +182,10 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await ben.open();
     await ben.go(`chats/${ann.key}`);
     await ben.sees('resealed');
-    await ben.unfold(/stays at the relay.*If you use sotto on several devices/);
-    await ann.sees('lost', 'send it again');
     await ben.unfold('15 minutes ahead');
+    await ben.click('Dismiss');
+    await ben.unfold(/stays at the relay.*If you use sotto on several devices/);
+    await ann.sees('lost', /send it again/i);
     await auditPage(ben, 'warnings');
   });
 });

@@ -16,5 +16,5 @@ function choose(): void {
   const wanted = banners.filter((banner) => banner.hasChildNodes() && banner.closest('[hidden]') === null);
   const [first] = wanted.sort((a, b) => rankOf(a) - rankOf(b));
   for (const banner of banners) banner.toggleAttribute('data-waiting', banner !== first);
-  document.body.classList.toggle('has-banner', first !== undefined);
+  document.body.classList.toggle('has-problem', first !== undefined && first.dataset.banner !== 'offer');
 }

@@ -210,7 +210,7 @@ class Row {
     const text = line.file === undefined ? state : this.drawFile(state, actions);
     if (this.state.textContent !== text) this.state.textContent = text;
     showProblem(this.problem, error ?? (line.file && chat.files.state(line.file.ref || line.id).problem));
-    this.state.classList.toggle('bad', error !== undefined);
+    this.problem.classList.toggle('calm', error === undefined);
     this.element.classList.toggle('unsent', !isStored);
     if (Object.keys(actions).join() === this.labels) return;
     this.labels = Object.keys(actions).join();

@@ -30,7 +30,8 @@ export function offerRelay(app: App, relay: RelayAddress | undefined): HTMLEleme
   }
   const problem = h('p', { class: 'problem', role: 'alert' });
   const select = (): Promise<void> => app.useRelay(url, relay.key).catch((err: unknown) => {
-    showProblem(problem, plainly(err, { 'key-mismatch': 'This browser knows a different key for that relay. Ask its operator why.' }));
+    const differs = 'This browser knows a different key for that relay. Ask its operator why.';
+    showProblem(problem, plainly(err, { 'key-mismatch': differs }));
   });
   return [
     h('p', { class: 'actions' }, button('Use that relay', select, { class: 'primary' })), problem,
