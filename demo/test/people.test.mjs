@@ -6,7 +6,9 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { enter, link } from './devicekit.mjs';
-import { auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, programAt, Relay, scratch } from './kit.mjs';
+import {
+  auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay, scratch,
+} from './kit.mjs';
 import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
 
 const phone = { viewport: { width: 390, height: 760 } };
@@ -25,6 +27,16 @@ async function joinAs(p, url, name) {
   await p.page.getByLabel('Your name').first().fill(name);
   await p.click('Join');
   await talksTo(p, 'Family');
+}
+
+/** Runs in a page, and lets the letters win their race with the contacts. */
+function slowDownRecords() {
+  const { send } = WebSocket.prototype;
+  WebSocket.prototype.send = function (data) {
+    const copy = data.slice(0);
+    if (new TextDecoder().decode(copy).includes('get_record')) setTimeout(() => send.call(this, copy), 700);
+    else send.call(this, copy);
+  };
 }
 
 describe('people', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
@@ -129,15 +141,18 @@ describe('people', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await recover(witness);
     await rowOf(witness, /^Sam/).waitFor();
     for (const p of [old, witness]) await p.disconnect('chats');
-    await spouse.send(old.key, { name: 'list.txt', bytes: new Uint8Array(9) }, { until: 'stored' });
+    await new Promise((onStored, reject) => {
+      spouse.sendFile(old.key, new Blob([png()]), { name: 'beach.png', onStored }).catch(reject);
+    });
     const group = await spouse.createGroup();
     await (await sdk.openChat(spouse, group, { name: 'Sam', title: 'Holiday' })).post('when?');
     await spouse.invite(group, old.key);
 
+    await fresh.context.addInitScript(slowDownRecords);
     await recover(fresh);
     await rowOf(fresh, /Holiday/).waitFor();
-    await rowOf(fresh, /^Sam list.txt/).click();
-    await fresh.page.getByRole('link', { name: 'Save list.txt' }).waitFor();
+    await rowOf(fresh, /^Sam beach.png/).click();
+    await fresh.page.getByRole('button', { name: 'Enlarge beach.png' }).waitFor();
     assert.equal(await fresh.page.getByText(/stranger|not a contact/).count(), 0);
   });
 

@@ -71,7 +71,8 @@ export class LinksView {
     if (details === undefined) return this.warning.replaceChildren();
     const text = 'The link works only for people who can already use this relay. Its operator can change that.';
     const mayBeGuest = (await admissionAt(client)) === 'guests' && (await this.app.tokens.get(this.app.url)) === undefined;
-    this.warning.replaceChildren(problemView({ text, details }), mayBeGuest ? promotionCommand(key) : '');
+    this.warning.replaceChildren(problemView({ text, details }));
+    if (mayBeGuest) this.warning.append(promotionCommand(key), h('p', {}, 'Reload this page when they have run it.'));
   }
 
   /** Readers post no names, and the service worker or another device may have got their requests. */

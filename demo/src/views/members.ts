@@ -123,7 +123,7 @@ export class MembersView {
     if (admission === 'anybody') return confirm(`${question} ${powers}`);
     if (admission === 'listed') return confirm(`${question} ${powers} Only its operator can let new people into this relay.`);
     const limit = `This relay is private. If ${label} came in by an invitation link, they are a guest, ` +
-      'and cannot invite anybody new until the relay’s operator runs this command.';
+      'and cannot invite anybody new until the relay’s operator runs this command and they reload the page.';
     const answer = await choose(question, [h('p', {}, powers), h('p', {}, limit), promotionCommand(key)], ['Make admin']);
     return answer !== undefined;
   }
