@@ -172,7 +172,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     await t.test('what one device deletes goes on the other', async () => {
       await Promise.all([phone.go(family), bob.go(family)]);
       await phone.sees('from the laptop');
-      await phone.choose('Delete for me', 'from the laptop');
+      await phone.choose(/^Delete/, 'from the laptop');
       for (const p of [laptop, bob]) await message(p, 'from the laptop').waitFor({ state: 'detached' });
       await Promise.all([phone.go(toBob), laptop.go(toBob), bob.go(toAnn)]);
       await laptop.choose('Delete for me', 'one!');

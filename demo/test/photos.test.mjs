@@ -8,7 +8,6 @@ import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { build } from 'esbuild';
 import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, Relay, scratch } from './kit.mjs';
-import { until } from './pushkit.mjs';
 
 const outfile = join(scratch(), 'metadata.mjs');
 const source = fileURLToPath(new URL('../../sdk/js/src/photos/metadata.ts', import.meta.url));
@@ -148,7 +147,7 @@ describe('photos', { skip: !existsSync(browser) && `there is no ${browser}` }, (
 
   test('12 megapixels travel upright, without their place, in a fifth of the bytes, and before a later text', async (t) => {
     const original = taggedJPEG(await image({ width: 4032, height: 3024 }));
-    // A shared identity is the worst case, since it uploads a copy for its other devices.
+    // A shared identity uploads no second copy for its other devices.
     await ann.go('me');
     await ann.click('Show my recovery key');
     await ann.page.locator('#recovery-key').waitFor();
@@ -158,12 +157,11 @@ describe('photos', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.say('two photos');
     await ben.sees('two photos');
     const large = await received('large.jpg');
-    await until(() => Buffer.concat(ann.sent).length > 2 * large.content.length);
     await ann.sees('two photos', '✓✓');
     const sent = Buffer.concat(ann.sent).length;
     ann.sent = undefined;
     t.diagnostic(`${sent} bytes were sent for ${original.length}`);
-    assert.ok(sent <= original.length / 5);
+    assert.ok(sent <= original.length / 5 && sent < 1.5 * large.content.length);
     const unscaled = await received('small.jpg');
     assert.deepEqual([large.size, unscaled.size], [[1200, 1600], [200, 300]]);
     for (const { content } of [large, unscaled]) assert.ok(!content.includes(place) && !content.includes('Exif'));
