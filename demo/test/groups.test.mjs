@@ -270,7 +270,11 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
 
     await dan.page.reload();
     await dan.sees('<139>');
-    await list.press('Home');
+    await dan.page.waitForFunction(() => {
+      const messages = document.querySelector('.messages');
+      messages.scrollTop = 0;
+      return messages.textContent.includes('<0>');
+    });
     await dan.sees('start of the history');
     assert.deepEqual(await said(dan), texts.filter((_, i) => ![60, 100, 120].includes(i)));
     await dan.sees('<0>', 'Robert');
