@@ -262,7 +262,9 @@ export class Chat {
     try {
       const options = { ...more, until: 'queued', protection: entry.signed ? 'signed' : 'sealed' } as const;
       const { id, status, suite } = await this.withConsent(to, entry, () => this.client().send(to, body, options));
-      await this.book.change(to, entry.id, () => ({ sentAs: id, progress: status, ...(suite === 2 && { note: notes.classical }) }));
+      await this.book.change(to, entry.id, () => ({
+        sentAs: id, progress: status, ...(suite === 2 && { note: notes.classical }),
+      }));
       const early = this.early.get(id);
       if (early !== undefined) await this.receipt(early);
     } catch (err) {
@@ -407,7 +409,8 @@ function noteOf(err: unknown): string {
 }
 
 function newEntry(to: Key, kind: Entry['kind'], text: string, signed: boolean): Entry {
-  return { id: idOf(to, crypto.randomUUID()), mine: true, at: Date.now(), kind, text, progress: 'sending', ...(signed && { signed, note: notes.signed }) };
+  const id = idOf(to, crypto.randomUUID());
+  return { id, mine: true, at: Date.now(), kind, text, progress: 'sending', ...(signed && { signed, note: notes.signed }) };
 }
 
 function bodyOf(kind: 'text' | 'json', text: string): Body {

@@ -86,7 +86,8 @@ export function decodeItem(data: Uint8Array): Item | undefined {
 function isComplete(item: Record<string, unknown>, chat: Key): boolean {
   switch (item.type) {
     case 'message':
-      return isMessage(fieldsOf(item.message), chat) && [item.after, item.file, item.attachment].every((v) => isOptional(v, 'string'));
+      return isMessage(fieldsOf(item.message), chat) &&
+        [item.after, item.file, item.attachment].every((v) => isOptional(v, 'string'));
     case 'state':
       return typeof item.id === 'string' && isState(fieldsOf(item.state), true);
     case 'delete':

@@ -61,7 +61,8 @@ export class Offers {
   /** Asks the user about a file, unless it is a contact's photo. */
   async offered(o: FileOffer): Promise<false | 'later' | WritableStream<Uint8Array>> {
     const entry: Entry = {
-      id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size, done: 0, progress: 'offered',
+      id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size,
+      done: 0, progress: 'offered',
     };
     if (this.copies.isDeleted(entry.id)) return false;
     const earlier = await this.book.find(o.from, entry.id);
@@ -71,7 +72,8 @@ export class Offers {
     }
     if (!this.hasRoom(o.from)) return 'later';
     if (o.size > mostFileBytes) {
-      await this.book.put(o.from, { ...entry, progress: 'failed', note: `${notes.tooLarge} ${size(mostFileBytes)}; ask for a smaller one` });
+      const note = `${notes.tooLarge} ${size(mostFileBytes)}; ask for a smaller one`;
+      await this.book.put(o.from, { ...entry, progress: 'failed', note });
       return false;
     }
     this.copies.arrived(entry);
@@ -105,7 +107,7 @@ export class Offers {
         this.book.spools.set(entry.id, spool);
         await this.book.putFile(from, { ...entry, done: entry.size!, progress: 'done' }, spool.blob()).catch((err: unknown) => {
           this.book.deleteFile(entry.id).catch(() => undefined); // the next visit tries again
-          throw new Error(`the browser could not store it (${messageOf(err)}); free some space, for example by removing conversations`);
+          throw new Error(`the browser could not store it (${messageOf(err)}); free some space`);
         });
         await this.copies.secure(from, entry.id);
       },

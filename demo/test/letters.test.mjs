@@ -48,7 +48,7 @@ test('a letter with any character replaced is a text, or names the same file', (
 });
 
 test('the copy of an attachment is a text, which becomes the attachment again', () => {
-  const entry = { id: `${chat}/${id}`, mine: true, at: 1, kind: 'file', text: 'a.png', size: 7, ref: refWith(), progress: 'read' };
+  const entry = { id: `${chat}/${id}`, mine: true, at: 1, kind: 'file', text: 'a', size: 7, ref: refWith(), progress: 'read' };
   const message = copyOf(entry);
   assert.equal(message.kind, 'text');
   assert.deepEqual(entryOf({ chat, message, attachment: entry.ref }), entry);
