@@ -9,6 +9,7 @@ import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
 import { Offers } from './offers.js';
 import { mostPhotoBytes } from './photos.js';
+import type { Alert } from './problems.js';
 import { Retractions } from './retractions.js';
 import { hasCode } from './storedfiles.js';
 import { duration, messageOf, plainName, shortKey, size } from './text.js';
@@ -35,7 +36,7 @@ export interface ChatOptions {
   book: Book;
   copies: Copies;
   client(): Client;
-  alert(text: string): void;
+  alert(problem: Alert | string): void;
   /** Work in the background has failed. It is tried again after the next login. */
   onError(err: unknown): void;
 }
@@ -51,7 +52,7 @@ export class Chat {
   private readonly book: Book;
   private readonly copies: Copies;
   private readonly client: () => Client;
-  private readonly alert: (text: string) => void;
+  private readonly alert: ChatOptions['alert'];
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
   /** Later messages wait for a file until it is `offered` or `overdue`. */
   private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
@@ -137,7 +138,8 @@ export class Chat {
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
   private hasRoom(from: Key): boolean {
     if (!this.book.isFull(from)) return true;
-    this.alert(`More messages from ${this.labelOf(from)} are waiting at the relay. Read the conversation, then reload the page.`);
+    const text = `More messages from ${this.labelOf(from)} are waiting at the relay. Read the chat, then reload the page.`;
+    this.alert({ text, details: '', isOver: () => this.book.get(from) === undefined });
     return false;
   }
 

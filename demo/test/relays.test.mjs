@@ -93,7 +93,7 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
   for (let n = 0; n < 9; n++) merk.send(file); // from a stranger, so the user is asked
   merk.send(Buffer.from('\x01the answer'));
   await ann.sees('the answer', 'not sealed');
-  await ann.page.getByText('More files from strangers are waiting').waitFor();
+  await ann.page.getByText('More files from strangers are waiting').waitFor({ state: 'attached' });
   const accept = ann.page.getByRole('button', { name: 'Accept a.txt' });
   assert.equal(await accept.count(), 8);
   await accept.last().click();

@@ -35,7 +35,8 @@ export function showAlerts(app: App): void {
 function alertRow(alert: QueuedAlert, dismiss: () => void): HTMLElement {
   const { kind, action } = alert;
   const isFailure = kind === 'storage' || kind === 'failure';
-  return h('div', { id: `alert-${kind}`, class: isFailure ? 'problem small' : 'problem calm small', 'data-banner': 'alert' },
+  const rank = kind === 'file' ? 'backlog' : 'alert'; // a stranger's flood must not cover “Block”
+  return h('div', { id: `alert-${kind}`, class: isFailure ? 'problem small' : 'problem calm small', 'data-banner': rank },
     problemView(alert),
     h('span', { class: 'composer-row' },
       action && h('a', { class: 'button quiet', href: action.href, click: dismiss }, action.label),

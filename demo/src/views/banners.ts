@@ -2,7 +2,7 @@
 // Of those that remain, the most urgent is shown, and the others wait for their turn.
 
 /** The values of `data-banner`, the most urgent first. An outage can last, so it must not cover the buttons of a chat. */
-const ranks = ['access', 'failure', 'ended', 'alert', 'chat', 'offline', 'offer'];
+const ranks = ['access', 'failure', 'ended', 'alert', 'chat', 'offline', 'backlog', 'offer'];
 
 const rankOf = (banner: HTMLElement): number => ranks.indexOf(banner.dataset.banner!);
 
