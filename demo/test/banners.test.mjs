@@ -12,6 +12,7 @@ function causeBanners() {
   const { now } = Date;
   globalThis.skew = 8 * 60_000;
   Date.now = () => now() + globalThis.skew;
+  // oxlint-disable-next-line no-extend-native -- the SDK recognizes Firefox by this property
   Error.prototype.fileName = ''; // as in Firefox, which alone asks the user
   navigator.storage.persisted = async () => false;
   navigator.permissions.query = async () => ({ state: 'prompt' });
