@@ -76,24 +76,30 @@ export class MembersView {
     const standing = key === chat.owner ? 'owner' : isAdmin ? 'admin' : chat.isReadOnly && 'reader';
     const asContact = contact?.name === name ? 'your contact' : `your contact ${contact?.name}`;
     const facts = [key === app.key && 'you', standing, contact?.known && asContact];
-    const remove = async (): Promise<void> => {
-      if (!confirm(`Remove ${label} from the group? They keep what they have already received.`)) return;
-      await app.groups.expel(chat, key);
-      announce('Member removed');
-    };
-    const role = isAdmin ? 'Dismiss admin' : 'Make admin';
     const about = [avatar({ key, name }), h('span', { class: 'grow' },
       author(key, key === app.key ? name : apartFromUser(name, app.groups.name), false, withKey),
       h('span', { class: 'muted small clip' }, facts.filter(Boolean).join(' · ')))];
     const link = { class: 'person', href: `#/chats/${key}`, title: `Write to ${label}`, 'data-key': `write-${key}` };
     return h('li', { class: 'member' },
       key === app.key ? h('span', { class: 'person' }, ...about) : h('a', link, ...about, icon('chats')),
-      key !== chat.owner && (chat.owner === app.key || (chat.isAdmin && !isAdmin)) && h('span', { class: 'member-actions' },
-        chat.owner === app.key && button(role, () => this.attempt(() => this.setAdmin(key, label, !isAdmin)), {
-          class: 'quiet', 'aria-label': `${role}: ${label}`, 'data-key': `role-${key}`,
-        }),
-        button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key })),
-    );
+      key !== chat.owner && this.actionsFor(key, label, isAdmin === true));
+  }
+
+  private actionsFor(key: Key, label: string, isAdmin: boolean): HTMLElement | undefined {
+    const { app, chat } = this;
+    const isOwner = chat.owner === app.key;
+    if (!isOwner && (!chat.isAdmin || isAdmin)) return undefined;
+    const remove = async (): Promise<void> => {
+      if (!confirm(`Remove ${label} from the group? They keep what they have already received.`)) return;
+      await app.groups.expel(chat, key);
+      announce('Member removed');
+    };
+    const role = isAdmin ? 'Dismiss admin' : 'Make admin';
+    return h('span', { class: 'member-actions' },
+      isOwner && button(role, () => this.attempt(() => this.setAdmin(key, label, !isAdmin)), {
+        class: 'quiet', 'aria-label': `${role}: ${label}`, 'data-key': `role-${key}`,
+      }),
+      button('Remove', () => this.attempt(remove), { class: 'quiet', 'aria-label': `Remove ${label}`, 'data-key': key }));
   }
 
   private async setAdmin(key: Key, label: string, isAdmin: boolean): Promise<void> {
