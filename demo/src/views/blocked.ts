@@ -20,7 +20,7 @@ export function blockedCard(app: App): HTMLElement {
   const draw = (): void => void app.blocks.list().then((keys) => {
     card.hidden = keys.length === 0;
     list.replaceChildren(...keys.map((key) => h('li', {},
-      h('span', { class: 'mono grow' }, shortKey(key)),
+      h('span', { class: 'grow' }, `${app.people.get(key).name} `, h('span', { class: 'mono' }, shortKey(key))),
       button('Unblock', () => unblock(key).catch(report), { class: 'quiet', 'aria-label': `Unblock ${shortKey(key)}` }))));
   }, report);
   app.watch({ blocks: draw, link: draw });
