@@ -43,7 +43,7 @@ export class Talk {
   private blocks: Block[];
   private joined: Entry[] | undefined;
   private runningLoads = 0;
-  private timer: ReturnType<typeof setTimeout> | undefined;
+  private isUnloadDue = false;
   private runningWrite: Promise<void> | undefined;
   private nextWrite: Promise<void> | undefined;
 
@@ -156,7 +156,9 @@ export class Talk {
 
   /** Soon unloads the blocks that are no longer needed. */
   tidy(): void {
-    if (this.blocks.some(({ entries }) => entries !== undefined)) this.timer ??= setTimeout(() => this.unload(), unloadDelay);
+    if (this.isUnloadDue || this.blocks.every(({ entries }) => entries === undefined)) return;
+    this.isUnloadDue = true;
+    setTimeout(() => this.unload(), unloadDelay);
   }
 
   private parts(firstBlock = 0): Entry[][] {
@@ -207,7 +209,7 @@ export class Talk {
   }
 
   private unload(): void {
-    this.timer = undefined;
+    this.isUnloadDue = false;
     if (this.runningLoads > 0) return; // their end starts the timer again
     const needed = new Set(this.needed());
     const idle = this.blocks.filter((block) => {
