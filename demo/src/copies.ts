@@ -129,7 +129,7 @@ export class Copies {
 
   /** Deletes messages that their author has taken back: here, on the other devices, and if they arrive later. */
   async withdraw(chat: Key, ...ids: string[]): Promise<void> {
-    const { book, storage, onRemove } = this.options;
+    const { book, onRemove } = this.options;
     for (const id of ids) {
       const entry = await book.find(chat, id);
       if (entry === undefined && this.withdrawn.includes(id)) continue;
@@ -140,14 +140,25 @@ export class Copies {
         const logs = [book.get(chat)?.known ? 'contacts' : 'strangers', ...places.map(logOf)];
         await this.queue({ version: 1, item: { type: 'delete', chat, id }, logs, places, files: entry?.copyFiles ?? [] });
       }
-      this.withdrawn = [...this.withdrawn, id].slice(-mostWithdrawn);
-      await storage.set(this.withdrawnPlace, this.withdrawn);
+      await this.rememberWithdrawn(id);
       const loaded = await book.find(chat, id);
       if (loaded === undefined) continue;
       onRemove(chat, [loaded]);
       book.drop(chat, [loaded]);
       await book.save(chat);
     }
+  }
+
+  /** If there are too many, those of strangers are forgotten first. */
+  private async rememberWithdrawn(id: string): Promise<void> {
+    const { book, storage } = this.options;
+    this.withdrawn.push(id);
+    if (this.withdrawn.length > mostWithdrawn) {
+      const ofStranger = this.withdrawn.findIndex((other) => !book.get(other.split('/')[0]!)?.known);
+      const [forgotten] = this.withdrawn.splice(Math.max(0, ofStranger), 1);
+      this.deleted.delete(forgotten!);
+    }
+    await storage.set(this.withdrawnPlace, this.withdrawn);
   }
 
   /** Resolves when the deletions so far have been tried at the relay. Those that fail are tried again later. */

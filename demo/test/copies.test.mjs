@@ -8,9 +8,9 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'copies.mjs');
-const contents = ['book', 'copyformat', 'copyreader', 'expiry', 'readmarks'].map((name) => `export * from './${name}.ts';`).join('');
+const contents = ['book', 'copies', 'copyformat', 'copyreader', 'expiry', 'readmarks'].map((name) => `export * from './${name}.ts';`).join('');
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, bundle: true, format: 'esm', outfile });
-const { Book, CopyReader, countAfter, decodeItem, encodeItem, expiryOf, markOf } = await import(outfile);
+const { Book, Copies, CopyReader, countAfter, decodeItem, encodeItem, expiryOf, markOf } = await import(outfile);
 
 const chat = 'ab'.repeat(32);
 const bytes = (text) => new TextEncoder().encode(text);
@@ -112,4 +112,13 @@ test('an item with any field replaced is refused, or can be applied', async () =
   }
   assert.ok(accepted > 10);
   assert.equal(decodeItem(bytes(JSON.stringify({ ...valid[2], version: 2 }))), undefined);
+});
+
+test('a stranger’s deletions are bounded, and do not displace a contact’s', async () => {
+  const { book } = device();
+  await book.add(chat, 'Ann');
+  const copies = new Copies({ storage: { set: async () => {} }, self: 'me', book });
+  await copies.withdraw(chat, `${chat}/early`);
+  await copies.withdraw('eve', ...Array.from({ length: 1000 }, (_, n) => `eve/${n}`));
+  assert.deepEqual([`${chat}/early`, 'eve/0', 'eve/999'].map((id) => copies.isDeleted(id)), [true, false, true]);
 });
