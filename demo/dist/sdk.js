@@ -1,1 +1,1 @@
-import{a as r,d as o}from"./chunk-BSEJSBUD.js";import{E as t}from"./chunk-JRRY4MOR.js";import{Za as e}from"./chunk-QLAQKKNR.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{F as t,a as r,h as o}from"./chunk-KVGW7AOR.js";import{Za as e}from"./chunk-QLAQKKNR.js";export{r as CallError,o as Channels,t as Client,e as Identity};

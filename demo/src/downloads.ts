@@ -2,7 +2,7 @@
 
 import type { Client, Key } from '../../sdk/js/src/index.js';
 import { type Book, mostFileBytes } from './book.js';
-import { awaitsPhoto, type Entry, isFetchable, notes } from './entry.js';
+import { awaitsPhoto, type Entry, isFetchable } from './entry.js';
 import { because, plainly, type Problem } from './problems.js';
 import { download, hasCode, inSteps } from './storedfiles.js';
 
@@ -42,14 +42,6 @@ export class Downloads {
 
   canFetch(e: Entry): boolean {
     return isFetchable(e) && e.size! <= mostFileBytes && !this.book.files.has(e.id) && !this.running.has(e.id);
-  }
-
-  needsConsent(chat: Key, e: Entry): boolean {
-    return e.progress === 'received' && !this.book.get(chat)?.known;
-  }
-
-  refuse(chat: Key, e: Entry): Promise<void> {
-    return this.book.change(chat, e.id, () => ({ progress: 'failed', note: notes.refused }));
   }
 
   /** Ends the downloads of deleted entries. */
@@ -118,6 +110,7 @@ export class Downloads {
   }
 
   private isDue(chat: Key, e: Entry): boolean {
-    return this.canFetch(e) && awaitsPhoto(e, false) && !this.needsConsent(chat, e) && !this.problems.has(e.id);
+    const needsConsent = e.progress === 'received' && !this.book.get(chat)?.known;
+    return this.canFetch(e) && awaitsPhoto(e, false) && !needsConsent && !this.problems.has(e.id);
   }
 }

@@ -19,7 +19,7 @@ export interface Entry {
   text: string; // of a file: its name
   size?: number; // of a file
   done?: number; // likewise: how much of it has come
-  /** Of an attachment: the reference of its stored file, without the token. A stranger's is `received` until it is accepted. */
+  /** Of an attachment: the reference of its stored file, without the token. A stranger's is `received` until the user asks for it. */
   ref?: string | undefined;
   /** Why the stored file cannot be fetched, once this device has found that out. */
   loss?: 'gone' | 'damaged' | undefined;
@@ -75,9 +75,9 @@ export function idOf(chat: Key, id: string): string {
   return `${chat}/${id}`;
 }
 
-/** Reports whether an entry has a stored file that is neither refused nor known to be lost. */
-export function isFetchable({ ref, loss, mine, progress }: Entry): boolean {
-  return ref !== undefined && loss === undefined && (mine || progress !== 'failed');
+/** Reports whether an entry has a stored file that is not known to be lost. */
+export function isFetchable({ ref, loss }: Entry): boolean {
+  return ref !== undefined && loss === undefined;
 }
 
 /** Reports whether an entry is a file that travels beside the letters, and so may overtake them. */

@@ -299,16 +299,15 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     for (let i = 0; i < 6; i++) await send(`${i}.png`);
     await sdk.eraseFile(eve, await send('gone.png'));
     await send('huge.png', Buffer.alloc((10 << 20) + 1));
-    await bob.click('Refuse 0.png');
-    await bob.click('Accept 1.png');
+    await bob.click('Download 1.png');
     await showsPhoto(bob, '1.png');
     assert.equal((await records(bob, 'file')).length, 1);
     await auditPage(bob, 'a stranger’s files');
     await bob.add(eve, 'Eve');
-    for (let i = 2; i < 6; i++) await showsPhoto(bob, `${i}.png`);
+    for (let i = 0; i < 6; i++) await showsPhoto(bob, `${i}.png`);
     await bob.sees('gone.png', 'This file has expired or was deleted.');
     await bob.sees('huge.png', /Download.*10\.5 MB · available until/);
-    assert.equal((await records(bob, 'file')).length, 5);
+    assert.equal((await records(bob, 'file')).length, 6);
   });
 
   test('only its author deletes a message, also before it has arrived', async (t) => {

@@ -198,7 +198,7 @@ test('a removed contact can be added again, and a stranger’s file needs consen
   await ben.go('chats');
   await ben.page.getByRole('link', { name: /stranger/ }).click();
   await ben.sees('who am I?');
-  await ben.page.getByRole('button', { name: 'Accept strange.txt' }).click();
+  await ben.page.getByRole('button', { name: 'Download strange.txt' }).click();
   await ben.page.getByRole('link', { name: 'Save strange.txt' }).waitFor();
   await eve.sees('strange.txt', 'received');
   await ben.page.getByRole('button', { name: 'Block' }).click();

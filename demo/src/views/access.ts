@@ -46,7 +46,9 @@ export class AccessForm {
     this.entry.hidden = code === 'denied' && !hadToken;
     this.guestHint.hidden = !app.refusesInvitation;
     this.linking.hidden = app.isShared;
-    if (this.entry.hidden) this.entry.after(this.reconnect);
+    const placeOfEntry = app.refusesInvitation ? this.byKey.firstElementChild! : this.guestHint; // few who are invited have a token
+    if (placeOfEntry.nextElementSibling !== this.entry) placeOfEntry.after(this.entry);
+    if (this.entry.hidden) this.guestHint.after(this.reconnect);
     else this.byKey.append(this.reconnect);
     showProblem(this.reason, app.isRefused ? this.describe(code === 'denied', hadToken) : '');
   }

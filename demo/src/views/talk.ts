@@ -219,7 +219,7 @@ export class TalkView {
   private async sendFile(file: File): Promise<void> {
     const accepted = this.acceptMember(); // waiting for it would let the next file overtake this one
     const stored = this.app.chat.sendFile(this.who, file, this.signed.checked);
-    announce(`Sending ${file.name}`);
+    announce(`Attached ${file.name}`);
     this.timeline.position.toEnd();
     await Promise.all([accepted, stored]);
   }

@@ -127,9 +127,7 @@ export class TalkRow {
     const again = { 'Send again': () => chat.retry(who, this.entry) };
     if (chat.canSendAnyway(e)) return { ...again, 'Send anyway': () => this.sendAnyway() };
     if (chat.canRetry(e)) return again;
-    if (!downloads.canFetch(e)) return {};
-    if (downloads.needsConsent(who, e)) return { Accept: () => downloads.fetch(who, e), Refuse: () => downloads.refuse(who, e) };
-    return { Download: () => this.download() };
+    return downloads.canFetch(e) ? { Download: () => this.download() } : {};
   }
 
   private explanationOf(e: Entry): Problem | string | undefined {
