@@ -7,7 +7,7 @@ import { link } from './devicekit.mjs';
 import { buildSotto, launch, Person, Relay } from './kit.mjs';
 import { releasedPage } from './releasekit.mjs';
 
-const rounds = Number(process.argv[2] ?? 7);
+const rounds = Number(process.argv[2] ?? 5);
 const count = Number(process.argv[3] ?? 12);
 
 const relay = new Relay(buildSotto());
