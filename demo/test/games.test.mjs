@@ -286,6 +286,7 @@ test('a channel for a game is dialed until the opponent listens, and failures ar
     throw Object.assign(new Error(codes[0]), { code: codes.shift() });
   };
   const failure = await openChannel({ dial }, table, new AbortController().signal).catch(explainFailure);
-  assert.equal(failure, 'The connection to your opponent has failed (refused).');
+  assert.equal(failure, 'The connection to your opponent has failed.');
+  assert.deepEqual(codes, []);
   assert.match(explainFailure(new DOMException('', 'TimeoutError')), /Their page or their relay may be too old/);
 });

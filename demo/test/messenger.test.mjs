@@ -183,6 +183,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await owner.setAdmins(group, [bob.key]);
     await bob.choose('Delete', 'huge.png');
     await row(bob, 'huge.png').waitFor({ state: 'detached' });
+    await bob.page.locator('#alert-group', { hasText: 'cannot erase its file' }).getByRole('button', { name: 'Dismiss' }).click();
 
     const file = { ref: notes, name: 'message.txt', size: 1, type: '' };
     await log.append(JSON.stringify({ name: 'Owner', text: 'The report begins…', file }));
