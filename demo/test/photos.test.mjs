@@ -169,6 +169,21 @@ describe('photos', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.deepEqual(await ben.page.locator('.said:visible').allTextContents(), ['two photos']);
   });
 
+  test('while photos are being prepared, the page counts them and warns of leaving', async () => {
+    const warns = () => ann.page.evaluate(() => !dispatchEvent(new Event('beforeunload', { cancelable: true })));
+    await ann.page.evaluate(() => {
+      const decode = createImageBitmap;
+      const gate = new Promise((resolve) => (window.letPhotosGo = resolve));
+      window.createImageBitmap = (...args) => gate.then(() => decode(...args));
+    });
+    await pick('Photo or file', file('first.jpg', small), file('last.jpg', small));
+    const status = ann.page.getByText('Preparing 2 files. Keep this page open.');
+    const during = [await status.isVisible(), await warns()];
+    await ann.page.evaluate(() => window.letPhotosGo());
+    await preview('last.jpg').waitFor();
+    assert.deepEqual([...during, await status.isVisible(), await warns()], [true, true, false, false]);
+  });
+
   test('the menu and the enlarged photo are accessible, and a tap beside the photo closes it', async () => {
     await ann.click('Send files');
     await auditPage(ann, 'the menu');

@@ -50,7 +50,8 @@ export class Composer {
     const mousedown = (e: Event): void => e.preventDefault();
     const send = h('button', { class: 'tool primary', 'aria-label': 'Send', mousedown }, icon('send'));
     this.writing = h('form', { class: 'composer-row', submit: (e: Event) => this.say(e) }, this.picker.element, this.text, send);
-    this.element = h('div', { class: 'composer' }, this.problem, this.naming, this.writing, this.kept, this.reading);
+    this.element = h('div', { class: 'composer' },
+      this.problem, this.picker.status, this.naming, this.writing, this.kept, this.reading);
     this.draw();
   }
 

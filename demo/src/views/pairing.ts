@@ -84,7 +84,7 @@ export async function addPeer(app: App, channel: Channel, ownName: string, given
 const sentences = new Map<unknown, string>([
   ['refused', 'The code was wrong, or somebody else tried it. Use a new one.'],
   ['expired', 'The code has expired. Make a new one.'],
-  ['not-found', 'Nobody is waiting with this code. Check it, or ask for a new one.'],
+  ['not-found', 'Nobody is waiting with this code. Check it, or ask for a pairing link if they use another relay.'],
   ['closed', 'The other side has left. Use a new code.'],
   ['timeout', 'The other side did not answer. Use a new code.'],
 ]);

@@ -11,8 +11,12 @@ import { plainName } from '../text.js';
  */
 export class FilePicker {
   readonly element: HTMLElement;
+  /** Says how many files are not passed on yet. Those would be lost with the page. */
+  readonly status = h('p', { class: 'small muted', hidden: true });
   /** Resolves when the files that were picked so far have been passed on. It is undefined if there are none left. */
   pending: Promise<void> | undefined;
+  private waiting = 0;
+  private readonly warnOfLeaving = (e: Event): void => e.preventDefault();
 
   constructor(area: HTMLElement, send: (file: File) => void) {
     const sendPrepared = (files: FileList): void => {
@@ -32,13 +36,18 @@ export class FilePicker {
 
   /** Runs steps in order. One at a time also bounds the memory for decoded photos. */
   private enqueue(step: () => void | Promise<void>): void {
-    const done = Promise.resolve(this.pending).then(step).catch(reportError).then(() => {
-      if (this.pending !== done) return;
-      this.pending = undefined;
-      this.element.classList.remove('busy');
-    });
-    this.pending = done;
-    this.element.classList.add('busy');
+    this.setWaiting(this.waiting + 1);
+    this.pending = Promise.resolve(this.pending).then(step).catch(reportError).then(() => this.setWaiting(this.waiting - 1));
+  }
+
+  private setWaiting(count: number): void {
+    this.waiting = count;
+    this.element.classList.toggle('busy', count > 0);
+    this.status.hidden = count < 2;
+    this.status.textContent = `Preparing ${count} files. Keep this page open.`;
+    if (count > 0) return addEventListener('beforeunload', this.warnOfLeaving);
+    removeEventListener('beforeunload', this.warnOfLeaving);
+    this.pending = undefined;
   }
 }
 
