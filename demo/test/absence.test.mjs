@@ -155,7 +155,7 @@ describe('long absences', { skip }, () => {
     await pass(10, bob);
     await shows(bob, 'Ask them for a new link');
     await ann.open();
-    await shows(bob, 'did not answer the request in time');
+    await bob.unfold('did not answer the request in time');
     await ask();
     await ann.open();
     await bob.page.getByText('Waiting to join').waitFor({ state: 'detached' });
