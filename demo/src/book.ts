@@ -5,6 +5,7 @@ import type { Key, Storage } from '../../sdk/js/src/index.js';
 import { isBehind } from './copyformat.js';
 import { awaitsFile, type Entry, interruptedNote, isPending, isTransfer } from './entry.js';
 import { recognizeAttachment } from './letters.js';
+import { mostPhotoBytes } from './photos.js';
 import { arrivalOf } from './readmarks.js';
 import { Talk } from './talk.js';
 import { type BlockList, isBlockList, isEntryList, noBlocks, TalkStore } from './talkstore.js';
@@ -103,8 +104,9 @@ export class Book {
         for (const e of entries) if (this.wasInterrupted(e)) Object.assign(e, { progress: 'failed', note: interruptedNote });
       },
       protect: async (entries) => {
+        const settled = entries.filter((e) => this.files.has(e.id) && !isPending(e, true));
         // A message must not fail for lack of the room to write a file again.
-        for (const { id } of entries.filter((e) => this.files.has(e.id))) await this.protectFile(id).catch(() => undefined);
+        for (const { id } of settled) await this.protectFile(id).catch(() => undefined);
       },
       onUnload: () => this.onChange(key),
     });
@@ -132,8 +134,11 @@ export class Book {
   /** A page of an earlier release deletes the files of entries that it does not see, unless they have a later version. */
   private async protectFile(id: string): Promise<void> {
     const value = await this.storage.get(this.place('file', id));
-    if (!isStoredFile(value) || value.version === 2 || !this.files.has(id) || this.closed) return;
-    const blob = await this.storeFile(id, 2, value.blob);
+    if (!isStoredFile(value) || value.version === 2 || value.blob.size > mostPhotoBytes) return;
+    // In WebKit, a blob becomes unreadable when its record is replaced, so the content has to pass through memory.
+    const copy = new Blob([await value.blob.arrayBuffer()], { type: value.blob.type });
+    if (!this.files.has(id) || this.closed) return;
+    const blob = await this.storeFile(id, 2, copy);
     if (this.files.has(id)) this.files.set(id, blob);
   }
 

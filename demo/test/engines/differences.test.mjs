@@ -12,6 +12,7 @@ import { commandLine, engines, openFirefox, until } from './kit.mjs';
 const contents = `
   export * from './src/index.ts';
   export * from './src/files/index.ts';
+  export { Book } from '../../demo/src/book.ts';
   export { runPrimitives } from './test/enginechecks.ts';`;
 
 const seed = process.env.SEED ?? randomUUID();
@@ -101,6 +102,35 @@ for (const [name, start] of Object.entries(engines)) {
         await load(browser);
         return (await browser.evaluate(countCopies)) === 0;
       });
+    });
+
+    test('a stored photo stays readable when its message moves into a block', async (t) => {
+      const browser = await open(t, start);
+      const entry = { id: 'ann/photo', mine: false, at: 1, kind: 'file', text: 'photo.png', progress: 'done' };
+      const visit = async (action) => {
+        await load(browser);
+        await browser.evaluate(async () => {
+          window.book = new sotto.Book(new sotto.IndexedDBStorage(), 'me', () => {});
+          await book.loadContacts();
+          await book.loadTalks();
+        });
+        return browser.evaluate(action, entry);
+      };
+      await visit(async (photo) => {
+        await book.add('ann', 'Ann');
+        await book.putFile('ann', photo, new Blob(['picture']));
+      });
+      const afterMoving = await visit(async (photo) => {
+        await Promise.all(Array.from({ length: 300 }, (_, n) => book.put('ann', { ...photo, id: `${n}`, kind: 'text', at: 2 })));
+        await book.seen('ann');
+        return book.files.get(photo.id).text();
+      });
+      const afterReload = await visit(async (photo) => {
+        const wasLoaded = book.files.has(photo.id);
+        await book.find('ann', photo.id);
+        return [wasLoaded, await book.files.get(photo.id).text()];
+      });
+      assert.deepEqual([afterMoving, afterReload], ['picture', [false, 'picture']]);
     });
 
     test('a private window gets a large Blob too', async (t) => {
