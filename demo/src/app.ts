@@ -338,7 +338,8 @@ export class App {
         this.alert('failure', undelivered(r.to, this.people.label(r.to), r.error));
       }
     });
-    client.on('unreadable', ({ from, error }) => this.alert('unreadable', unreadable(this.people.label(from), error, this.isShared)));
+    client.on('unreadable', ({ from, error }) =>
+      this.alert('unreadable', unreadable(this.people.label(from), error, this.isShared)));
     client.on('clock', ({ skew, message }) => this.alert('clock', wrongClock(skew, message, this.untilNextLogin())));
     client.on('file', (p) => this.chat.offers.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));

@@ -123,7 +123,8 @@ export class Choices {
     const known = book.get(key)?.known ? book.get(key) : undefined;
     this.compare(`contact/${key}`, known && [known.name, known.last], (value) => {
       const [name, at] = Array.isArray(value) ? (value as unknown[]) : [];
-      book.adopt(key, typeof name === 'string' ? { name: this.nameOf(key, name), at: Number(at) || 0 } : undefined).catch(onError);
+      book.adopt(key, typeof name === 'string' ? { name: this.nameOf(key, name), at: Number(at) || 0 } : undefined)
+        .catch(onError);
     });
     const contact = book.get(key);
     if (contact === undefined) return;

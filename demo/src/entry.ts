@@ -19,7 +19,7 @@ export interface Entry {
   text: string; // of a file: its name
   size?: number; // of a file
   done?: number; // likewise: how much of it has come
-  /** Of an attachment: the reference of its stored file, without the token. A stranger's is `received` until the user asks for it. */
+  /** Of an attachment: its reference, without the token. A stranger's is `received` until the user asks for it. */
   ref?: string | undefined;
   /** Why the stored file cannot be fetched, once this device has found that out. */
   loss?: 'gone' | 'damaged' | undefined;

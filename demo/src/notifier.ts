@@ -127,7 +127,8 @@ export class Notifier {
     const { book, groups, invites, people, key } = this.app;
     type Chat = ReturnType<Notifier['chats']>[number];
     return [
-      ...book.list().map((c): Chat => [c.key, c.muted ? -1 : c.unread, () => contactNotice(people.get(c.key), book.talk(c.key).findLast((e) => !e.mine)?.text ?? '')]),
+      ...book.list().map((c): Chat => [c.key, c.muted ? -1 : c.unread, () =>
+        contactNotice(people.get(c.key), book.talk(c.key).findLast((e) => !e.mine)?.text ?? '')]),
       ...groups.list().flatMap(({ id, record }): Chat[] => [
         [id, record.muted ? -1 : record.unread, () => {
           const line = record.lines.findLast(({ from }) => from !== '' && from !== key);

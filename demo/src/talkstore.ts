@@ -137,7 +137,8 @@ function shortHashOf(id: string): number {
 
 export function isBlockList(value: unknown): value is BlockList {
   const list = value as Partial<BlockList> | null;
-  const isSummary = (block: Partial<Summary> | null): boolean => Number.isInteger(block?.number) && Number.isInteger(block?.count);
+  const isSummary = (block: Partial<Summary> | null): boolean =>
+    Number.isInteger(block?.number) && Number.isInteger(block?.count);
   return list?.version === 1 && Array.isArray(list.blocks) && list.blocks.every(isSummary);
 }
 

@@ -115,7 +115,9 @@ async function guess({ claimedGroup, claimedFrom }: PushHint): Promise<PushNotif
   }
   if (claimedFrom === (await loadIdentity(storage))!.key) return { icon, url: '#/chats' }; // the copy of a long letter
   const person = claimedFrom ? await readPerson(claimedFrom) : undefined;
-  return { icon, url: `#/chats/${claimedFrom ?? ''}`, body: person?.known || person?.group ? `Probably from ${person.label}` : '' };
+  return {
+    icon, url: `#/chats/${claimedFrom ?? ''}`, body: person?.known || person?.group ? `Probably from ${person.label}` : '',
+  };
 }
 
 /** A stranger's group stays silent until the user has accepted it in the page. */

@@ -46,7 +46,8 @@ export class AccessForm {
     this.entry.hidden = code === 'denied' && !hadToken;
     this.guestHint.hidden = !app.refusesInvitation;
     this.linking.hidden = app.isShared;
-    const placeOfEntry = app.refusesInvitation ? this.byKey.firstElementChild! : this.guestHint; // few who are invited have a token
+    // Few who are invited have a token.
+    const placeOfEntry = app.refusesInvitation ? this.byKey.firstElementChild! : this.guestHint;
     if (placeOfEntry.nextElementSibling !== this.entry) placeOfEntry.after(this.entry);
     if (this.entry.hidden) this.guestHint.after(this.reconnect);
     else this.byKey.append(this.reconnect);

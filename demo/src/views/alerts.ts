@@ -40,5 +40,7 @@ function alertRow(alert: QueuedAlert, dismiss: () => void): HTMLElement {
     problemView(alert),
     h('span', { class: 'composer-row' },
       action && h('a', { class: 'button quiet', href: action.href, click: dismiss }, action.label),
-      action ? button('×', dismiss, { class: 'tool', 'aria-label': 'Dismiss' }) : button('Dismiss', dismiss, { class: 'quiet' })));
+      action
+        ? button('×', dismiss, { class: 'tool', 'aria-label': 'Dismiss' })
+        : button('Dismiss', dismiss, { class: 'quiet' })));
 }

@@ -14,5 +14,6 @@ export async function admissionAt(client: Client): Promise<'anybody' | 'guests' 
 /** The command by which a guest's links admit people too. The socket is that of deploy/sotto.service. */
 export function promotionCommand(key: Key): HTMLElement {
   const command = `sotto admin guests promote ${key} --admin /run/sotto/admin.sock`;
-  return copyRow('Command for the operator, who may use another socket', h('output', { class: 'mono small' }, command), 'command');
+  return copyRow('Command for the operator, who may use another socket',
+    h('output', { class: 'mono small' }, command), 'command');
 }

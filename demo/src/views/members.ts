@@ -125,7 +125,8 @@ export class MembersView {
     const admission = await admissionAt(await this.app.groups.connectedClient());
     const question = `Make ${label} an admin?`;
     const adding = admission === 'anybody' ? 'invite' : 'add';
-    const powers = `Admins can ${this.chat.isReadOnly ? 'write, ' : ''}${adding} and remove people, and delete anybody’s messages.`;
+    const powers =
+      `Admins can ${this.chat.isReadOnly ? 'write, ' : ''}${adding} and remove people, and delete anybody’s messages.`;
     if (admission === 'anybody') return confirm(`${question} ${powers}`);
     if (admission === 'listed') return confirm(`${question} ${powers} Only its operator can let new people into this relay.`);
     const limit = `This relay is private. If ${label} came in by an invitation link, they are a guest, ` +

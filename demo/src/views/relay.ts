@@ -48,7 +48,10 @@ export class RelayView {
     const fact = (name: string, ...value: (string | Node)[]) => [h('dt', {}, name), h('dd', {}, ...value)];
     this.facts.replaceChildren(
       ...fact('Address', h('span', { class: 'mono' }, app.client.server.url)),
-      ...fact('Connection', { connecting: 'connecting', connected: 'connected', offline: 'offline; reconnecting automatically', disconnected: 'disconnected', ended: 'not connected' }[app.link]),
+      ...fact('Connection', {
+        connecting: 'connecting', connected: 'connected', offline: 'offline; reconnecting automatically',
+        disconnected: 'disconnected', ended: 'not connected'
+      }[app.link]),
       ...(key === undefined ? [] : [
         ...fact('Key', h('span', { class: 'copy-row' }, h('span', { class: 'mono' }, key), copyButton('relay key', () => key))),
         ...fact('Fingerprint', words, app.relay!.firstContact ? ' (first connection: verify it with the operator)' : ''),

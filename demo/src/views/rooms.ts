@@ -53,7 +53,9 @@ export class RoomsView {
   private async enter(name: string, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
     this.problem.textContent = '';
-    if (this.app.link !== 'connected') showWaiting(this.problem, 'There is no connection: you will enter the room once it is back.');
+    if (this.app.link !== 'connected') {
+      showWaiting(this.problem, 'There is no connection: you will enter the room once it is back.');
+    }
     try {
       await this.leave();
       localStorage.setItem('sotto-nick', this.nick.value);

@@ -52,7 +52,8 @@ const eraseTime = 3000;
  */
 export async function putFile(client: Client, content: FileContent, options: PutFileOptions = {}): Promise<FileRef> {
   checkOptions(options, {
-    name: aString, type: aString, size: aSize, ttl: anAmount, link: aBoolean, onStart: aFunction, onProgress: aFunction, signal: aSignal,
+    name: aString, type: aString, size: aSize, ttl: anAmount, link: aBoolean,
+    onStart: aFunction, onProgress: aFunction, signal: aSignal,
   });
   const remote = new Remote(client);
   const inherited = (field: 'name' | 'type') => (aString.test((content as File)?.[field]) ? (content as File)[field] : '');
