@@ -3,10 +3,13 @@ package history
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
@@ -104,5 +107,30 @@ func TestShutdownDeliversPostedEntries(t *testing.T) {
 		require.NoError(w, w.ann.Shutdown(w.Context()))
 		time.Sleep(time.Minute)
 		w.followed(live, "1")
+	})
+}
+
+// Otherwise, a Close right after Pending.Wait would warn that it drops the entry.
+func TestEntryLeavesTheQueueBeforeItsResultIsKnown(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.ann.open(nil)
+		writer := &writer{log: log, running: true} // sends nothing
+		noWaiting, cancel := context.WithCancel(w.Context())
+		cancel()
+		for range 2000 {
+			entry := &pending{done: make(chan struct{})}
+			entry.Body = make([]byte, entryHeadSize)
+			writer.update(func() { writer.push(entry) })
+			var callers sync.WaitGroup
+			for range 8 { // waking several takes long enough for the first to run
+				callers.Go(func() {
+					assert.ErrorIs(w, entry.wait(w.Context()), client.ErrReadOnly)
+					assert.NoError(w, log.parts.Work.Queue.Wait(noWaiting), "the entry is still queued")
+				})
+			}
+			synctest.Wait()
+			writer.update(func() { writer.settle(entry, nil, client.ErrReadOnly) })
+			callers.Wait()
+		}
 	})
 }

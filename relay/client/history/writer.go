@@ -331,12 +331,12 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		w.log.parts.Appends.Erase(p.Number)
 	}
 	signal(w.room)
-	p.end(err)
-	failure := p.err
+	failure := cmp.Or(p.err, err)
 	if failure == errWithdrawn {
 		failure = nil
 	}
 	w.log.parts.Work.Queue.Done(&p.item, failure)
+	p.end(err) // last, since whoever waits for it may close the client at once
 }
 
 // isFinal reports whether an entry that has failed with err must not be sent by a later client either.
