@@ -240,6 +240,9 @@ func TestConnectHalfCloses(t *testing.T) {
 
 // A target may answer and close without waiting for the end of the request.
 func TestAnswerOutlivesTheTarget(t *testing.T) {
+	if onWindows {
+		t.Skip("the target resets the connection, at which Windows discards what expose has not read yet")
+	}
 	t.Parallel()
 	r := newTunnelRig(t)
 	proxy, target := r.proxyCommand(), r.accept()
