@@ -4,7 +4,7 @@ import type { Body, Client, Key, Letter, Receipt, SendOptions, SottoError, Stora
 import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
 import { Downloads } from './downloads.js';
-import { type Entry, idOf, isLarge, isPhoto, notes, type Progress } from './entry.js';
+import { type Entry, idOf, isLarge, isPhoto, lettersOf, notes, type Progress } from './entry.js';
 import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
 import { Offers } from './offers.js';
@@ -241,9 +241,10 @@ export class Chat {
     this.turns.delete(e);
     this.uploads.reset(e);
     const attempt = (e.attempt ?? 0) + 1;
+    const sentBefore = lettersOf(e).join(' ');
     const { held } = e;
     const note = e.signed ? notes.signed : undefined;
-    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, done: 0, note, held: undefined }));
+    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, sentBefore, done: 0, note, held: undefined }));
     if (e.kind === 'file') this.sendWaiting(to);
     else await this.deliver(to, e, bodyOf(e.kind, held ?? e.text), held);
   }

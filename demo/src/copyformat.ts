@@ -43,8 +43,8 @@ export function isNewAttempt({ copiedRank, attempt = 0 }: Entry): boolean {
   return copiedRank === undefined || copiedRank < attempt * ranksPerAttempt;
 }
 
-export function stateOf({ progress, note, sentAs, attempt, storedAt }: State): State {
-  return { progress, note, sentAs, attempt, storedAt };
+export function stateOf({ progress, note, sentAs, sentBefore, attempt, storedAt }: State): State {
+  return { progress, note, sentAs, sentBefore, attempt, storedAt };
 }
 
 /** Returns the copy of an entry. That of an attachment is its letter, which a page of an earlier release can show. */
@@ -108,7 +108,7 @@ function isMessage(m: Record<string, unknown>, chat: Key): boolean {
 
 function isState(s: Record<string, unknown>, mine: boolean): boolean {
   return isCopyable({ mine, progress: s.progress as Progress }) && isOptional(s.note, 'string') && isOptional(s.sentAs, 'string') &&
-    isOptional(s.attempt, 'number') && isOptional(s.storedAt, 'number');
+    isOptional(s.sentBefore, 'string') && isOptional(s.attempt, 'number') && isOptional(s.storedAt, 'number');
 }
 
 function fieldsOf(value: unknown): Record<string, unknown> {

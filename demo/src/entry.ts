@@ -11,6 +11,8 @@ export interface Entry {
   id: string;
   /** The id by which receipts name an entry of ours. Earlier versions of the page put it in `id`. */
   sentAs?: string;
+  /** The ids of its earlier attempts, separated by spaces. Those may have arrived, and only their receipts been lost. */
+  sentBefore?: string | undefined;
   mine: boolean;
   at: number; // ms since 1970
   /** Of an entry that has come in after a later one: a time just after that one's. Files and texts can overtake each other. */
@@ -61,7 +63,7 @@ export const notes = {
 };
 
 /** How far a message of the user's has come. */
-export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'attempt' | 'storedAt'>;
+export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'sentBefore' | 'attempt' | 'storedAt'>;
 
 /** The note of a transfer that has ended with the page. It may go on later, or on another device. */
 export const interruptedNote = 'interrupted';
@@ -73,6 +75,11 @@ export function awaitsFile(entry: Entry, hasFile: boolean): boolean {
 
 export function idOf(chat: Key, id: string): string {
   return `${chat}/${id}`;
+}
+
+/** Returns the ids under which the recipient may have an entry of ours. Earlier releases have used the entry's own id. */
+export function lettersOf({ id, sentAs = id, sentBefore = '' }: Entry): string[] {
+  return [...new Set([...sentBefore.split(' '), sentAs])].filter((letter) => /^[0-9a-f]{32}$/.test(letter));
 }
 
 /** Reports whether an entry has a stored file that is not known to be lost. */

@@ -1,7 +1,7 @@
 // The author's part of deleting a message for both sides (spec messenger.md, "Deleting for both sides").
 
 import type { Client, Key, Receipt, Storage } from '../../sdk/js/src/index.js';
-import type { Entry } from './entry.js';
+import { type Entry, lettersOf } from './entry.js';
 import type { FileTokens } from './filetokens.js';
 import { retractionLetter } from './letters.js';
 import { serial } from './serial.js';
@@ -12,13 +12,13 @@ const patience = 365 * 86_400_000;
 /** How long the relay's answer about a recipient's flag is used before it is asked again, in ms. */
 const flagLifetime = 60_000;
 
-/** It is stored until the recipient has confirmed it. */
+/** There is one for each attempt of a message. It is stored until the recipient has confirmed it. */
 interface Retraction {
   version: 1;
   chat: Key;
   id: string;
   sentAs: string;
-  hasFile: boolean;
+  erasesFile: boolean;
   at: number;
   /** The letter that the relay has taken last. */
   letter?: { id: string; at: number };
@@ -62,15 +62,18 @@ export class Retractions {
   }
 
   isPossible(chat: Key, e: Entry): boolean {
-    const isSent = e.mine && e.progress !== 'sending' && letterOf(e) !== undefined;
+    const isSent = e.mine && e.progress !== 'sending' && lettersOf(e).length > 0;
     return isSent && (e.ref !== undefined || this.flags.get(chat) === true);
   }
 
   /** Resolves when the message is gone from this device. The rest is done when there is a connection, also after a reload. */
   async retract(chat: Key, e: Entry): Promise<void> {
     const { storage, deleteOwn } = this.options;
-    const record: Retraction = { version: 1, chat, id: e.id, sentAs: letterOf(e)!, hasFile: e.kind === 'file', at: Date.now() };
-    await storage.set(this.place('retraction', e.id), record);
+    for (const [i, sentAs] of lettersOf(e).entries()) {
+      const erasesFile = e.kind === 'file' && i === 0;
+      const record: Retraction = { version: 1, chat, id: e.id, sentAs, erasesFile, at: Date.now() };
+      await storage.set(this.place('retraction', `${chat}/${sentAs}`), record);
+    }
     await deleteOwn(chat, e.id);
     this.resume();
   }
@@ -84,16 +87,16 @@ export class Retractions {
 
   private async send(place: string, record: Retraction): Promise<void> {
     const { storage, tokens, deleteOwn } = this.options;
-    const { chat, id, letter } = record;
+    const { chat, id, sentAs, letter } = record;
     const client = this.options.client();
     if (letter === undefined) {
       await deleteOwn(chat, id);
-      if (record.hasFile) await tokens.erase(id).catch(this.options.onError); // a full log must not keep the letter back
+      if (record.erasesFile) await tokens.erase(id).catch(this.options.onError); // a full log must not keep the letter back
     } else {
       if (Date.now() - record.at > patience) return storage.delete(place);
       if (Date.now() - letter.at < (await client.lifetimes()).letters) return;
     }
-    const receipt = await client.send(chat, retractionLetter(record.sentAs), { quiet: true, idempotencyKey: `delete ${id}` });
+    const receipt = await client.send(chat, retractionLetter(sentAs), { quiet: true, idempotencyKey: `delete ${sentAs}` });
     this.unconfirmed.set(receipt.id, place);
     await storage.set(place, { ...record, letter: { id: receipt.id, at: Date.now() } });
     await this.receipt(receipt);
@@ -117,9 +120,4 @@ export class Retractions {
   private place(what: string, id: string): string {
     return `demo/${what}/${this.options.self}/${id}`;
   }
-}
-
-/** Returns the id under which the recipient has an entry. Earlier releases have made that the entry's own id. */
-function letterOf(e: Entry): string | undefined {
-  return e.sentAs ?? /^[0-9a-f]{32}$/.exec(e.id)?.[0];
 }

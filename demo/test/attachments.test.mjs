@@ -44,6 +44,22 @@ function records(p, kind) {
 
 const entriesOf = async (p) => (await records(p, 'talk')).flat();
 
+/** Makes the page believe that the messages of its only chat have not arrived, as it does when their receipts are lost. */
+async function markAsFailed(p) {
+  await p.page.evaluate(() => new Promise((resolve) => {
+    indexedDB.open('sotto').addEventListener('success', ({ target: { result: database } }) => {
+      const transaction = database.transaction('values', 'readwrite');
+      const request = transaction.objectStore('values').openCursor(IDBKeyRange.bound('demo/talk/', 'demo/talk0'));
+      request.addEventListener('success', ({ target: { result: cursor } }) => {
+        cursor.update(cursor.value.map((entry) => ({ ...entry, progress: 'failed' })));
+      });
+      transaction.addEventListener('complete', () => resolve());
+      database.close();
+    });
+  }));
+  await p.page.reload();
+}
+
 async function refOf(p, name) {
   let ref;
   await until(async () => (ref = (await entriesOf(p)).find(({ text }) => text === name)?.ref));
@@ -308,6 +324,22 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     await bob.sees('gone.png', 'This file has expired or was deleted.');
     await bob.sees('huge.png', /Download.*10\.5 MB · available until/);
     assert.equal((await records(bob, 'file')).length, 6);
+  });
+
+  test('deleting for both removes every attempt of a message, also from another device', async (t) => {
+    const [ann, laptop, bob] = await come(t, 3);
+    await befriend(ann, bob);
+    await ann.say('regretted');
+    await until(async () => (await entriesOf(ann))[0]?.progress === 'read');
+    await markAsFailed(ann);
+    await ann.page.getByRole('button', { name: /^Send again/ }).click();
+    await ann.sees('regretted', '✓✓');
+    await until(async () => (await said(bob)).length === 2);
+    await link(ann, laptop);
+    await laptop.go(`chats/${bob.key}`);
+    await until(async () => (await records(laptop, 'fetches-files-v1')).length === 1);
+    await laptop.choose('Delete for both', 'regretted');
+    await until(async () => (await said(bob)).length === 0);
   });
 
   test('only its author deletes a message, also before it has arrived', async (t) => {
