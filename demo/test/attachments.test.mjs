@@ -196,7 +196,7 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
       await showsPhoto(to, name);
     }
     await row(ann, 'new.png').getByRole('button', { name: 'Message options' }).click();
-    assert.deepEqual(await ann.page.getByRole('menuitem').allTextContents(), ['Copy name', 'Delete for me']);
+    assert.deepEqual(await ann.page.getByRole('menuitem').allTextContents(), ['Copy file name', 'Delete for me']);
     await ann.page.keyboard.press('Escape');
 
     await link(old, bob);

@@ -149,7 +149,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     assert.deepEqual([text, file], ['[File: c.png]', { ref: file.ref, name: 'c.png', size: png().length, type: 'image/png', erase: file.erase }]);
     assert.equal(sdk.parseRef(file.ref).token, undefined);
     await row(bob, 'c.png').getByRole('button', { name: 'Message options' }).click();
-    assert.deepEqual(await bob.page.getByRole('menuitem').allTextContents(), ['Copy name', 'Write privately']);
+    assert.deepEqual(await bob.page.getByRole('menuitem').allTextContents(), ['Copy file name', 'Write privately']);
     await bob.page.keyboard.press('Escape');
     await alice.choose('Delete', 'after');
     await row(bob, 'after').waitFor({ state: 'detached' });

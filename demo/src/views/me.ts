@@ -51,7 +51,7 @@ export class MeView {
       h('div', { class: 'stack' },
         this.invitation.element,
         h('section', { class: 'card stack' },
-          h('h2', {}, 'If they are offline'),
+          h('h2', {}, 'Invite someone who is offline'),
           h('p', { class: 'muted small' }, 'Send them this link, which does not expire. It contains your public key and the relay’s, and nothing secret.'),
           copyRow('Your pairing link', this.link, 'link'),
           copyRow('Pairing string, for other programs', this.pairing, 'pairing string'),

@@ -19,6 +19,7 @@ export function menuButton(label: string, actions: () => Actions): HTMLButtonEle
 function openMenu(opener: HTMLElement, label: string, actions: Actions): void {
   const dialog = h('dialog', { class: 'menu', 'aria-label': label });
   const close = (): void => dialog.close();
+  const follow = (): void => place(dialog, opener.getBoundingClientRect());
   const items = Object.entries(actions).map(([text, action]) => button(text, () => {
     close();
     action();
@@ -29,13 +30,15 @@ function openMenu(opener: HTMLElement, label: string, actions: Actions): void {
     dialog.remove();
     opener.ariaExpanded = null;
     removeEventListener('hashchange', close);
+    removeEventListener('resize', follow);
   });
   addEventListener('hashchange', close);
+  addEventListener('resize', follow);
   document.body.append(dialog);
   opener.focus({ preventScroll: true }); // Safari does not focus a button that is clicked
   opener.ariaExpanded = 'true';
   dialog.showModal();
-  place(dialog, opener.getBoundingClientRect());
+  follow();
 }
 
 /** Puts a menu below its button, or above it if there is no room. */

@@ -237,7 +237,7 @@ class Row {
   private menu(): Actions {
     const { chat, line, view } = this;
     const actions: Actions = {};
-    if (hasOnlyFile(line)) actions['Copy name'] = () => view.attempt(() => copyText(line.file!.name));
+    if (hasOnlyFile(line)) actions['Copy file name'] = () => view.attempt(() => copyText(line.file!.name));
     else actions['Copy text'] = () => view.attempt(() => copyText(line.text));
     if (!this.mine) actions['Write privately'] = () => location.assign(`#/chats/${line.from}`);
     if (this.isStored && chat.canDelete(line)) actions.Delete = () => view.attempt(() => this.delete());

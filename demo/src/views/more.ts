@@ -6,7 +6,7 @@ import { type Icon, icon } from '../icons.js';
 import { blockedCard } from './blocked.js';
 
 const places: { name: Icon; title: string; about: string }[] = [
-  { name: 'rooms', title: 'Rooms', about: 'Open chats for whoever knows their name' },
+  { name: 'rooms', title: 'Rooms', about: 'Public chats that anybody can enter' },
   { name: 'games', title: 'Games', about: 'Tic-tac-toe, Pong and more' },
   { name: 'relay', title: 'Relay', about: 'The connection, other relays and the log' },
 ];

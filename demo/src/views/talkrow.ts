@@ -79,7 +79,7 @@ export class TalkRow {
     const { kind, text } = this.entry;
     const canRetract = this.app.chat.retractions.isPossible(this.who, this.entry);
     return {
-      [kind === 'file' ? 'Copy name' : 'Copy text']: () => this.attempt(() => copyText(text)),
+      [kind === 'file' ? 'Copy file name' : 'Copy text']: () => this.attempt(() => copyText(text)),
       'Delete for me': () => this.attempt(() => this.delete()),
       ...(canRetract && { 'Delete for both': () => this.attempt(() => this.retract()) }),
     };
