@@ -115,7 +115,7 @@ func sotto(t *testing.T, args ...string) result { return sottoIn(t, "", nil, arg
 
 func sottoIn(t *testing.T, stdin string, env environment, args ...string) result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait)
 	defer cancel()
 	var out, errOut bytes.Buffer
 	code := cli.Run(ctx, program, newConsole(t, strings.NewReader(stdin), &out, &errOut, env), append([]string{"sotto"}, args...))
