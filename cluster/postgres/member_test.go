@@ -311,16 +311,24 @@ func TestFloodDoesNotEndMembership(t *testing.T) {
 	testenv.Long(t)
 	c := newTestCluster(t)
 	m := c.joinAt(c.server.URL(), longLease)
-	const n = maxBufferedBytes>>20 + 12
-	for i := range n {
-		require.NoError(t, m.Publish(bytes.Repeat([]byte{byte(i)}, 1<<20), nil))
+	const buffered = maxBufferedBytes >> 20
+	var published, received byte
+	receive := func() {
+		c.expect(m, cluster.Event{From: m.ID(), Payload: bytes.Repeat([]byte{received}, 1<<20)})
+		received++
 	}
-	for i := range n {
-		if i == 1 { // the first event has restarted the wait for a stalled receiver
-			c.outlive(m)
-			assert.Len(t, m.listener.events, maxBufferedBytes>>20)
+	for published-received < buffered+12 {
+		require.NoError(t, m.Publish(bytes.Repeat([]byte{published}, 1<<20), nil))
+		published++
+		if published > buffered && published%3 == 0 {
+			receive() // restarts the wait for a stalled receiver, which slow publishing would outlast
 		}
-		c.expect(m, cluster.Event{From: m.ID(), Payload: bytes.Repeat([]byte{byte(i)}, 1<<20)})
+	}
+	receive()
+	c.outlive(m)
+	assert.Len(t, m.listener.events, buffered)
+	for received < published {
+		receive()
 	}
 	c.expectAlive(m)
 }
