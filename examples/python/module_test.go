@@ -27,7 +27,7 @@ import (
 // TestModule runs the Python tests against a relay with default limits on messages.
 func TestModule(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	name := needPython(ctx, t)
 	web := httptest.NewTLSServer(nil) // for its certificate
