@@ -198,6 +198,26 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
+// storeThree stores three entries for bob, and returns a FETCH for one.
+func (r *rig) storeThree() []byte {
+	for id := range byte(3) {
+		f := r.message(1 + id)
+		e := &inbox.Entry{To: locate.AddressOf(r.bob.Public()), ID: f.ID, Form: frame.FormExtended, Data: f.Append(nil)}
+		r.inbox.Put(r.t.Context(), e, inbox.Quota{}, func(inbox.Result) {})
+	}
+	synctest.Wait()
+	r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
+	fetch := frame.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
+	return fetch.Append(nil)
+}
+
+// unsent leases and returns those of the three entries that no transfer holds.
+func (r *rig) unsent() []uint64 {
+	leased, err := r.inbox.Lease(r.t.Context(), locate.AddressOf(r.bob.Public()), time.Now().Add(time.Hour), 1, 2, 3)
+	require.NoError(r.t, err)
+	return leased
+}
+
 type slowToRelease struct{ inbox.Store }
 
 func (s slowToRelease) Release(ctx context.Context, to inbox.Address, seqs ...uint64) error {
@@ -208,22 +228,37 @@ func (s slowToRelease) Release(ctx context.Context, to inbox.Address, seqs ...ui
 func TestTransferOverANewLinkKeepsTheOrder(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.Lender.cfg.Inbox = slowToRelease{r.inbox}
-		for id := range byte(3) {
-			f := r.message(1 + id)
-			e := &inbox.Entry{To: locate.AddressOf(r.bob.Public()), ID: f.ID, Form: frame.FormExtended, Data: f.Append(nil)}
-			r.inbox.Put(t.Context(), e, inbox.Quota{}, func(inbox.Result) {})
-		}
-		synctest.Wait()
-		r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
-		fetch := frame.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
+		fetch := r.storeThree()
 		for range 3 { // each link replaces the one before
-			require.NoError(t, r.Lender.NewLeases(r.AddLink(r.link.Key)).HandleFetch(fetch.Append(nil), time.Now()))
+			require.NoError(t, r.Lender.NewLeases(r.AddLink(r.link.Key)).HandleFetch(fetch, time.Now()))
 			synctest.Wait()
 		}
 		time.Sleep(5 * time.Second)
 		require.Equal(t, []frame.Type{frame.TypeEntry}, r.SentTypes(r.link.Key))
-		leased, err := r.inbox.Lease(t.Context(), locate.AddressOf(r.bob.Public()), time.Now().Add(time.Hour), 1, 2, 3)
-		require.NoError(t, err)
-		assert.Equal(t, []uint64{2, 3}, leased, "the first entry is the one that was sent")
+		assert.Equal(t, []uint64{2, 3}, r.unsent(), "the first entry is the one that was sent")
+	})
+}
+
+// skipsSoon has a session that skips all entries just after the first question about one.
+type skipsSoon struct {
+	Server
+	hasSkipped bool
+}
+
+func (s *skipsSoon) Wanted(*inbox.Entry) bool {
+	wanted := !s.hasSkipped
+	s.hasSkipped = true
+	return wanted
+}
+
+func TestEntriesThatAreSkippedDuringATransferKeepTheOrder(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.Lender.cfg.Server = &skipsSoon{Server: r}
+		fetch := r.storeThree()
+		require.NoError(t, r.Lender.NewLeases(r.link).HandleFetch(fetch, time.Now()))
+		synctest.Wait()
+		r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) }) // as after any skip
+		synctest.Wait()
+		assert.Equal(t, []uint64{2, 3}, r.unsent())
 	})
 }

@@ -153,6 +153,7 @@ func (t *transfer) tryExit(over bool) bool {
 // sendBatch sends entries, up to about the given count and size. more reports whether there are
 // others, or may be soon.
 func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err error) {
+	var lastWanted *inbox.Entry
 	for e, err := range t.cfg.Inbox.Entries(t.context(), locate.AddressOf(t.client), 1) {
 		if err != nil {
 			return false, err
@@ -161,7 +162,11 @@ func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err er
 			continue
 		}
 		if t.cfg.Server.Wanted(e) {
+			lastWanted = e
 			continue // the transfer is resumed if that session skips it, or ends
+		}
+		if lastWanted != nil && !t.cfg.Server.Wanted(lastWanted) {
+			return true, nil // it has been skipped meanwhile, and e must not overtake it
 		}
 		if count <= 0 || bytes <= 0 {
 			return true, nil
