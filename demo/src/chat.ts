@@ -265,9 +265,8 @@ export class Chat {
     try {
       const options = { ...more, until: 'queued', protection: entry.signed ? 'signed' : 'sealed' } as const;
       const { id, status, suite } = await this.withConsent(to, entry, () => this.client().send(to, body, options));
-      await this.book.change(to, entry.id, () => ({
-        sentAs: id, progress: status, ...(suite === 2 && { note: notes.classical }),
-      }));
+      // The status may be any, since receipts arrive while the client stores the letter.
+      await this.advance(to, entry, status, { sentAs: id, ...(suite === 2 && { note: notes.classical }) });
       const early = this.early.get(id);
       if (early !== undefined) await this.receipt(early);
     } catch (err) {
@@ -291,9 +290,9 @@ export class Chat {
   }
 
   /** Of the files that have arrived, only small ones are kept, such as photos. */
-  private async advance(to: Key, e: Entry, progress: Progress): Promise<void> {
+  private async advance(to: Key, e: Entry, progress: Progress, more: Partial<Entry> = {}): Promise<void> {
     await this.book.change(to, e.id, () => ({
-      progress, ...(progress === 'stored' && { storedAt: Date.now() }), ...(e.progress === 'failed' && { note: undefined }),
+      progress, ...(progress === 'stored' && { storedAt: Date.now() }), ...(e.progress === 'failed' && { note: undefined }), ...more,
     }));
     if (progress === 'read' && e.kind === 'file' && e.size! > mostPhotoBytes) await this.book.deleteFile(e.id);
   }

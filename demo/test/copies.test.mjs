@@ -8,9 +8,10 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'copies.mjs');
-const contents = ['book', 'copies', 'copyformat', 'copyreader', 'expiry', 'readmarks'].map((name) => `export * from './${name}.ts';`).join('');
+const modules = ['book', 'chat', 'copies', 'copyformat', 'copyreader', 'expiry', 'readmarks'];
+const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, bundle: true, format: 'esm', outfile });
-const { Book, Copies, CopyReader, countAfter, decodeItem, encodeItem, expiryOf, markOf } = await import(outfile);
+const { Book, Chat, Copies, CopyReader, countAfter, decodeItem, encodeItem, expiryOf, markOf } = await import(outfile);
 
 const chat = 'ab'.repeat(32);
 const bytes = (text) => new TextEncoder().encode(text);
@@ -93,6 +94,17 @@ test('only a stored message expires, and not if its recipient has written while 
   const expiry = (entry, ...others) => expiryOf(entry, [entry, ...others], 50);
   assert.deepEqual([expiry(stored), expiry(stored, theirs('before', 90), theirs('after', 160))], [150, 150]);
   assert.deepEqual([expiry(stored, theirs('meanwhile', 120)), expiry(mine('m', 0, 'read'))], [Infinity, Infinity]);
+});
+
+test('a lifetime starts at the relay, also if the receipt comes before the browser has stored the letter', async () => {
+  const { book } = device();
+  const client = { send: async () => ({ id: 'letter', to: chat, status: 'stored' }), isLegacy: async () => false };
+  const entry = { ...mine('m', 0, 'failed'), storedAt: 100 };
+  await book.put(chat, entry);
+  const sentAt = Date.now();
+  await new Chat({ book, client: () => client }).retry(chat, entry);
+  assert.equal(entry.progress, 'stored');
+  assert.ok(expiryOf(entry, [entry], 50) >= sentAt + 50);
 });
 
 test('an item with any field replaced is refused, or can be applied', async () => {

@@ -13,7 +13,12 @@ import { playTicTacToe } from './tictactoe.js';
 
 const games: { name: Game; title: string; about: string; play: PlayGame }[] = [
   { name: 'tic-tac-toe', title: 'Tic-tac-toe', about: 'Get three in a row. The game ends if a player is offline for 15 seconds.', play: playTicTacToe },
-  { name: 'rock-paper-scissors', title: 'Rock, paper, scissors', about: 'First to win two rounds. Nobody can see the other’s choice early. Whoever holds up the result for 20 seconds loses.', play: playRPS },
+  {
+    name: 'rock-paper-scissors',
+    title: 'Rock, paper, scissors',
+    about: 'First to win two rounds. Nobody can see the other’s choice early. Whoever holds up the result for 20 seconds loses.',
+    play: playRPS,
+  },
   { name: 'pong', title: 'Pong', about: 'First to three points. Move with the arrow keys, mouse or touch.', play: playPong },
 ];
 
