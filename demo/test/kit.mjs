@@ -152,6 +152,7 @@ export class Person {
     const page = (this.page = await this.context.newPage());
     page.on('pageerror', (e) => this.faults.push(`error: ${e.message}`));
     page.on('console', (m) => {
+      if (m.location().url.endsWith('/favicon.ico')) return; // the browser asks for it when a test opens a plain file
       if (m.type() === 'error' && !/WebSocket (connection|is already in CLOSING)|ERR_CONNECTION_REFUSED/.test(m.text())) this.faults.push(`console: ${m.text()}`);
     });
     page.on('request', (r) => {
