@@ -39,14 +39,6 @@ func (p *peer) all() (msgs []string) {
 	}
 }
 
-// some is all, and waits longer for the first: on a busy machine a moment is short.
-func (p *peer) some() (msgs []string) {
-	if msg, ok := p.next(5 * time.Second); ok {
-		msgs = append(msgs, msg)
-	}
-	return append(msgs, p.all()...)
-}
-
 // TestRegisterAtOnce: two registrations of one address at once: one has it in the
 // end, and the other has been told.
 func TestRegisterAtOnce(t *testing.T) {
@@ -65,7 +57,12 @@ func TestRegisterAtOnce(t *testing.T) {
 					wg.Go(func() { p.say(msg) })
 				}
 				wg.Wait()
-				said := [2]string{strings.Join(peers[0].some(), ""), strings.Join(peers[1].some(), "")}
+				said := [2]string{peers[0].hear(), peers[1].hear()}
+				for try := 0; try < 250 && said[0] == said[1]; try++ { // the loser may be told later
+					for i, p := range peers {
+						said[i] += strings.Join(p.all(), "")
+					}
+				}
 				const (
 					registered = `{"t":"registered","addr":"alice","queued":0}`
 					replaced   = `{"t":"error","msg":"address taken over by a new connection"}`
