@@ -48,7 +48,11 @@ func randomContent(t *testing.T, size int) []byte {
 }
 
 func patiently(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*servetest.Patience)
+	patience := 2 * servetest.Patience
+	if !testenv.Quick() {
+		patience *= 5 // for largeSize
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
 }
