@@ -342,6 +342,22 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     await until(async () => (await said(bob)).length === 0);
   });
 
+  test('deleting for both erases a photo that was sent again', async (t) => {
+    const [[ann, bob], observer] = await Promise.all([come(t, 2), programAt(t, sdk, relay)]);
+    await befriend(ann, bob);
+    await until(() => observer.fetchesFiles(bob.key));
+    await pick(ann, 'twice.png');
+    await until(async () => (await entriesOf(ann))[0]?.progress === 'read');
+    await markAsFailed(ann);
+    await ann.page.getByRole('button', { name: /^Send again/ }).click();
+    await ann.sees('twice.png', '✓✓');
+    await until(async () => (await records(bob, 'file')).length > 0);
+    const ref = await refOf(ann, 'twice.png');
+    await ann.choose('Delete for both', 'twice.png');
+    await until(async () => (await row(bob, 'twice.png').count()) === 0);
+    await until(async () => (await records(bob, 'file')).length === 0 && !(await exists(observer, ref)));
+  });
+
   test('only its author deletes a message, also before it has arrived', async (t) => {
     const identity = await sdk.Identity.generate();
     const [[bob], ann, eve] = await Promise.all([come(t, 1), programAt(t, sdk, relay, { identity }), programAt(t, sdk, relay)]);
