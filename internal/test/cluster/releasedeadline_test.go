@@ -47,7 +47,7 @@ func TestReleasedRecipientSkipsADeadline(t *testing.T) {
 }
 
 func TestReleasedRelayCarriesADeadline(t *testing.T) {
-	compat.Each(t, beforeDeadlines, func(t *testing.T, released string) {
+	compat.Each(t, compat.WithDevices, func(t *testing.T, released string) {
 		ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
 		defer cancel()
 		dial := ws.Dialer(servetest.ServeWith(t, released, "--data", t.TempDir()).URL(), nil)

@@ -16,7 +16,7 @@ import (
 const First = "6ba59dc"
 
 // Commits lists the releases, oldest first.
-var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203"}
+var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203", "fa4b8bfe"}
 
 // WithLogs lists the releases that have hosted groups and their logs.
 var WithLogs = Commits[2:]
@@ -28,6 +28,9 @@ var WithFiles, WithoutFiles = Commits[3:], Commits[:3]
 // WithDevices lists the releases that have the shared client store, standby sessions, lasting cards, records, guests
 // and pushes for several devices, and WithoutDevices the earlier ones.
 var WithDevices, WithoutDevices = Commits[4:], Commits[:4]
+
+// WithMoves lists the releases that have signed moves, deadlines, batches, read-only groups and uploaders of files.
+var WithMoves = Commits[5:]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
 func Unpack(t *testing.T, commit string) string { return unpackFolder(t, commit, ".") }

@@ -3,6 +3,7 @@ package compat
 import (
 	"context"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -94,14 +95,20 @@ func (r *rig) listGroups(id *crypto.Identity) []logs.GroupRow {
 
 // listGroups logs in on conn, and returns the first page of the key's groups.
 func listGroups(t *testing.T, conn transport.Conn, id *crypto.Identity) []logs.GroupRow {
-	c := must(brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: id}))
+	answer := ask(t, conn, &brepconn.ClientOptions{Identity: id}, logs.GroupsRequest(""))
+	rows, _, err := logs.DecodeGroups(answer)
+	return must(rows, err)
+}
+
+// ask logs in, sends one request, and returns the relay's answer.
+func ask(t *testing.T, conn transport.Conn, login *brepconn.ClientOptions, body []byte) []byte {
+	c := must(brepconn.Connect(t.Context(), conn, login))
 	defer c.Close()
-	request := frame.Brep{Type: frame.TypeRequest, Sender: id.Public(), Payload: frame.AppendRequest(nil, 1, logs.GroupsRequest(""))}
+	request := frame.Brep{Type: frame.TypeRequest, Sender: login.Identity.Public(), Payload: frame.AppendRequest(nil, 1, body)}
 	require.NoError(t, c.Send(t.Context(), &request))
 	for {
 		if f := must(c.Receive()); f.Type == frame.TypeResponse {
-			rows, _, err := logs.DecodeGroups(f.Payload)
-			return must(rows, err)
+			return slices.Clone(f.Payload)
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 var (
 	writeServices  = func(*testing.T) {}
 	writeDevices   = func(*testing.T) {}
+	writeMoves     = func(*testing.T) {}
 	writeTransfers = func(*testing.T, string) {}
 	writeHosted    = func(*testing.T, *rig) {}
 	writeLater     = func(*testing.T, *rig) {}
@@ -61,6 +62,7 @@ func TestWrite(t *testing.T) {
 	})
 	writeServices(t)
 	writeDevices(t)
+	writeMoves(t)
 	w := zip.NewWriter(out)
 	require.NoError(t, w.AddFS(os.DirFS(".")))
 	require.NoError(t, w.Close())
