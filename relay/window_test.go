@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/stretchr/testify/assert"
@@ -123,6 +124,54 @@ func TestWindowOfForgotten(t *testing.T) {
 		bob.silent()
 		assert.Zero(t, b.balance().Held)
 	})
+}
+
+// A slowSyncStore decides on a put at once, and reports the result after a delay.
+type slowSyncStore struct {
+	inbox.Store
+	delay time.Duration
+}
+
+func (s slowSyncStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	s.Store.Put(ctx, e, q, func(result inbox.Result) {
+		time.AfterFunc(s.delay, func() { done(result) })
+	})
+}
+
+// If a repeat is copied to the inbox before it is acknowledged, both deliveries stand for one entry. That must stay until
+// the second acknowledgement.
+func TestWindowOfCopiedRepeat(t *testing.T) {
+	const putTime = time.Second
+	const ackTimeout = 10 * time.Second
+	for _, isFirstLive := range []bool{false, true} {
+		for name, delay := range map[string]time.Duration{"during the put": ackTimeout + putTime/2, "after it": time.Minute} {
+			t.Run(fmt.Sprint(name, ", live=", isFirstLive), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					server := &Server{Inbox: slowSyncStore{memory(), putTime}, Limits: Limits{AckTimeout: ackTimeout}}
+					b := newBench(t, server, words{acks: true, settled: func(Receipt) {}})
+					alice, bob := b.as("alice"), b.as("bob")
+					time.Sleep(time.Minute)
+					alice.say("send bob 1")
+					bob.expect("alice 1")
+					if !isFirstLive {
+						bob = b.as("bob")
+						bob.expect("alice 1")
+					}
+					time.Sleep(time.Minute)
+
+					alice.say("send bob 1")
+					bob.expect("alice 1")
+					time.Sleep(delay)
+					bob.say("ack alice 1") // the repeat
+					time.Sleep(time.Minute)
+					assert.Equal(t, int64(1), b.balance().Held)
+					bob.say("ack alice 1")
+					time.Sleep(time.Minute)
+					assert.Zero(t, b.balance().Held)
+				})
+			})
+		}
+	}
 }
 
 // What needs no acknowledgement is not held up.

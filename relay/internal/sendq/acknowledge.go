@@ -10,14 +10,17 @@ func (q *Queue) Acknowledge(from msg.Address, id msg.ID) (found, flush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	key := messageKey{from, id}
-	b, s := q.findUnacked(key, false)
+	b, s := q.findUnacked(key, nil)
 	if s == nil {
 		return false, false
 	}
 	if s.isStored() && (q.window.live > 0 || q.writing != nil) {
 		// A sender that did not learn that its message was stored sends it again, so the window may
 		// hold it twice. Keep the inbox entry, which precedes everything newer.
-		if otherBatch, other := q.findUnacked(key, true); other != nil {
+		if otherBatch, other := q.findUnacked(key, s); other != nil {
+			if other.copy != nil {
+				other.copy.first = s.entry()
+			}
 			b, s = otherBatch, other
 		}
 	}
@@ -30,7 +33,7 @@ func (q *Queue) Acknowledge(from msg.Address, id msg.ID) (found, flush bool) {
 func (q *Queue) Skip(from msg.Address, id msg.ID) (unstored []Leftover, flush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	b, s := q.findUnacked(messageKey{from, id}, false)
+	b, s := q.findUnacked(messageKey{from, id}, nil)
 	if s == nil || s.acked {
 		return nil, false
 	}
@@ -43,7 +46,7 @@ func (q *Queue) Skip(from msg.Address, id msg.ID) (unstored []Leftover, flush bo
 	switch {
 	case s.seq != 0:
 		q.entries.queued--
-		entry = &inboxCopy{putDone: true, seq: s.seq}
+		entry = s.entry()
 	case onlyCopy:
 		entry = q.entries.newCopy()
 		entry.original, entry.unordered = TakenBack, true
@@ -66,11 +69,11 @@ func (q *Queue) UseAckCredit() bool {
 	return true
 }
 
-// findUnacked searches from the oldest slot, since acknowledgements usually arrive in order. With
-// unstored, it ignores messages that are in the inbox.
-func (q *Queue) findUnacked(key messageKey, unstored bool) (*batch, *slot) {
+// findUnacked searches from the oldest slot, since acknowledgements usually arrive in order. If
+// first is not nil, it finds only a repeat of that slot.
+func (q *Queue) findUnacked(key messageKey, first *slot) (*batch, *slot) {
 	for _, b := range q.window.batches {
-		if s := b.findUnacked(key, unstored, len(b.slots)); s != nil {
+		if s := b.findUnacked(key, first, len(b.slots)); s != nil {
 			return b, s
 		}
 	}
@@ -78,11 +81,11 @@ func (q *Queue) findUnacked(key messageKey, unstored bool) (*batch, *slot) {
 	if b == nil {
 		return nil, nil
 	}
-	if s := b.findUnacked(key, unstored, q.written); s != nil {
+	if s := b.findUnacked(key, first, q.written); s != nil {
 		return b, s
 	}
 	for i := q.written; i < len(b.slots); i++ {
-		if s := &b.slots[i]; s.matches(key, unstored) && !s.skipped && q.window.requiresAck(s) {
+		if s := &b.slots[i]; s.matches(key, first) && !s.skipped && q.window.requiresAck(s) {
 			return b, s
 		}
 	}

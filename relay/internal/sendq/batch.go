@@ -55,6 +55,14 @@ func (s *slot) isPublished() bool { return s.class == publication || s.class == 
 // isStored reports whether the message is in the inbox or on its way there.
 func (s *slot) isStored() bool { return s.seq != 0 || s.copy != nil && !s.copy.refused() }
 
+// entry returns the inbox entry of a slot for which isStored is true.
+func (s *slot) entry() *inboxCopy {
+	if s.seq != 0 {
+		return &inboxCopy{putDone: true, seq: s.seq}
+	}
+	return s.copy
+}
+
 // isOnlyCopy reports whether losing the slot would lose an undelivered direct message.
 func (s *slot) isOnlyCopy() bool { return s.isDirect() && !s.acked && !s.isStored() }
 
@@ -197,13 +205,13 @@ func (b *batch) bytesOf(s *slot) []byte {
 	return b.data[i]
 }
 
-// findUnacked searches the slots before end. With unstored, it ignores messages in the inbox.
-func (b *batch) findUnacked(key messageKey, unstored bool, end int) *slot {
+// findUnacked searches the slots before end. If first is not nil, it finds only a repeat of that slot.
+func (b *batch) findUnacked(key messageKey, first *slot, end int) *slot {
 	for b.firstUnacked < end && b.slots[b.firstUnacked].class == finished {
 		b.firstUnacked++
 	}
 	for i := b.firstUnacked; i < end; i++ {
-		if s := &b.slots[i]; s.class == unacked && s.matches(key, unstored) {
+		if s := &b.slots[i]; s.class == unacked && s.matches(key, first) {
 			return s
 		}
 	}
@@ -216,6 +224,15 @@ type messageKey struct {
 	id   msg.ID
 }
 
-func (s *slot) matches(key messageKey, unstored bool) bool {
-	return s.id == key.id && s.from == key.from && !(unstored && s.isStored())
+func (s *slot) matches(key messageKey, first *slot) bool {
+	return s.id == key.id && s.from == key.from && (first == nil || s.repeats(first))
+}
+
+// repeats reports whether s, which has the key of the stored slot first, is a further delivery that is not known to have an
+// inbox entry of its own.
+func (s *slot) repeats(first *slot) bool {
+	if s == first || s.acked || s.seq != 0 {
+		return false
+	}
+	return s.copy == nil || s.copy.seq == 0 || first.entry().mayBe(s.copy.seq)
 }

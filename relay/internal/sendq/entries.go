@@ -1,6 +1,8 @@
 package sendq
 
 import (
+	"hash/crc32"
+
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -37,10 +39,18 @@ const (
 // An inboxCopy links a slot to its copy in the inbox. The put and the slot end in either order.
 type inboxCopy struct {
 	seq       uint64 // zero if the put was refused
+	checksum  uint32 // of the data, if the put was refused
 	putDone   bool
 	original  Original
 	unordered bool // entries before the copy may be unread, so reading must not continue after it
+
+	// first is the entry of an earlier delivery of the message, which was still unacknowledged when this one was
+	// acknowledged. The inbox stores a message only once, so both may be the same entry, which then must stay.
+	first *inboxCopy
 }
+
+// mayBe reports whether c is the entry seq, or may still turn out to be. It is false if c is nil.
+func (c *inboxCopy) mayBe(seq uint64) bool { return c != nil && (!c.putDone || c.seq == seq) }
 
 func (c *inboxCopy) refused() bool { return c.putDone && c.seq == 0 }
 
@@ -53,6 +63,9 @@ func (e *Entries) Stored(l *Leftover, seq uint64) Original {
 	e.queue.mu.Lock()
 	defer e.queue.mu.Unlock()
 	c.putDone, c.seq = true, seq
+	if c.refused() {
+		c.checksum = crc32.ChecksumIEEE(l.Data)
+	}
 	e.storing--
 	if !c.unordered {
 		e.lastCopy = max(e.lastCopy, seq)
@@ -95,12 +108,25 @@ func (e *Entries) ForgetCopies() {
 	e.lastCopy = 0
 }
 
-// Skipped reports whether the session has skipped an entry.
+// Skipped reports whether the session has skipped an entry. If the inbox had refused the skipped message, an entry with
+// the same data takes its place. Other data under that ID, such as a resealed letter, must still be delivered.
 func (e *Entries) Skipped(entry *inbox.Entry) bool {
 	e.queue.mu.Lock()
 	defer e.queue.mu.Unlock()
 	c := e.skipped[messageKey{entry.From, entry.ID}]
-	return c != nil && (!c.putDone || c.seq == entry.Seq)
+	if c != nil && c.refused() && c.checksum == crc32.ChecksumIEEE(entry.Data) {
+		c.seq = entry.Seq
+	}
+	return c.mayBe(entry.Seq)
+}
+
+// awaitsResend reports whether the session has skipped a message with the key of m, and the inbox has refused it.
+func (e *Entries) awaitsResend(m *msg.Message) bool {
+	if e.skipped == nil { // the usual case, which must stay cheap
+		return false
+	}
+	c := e.skipped[messageKey{m.From, m.ID}]
+	return c != nil && c.refused()
 }
 
 // HasSkipped reports whether the session has skipped a message with this sender and ID.
@@ -173,7 +199,7 @@ func (e *Entries) slotEnded(c *inboxCopy, how Original) {
 // settle is called when both the put and the slot have ended.
 func (e *Entries) settle(c *inboxCopy) {
 	e.copies--
-	if c.original == Written && c.seq != 0 {
+	if c.original == Written && c.seq != 0 && !c.first.mayBe(c.seq) {
 		e.delivered = append(e.delivered, c.seq)
 	}
 	e.queue.wakeWaiters()

@@ -72,6 +72,9 @@ func (q *Queue) push(c class, m *msg.Message, meta Meta) Result {
 	if c == direct && q.drains > 0 && !m.Ephemeral && !q.stopped {
 		return Full
 	}
+	if c == direct && meta.Seq == 0 && !m.Ephemeral && !q.stopped && q.entries.awaitsResend(m) {
+		return Full // it belongs in the inbox, and a live delivery would tell its sender that the failure is over
+	}
 	if r := q.reserve(c, len(m.Data)); r != Pushed {
 		return r
 	}
