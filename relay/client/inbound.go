@@ -57,9 +57,14 @@ func (a *arrival) discard() { a.answer(ackUnread) }
 func (a *arrival) skip() { a.answer((*brepconn.Client).Skip) }
 
 func (a *arrival) answer(send func(*brepconn.Client, *frame.Brep)) {
-	send(a.session, &a.frame)
+	header := &a.frame
+	if a.kept && header.Flags&frame.FlagEphemeral != 0 { // the relay keeps a repeat of this ephemeral letter
+		header = new(a.frame)
+		header.Flags &^= frame.FlagEphemeral
+	}
+	send(a.session, header)
 	for ; a.repeats > 0; a.repeats-- {
-		send(a.session, &a.frame)
+		send(a.session, header)
 	}
 }
 
@@ -162,15 +167,18 @@ func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client)
 	switch {
 	case a == nil:
 		return isNew
-	case a.frame.ID != f.ID:
+	case a.frame.ID != f.ID || !isKept(s, f):
 		return isSpare
-	case a.session != s || a.returned:
+	case a.session != s || a.returned || !a.kept:
 		a.session = s
+		a.kept = true
 		a.returned = false
 		a.repeats = 0
-	case f.Type != frame.TypeSealed || f.Signature == a.frame.Signature || !a.kept || a.repeats == windowLetters:
-		return isSpare
-	case !a.passed:
+	case a.passed:
+		// The relay may have failed to store the skipped frame, so this one may be its only copy.
+	case f.Type != frame.TypeSealed || f.Signature == a.frame.Signature || a.repeats == windowLetters:
+		return isSpare // the window still has the first frame
+	default:
 		a.repeats++
 	}
 	if a.passed {

@@ -55,7 +55,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 	extended := s.Relay().Version > 1
 	a := &arrival{
 		letter: l, key: k, keyed: ok, session: s, frame: *f, overheard: !r.takesAll(), waited: waited,
-		kept: extended && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0,
+		kept: isKept(s, f),
 	}
 	a.frame.Payload = nil
 	if l.Type == noticeType {
@@ -78,6 +78,11 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	r.count.letters.Add(1)
+}
+
+// isKept reports whether the relay keeps a letter that it has delivered to s until that is acknowledged.
+func isKept(s *brepconn.Client, f *frame.Brep) bool {
+	return s.Relay().Version > 1 && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0
 }
 
 func (r *receiver) takesAll() bool { return !r.isSecondary && r.cfg.readsLetters() }

@@ -214,6 +214,7 @@ func (q *sendQueue) skip(m *frame.Brep) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.ended() == nil && len(q.batch.ends) < 2*sendQueueBytes/frame.BrepHeaderSize {
+		q.addAcks() // if the ACK of a repeat came after the SKIP, it could delete the skipped message
 		q.batch.add(&f)
 		q.added(f.Size())
 	}

@@ -38,7 +38,9 @@ export class Acks {
 
   /** Leaves a message in the inbox until the next login, and frees its place in the window. */
   skip(f: Frame, session: Session): void {
-    if (!session.legacy && isKept(f)) session.send(newFrame(Type.skip, { payload: concat(f.sender, f.id) }));
+    if (session.legacy || !isKept(f)) return;
+    this.flush(); // if the ACK of a repeat came after the SKIP, it could delete the skipped message
+    session.send(newFrame(Type.skip, { payload: concat(f.sender, f.id) }));
   }
 
   /** Sends what waits. */

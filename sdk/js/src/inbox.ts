@@ -126,16 +126,17 @@ export class Inbox {
   /** Takes a repeat of a letter that has not been handled yet. */
   private async receiveAgain(a: Arrival, frame: Frame, session: Session): Promise<void> {
     if (!isKept(frame)) return;
+    if (!equal(frame.id, a.frame.id)) return this.options.acks.add(unsigned(frame), session);
     if (a.session !== session || a.returned) {
       a.returned = false;
       a.session = session; // acknowledged there, when it is taken
       a.copies = 0;
-    } else if (frame.type !== Type.sealed || equal(frame.signature, a.frame.signature)) {
+    } else if (a.copies > 0 && (frame.type !== Type.sealed || equal(frame.signature, a.frame.signature))) {
       // The relay holds it twice, and one hold is left to each.
       return this.options.acks.add(unsigned(frame), session);
     }
-    // A repeat with an idempotency key is not acknowledged yet. An ACK names only the sender and the id, so it could delete
-    // the first letter instead.
+    // If the window has no other copy, this may be the relay's only one, since storing a skipped letter can fail. Nor is a
+    // repeat with an idempotency key acknowledged yet: an ACK names only the sender and the id, and could delete the first letter.
     a.copies = Math.min(a.copies + 1, unreadMost);
     a.frame.flags &= ~Flag.ephemeral;
     this.ahead.again(a);
@@ -252,7 +253,8 @@ export class Inbox {
       return done;
     };
     const attempt = this.attempts.get(key) ?? 1;
-    const a: Arrival = { key, frame, session, settle, attempt, waited: time !== undefined, copies: 1, mayRepeat: false };
+    const copies = isKept(frame) ? 1 : 0;
+    const a: Arrival = { key, frame, session, settle, attempt, waited: time !== undefined, copies, mayRepeat: false };
     return a;
   }
 

@@ -82,6 +82,21 @@ test('letters, publications and entries arrive in order', async () => {
   for (const got of [letters.map((l) => l.text), heard, entries.slice(1)]) assert.deepEqual(got, [...numbers, ...numbers]);
 });
 
+test('a letter that waits for a retry outlasts a failure of the store and a restart of its recipient', async () => {
+  const identity = await Identity.generate();
+  const [producer, worker] = [await newClient(relay), await newClient(relay, { identity })];
+  const receipts = collect(producer, 'receipt');
+  await producer.send(worker.key, 'job');
+  await fetch(`http://${address}/store-blip`, { method: 'POST' });
+  worker.on('message', (letter) => worker.retryAfter(letter, 3600_000));
+  await until(() => receipts.some((receipt) => receipt.status === 'stored'));
+  await producer.close();
+  await worker.shutdown();
+  const letters = collect(await newClient(relay, { identity }), 'message');
+  await until(() => letters.length > 0);
+  assert.deepEqual(letters.map((letter) => letter.text), ['job']);
+});
+
 test('the rest of a burst does not overtake its first message', async () => {
   const client = await newClient(relay);
   const log = await openLog(client, await client.createGroup(), 'chat');
