@@ -9,15 +9,17 @@ import { root } from './vectors.js';
 
 /** The types that programs only pass to the SDK, besides those whose names end in Options. They may come to allow more. */
 const inputs = new Set([
-  'AcceptFile', 'Allow', 'Confirm', 'ExtraHeaders', 'FileContent', 'Handler', 'PushLog', 'PushNotification', 'RecordChange',
-  'Token',
+  'AcceptFile', 'Allow', 'Confirm', 'ExtraHeaders', 'FileContent', 'Handler', 'Outgoing', 'PushLog', 'PushNotification',
+  'RecordChange', 'Token',
+  'ErrorDetail', // programs get it, but its documentation says that later versions may add values
 ]);
 
 /** The types that programs only get, besides those whose names end in Events. They may gain members. */
 const outputs = new Set([
-  'CallContext', 'ClockSkew', 'DeviceLogEntry', 'Entry', 'GroupTopics', 'Invitation', 'JoinedRoom', 'JoinRequest', 'Lifetimes',
-  'Link', 'LinkStatus', 'Offer', 'Page', 'Pending', 'PendingJoin', 'Presence', 'PushEntry', 'PushHint', 'PushMessage',
-  'PushState', 'Question', 'Refusal', 'StoredFile', 'Unreadable', 'Watch', 'WorkerConnection',
+  'Admission', 'CallContext', 'ChatPage', 'ClockSkew', 'Deletion', 'DeviceLogEntry', 'Entry', 'GroupTopics', 'Invitation',
+  'JoinedRoom', 'JoinRequest', 'Lifetimes', 'Link', 'LinkStatus', 'Offer', 'Page', 'Pending', 'PendingJoin', 'Presence',
+  'PushEntry', 'PushHint', 'PushMessage', 'PushState', 'Question', 'Refusal', 'StoredFile', 'Unreadable', 'Update', 'Warning',
+  'Watch', 'WorkerConnection',
 ]);
 
 interface Declaration {
