@@ -11,7 +11,7 @@ import { buildProgram, scratch } from './relay.js';
 import { root } from './vectors.js';
 
 /** The releases that releasedrecord.ts has recorded, the latest last. */
-export const releases = ['b8e068f6', 'd6342203'];
+export const releases = ['b8e068f6', 'd6342203', 'fa4b8bfe'];
 
 const run = promisify(execFile);
 const cwd = fileURLToPath(root);

@@ -7,6 +7,7 @@ import { loadFullSDK } from './bundle.js';
 import { PushService } from './pushservice.js';
 import { scratch, startRelay } from './relay.js';
 import { describeAPI } from './releasedapi.js';
+import { writeBatchRecords } from './releasedbatches.js';
 import { guestFlags, writeDeviceRecords } from './releaseddevices.js';
 import { releasedProgram } from './releasedprograms.js';
 import { pushFlags, writeRecords } from './releasedwriter.js';
@@ -21,6 +22,7 @@ const service = await PushService.start();
 const writers = [
   { name: commit, write: writeRecords, flags: [] },
   { name: `devices-${commit}`, write: writeDeviceRecords, flags: guestFlags() },
+  { name: `batches-${commit}`, write: writeBatchRecords, flags: [] },
 ];
 for (const { name, write, flags } of writers) {
   const relay = await startRelay(['--data', scratch(), ...pushFlags(service), ...flags], 0, await releasedProgram(commit));

@@ -1,4 +1,4 @@
-// What releasedwriter.ts and releaseddevices.ts write with a release opens in this SDK.
+// What releasedwriter.ts, releaseddevices.ts and releasedbatches.ts write with a release opens in this SDK.
 
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';
@@ -17,12 +17,14 @@ import { FileStorage } from '../src/node/index.js';
 import { connectWhenNeeded, handlePush, pushState, resumePush } from '../src/push/index.js';
 import { Schedule } from '../src/push/schedule.js';
 import { Records } from '../src/records.js';
+import { isLetter } from '../src/wire/frame.js';
 import { type FullSDK, loadFullSDK } from './bundle.js';
 import { FakeRelay } from './fakerelay.js';
 import { collect } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
 import { PushService } from './pushservice.js';
 import { closeClients, freePort, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
+import { handledLetters, type Party, writeBatchRecords, type WrittenInBatches } from './releasedbatches.js';
 import {
   type Device, guestFlags, pushOf, runWorker, token, writeDeviceRecords, type WrittenByDevices,
 } from './releaseddevices.js';
@@ -33,7 +35,7 @@ type NewClient = (options: Partial<ClientOptions> & { identity: Identity }) => C
 type Writer<W> = (sdk: FullSDK, relay: Relay, service: PushService, dir: string) => Promise<W>;
 
 /** Connects a client to its storage in a directory. */
-async function resume(t: TestContext, dir: string, role: Role | Device, create: NewClient) {
+async function resume(t: TestContext, dir: string, role: Role | Device | Party, create: NewClient) {
   chmodSync(join(dir, role), 0o700);
   const storage = await FileStorage.open(join(dir, role));
   const client = await create({ storage, identity: (await loadIdentity(storage))! });
@@ -253,5 +255,59 @@ for (const commit of releases.slice(releases.indexOf('d6342203'))) {
     const request = await newcomer.join(written.link);
     await tablet.connect();
     assert.equal((await request.wait(AbortSignal.timeout(60_000))).name, written.group);
+  });
+}
+
+/** Repeats the letters that the consumer has handled, and returns the text and deadline of all that reach its listener. */
+async function consume(producer: Client, consumer: Client) {
+  const letters = collect(consumer, 'message');
+  await producer.sendBatch([...handledLetters(consumer.key), { to: consumer.key, body: 'end' }]);
+  await until(() => letters.at(-1)?.text === 'end');
+  return letters.slice(0, -1).map(({ text, deadline }) => [text, deadline?.getTime()]);
+}
+
+for (const commit of releases.slice(releases.indexOf('fa4b8bfe'))) {
+  test(`the batches and deadlines that ${commit} wrote open whole`, async (t) => {
+    const { written, dir } = recorded<WrittenInBatches>(t, `batches-${commit}`);
+    const { early, late } = written.deadlines;
+    mock.timers.setTime(early);
+    const relay = await FakeRelay.start();
+    const consumer = await resume(t, dir, 'consumer', (options) => relay.client(options));
+    const toConsumer = await relay.conn();
+    toConsumer.respond(await toConsumer.request('capabilities'), {}); // letters with a deadline wait for this answer
+    relay.behave.onFrame = (frame) => {
+      if (isLetter(frame.type)) toConsumer.send(frame.type, frame);
+    };
+    const refused: unknown[] = [];
+    const producer = await resume(t, dir, 'producer', async (options) => {
+      const client = await relay.client(options);
+      client.on('refused', ({ id, error }) => refused.push([id, error.detail]));
+      return client;
+    });
+
+    const letters = await consume(producer.client, consumer.client);
+    assert.deepEqual(letters, [['first', undefined], ['third', undefined], ['single', late]]);
+    assert.deepEqual(refused, [[written.urgentID, 'deadline']]);
+    assert.deepEqual(consumer.client.groups.map((g) => [g.name, g.readOnly, g.canWrite]), [[written.group, true, false]]);
+    assert.deepEqual([producer.errors, consumer.errors], [[], []]);
+  });
+
+  test(`batches, deadlines and a signed move of ${commit} outlast an upgrade`, async (t) => {
+    const { written, dir, relay } = await upgraded(t, commit, writeBatchRecords);
+    const { early, late } = written.deadlines;
+    const start = (party: Party) => resume(t, dir, party, (options) => idleClient(relay, options));
+    const consumer = await start('consumer');
+    const producer = await start('producer');
+    assert.deepEqual(await consume(producer.client, consumer.client), [
+      ['at the relay', late], ['first', undefined], ['urgent', early], ['third', undefined], ['single', late],
+    ]);
+
+    const group = consumer.client.group(written.group);
+    const chat = await openChat(consumer.client, group);
+    const { messages } = await chat.latest(10);
+    assert.deepEqual(messages.map(({ text }) => text), ['before the move']);
+    assert.deepEqual(chat.title, written.title);
+    assert.deepEqual([group.moved?.url, group.moved?.relayKey], [written.move.url, written.move.relayKey]);
+    assert.deepEqual([producer.errors, consumer.errors], [[], []]);
   });
 }
