@@ -9,7 +9,7 @@ import { link } from './devicekit.mjs';
 import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay, scratch } from './kit.mjs';
 import { User } from './programkit.mjs';
 import { until } from './pushkit.mjs';
-import { releasedPage, upgrade } from './releasekit.mjs';
+import { releasedPage, releasesFrom, upgrade } from './releasekit.mjs';
 
 const videoBytes = process.env.TEST_FULL_SIZE ? 40 << 20 : (10 << 20) + 1;
 
@@ -239,6 +239,33 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     await upgrade(old);
     await showsPhoto(old, 'kept.png');
   });
+
+  for (const release of releasesFrom('fa4b8bfe')) {
+    test(`an attachment that the page of ${release} has deleted offline is erased after an upgrade`, async (t) => {
+      const [[bob], ann] = await Promise.all([come(t, 1), releasedPage(chromium, relay, release)]);
+      if (ann === undefined) return t.skip('this checkout lacks the release');
+      t.after(() => ann.context.close());
+      const observer = await programAt(t, sdk, relay);
+      await befriend(ann, bob);
+      for (const name of ['kept.png', 'regret.png']) {
+        await pick(ann, name);
+        await showsPhoto(bob, name);
+        await ann.sees(name, '✓✓');
+      }
+      const ref = await refOf(ann, 'regret.png');
+      await ann.disconnect(`chats/${bob.key}`);
+      await ann.choose('Delete for both', 'regret.png');
+      await lacks(ann, 'regret.png');
+      assert.ok(await exists(observer, ref));
+      assert.equal((await records(ann, 'retraction')).length, 1);
+
+      await upgrade(ann);
+      await showsPhoto(ann, 'kept.png');
+      await lacks(bob, 'regret.png');
+      await until(async () => !(await exists(observer, ref)));
+      await until(async () => (await records(ann, 'retraction')).length === 0);
+    });
+  }
 
   test('a reload during an upload, or after its letter, leaves one message and one file', async (t) => {
     const [ann, bob] = await come(t, 2);

@@ -6,9 +6,11 @@ import { test } from 'node:test';
 import { enter } from './devicekit.mjs';
 import { storeChat, waitForStored } from './historykit.mjs';
 import { browser, buildSotto, launch, loadSDK, Person, programAt, Relay } from './kit.mjs';
+import { releasedPage, releasesFrom, upgrade } from './releasekit.mjs';
 
 const count = process.env.TEST_FULL_SIZE ? 3000 : 1100;
 const skip = !existsSync(browser) && `there is no ${browser}`;
+const sdk = await loadSDK();
 
 /** Scrolls up to the first message, and returns the first word of each. */
 async function readFromStart({ page }) {
@@ -21,7 +23,7 @@ async function readFromStart({ page }) {
 
 test('recovery brings a whole long chat, which is loaded as the user scrolls', { skip }, async (t) => {
   const relay = new Relay(buildSotto());
-  const [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
+  const [chromium] = await Promise.all([launch(), relay.start()]);
   t.after(() => chromium.close().then(() => relay.stop()));
   const [old, fresh, mum] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay), programAt(t, sdk, relay)]);
   await storeChat(old, mum.key, count);
@@ -43,3 +45,23 @@ test('recovery brings a whole long chat, which is loaded as the user scrolls', {
   await waitForStored(old, count);
   assert.deepEqual([...old.faults, ...fresh.faults], []);
 });
+
+for (const release of releasesFrom('fa4b8bfe')) {
+  test(`a long chat that the page of ${release} has stored in blocks opens whole`, { skip }, async (t) => {
+    const relay = new Relay(buildSotto());
+    const [chromium] = await Promise.all([launch(), relay.start()]);
+    t.after(() => chromium.close().then(() => relay.stop()));
+    const [ann, mum] = await Promise.all([releasedPage(chromium, relay, release), programAt(t, sdk, relay)]);
+    if (ann === undefined) return t.skip('this checkout lacks the release');
+    const texts = Array.from({ length: 520 }, (_, n) => `<${n}>`); // two blocks and 120 recent entries
+    const ids = await storeChat(ann, mum.key, texts.length - 1);
+    await mum.send(ann.key, texts.at(-1));
+    await waitForStored(ann, texts.length);
+    await upgrade(ann);
+
+    // The first block is not loaded yet, so the page must find this message by the stored hashes.
+    await mum.send(ann.key, `[Deleted message: ${ids[1]}]`, { until: 'read' });
+    assert.deepEqual(await readFromStart(ann), texts.toSpliced(1, 1));
+    assert.deepEqual(ann.faults, []);
+  });
+}

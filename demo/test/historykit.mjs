@@ -1,12 +1,15 @@
 // Gives a page a long chat, and reads what it has stored.
 
-/** Stores a chat in one record, as the releases do, and reloads the page. It makes blocks when the chat next changes. */
+/**
+ * Stores a chat in one record, as d6342203 does, and reloads the page. It makes blocks when the chat next changes.
+ * Returns the ids of the letters.
+ */
 export async function storeChat(p, key, count) {
-  await p.page.goto(`${p.relay.url}demo/manifest.json`);
-  await p.page.evaluate(async ([self, other, length]) => {
+  await p.page.goto(new URL('/demo/manifest.json', p.relay.url).href);
+  const ids = await p.page.evaluate(async ([self, other, length]) => {
     const start = Date.now() - (length + 10) * 60_000;
     const talk = Array.from({ length }, (_, n) => ({
-      id: `${other}/${crypto.randomUUID()}`, mine: n % 2 === 0, at: start + n * 60_000, kind: 'text',
+      id: `${other}/${crypto.randomUUID().replaceAll('-', '')}`, mine: n % 2 === 0, at: start + n * 60_000, kind: 'text',
       text: `<${n}> Shall we meet at the station at half past six, or is that too early for you?`,
       ...(n % 2 === 0 ? { progress: 'read', sentAs: crypto.randomUUID() } : { progress: 'received' }),
     }));
@@ -16,9 +19,11 @@ export async function storeChat(p, key, count) {
     tx.objectStore('values').put(contact, `demo/contact/${self}/${other}`);
     tx.objectStore('values').put(talk, `demo/talk/${self}/${other}`);
     await new Promise((resolve) => tx.addEventListener('complete', resolve));
+    return talk.map(({ id }) => id.split('/')[1]);
   }, [p.key, key, count]);
-  await p.page.goto(`${p.relay.url}demo/#/chats/${key}`);
+  await p.page.goto(new URL(`/demo/#/chats/${key}`, p.relay.url).href);
   await p.connected();
+  return ids;
 }
 
 /** Waits until the page has stored so many entries of its only chat, and has no write under way. */

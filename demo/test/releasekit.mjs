@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Person, scratch } from './kit.mjs';
 
-export const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203'];
+export const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203', 'fa4b8bfe'];
 export const releasesFrom = (first) => releases.slice(releases.indexOf(first));
 
 /** Opens the page as a release has built it. It returns undefined in a checkout without that commit. */
