@@ -136,7 +136,8 @@ export class Inbox {
       return this.options.acks.add(unsigned(frame), session);
     }
     // If the window has no other copy, this may be the relay's only one, since storing a skipped letter can fail. Nor is a
-    // repeat with an idempotency key acknowledged yet: an ACK names only the sender and the id, and could delete the first letter.
+    // repeat with an idempotency key acknowledged yet: an ACK names only the sender and the id, so it could delete the
+    // first letter instead.
     a.copies = Math.min(a.copies + 1, unreadMost);
     a.frame.flags &= ~Flag.ephemeral;
     this.ahead.again(a);
