@@ -91,6 +91,9 @@ func TestSkipDoesNotOvertakeAck(t *testing.T) {
 		for _, want := range []frame.Type{frame.TypeAck, frame.TypeSkip} {
 			require.Equal(t, want, r.read().Type)
 		}
+		require.Positive(t, c.out.ackTransit(), "Close must wait for the acknowledgement to arrive")
+		time.Sleep(time.Minute)
+		require.Negative(t, c.out.ackTransit())
 	})
 }
 

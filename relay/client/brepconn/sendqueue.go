@@ -42,6 +42,7 @@ type sendQueue struct {
 	mu      sync.Mutex
 	batch   sendBatch     // what waits
 	acks    []byte        // likewise, of frame.AckSize each
+	hasAcks bool          // batch contains ACK frames
 	bytes   int           // in batch, and being written
 	total   int64         // bytes of all frames so far
 	writing bool          // somebody writes, and takes the next batch too
@@ -174,6 +175,7 @@ func (q *sendQueue) abandon(err error) {
 	_ = q.end(err)
 	q.mu.Lock()
 	q.acks, q.acksBy = nil, time.Time{}
+	q.hasAcks = false
 	q.mu.Unlock()
 	_ = q.conn.Close(transport.CloseTryLater, "")
 }
@@ -234,6 +236,7 @@ func (q *sendQueue) addAcks() {
 	for run := range slices.Chunk(q.acks, acksTogether*frame.AckSize) {
 		f := frame.Brep{Type: frame.TypeAck, Sender: q.key, Payload: run}
 		q.batch.add(&f)
+		q.hasAcks = true
 		q.bytes += f.Size()
 		q.total += int64(f.Size())
 	}
@@ -299,7 +302,7 @@ func (q *sendQueue) close() {
 func (q *sendQueue) ackTransit() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.acks) > 0 {
+	if len(q.acks) > 0 || q.hasAcks {
 		return maxCloseTime
 	}
 	return time.Until(q.acksBy)
@@ -327,12 +330,12 @@ func (q *sendQueue) take() bool {
 	if len(q.out.buf) > 0 {
 		q.wake()
 	}
-	hasAcks := len(q.acks) > 0
 	q.addAcks()
 	if size := len(q.batch.buf); size > 0 {
 		now := time.Now()
 		q.sent.Add(now, int64(size))
-		if hasAcks {
+		if q.hasAcks {
+			q.hasAcks = false
 			q.acksBy = now.Add(q.sent.Left(now) + ackLatency)
 		}
 	}
@@ -357,6 +360,7 @@ func (q *sendQueue) fail(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.broken, q.batch, q.acks = err, sendBatch{}, nil
+	q.hasAcks = false
 	q.wake()
 }
 
