@@ -78,6 +78,9 @@ func (b *Backoff) ResetIfStable(began time.Time) bool {
 
 // Sleep waits for d and returns true, or returns false as soon as ctx is done.
 func Sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 { // a timer that is already due can crash the race detector under synctest
+		return ctx.Err() == nil
+	}
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
