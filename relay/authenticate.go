@@ -203,7 +203,14 @@ func (s *Server) reauthenticate(selected func(*Port) bool, patience time.Duratio
 				p.closeWithin(ctx, r)
 				<-p.ended.Done()
 			})
-		} else if !decided && !p.ending.Load() {
+		} else if !decided && p.ending.Load() { // closing has cancelled the check, which might have refused it
+			closing.Go(func() {
+				select {
+				case <-p.ended.Done():
+				case <-time.After(recheckPatience): // the session may be waiting for our caller
+				}
+			})
+		} else if !decided {
 			wasted += time.Since(began)
 			p.auth.undecided.Store(true)
 			undecided++
