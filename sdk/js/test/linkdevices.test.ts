@@ -112,15 +112,30 @@ test('a relay that has no room counts the uses of a shared link, and leaves new 
   assert.deepEqual([await join(shared, small), await join(shared, small)], ['joined', 'used-up']);
 });
 
-test('requests with unknown secrets share their lookups', async () => {
+test('requests with unknown secrets share their lookups', async (t) => {
   const { WebSocket, sent } = recorded();
   const [ann, eve] = [await device({ WebSocket }), await device()];
   const { sender } = eve.client as unknown as { sender: Sender };
   const group = `${ann.client.key}/${hex(random(16))}`;
   const request = () => encodeLinkLetter({ kind: 'request', group, nonce: random(8), secret: random(16), name: '' });
-  await Promise.all(Array.from({ length: 40 }, () => sender.send(ann.client.key, request(), { until: 'read' })));
-  const lookups = sent.filter((f) => f.type === Type.request && fromUTF8(f.payload)!.includes('list_records')).length;
-  assert.ok(lookups > 0 && lookups < 10, `${lookups} lookups`);
+  const ask = () => sender.send(ann.client.key, request(), { until: 'read' });
+  const lookups = () => sent.filter((f) => f.type === Type.request && fromUTF8(f.payload)!.includes('list_records')).length;
+
+  // The requests reach the book together, however long it takes to open them.
+  const book = ann.links['book'];
+  const held: (() => void)[] = [];
+  const holding = t.mock.method(book, 'lookUp', () => new Promise<void>((resolve) => held.push(() => resolve(book.lookUp()))));
+  const burst = Array.from({ length: 40 }, ask);
+  await until(() => held.length === burst.length);
+  holding.mock.restore();
+  const start = Date.now();
+  for (const release of held) release();
+  await Promise.all(burst);
+  assert.equal(lookups(), 1);
+
+  await ask();
+  assert.equal(lookups(), 2);
+  assert.ok(Date.now() - start > 990, 'the second lookup came within a second'); // timers can fire slightly early
 });
 
 test('a Go device and a TypeScript device share records and links', async (t) => {
