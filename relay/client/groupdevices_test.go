@@ -176,6 +176,29 @@ func TestKeyBlockIsSealedAgainAtAdminsLogin(t *testing.T) {
 	})
 }
 
+func TestOwnerResealsARosterThatItFetchesAtItsLogin(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		admin, carol := owner.inviteAdmin(t, 2), owner.meet(3)
+		require.NoError(t, owner.Close())
+		require.NoError(t, carol.Close()) // so that she does not ask for a frame
+		r.withholdLastingCards(true)
+		require.NoError(t, admin.Add(t.Context(), carol.key))
+		require.False(t, admin.hasLastingFrame(t, carol))
+		require.NoError(t, admin.Close())
+		r.withholdLastingCards(false)
+
+		owner.set = filterIncoming(func(f *frame.Brep) bool {
+			if f.Type == frame.TypeLogReply { // the roster arrives after the pass over all groups
+				time.Sleep(100 * time.Millisecond)
+			}
+			return true
+		})
+		owner.start()
+		quiesce()
+		require.True(t, owner.hasLastingFrame(t, carol))
+	})
+}
+
 func TestSignerKeepsLastingCards(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)

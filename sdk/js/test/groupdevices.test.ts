@@ -183,6 +183,20 @@ test('a member gets a frame for its lasting card after an earlier admin has made
   assert.equal(carol.group.state!.roster!.signer, team.owner.key);
 });
 
+test('an owner reseals a roster that it fetches at its login', async () => {
+  const team = await Team.start(relay);
+  const carol = await team.stranger();
+  await closeClients(); // so that nobody asks for a frame
+  const admin = await team.admin.again({ WebSocket: withoutLastingCards });
+  await admin.client.invite(admin.group, carol.key);
+  const hasLastingFrame = ({ group }: Mate) => isLasting(framesOf(group.state!.roster!).get(carol.key));
+  assert.ok(!hasLastingFrame(admin));
+  await admin.client.close();
+  const slowRosters = filtered((f, pass) => (f.type === Type.logReply ? void setTimeout(pass, 100, f) : pass(f)));
+  const owner = await team.owner.again({ WebSocket: slowRosters });
+  await until(() => hasLastingFrame(owner));
+});
+
 test('a device joins by a link while another gets the letters', async () => {
   const team = await Team.start(relay);
   const { owner } = team;

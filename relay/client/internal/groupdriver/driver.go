@@ -208,6 +208,9 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 	if g.State != nil {
 		d.show(g)
 	}
+	if out.Store && fetched.Roster != nil {
+		d.resealer.fetched(g.name())
+	}
 	if g.State.IsJoined() && g.cost > 0 {
 		d.invitations.charge(-g.cost)
 		g.cost = 0

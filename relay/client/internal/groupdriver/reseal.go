@@ -81,6 +81,14 @@ func (r *resealer) requested(n Name, member crypto.PublicKey) {
 	}
 }
 
+// fetched looks at a group after a fetch has changed it. The pass at a login does not wait for that, so it may have seen
+// an older roster, or none.
+func (r *resealer) fetched(n Name) {
+	if !r.driver.cfg.Secondary && len(r.unsealed(r.driver.Table.Get(n))) > 0 {
+		r.markDue(n)
+	}
+}
+
 func (r *resealer) markDue(n Name) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

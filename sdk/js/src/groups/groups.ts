@@ -141,7 +141,11 @@ export class Groups {
       leave: (...args) => recordLeaving(options.ask, ...args),
       readRecord: (signal) => this.accepted.refresh(signal).catch((err: unknown) => this.report(err)),
       hold: (group) => this.table.hold(group),
-      show: (group, snapshot, cause) => this.table.show(group, snapshot, cause).finally(() => this.accepted.wake()),
+      show: async (group, snapshot, cause) => {
+        const hasChanged = snapshot.state !== this.table.get(group)?.state;
+        await this.table.show(group, snapshot, cause).finally(() => this.accepted.wake());
+        if (hasChanged && cause?.type === 'fetched') this.resealer.fetched(group);
+      },
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
       onDeparture: (...args) => this.announceDeparture(...args),
       onIdle: (address) => this.drivers.delete(hex(address)),

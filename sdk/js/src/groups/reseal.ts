@@ -59,6 +59,11 @@ export class Resealer {
     if (this.unsealed(this.options.table.get(group)?.state).includes(member)) this.markDue(group);
   }
 
+  /** Looks at a group after a fetch has changed it. The pass at a login may have seen an older roster, or none. */
+  fetched(group: GroupName): void {
+    if (!this.options.isSecondary() && this.unsealed(this.options.table.get(group)?.state).length > 0) this.markDue(group);
+  }
+
   /** Looks at all groups now and then, and at those that are due, until the connection ends. */
   async run(link: LogLink): Promise<void> {
     const wake = () => this.woken.abort();
