@@ -59,6 +59,18 @@ func (s databaseStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, d
 	s.Store.Put(ctx, e, q, done)
 }
 
+type databaseState struct {
+	inbox.State
+	db *database
+}
+
+func (s databaseState) Get(ctx context.Context, bucket, key string) ([]byte, bool, error) {
+	if err := s.db.query(); err != nil {
+		return nil, false, err
+	}
+	return s.State.Get(ctx, bucket, key)
+}
+
 // failedMessages collects the errors of Trace.Settled and Trace.Revoked.
 type failedMessages struct {
 	mu   sync.Mutex
@@ -129,6 +141,30 @@ func TestLettersOutlastOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOnlyNoWaitRetriesTheLookupOfACard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var db database
+		r := newRig(t)
+		r.state = databaseState{inbox.NewMemoryState(nil), &db}
+		sender := r.start().client(testenv.Identity(t), nil)
+		to := testenv.Identity(t)
+		recipient := r.client(to, nil)
+		synctest.Wait()
+
+		db.failFor(10 * time.Second)
+		start := time.Now()
+		_, err := sender.Send(t.Context(), to.Public(), Text("awaited"))
+		require.ErrorIs(t, err, ErrTemporary)
+		require.Zero(t, time.Since(start))
+
+		receipt := send(t, sender, to, "queued", NoWait())
+		letter := next(t, recipient)
+		require.Equal(t, "queued", letter.Text())
+		require.Equal(t, receipt.ID, letter.ID)
+		none(t, recipient)
+	})
 }
 
 func TestLettersDoNotOvertakeASlowFailure(t *testing.T) {

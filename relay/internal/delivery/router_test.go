@@ -42,6 +42,10 @@ type client struct {
 }
 
 func login(t *testing.T, r *Router, acks bool) *client {
+	return loginWith(t, r, acks, &Claim{Address: bob})
+}
+
+func loginWith(t *testing.T, r *Router, acks bool, claim *Claim) *client {
 	peer, conn := pipe.New()
 	c, queue := &client{peer: peer, ended: make(chan struct{})}, new(sendq.Queue)
 	queue.Init(conn, &sendq.Config{
@@ -51,7 +55,7 @@ func login(t *testing.T, r *Router, acks bool) *client {
 	queue.SetOptions(sendq.Options{Acks: acks})
 	c.session.Init(r, c, queue, new(sendq.Flusher))
 	c.session.Quota = new(Quota)
-	require.NoError(t, c.session.Attach(&Claim{Address: bob}, func() {}))
+	require.NoError(t, c.session.Attach(claim, func() {}))
 	t.Cleanup(c.session.Close)
 	return c
 }
