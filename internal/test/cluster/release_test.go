@@ -88,7 +88,7 @@ func TestReleasedClients(t *testing.T) {
 
 // A current node joins the cluster that a released one has created, as in a rolling upgrade.
 func TestReleasedClusterNodes(t *testing.T) {
-	compat.Each(t, compat.Commits[1:], func(t *testing.T, released string) {
+	compat.All(t, compat.Commits[1:], func(t *testing.T, released string) {
 		identity := filepath.Join(t.TempDir(), "identity")
 		require.NoError(t, testenv.Identity(t).Save(identity))
 		database := pgtest.New(t, &pgtest.Options{Settings: []string{"wal_level = logical"}})
@@ -123,13 +123,8 @@ func TestReleasedClusterNodes(t *testing.T) {
 }
 
 // A file that needs parts crosses a link between any two versions, to a recipient who is online.
-// A quick run tries only the first and the latest release.
 func TestReleasedFiles(t *testing.T) {
-	commits := compat.Commits
-	if testenv.Quick() {
-		commits = []string{compat.First, commits[len(commits)-1]}
-	}
-	compat.Each(t, commits, func(t *testing.T, old string) {
+	compat.Each(t, compat.Commits, func(t *testing.T, old string) {
 		current := servetest.Program(t)
 		var all sync.WaitGroup // they mostly wait, so t.Parallel would run too few at once
 		for name, v := range map[string]versions{

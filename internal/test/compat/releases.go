@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // First is the commit of the first release.
@@ -60,16 +62,26 @@ func unpackFolder(t *testing.T, commit, folder string) string {
 
 var enabled = flag.Bool("release", false, "build the released programs from the Git history and test against them")
 
-// Each runs test as a subtest for each of the commits, with the path of that release's program.
-// It skips the test unless the flag -release is set.
+// Each runs test as a subtest for the oldest and the newest of the commits, or at full size for all, with the path of that
+// release's program. It skips the test unless the flag -release is set.
 func Each(t *testing.T, commits []string, test func(t *testing.T, program string)) {
 	each(t, commits, "", test)
+}
+
+// All is like Each, but never leaves out a release. It is for tests that open what the release has stored.
+func All(t *testing.T, commits []string, test func(t *testing.T, program string)) {
+	for _, commit := range commits {
+		Each(t, []string{commit}, test)
+	}
 }
 
 // each is Each for a main package with the given source, or for cmd/sotto if that is empty.
 func each(t *testing.T, commits []string, source string, test func(t *testing.T, program string)) {
 	if !*enabled {
 		t.Skip("needs -release")
+	}
+	if testenv.Quick() && len(commits) > 2 {
+		commits = []string{commits[0], commits[len(commits)-1]}
 	}
 	for _, commit := range commits {
 		t.Run(commit, func(t *testing.T) { test(t, build(t, commit, source)) })

@@ -109,23 +109,29 @@ func TestLocalShareFindsTheLAN(t *testing.T) {
 
 func TestBridgesDoNotHideTheLAN(t *testing.T) {
 	long(t)
-	check := func(t *testing.T, program string) {
-		w := withoutSTUN(t)
-		server, client := w.oneLAN(netns.Link{})
-		for _, u := range []*user{server, client} {
-			u.addBridges(50)
-			u.renewLAN()
-			u.addDefaultRoute()
-			u.awaitInterfaces()
-		}
-		client.program = cmp.Or(program, client.program)
-		tu := w.tunnel(server, client)
-		tu.awaitDirect()
-		require.Contains(t, tu.client.log(), server.Addr.String())
-		require.NoError(t, tu.finish())
+	connectDespiteBridges(t, "")
+}
+
+func TestReleasedClientFindsTheLANDespiteBridges(t *testing.T) {
+	long(t)
+	compat.Each(t, withDirectPaths, connectDespiteBridges)
+}
+
+// connectDespiteBridges takes the client's program, or an empty string for the current one.
+func connectDespiteBridges(t *testing.T, program string) {
+	w := withoutSTUN(t)
+	server, client := w.oneLAN(netns.Link{})
+	for _, u := range []*user{server, client} {
+		u.addBridges(50)
+		u.renewLAN()
+		u.addDefaultRoute()
+		u.awaitInterfaces()
 	}
-	t.Run("current", func(t *testing.T) { check(t, "") })
-	t.Run("released", func(t *testing.T) { compat.Each(t, withDirectPaths, check) })
+	client.program = cmp.Or(program, client.program)
+	tu := w.tunnel(server, client)
+	tu.awaitDirect()
+	require.Contains(t, tu.client.log(), server.Addr.String())
+	require.NoError(t, tu.finish())
 }
 
 // firewall applies a verdict of nftables to all incoming TCP.

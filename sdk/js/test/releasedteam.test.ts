@@ -5,7 +5,7 @@ import { loadFullSDK } from './bundle.js';
 import { buildHostedPeer, releasedProgram, releases } from './releasedprograms.js';
 import { goKind, Team, typeScriptKind } from './releasedteam.js';
 
-for (const commit of releases) {
+for (const commit of process.env.TEST_FULL_SIZE ? releases : [releases[0]!, releases.at(-1)!]) {
   test(`a group with clients of ${commit} survives additions, removals and a restored relay`, async (t) => {
     const oldGo = goKind(`Go of ${commit}`, await buildHostedPeer(commit));
     const newGo = goKind('current Go', await buildHostedPeer());

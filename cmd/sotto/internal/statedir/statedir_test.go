@@ -188,7 +188,7 @@ func TestNewDirectoryGetsNoSecondStore(t *testing.T) {
 
 // Later releases need no conversion; TestReleasedHomeDirectory in internal/test/cluster opens their directories.
 func TestReleasedPrograms(t *testing.T) {
-	compat.Each(t, compat.WithoutDevices, func(t *testing.T, program string) {
+	compat.All(t, compat.WithoutDevices, func(t *testing.T, program string) {
 		t.Parallel()
 		home := t.TempDir()
 		file := filepath.Join(home, "identity")
