@@ -5,14 +5,17 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
 // checkGrowth ends a life. Once all lifetimes have passed, the size of a store may depend on the number of people and groups,
 // but not on how long they have used it.
 func (w *world) checkGrowth() {
+	var lastRound time.Time
 	for range 2 {
 		w.pause(100 * day)
+		lastRound = time.Now()
 		for _, d := range w.devices() {
 			if d.isAdmitted() {
 				d.connect(w.abroad)
@@ -27,8 +30,8 @@ func (w *world) checkGrowth() {
 		}
 	}
 	w.pause(2 * year)
-	w.home.checkStore()
-	w.abroad.checkStore()
+	w.home.checkStore(lastRound)
+	w.abroad.checkStore(lastRound)
 	w.checkWarnings()
 }
 
@@ -46,7 +49,8 @@ func (d *device) checkStore() {
 	}
 }
 
-func (h *host) checkStore() {
+// checkStore takes the time since which all devices have logged in once more.
+func (h *host) checkStore(lastRound time.Time) {
 	w := h.world
 	h.tidyUp()
 	visitor := w.stranger(familyToken)
@@ -66,12 +70,35 @@ func (h *host) checkStore() {
 	}
 	if w.lifetimes != defaultLifetimes {
 		keptEntries += 2 * w.groupCount // a roster and a move
+		keptEntries += h.groupLettersSince(lastRound)
 	}
 	w.check(entries <= keptEntries, "relay %v has %d entries instead of at most %d", h, entries, keptEntries)
 	w.check(len(h.files.segments(w)) <= keptFiles, "relay %v has over %d files", h, keptFiles)
 	for bucket, count := range items {
 		w.check(count <= w.itemsAllowed(bucket, keptFiles), "relay %v has %d items in %s", h, count, bucket)
 	}
+}
+
+// groupLettersSince counts the letters about groups that the last logins have left for those who had already gone. Earlier
+// ones must have been collected. The relay must be down.
+func (h *host) groupLettersSince(lastRound time.Time) (total int) {
+	const perLogin = 2 // for one recipient and group: a signal, and a roster or evidence
+	w := h.world
+	store := h.openStore().Inbox()
+	defer h.stop()
+	for _, p := range w.people {
+		count := 0
+		for e, err := range store.Entries(w.ctx(), relay.KeyAddress(p.key()), 0) {
+			w.must("read an inbox", err)
+			marker := string(e.ID[:4]) // spec groups.md, "Telling members"
+			if (marker == "rost" || marker == "grup") && !e.Stored.Before(lastRound) {
+				count++
+			}
+		}
+		w.check(count <= perLogin*len(w.devices())*w.groupCount, "relay %v has %d letters of groups for %v", h, count, p)
+		total += count
+	}
+	return total
 }
 
 // itemsAllowed returns how many items a bucket of a relay may have, two years after its last use. A new bucket must be
