@@ -16,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/inboxtest"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/storetest"
 )
 
@@ -28,7 +29,8 @@ var (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestMemory(t *testing.T) {
-	inboxtest.TestStore(t, func(*testing.T) inbox.Store { return inbox.NewMemory(nil) }, &inboxtest.Options{SenderBytes: true})
+	options := &inboxtest.Options{SenderBytes: true, Seed: testenv.FreshSeed(t)}
+	inboxtest.TestStore(t, func(*testing.T) inbox.Store { return inbox.NewMemory(nil) }, options)
 }
 
 func TestMemoryBeyondContract(t *testing.T) {

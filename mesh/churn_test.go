@@ -63,7 +63,7 @@ func (c latentConn) Read() (transport.Kind, []byte, error) {
 // in order; stored mail that is still following another client may be repeated or overtaken.
 func TestChurn(t *testing.T) {
 	testenv.Long(t)
-	for seed := range *roamingSeeds {
+	for _, seed := range testenv.Seeds(t, *roamingSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) { churn(t, w, seed) })
 		})

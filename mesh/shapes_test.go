@@ -133,7 +133,7 @@ func TestFlapping(t *testing.T) {
 		seeds, rounds = 1, 5
 	}
 	for name, shape := range shapes {
-		for seed := range seeds {
+		for _, seed := range testenv.Seeds(t, seeds) {
 			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
 				bubble(t, func(t *testing.T, w *world) {
 					rng := rand.New(rand.NewPCG(seed, 0))
@@ -160,7 +160,7 @@ func TestPartitions(t *testing.T) {
 		seeds = 1
 	}
 	for _, name := range []string{"triangle", "ring of four", "star"} {
-		for seed := range seeds {
+		for _, seed := range testenv.Seeds(t, seeds) {
 			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
 				bubble(t, func(t *testing.T, w *world) {
 					rng := rand.New(rand.NewPCG(seed, 0))

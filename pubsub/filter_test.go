@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func TestVectors(t *testing.T) {
@@ -147,7 +149,7 @@ func TestValid(t *testing.T) {
 }
 
 func TestMatchRandom(t *testing.T) {
-	r := newSource(1)
+	r := newSource(testenv.Seed(t))
 	matches := 0
 	n := size(1_000_000)
 	for range n {

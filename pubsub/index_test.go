@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 type number int
@@ -50,7 +52,7 @@ func TestIndex(t *testing.T) {
 			if name != "good" {
 				most = 300
 			}
-			r := rand.New(rand.NewPCG(1, 2))
+			r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 			var x index[number, *number]
 			var items []*number
 			next := number(0)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // all goes through what a filter matches in steps.
@@ -21,7 +23,7 @@ func (r *Retained[V]) all(filter string, look int) (topics []string) {
 }
 
 func TestRetainedRandom(t *testing.T) {
-	r := newSource(1)
+	r := newSource(testenv.Seed(t))
 	kept, m := NewRetained[int](), map[string]int{}
 	for i := range size(40_000) {
 		topic := r.topic()

@@ -107,7 +107,7 @@ func TestTreeRandom(t *testing.T) {
 	if race.Enabled {
 		t.Skip("long, and nothing in it is concurrent")
 	}
-	for seed := range uint64(2) {
+	for _, seed := range testenv.Seeds(t, 2) {
 		r := newSource(seed)
 		tree, m := NewTree[int](), model{}
 		for i := range size(30_000) {

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -15,24 +14,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var seed = flag.Uint64("seed", 0, "seed of the random tests; 0 picks one")
-
-func random(t *testing.T) *rand.Rand {
-	s := *seed
-	if s == 0 {
-		s = rand.Uint64()
-	}
-	t.Logf("-seed %d", s)
-	return rand.New(rand.NewPCG(s, s))
-}
+func random(t *testing.T) *rand.Rand { return rand.New(rand.NewPCG(testenv.FreshSeed(t), 0)) }
 
 // Senders write to one recipient whose sessions come, go, freeze and replace one
 // another. What the relay accepted arrives once, in the order of each sender.
 // (The sessions are ended by the relay, so that nothing is lost in a pipe that
 // nobody reads any more.)
 func TestNothingLost(t *testing.T) {
+	seeds := random(t)
 	for round := range 30 {
-		t.Run(fmt.Sprint(round), func(t *testing.T) { testNothingLost(t, random(t)) })
+		r := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+		t.Run(fmt.Sprint(round), func(t *testing.T) { testNothingLost(t, r) })
 	}
 }
 

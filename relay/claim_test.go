@@ -173,8 +173,9 @@ func TestMoveRefused(t *testing.T) {
 // Sessions move between addresses at random while others send to those: each
 // message arrives once, and those of one sender to one address in order.
 func TestMovesLoseNothing(t *testing.T) {
+	seeds := random(t)
 	for range 20 {
-		seed := rand.Uint64()
+		seed := seeds.Uint64()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(seed, 0))

@@ -242,8 +242,9 @@ func TestRotateAsks(t *testing.T) {
 // TestRotateModel: random moves, joins and time against the rules as the spec says
 // them.
 func TestRotateModel(t *testing.T) {
+	seeds := random(t)
 	for range 6 {
-		seed := rand.Uint64()
+		seed := seeds.Uint64()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runRotateModel(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -283,8 +283,10 @@ func TestAcknowledgementsAreFree(t *testing.T) {
 // them lost. Everything arrives, and without its repeats in order.
 func TestNothingLostUnacknowledged(t *testing.T) {
 	testenv.Long(t)
+	seeds := random(t)
 	for round := range 30 {
-		t.Run(fmt.Sprint(round), func(t *testing.T) { testUnacknowledged(t, random(t)) })
+		r := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+		t.Run(fmt.Sprint(round), func(t *testing.T) { testUnacknowledged(t, r) })
 	}
 }
 

@@ -29,6 +29,7 @@ func TestStoreConformance(t *testing.T) {
 	t.Parallel()
 	clock := new(fakeClock)
 	inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return openDB(t, Options{now: clock.Now}).Inbox() }, &inboxtest.Options{
+		Seed:        testenv.FreshSeed(t),
 		Clock:       clock,
 		SenderBytes: true,
 		Reopen:      func(t *testing.T, s inbox.Store) inbox.Store { return reopen(t, s.(store).db).Inbox() },

@@ -222,7 +222,7 @@ func TestNodesDoNotDeadlock(t *testing.T) {
 func TestBatchedPutsMatchMemory(t *testing.T) {
 	db, memory := openDB(t, Options{}), inbox.NewMemory(nil)
 	defer memory.Close()
-	rnd := rand.New(rand.NewPCG(1, 2))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	type outcome struct {
 		err     error
 		repeat  bool

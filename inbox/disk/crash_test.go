@@ -20,10 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
-var (
-	crashes   = flag.Int("crashes", 0, "times that TestKill kills a process; 0 means 100, or 10 of the slow ones without -long")
-	crashSeed = flag.Uint64("crash-seed", 0, "repeats a run of TestKill, as far as that goes; 0 means a new one")
-)
+var crashes = flag.Int("crashes", 0, "times that TestKill kills a process; 0 means 100, or 10 of the slow ones without -long")
 
 const childEnv = "SOTTO_DISK_TEST_CHILD" // directory and seed
 
@@ -37,12 +34,7 @@ func TestKill(t *testing.T) {
 			*crashes = 10
 		}
 	}
-	seed := *crashSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	seed -= seed % 1e6 // a child numbers its messages by the last digits, which must fit an int of 32 bits
-	t.Logf("-crash-seed=%d to repeat this run", seed)
+	seed := testenv.FreshSeed(t) % 1e12 * 1e6 // a child numbers its messages by the last digits, which must fit an int of 32 bits
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	dir := t.TempDir()
 	h := newHistory()

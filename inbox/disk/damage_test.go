@@ -279,8 +279,7 @@ func TestDamageRandom(t *testing.T) {
 	case testenv.Quick():
 		n = 3
 	}
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	synctest.Test(t, func(t *testing.T) {
 		s := newSample(t)

@@ -47,6 +47,7 @@ func reopen(t *testing.T, o *Options) *DB {
 
 func TestStore(t *testing.T) {
 	inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return openMem(t).Inbox() }, &inboxtest.Options{
+		Seed:        testenv.FreshSeed(t),
 		SenderBytes: true,
 		Reopen: func(t *testing.T, s inbox.Store) inbox.Store {
 			require.NoError(t, s.Close())

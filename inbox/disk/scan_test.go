@@ -49,8 +49,7 @@ func (c *torn) Error() error { return c.err }
 // more.
 func TestWalk(t *testing.T) {
 	testenv.Long(t)
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	visited, readable := 0, 0
 	for range 2000 {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func host(n int) netip.Prefix {
@@ -96,7 +98,7 @@ func TestPoolWaitsForTheBudget(t *testing.T) {
 }
 
 func TestPoolUnderRandomUse(t *testing.T) {
-	for seed := range uint64(50) {
+	for _, seed := range testenv.Seeds(t, 50) {
 		synctest.Test(t, func(t *testing.T) {
 			b := New(100, nil)
 			p := b.NewPool(PoolOptions{Limit: 20, LimitSources: seed%2 == 0})

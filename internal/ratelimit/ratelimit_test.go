@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // TestBucket compares with the obvious: tokens that are added one by one.
@@ -47,7 +49,7 @@ func TestBucket(t *testing.T) {
 
 // TestSources compares the two tables with buckets that are never forgotten.
 func TestSources(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
+	r := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	limit := PerSecond(5, 5)
 	s := New[netip.Addr](limit, 100, AllowNew)
 	all := make(map[netip.Addr]*Bucket)

@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -12,15 +13,43 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
-// Rand returns a generator that is safe for concurrent use, and logs its seed.
-func Rand(t testing.TB) *rand.Rand {
+// Seed logs and returns TEST_SEED, or 1. tools/search runs every test that calls it, FreshSeed, Seeds or Rand.
+func Seed(t testing.TB) uint64 {
 	t.Helper()
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("TEST_SEED"), "1"), 10, 64)
+	return seedOr(t, 1)
+}
+
+// FreshSeed is like Seed, but without TEST_SEED it returns a new one each time.
+func FreshSeed(t testing.TB) uint64 {
+	t.Helper()
+	return seedOr(t, 1+rand.Uint64N(1<<62))
+}
+
+func seedOr(t testing.TB, fallback uint64) uint64 {
+	t.Helper()
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("TEST_SEED"), fmt.Sprint(fallback)), 10, 64)
 	if err != nil {
 		t.Fatalf("TEST_SEED must be a decimal number: %v", err)
 	}
 	t.Logf("TEST_SEED=%d", seed)
-	return rand.New(&lockedSource{source: rand.NewPCG(seed, 0)})
+	return seed
+}
+
+// Seeds returns count consecutive seeds. They begin at Seed minus one, so by default at zero.
+func Seeds(t testing.TB, count uint64) []uint64 {
+	t.Helper()
+	first := Seed(t) - 1
+	seeds := make([]uint64, count)
+	for i := range count {
+		seeds[i] = first + i
+	}
+	return seeds
+}
+
+// Rand returns a generator for Seed that is safe for concurrent use.
+func Rand(t testing.TB) *rand.Rand {
+	t.Helper()
+	return rand.New(&lockedSource{source: rand.NewPCG(Seed(t), 0)})
 }
 
 // RandDuration returns a duration in [0, limit).

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 var start = time.Unix(1e9, 0)
@@ -47,7 +49,7 @@ func TestAgainstSlice(t *testing.T) {
 		model     []item
 		want, got []int // the values that were removed
 		now       = start
-		random    = rand.New(rand.NewPCG(1, 2))
+		random    = rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	)
 	drop := func(i int) {
 		want = append(want, model[i].value)

@@ -206,8 +206,7 @@ func TestSendFileLarge(t *testing.T) {
 // sides and the relay is started again, and letters with them.
 func TestSendFileCut(t *testing.T) {
 	testenv.Long(t)
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	files := 5
 	if testenv.Quick() {
 		files = 2

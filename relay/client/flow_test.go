@@ -28,8 +28,7 @@ import (
 // they send arrives once and in order.
 func TestSenderCut(t *testing.T) {
 	testenv.Long(t)
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		const senders = 3
 		messages := few(400)
@@ -87,8 +86,7 @@ func TestSenderCut(t *testing.T) {
 // TestBothCut: when the recipient's connections and the relay break too, letters
 // still come exactly once and in order.
 func TestBothCut(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		const messages = 500
 		r := newRig(t)

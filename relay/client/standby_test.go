@@ -153,8 +153,7 @@ func TestStandbyRoles(t *testing.T) {
 func TestRoleChangesKeepLetters(t *testing.T) {
 	unlimited := func(s *relay.Server) { s.Limits.TakeoverBurst = 1000 }
 	atEachSite(t, unlimited, func(t *testing.T, s *site) {
-		seed := rand.Uint64()
-		t.Log("seed", seed)
+		seed := testenv.FreshSeed(t)
 		random, letters := rand.New(rand.NewPCG(seed, 0)), few(2400)
 		alice, bob := testenv.NumberedIdentity(1), s.device(testenv.NumberedIdentity(2))
 		devices := []*Client{s.device(alice, shared), s.device(alice, shared)}

@@ -238,8 +238,7 @@ func TestRelayRestart(t *testing.T) {
 // TestGapsWhenCut: whenever the connections break, publications come in order, none
 // twice, and where one is missing there was a gap.
 func TestGapsWhenCut(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		const messages = 500
 		r := newRig(t)

@@ -51,8 +51,7 @@ func TestVerbs(t *testing.T) {
 
 // TestAtOnce: everything by many goroutines at once, over connections that break.
 func TestAtOnce(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.limits = relay.MaxLimits()

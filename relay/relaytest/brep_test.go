@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport"
@@ -141,11 +142,13 @@ func TestBrep(t *testing.T) {
 	dialect := brep.Dialect{Identity: identity("relay")}
 	t.Run("Legacy", func(t *testing.T) {
 		relaytest.TestDialect(t, relaytest.DialectConfig{
+			Seed:    testenv.FreshSeed(t),
 			Dialect: dialect, Login: loginV1, Message: legacyMessage, Text: frameText,
 		})
 	})
 	t.Run("Extended", func(t *testing.T) {
 		relaytest.TestDialect(t, relaytest.DialectConfig{
+			Seed:    testenv.FreshSeed(t),
 			Dialect: dialect, Login: loginV2, Message: extendedMessage, Text: frameText, Ack: frameAck,
 			Narrow: &relaytest.NarrowForm{Login: loginV1, Message: sealedMessage},
 		})

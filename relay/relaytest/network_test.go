@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -327,7 +328,8 @@ func TestListener(t *testing.T) {
 // Messages that a client keeps until their receipt survive whatever a network
 // does, and are seen once.
 func TestPairThroughChaos(t *testing.T) {
-	for seed := uint64(1); seed <= 5; seed++ {
+	first := testenv.Seed(t)
+	for seed := first; seed < first+5; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { pairThroughChaos(t, seed) })
 		})

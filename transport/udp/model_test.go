@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -288,7 +289,7 @@ func run(t *testing.T, steps int, random func(n int) int) {
 
 func TestModel(t *testing.T) {
 	begun := time.Now()
-	for seed := uint64(0); time.Since(begun) < 500*time.Millisecond; seed++ {
+	for seed := testenv.Seed(t) - 1; time.Since(begun) < 500*time.Millisecond; seed++ {
 		ok := t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, 100, rand.New(rand.NewPCG(seed, 0)).IntN) })
 		if !ok {
 			break

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // TestSourceRate: the 51st datagram in a second is not looked at.
@@ -117,7 +119,7 @@ func TestSourceKey(t *testing.T) {
 // TestQueue compares with a list.
 func TestQueue(t *testing.T) {
 	const most = 50
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	q := new(queue)
 	for range 100 {
 		var list [][]byte

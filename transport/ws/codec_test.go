@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/stream"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -74,7 +75,7 @@ func (*fickle) SetDeadline(time.Time) error { return nil }
 // TestWriterResumes writes to outlets that take what they like, with control
 // frames at random moments, and reads all of it back.
 func TestWriterResumes(t *testing.T) {
-	for seed := range uint64(60) {
+	for _, seed := range testenv.Seeds(t, 60) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		out, pools := &fickle{random: random}, new(stream.Pools)
 		w := writer{masked: seed%2 == 0}

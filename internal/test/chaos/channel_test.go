@@ -34,11 +34,7 @@ import (
 // TestChannelAcrossRelays sends a stream between two linked relays with default limits, in simulated
 // time. Every hop drops frames, the relays are killed in turn, and the reader stalls.
 func TestChannelAcrossRelays(t *testing.T) {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("-seed=%d repeats the data and, as far as scheduling allows, the losses", seed)
+	seed := testenv.FreshSeed(t)
 	for _, c := range []struct {
 		name      string
 		secondary bool

@@ -23,10 +23,7 @@ import (
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
-var (
-	messages = flag.Int("messages", 0, "how many messages TestChaos sends; 0 means 3,000, or 600 without -long")
-	seedFlag = flag.Uint64("seed", 0, "repeats the luck of a run, as far as that goes; 0 means a new one")
-)
+var messages = flag.Int("messages", 0, "how many messages TestChaos sends; 0 means 3,000, or 600 without -long")
 
 func TestMain(m *testing.M) {
 	if what, ok := os.LookupEnv(relayEnv); ok {
@@ -54,11 +51,7 @@ func TestChaos(t *testing.T) {
 			*messages = 600
 		}
 	}
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("-seed=%d to have the same luck", seed)
+	seed := testenv.FreshSeed(t)
 	v := newVictim(t)
 	book := newLedger()
 	names := make(map[crypto.PublicKey]string)

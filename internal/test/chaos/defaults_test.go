@@ -37,11 +37,7 @@ var events = flag.Int("events", 150, "how many messages and faults TestChaosAtDe
 // a failure, and none arrives twice at a client that has kept its state.
 func TestChaosAtDefaults(t *testing.T) {
 	testenv.Long(t)
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("-seed=%d repeats the choice of events", seed)
+	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		srv, overWS, overTCP := defaultRelay(t)

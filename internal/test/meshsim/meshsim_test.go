@@ -22,7 +22,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
 	sizes  = flag.String("relays", "", "how many relays, a simulation for each; empty means 10,30, or 10 without -long")
-	seed   = flag.Uint64("seed", 1, "of relays, clients, messages and faults")
 	faults = flag.Bool("faults", true, "also break links, kill relays and move clients")
 )
 
@@ -73,6 +72,7 @@ func (r *result) faults() string {
 }
 
 func TestMesh(t *testing.T) {
+	seed := testenv.Seed(t)
 	if *sizes == "" {
 		if *sizes = "10,30"; testenv.Quick() {
 			*sizes = "10"
@@ -84,9 +84,9 @@ func TestMesh(t *testing.T) {
 		require.GreaterOrEqual(t, relays, 4)
 		t.Run(size, func(t *testing.T) {
 			r := &result{relays: relays}
-			synctest.Test(t, func(t *testing.T) { broadcast(newWorld(t, *seed), r) })
-			synctest.Test(t, func(t *testing.T) { simulate(newWorld(t, *seed), r) })
-			t.Logf("seed %d\n%s\n%s", *seed, r.cost(), r.faults())
+			synctest.Test(t, func(t *testing.T) { broadcast(newWorld(t, seed), r) })
+			synctest.Test(t, func(t *testing.T) { simulate(newWorld(t, seed), r) })
+			t.Logf("seed %d\n%s\n%s", seed, r.cost(), r.faults())
 			assert.Positive(t, r.converged)
 			assert.LessOrEqual(t, r.asked.frames, 6.0, "three owners are asked, and answer")
 			assert.Equal(t, float64(2*(relays-1)), r.broadcast.frames, "all are asked, and answer")

@@ -55,16 +55,29 @@ func (l life) run(t *testing.T) {
 	}
 }
 
-func TestShortLives(t *testing.T) { runLives(t, 2, life{seed: 1, years: 2}) }
+func TestShortLives(t *testing.T) { runLives(t, 2, life{seed: testenv.Seed(t), years: 2}) }
 
-func TestDecades(t *testing.T) {
+func takesDecades(t *testing.T) {
 	testenv.Long(t)
 	if race.Enabled {
 		t.Skip("too slow under the race detector, which has the short lives")
 	}
-	runLives(t, 4, life{seed: 12, years: 10})
-	runLives(t, 2, life{seed: 21, years: 3, uptime: 10})
-	runLives(t, 2, life{seed: 31, years: 8, hasReaders: true})
+}
+
+func TestDecades(t *testing.T) {
+	takesDecades(t)
+	seed := testenv.Seed(t)
+	runLives(t, 4, life{seed: seed + 11, years: 10})
+	runLives(t, 2, life{seed: seed + 20, years: 3, uptime: 10})
+	runLives(t, 2, life{seed: seed + 30, years: 8, hasReaders: true})
+}
+
+// These lives have failed before. They keep their steps only as long as the simulation draws the same random numbers.
+func TestKeptLives(t *testing.T) {
+	takesDecades(t)
+	runLives(t, 1, life{seed: 303, years: 7, hasReaders: true}) // the owner fetches a roster that lacks a lasting frame
+	runLives(t, 1, life{seed: 75002, years: 10})                // in these two, letters of groups wait at a former relay
+	runLives(t, 1, life{seed: 75006, years: 10})
 }
 
 func TestMillennium(t *testing.T) {

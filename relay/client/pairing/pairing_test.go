@@ -349,7 +349,7 @@ func TestFiftyPairsOnTenNumbers(t *testing.T) {
 func TestInvitationOutlastsCutConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		testenv.SeedBackoff(t)
-		network := relaytest.NewNetwork(t, 0)
+		network := relaytest.NewNetwork(t, testenv.FreshSeed(t))
 		p := relaytest.NewPair(t, &relaytest.PairOptions{Network: network})
 		slow := relaytest.Faults{Delay: 50 * time.Millisecond}
 		network.Set(slow, slow)
@@ -389,7 +389,7 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestJoinWithoutAConnectionSaysSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := relaytest.NewNetwork(t, 0)
+		network := relaytest.NewNetwork(t, testenv.FreshSeed(t))
 		p := relaytest.NewPair(t, &relaytest.PairOptions{Network: network})
 		network.Cut()
 		defer network.Suspend()()

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // The history finds what a search of a plain list does, also after its numbers have wrapped around
 // several times.
 func TestHistoryAgainstAList(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	var h history
 	h.resize(8)
 	var ids []uint64 // oldest first

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -55,8 +56,7 @@ func TestMemoryAgainstAList(t *testing.T) {
 		known   bool // it was not refused, and is not too old
 	}
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
-		t.Logf("seed %d", seed)
+		seed := testenv.FreshSeed(t)
 		random := rand.New(rand.NewPCG(seed, 0))
 		x := newMemory().enter(senderKey(1))
 		var list []*came               // in order

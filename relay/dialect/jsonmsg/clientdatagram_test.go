@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport"
@@ -37,7 +38,7 @@ type field struct {
 func inField(t *testing.T, f func(t *testing.T, o *field)) {
 	t.Helper()
 	inOffice(t, nil, func(t *testing.T, o *office) {
-		fd := &field{office: o, packets: relaytest.NewPacketNetwork(t, 0)}
+		fd := &field{office: o, packets: relaytest.NewPacketNetwork(t, testenv.FreshSeed(t))}
 		fd.listen()
 		f(t, fd)
 	})
@@ -233,7 +234,7 @@ func TestClientRelayGone(t *testing.T) {
 // the newest token, the first one at once.
 func TestClientNewestToken(t *testing.T) {
 	inOffice(t, nil, func(t *testing.T, o *office) {
-		packets := relaytest.NewPacketNetwork(t, 0)
+		packets := relaytest.NewPacketNetwork(t, testenv.FreshSeed(t))
 		socket, err := packets.Listen(relayAt)
 		require.NoError(t, err)
 		var from net.Addr

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport"
@@ -14,6 +15,7 @@ import (
 // TestConformance: the dialect does what a server counts on.
 func TestConformance(t *testing.T) {
 	relaytest.TestDialect(t, relaytest.DialectConfig{
+		Seed:    testenv.FreshSeed(t),
 		Dialect: jsonmsg.Dialect{},
 		Login: func(c transport.Conn, name string) error {
 			msg := fmt.Appendf(nil, `{"t":"register","addr":%q}`, name)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 )
@@ -22,8 +23,7 @@ import (
 // TestLedger compares with a map that is never cleaned, through restarts.
 func TestLedger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
-		t.Logf("seed %d", seed)
+		seed := testenv.FreshSeed(t)
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		state := inbox.NewMemoryState(nil)
 		l := newLedger(&host.Server{State: state}, "b", slog.New(slog.DiscardHandler))

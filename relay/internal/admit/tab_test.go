@@ -7,11 +7,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // A tab allows exactly what asking the bucket for each message would.
 func TestTabAgreesWithBucket(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	bucket, reference := NewBucket(64, 100), NewBucket(64, 100)
 	now, refused := time.Now(), 0
 	var tab Tab

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/stretchr/testify/assert"
@@ -82,8 +83,7 @@ func checkInvariants(t *testing.T, gs *Groups, peers ...*peer) {
 }
 
 func TestRandomMovesKeepInvariants(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		random, gs := rand.New(rand.NewPCG(seed, 0)), newGroups(t)
 		peers := []*peer{newPeer(t, "p"), newPeer(t, "q"), newPeer(t, "r")}

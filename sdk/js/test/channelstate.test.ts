@@ -13,19 +13,11 @@ import {
 } from '../src/channel/wire.js';
 import { padme } from '../src/crypto/padme.js';
 import { Identity } from '../src/index.js';
+import { seeded } from './seeded.js';
 
 const [ann, ben, eve] = await Promise.all([Identity.generate(), Identity.generate(), Identity.generate()]);
 const timeout = 120_000;
 const none = new Uint8Array(0);
-
-/** Returns a generator of integers below n. */
-function seeded(seed: number): (n: number) => number {
-  let state = Math.imul(seed + 1, 0x9e3779b1);
-  return (n) => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
-    return Math.floor((state / 2 ** 32) * n);
-  };
-}
 
 const anyRoute = () => ({ recipient: random(32), to: random(16), from: random(16), id: random(16) });
 const frameOf = (payload: Bytes, sender: Bytes = new Uint8Array(32)): ChannelFrame => decodePayload(sender, payload)!;
@@ -96,15 +88,15 @@ class Simulation {
   }
 }
 
-test('messages arrive once and in order despite loss, duplication, reordering and replay', async () => {
-  for (let seed = 0; seed < 8; seed++) {
-    const below = seeded(seed);
+test('messages arrive once and in order despite loss, duplication, reordering and replay', async (t) => {
+  const below = seeded(t);
+  for (let round = 0; round < 8; round++) {
     const sim = await Simulation.start(() => {
       const fate = below(100);
       if (fate < 10) return [];
       if (fate < 20) return [20, 20 + below(90_000)];
       return [fate < 28 ? 20 + below(300) : 20];
-    }, seed % 2 === 0 ? maxPayload : 3000);
+    }, round % 2 === 0 ? maxPayload : 3000);
     const sent: Uint8Array[][] = [[], []];
     for (let round = 1; round <= 4; round++) {
       for (const [i, { records }] of sim.parties.entries()) {
@@ -118,8 +110,8 @@ test('messages arrive once and in order despite loss, duplication, reordering an
       await sim.run(round < 4 ? round * 50_000 : 600_000);
     }
     for (const [i, p] of sim.parties.entries()) {
-      assert.deepEqual(p.got.map(hex), sent[1 - i]!.map(hex), `seed ${seed}`);
-      assert.ok(p.records.incoming.complete, `seed ${seed}`);
+      assert.deepEqual(p.got.map(hex), sent[1 - i]!.map(hex), `round ${round}`);
+      assert.ok(p.records.incoming.complete, `round ${round}`);
       assert.deepEqual(p.nonces.map((n) => n.number), p.nonces.map((_, n) => n + 1), 'no nonce is used twice');
       assert.ok(p.nonces.at(-1)!.epoch >= 1, 'the keys were updated');
     }
@@ -242,8 +234,8 @@ test('a too-large bounce halves the records, down to 1 KiB', () => {
   assert.deepEqual(sizes, [3968, 1920, 896, 896]);
 });
 
-test('the decoders and the record layer survive random input', () => {
-  const below = seeded(1);
+test('the decoders and the record layer survive random input', (t) => {
+  const below = seeded(t);
   const mutate = (b: Bytes): Bytes => {
     const out = below(4) === 0 ? b.slice(0, below(b.length + 1)) : b.slice();
     for (let n = below(4); n > 0; n--) out[below(out.length)] = [0, 1, 255, below(256)][below(4)]!;

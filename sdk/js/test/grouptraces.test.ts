@@ -116,6 +116,7 @@ function withoutNames(output: any): unknown {
 test('the machine does what that of Go does', (t) => {
   const file = process.env.GROUP_TRACES ?? join(scratch(), 'traces');
   const simulations = process.env.TEST_FULL_SIZE ? '200' : '60';
+  t.diagnostic(`TEST_SEED=${process.env.TEST_SEED ?? 1}`); // which the simulator inherits
   const record = ['test', '-vet=off', './relay/client/internal/groups', '-run', 'TestTraces', '-traces', file, '-simulations', simulations];
   if (!process.env.GROUP_TRACES) execFileSync('go', record, { cwd: fileURLToPath(root) });
   const [decoder, machines] = [new Decoder(), new Map<string, Machine>()];

@@ -166,8 +166,7 @@ func TestKilledProcessesLoseNoLetter(t *testing.T) {
 	if testenv.Quick() {
 		kills = processes * killsPerProcess
 	}
-	seed := rand.Uint64()
-	t.Logf("seed %#x", seed)
+	seed := testenv.FreshSeed(t)
 	for round := range kills / processes / killsPerProcess {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			relay, err := node.New(node.Config{

@@ -17,10 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
-var (
-	simulations = flag.Int("simulations", 0, "how many simulations to run; by default 500, or 2000 with -long")
-	firstSeed   = flag.Uint64("first", 1, "the seed of the first simulation; with -simulations 1, its steps are printed")
-)
+var simulations = flag.Int("simulations", 0, "how many simulations to run; by default 500, or 2000 with -long; 1 prints its steps")
 
 func simulationCount() int {
 	if testenv.Quick() {
@@ -32,16 +29,17 @@ func simulationCount() int {
 func TestSimulation(t *testing.T) {
 	before := debug.SetGCPercent(1000) // the heap is tiny
 	t.Cleanup(func() { debug.SetGCPercent(before) })
+	firstSeed := testenv.Seed(t)
 	workers := runtime.GOMAXPROCS(0)
 	var failed atomic.Bool
 	for worker := range workers {
 		t.Run(fmt.Sprint(worker), func(t *testing.T) {
 			t.Parallel()
 			for i := worker; i < simulationCount() && !failed.Load(); i += workers {
-				seed := *firstSeed + uint64(i)
+				seed := firstSeed + uint64(i)
 				if problem := simulate(seed, nil); problem != "" {
 					failed.Store(true)
-					t.Errorf("%s (repeat with -first %d -simulations 1)", problem, seed)
+					t.Errorf("%s (repeat with TEST_SEED=%d and -simulations 1)", problem, seed)
 				}
 			}
 		})

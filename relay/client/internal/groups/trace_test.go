@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
@@ -36,8 +37,9 @@ func TestTraces(t *testing.T) {
 	f, err := os.Create(*traceFile)
 	require.NoError(t, err)
 	out := bufio.NewWriter(f)
+	firstSeed := testenv.Seed(t)
 	for i := range min(simulationCount(), 200) {
-		problem := simulate(*firstSeed+uint64(i), &trace{out: out, defined: make(map[[16]byte]bool)})
+		problem := simulate(firstSeed+uint64(i), &trace{out: out, defined: make(map[[16]byte]bool)})
 		require.Empty(t, problem)
 	}
 	require.NoError(t, out.Flush())

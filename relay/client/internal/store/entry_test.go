@@ -16,7 +16,7 @@ import (
 
 // Whatever is erased from shared records, and however, a restart finds exactly the rest, in order.
 func TestSharedRecords(t *testing.T) {
-	for seed := range uint64(10) {
+	for _, seed := range testenv.Seeds(t, 10) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			s := newStore(t)

@@ -12,12 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 func TestSeededFaults(t *testing.T) {
 	content := make([]byte, MaxMessage+100)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
-	for seed := range uint64(12) {
+	for _, seed := range testenv.Seeds(t, 12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			chance := float64(seed%4) * 0.03
 			n := newNetwork(t, seed, faults{

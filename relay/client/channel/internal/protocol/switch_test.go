@@ -21,7 +21,7 @@ func TestSwitching(t *testing.T) {
 	}
 	content := make([]byte, 40_000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
-	for seed := range uint64(runs) {
+	for _, seed := range testenv.Seeds(t, uint64(runs)) {
 		epochs += simulateSwitches(t, seed, content)
 	}
 	require.Greater(t, int(epochs), runs, "keys were updated")

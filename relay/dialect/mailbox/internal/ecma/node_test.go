@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
 )
 
@@ -53,8 +54,7 @@ func TestNode(t *testing.T) {
 	if *full {
 		n = 500_000
 	}
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.FreshSeed(t)
 	g := generator{rand.New(rand.NewPCG(seed, 0))}
 	for range n {
 		text := g.value(4)

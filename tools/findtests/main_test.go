@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestDifferingTests(t *testing.T) {
+func TestTestsUsing(t *testing.T) {
 	const tests = `package p
 		func TestA(t *testing.T) { helper() }
 		func TestB(t *testing.T) { newRig().fill() }
@@ -20,6 +20,8 @@ func TestDifferingTests(t *testing.T) {
 		{"benchmark", "package p; func BenchmarkD(b *testing.B) { print(race.Enabled) }", nil},
 		{"test", "package p; func TestD(t *testing.T) { print(race.Enabled) }", []string{"TestD"}},
 		{"helpers", "package p; func helper() { inner() }; func inner() { print(race.Enabled); helper() }", []string{"TestA"}},
+		{"second name", "package p; func helper() { testenv.Seed(nil) }", []string{"TestA"}},
+		{"other package", "package p; func helper() { key.Seed() }", nil},
 		{"method", "package p; func (rig) fill() { print(race.Enabled) }", []string{"TestB"}},
 		{"variable", "package p; var size = choose(race.Enabled)", []string{"FuzzC"}},
 		{"TestMain", "package p; func TestMain(m *testing.M) { print(race.Enabled) }", all},
@@ -32,7 +34,7 @@ func TestDifferingTests(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got, err := differingTests(dir)
+		got, err := testsUsing(dir, detector, "testenv.Seed")
 		if err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, %v; want %v", c.name, got, err, c.want)
 		}

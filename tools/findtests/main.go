@@ -1,10 +1,11 @@
-// Racediff lists the tests that may do something else under the race detector, so that .ci/run need not run the others twice.
+// Findtests lists the tests that use something of another package. With it, .ci/run finds those that do something else under the
+// race detector, and tools/search finds the seeded ones.
 //
 // Usage:
 //
-//	racediff DIR...
+//	findtests PACKAGE.NAME[,PACKAGE.NAME...] DIR...
 //
-// It prints a line "DIR NAME" for each test, fuzz target and example that can reach race.Enabled within its package.
+// It prints a line "DIR TEST" for each test, fuzz target and example that can reach one of the names within its package.
 // It matches declarations by name alone, so it may list too many.
 package main
 
@@ -19,9 +20,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 )
 
-// detector stands for race.Enabled among the names that a declaration uses.
+// detector also counts as used by all tests of a package in which a file has the build constraint "race".
 const detector = "race.Enabled"
 
 var (
@@ -31,10 +33,13 @@ var (
 
 func main() {
 	log.SetFlags(0)
-	for _, dir := range os.Args[1:] {
-		tests, err := differingTests(dir)
+	if len(os.Args) < 3 {
+		log.Fatal("usage: findtests PACKAGE.NAME[,PACKAGE.NAME...] DIR...")
+	}
+	for _, dir := range os.Args[2:] {
+		tests, err := testsUsing(dir, strings.Split(os.Args[1], ",")...)
 		if err != nil {
-			log.Fatalf("racediff: %v", err)
+			log.Fatalf("findtests: %v", err)
 		}
 		for _, test := range tests {
 			fmt.Println(dir, test)
@@ -42,8 +47,8 @@ func main() {
 	}
 }
 
-// differingTests returns the sorted names of the tests in dir that depend on the detector.
-func differingTests(dir string) ([]string, error) {
+// testsUsing returns the sorted names of the tests in dir that depend on one of the qualified names.
+func testsUsing(dir string, names ...string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -58,10 +63,12 @@ func differingTests(dir string) ([]string, error) {
 		}
 	}
 
-	differs := make(map[string]bool)
-	g.mark(detector, differs)
-	if !differs["init"] && !differs["TestMain"] {
-		maps.DeleteFunc(g.tests, func(name string, _ bool) bool { return !differs[name] })
+	reached := make(map[string]bool)
+	for _, name := range names {
+		g.mark(name, reached)
+	}
+	if !reached["init"] && !reached["TestMain"] {
+		maps.DeleteFunc(g.tests, func(name string, _ bool) bool { return !reached[name] })
 	}
 	return slices.Sorted(maps.Keys(g.tests)), nil
 }
@@ -110,8 +117,9 @@ func (g graph) addUses(user string, declaration ast.Node) {
 		case *ast.Ident:
 			g.users[node.Name] = append(g.users[node.Name], user)
 		case *ast.SelectorExpr:
-			if x, ok := node.X.(*ast.Ident); ok && x.Name+"."+node.Sel.Name == detector {
-				g.users[detector] = append(g.users[detector], user)
+			if x, ok := node.X.(*ast.Ident); ok {
+				qualified := x.Name + "." + node.Sel.Name
+				g.users[qualified] = append(g.users[qualified], user)
 			}
 		}
 	}
