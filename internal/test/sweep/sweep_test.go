@@ -1,8 +1,12 @@
 package sweep
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"flag"
+	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"runtime/debug"
@@ -31,27 +35,37 @@ func TestMain(m *testing.M) {
 func TestSample(t *testing.T) {
 	faults := possibleFaults(t)
 	checkCoverage(t, faults)
-	testenv.Rand(t).Shuffle(len(faults), reflect.Swapper(faults))
-	runEach(t, faults[:sampleSize])
+	runEach(t, singly(shuffled(t, faults)[:sampleSize]))
+}
+
+// TestEverySite makes one call of each site fail in each mode, except for the slow ones. The seed chooses the call.
+func TestEverySite(t *testing.T) {
+	testenv.Long(t)
+	if race.Enabled {
+		t.Skip("the race detector gets only the sample")
+	}
+	candidates := make(map[fault][]fault) // the keys have no step and number
+	for _, f := range shuffled(t, possibleFaults(t)) {
+		if f.mode != everything && f.mode != hangs {
+			kind := fault{call{site: f.site}, f.mode}
+			candidates[kind] = append(candidates[kind], f)
+		}
+	}
+	t.Logf("%d cases", len(candidates))
+	runEach(t, slices.Collect(maps.Values(candidates)))
 }
 
 func TestSweep(t *testing.T) {
-	if *only == "" {
-		testenv.Long(t)
-		if race.Enabled {
-			t.Skip("the race detector gets only the sample")
-		}
+	if *only == "" && testenv.Quick() {
+		t.Skip("needs -case, or -long without the race detector")
 	}
 	selected := regexp.MustCompile(*only)
-	faults := slices.DeleteFunc(possibleFaults(t), func(f fault) bool {
-		needsFullSize := f.mode == everything || f.mode == hangs
-		return !selected.MatchString(f.String()) || needsFullSize && *only == "" && testenv.Quick()
-	})
+	faults := slices.DeleteFunc(possibleFaults(t), func(f fault) bool { return !selected.MatchString(f.String()) })
 	if len(faults) == 0 {
 		t.Fatal("no case matches; some calls are not made in every run, so try -count")
 	}
 	t.Logf("%d cases", len(faults))
-	runEach(t, faults)
+	runEach(t, singly(faults))
 }
 
 func run(t *testing.T, f fault) *injector {
@@ -67,25 +81,43 @@ func possibleFaults(t *testing.T) []fault {
 	return faults
 }
 
-func runEach(t *testing.T, faults []fault) {
+// shuffled orders faults by a hash with the seed, so that a call which is made only in some runs does not move the others.
+func shuffled(t *testing.T, faults []fault) []fault {
+	seed := testenv.Seed(t)
+	ranks := make(map[fault][]byte)
+	for _, f := range faults {
+		sum := sha256.Sum256(fmt.Append(nil, seed, f))
+		ranks[f] = sum[:]
+	}
+	return slices.SortedFunc(slices.Values(faults), func(a, b fault) int { return bytes.Compare(ranks[a], ranks[b]) })
+}
+
+func singly(faults []fault) [][]fault { return slices.Collect(slices.Chunk(faults, 1)) }
+
+// runEach runs cases in parallel. A case is a list of candidates, and ends with the first whose call is made again.
+func runEach(t *testing.T, cases [][]fault) {
 	var missed atomic.Int64
 	t.Cleanup(func() {
-		if n := int(missed.Load()); n > sampleSize+len(faults)/20 {
-			t.Errorf("%d of %d calls were not made again; the scenario depends too much on scheduling", n, len(faults))
+		if n := int(missed.Load()); n > sampleSize+len(cases)/20 {
+			t.Errorf("%d of %d calls were not made again; the scenario depends too much on scheduling", n, len(cases))
 		}
 	})
-	for _, f := range faults {
-		t.Run(f.String(), func(t *testing.T) {
+	for _, candidates := range cases {
+		t.Run(candidates[0].String(), func(t *testing.T) {
 			t.Parallel()
+			var f fault
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("to repeat: go test ./internal/test/sweep -v -run Sweep -case '^%s$'", f)
+					t.Logf("to repeat: go test -tags long ./internal/test/sweep -v -run Sweep -case '^%s$'", f)
 				}
 			})
-			if run(t, f).failed() == 0 {
-				missed.Add(1)
-				t.Skip("the call was not made in this run")
+			for _, f = range candidates {
+				if run(t, f).failed() > 0 || t.Failed() {
+					return
+				}
 			}
+			missed.Add(1)
+			t.Skip("the call was not made in this run")
 		})
 	}
 }
