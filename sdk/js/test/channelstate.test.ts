@@ -90,13 +90,13 @@ class Simulation {
 
 test('messages arrive once and in order despite loss, duplication, reordering and replay', async (t) => {
   const below = seeded(t);
-  for (let round = 0; round < 8; round++) {
+  for (let trial = 0; trial < 8; trial++) {
     const sim = await Simulation.start(() => {
       const fate = below(100);
       if (fate < 10) return [];
       if (fate < 20) return [20, 20 + below(90_000)];
       return [fate < 28 ? 20 + below(300) : 20];
-    }, round % 2 === 0 ? maxPayload : 3000);
+    }, trial % 2 === 0 ? maxPayload : 3000);
     const sent: Uint8Array[][] = [[], []];
     for (let round = 1; round <= 4; round++) {
       for (const [i, { records }] of sim.parties.entries()) {
@@ -110,8 +110,8 @@ test('messages arrive once and in order despite loss, duplication, reordering an
       await sim.run(round < 4 ? round * 50_000 : 600_000);
     }
     for (const [i, p] of sim.parties.entries()) {
-      assert.deepEqual(p.got.map(hex), sent[1 - i]!.map(hex), `round ${round}`);
-      assert.ok(p.records.incoming.complete, `round ${round}`);
+      assert.deepEqual(p.got.map(hex), sent[1 - i]!.map(hex), `trial ${trial}`);
+      assert.ok(p.records.incoming.complete, `trial ${trial}`);
       assert.deepEqual(p.nonces.map((n) => n.number), p.nonces.map((_, n) => n + 1), 'no nonce is used twice');
       assert.ok(p.nonces.at(-1)!.epoch >= 1, 'the keys were updated');
     }
