@@ -22,6 +22,7 @@ import (
 
 // A client that attached here, and is away: another relay cannot claim its messages.
 func TestClaimAttached(t *testing.T) {
+	testenv.Medium(t)
 	for name, wait := range map[string]time.Duration{"soon": time.Minute, "a day later": 25 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {

@@ -74,6 +74,7 @@ func TestClients(t *testing.T) {
 // Mail that waits at one relay comes to a Client that logs in at another, for as long
 // as it stays there.
 func TestMailToClient(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "b")
 		w.start("b", "")

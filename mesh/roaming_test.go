@@ -32,6 +32,7 @@ func (c delayedConn) Read() (transport.Kind, []byte, error) {
 // Recipients come, go and move while relays are killed. Whatever is sent while one is online arrives,
 // in order.
 func TestRoaming(t *testing.T) {
+	testenv.Medium(t)
 	for _, seed := range testenv.Seeds(t, *roamingSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) { roam(t, w, seed) })

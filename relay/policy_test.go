@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 	"github.com/stretchr/testify/assert"
@@ -15,6 +16,7 @@ import (
 )
 
 func TestPolicy(t *testing.T) {
+	testenv.Medium(t)
 	denied := &Refusal{Code: CodeDenied, Reason: "no"}
 	slow := func(ctx context.Context) error { time.Sleep(time.Hour); return nil } // pays no attention to ctx
 	for name, c := range map[string]struct {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 	"github.com/stretchr/testify/assert"
@@ -134,6 +135,7 @@ func TestReplacedIsTold(t *testing.T) {
 
 // A reader that stops costs nobody else anything, and loses nothing.
 func TestFrozenReader(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		const n = 5000
 		b := newBench(t, &Server{Inbox: memory(), Limits: Limits{OutboxMessages: 16, FlushBytes: 1000}}, words{})

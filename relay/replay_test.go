@@ -114,6 +114,7 @@ func TestLiveReplacesRetained(t *testing.T) {
 // All of many retained values come to a reader that takes its time, with a
 // bounded part of them in memory, whatever is live meanwhile.
 func TestReplayIsPaced(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		const n, flush = 12_500, 4000
 		b := newBench(t, &Server{Limits: Limits{FlushBytes: flush, OutboxMessages: 100}}, talk{})

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 	"github.com/stretchr/testify/assert"
@@ -18,6 +19,7 @@ import (
 // other, while clients go on to the next. What was accepted for storage arrives,
 // once and in order.
 func TestRollingRestart(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		const senders, restarts = 5, 10
 		store := memory()

@@ -17,6 +17,7 @@ import (
 
 // TestRotateRace: two who move a name at once: one wins, the other is told who.
 func TestRotateRace(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, &Server{}, rotary{})
 		ann, bob := b.dial(0), b.dial(0)
@@ -44,6 +45,7 @@ func TestRotateRace(t *testing.T) {
 // TestRotateJoins: while a group moves to and fro, who joins it by either name is in
 // it by either, and who leaves is not.
 func TestRotateJoins(t *testing.T) {
+	testenv.Medium(t)
 	rnd := testenv.Rand(t)
 	b := newBench(t, &Server{}, rotary{})
 	for range 4 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -27,6 +28,7 @@ func (s *hookStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done
 // that made it so, the inbox can be flushed already: what goes live then does not come
 // behind what is stored later.
 func TestSpillAndCatchUp(t *testing.T) {
+	testenv.Medium(t)
 	store := &hookStore{Store: memory()}
 	b := newBench(t, &Server{Inbox: store, Limits: Limits{OutboxMessages: 2}}, words{acks: true})
 	login := func() peer {

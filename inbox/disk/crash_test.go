@@ -29,6 +29,7 @@ const childEnv = "SOTTO_DISK_TEST_CHILD" // directory and seed
 // has told, else at a random moment from its start on, mostly while it opens the
 // store.
 func TestKill(t *testing.T) {
+	testenv.Medium(t)
 	if *crashes == 0 {
 		if *crashes = 100; testenv.Quick() {
 			*crashes = 10

@@ -315,6 +315,7 @@ func TestDamageRandom(t *testing.T) {
 // TestQuarantineCut cuts the power before every change that a quarantine makes. The next
 // Open completes it.
 func TestQuarantineCut(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewCrashableMem()
 		db := reopen(t, &Options{FS: mem, tune: quiet})

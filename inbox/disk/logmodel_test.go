@@ -244,6 +244,7 @@ func (w *twin) reopen(inboxes []inbox.Address) {
 }
 
 func TestLogsAgainstMemory(t *testing.T) {
+	testenv.Medium(t)
 	rnd, steps := testenv.Rand(t), 10_000
 	if testenv.Quick() {
 		steps = 1500

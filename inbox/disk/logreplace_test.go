@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 type feedStore interface {
@@ -141,6 +142,7 @@ func TestRescuePrefersReplacements(t *testing.T) {
 
 // The disk is full for a while, and the power is cut before every change of a file.
 func TestReplacingIsAtomic(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewCrashableMem()
 		fs, fault := failing(mem, errorfs.OpFileWrite)

@@ -182,6 +182,7 @@ func (fullDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 func TestHalfMigratedLog(t *testing.T) {
+	testenv.Medium(t)
 	for _, rescue := range []bool{false, true} {
 		t.Run(fmt.Sprint("rescue=", rescue), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -278,6 +278,7 @@ func TestSecondProcess(t *testing.T) {
 
 // TestFirstOpenCut: wherever the first Open is cut off, the next one succeeds.
 func TestFirstOpenCut(t *testing.T) {
+	testenv.Medium(t)
 	for i := int64(1); ; i++ {
 		end := false
 		synctest.Test(t, func(t *testing.T) {

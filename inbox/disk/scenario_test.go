@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // small makes Pebble flush, rotate its log and compact within a short scenario.
@@ -94,6 +95,7 @@ func verify(t *testing.T, fs vfs.FS, h *history, what string, i int64) {
 // TestPowerCut cuts the power before every change of the file system: what was
 // synced is there, of the rest some pages are, others are not.
 func TestPowerCut(t *testing.T) {
+	testenv.Medium(t)
 	n := recordChanges(t)
 	begin, step := sampleCases(t, 20)
 	for i := int64(begin); i <= n; i += int64(step) {
@@ -121,6 +123,7 @@ func TestPowerCut(t *testing.T) {
 // TestFailure has every change of the file system fail, once. The store fails or
 // does not; what it has acknowledged is there, and it does not panic.
 func TestFailure(t *testing.T) {
+	testenv.Medium(t)
 	n := recordChanges(t)
 	begin, step := sampleCases(t, 60)
 	for _, errno := range []error{syscall.EIO, syscall.EROFS, &os.PathError{Op: "x", Path: "y", Err: syscall.EACCES}} {
@@ -150,6 +153,7 @@ func TestFailure(t *testing.T) {
 // that may be too long to wait for. Puts fail or succeed, the store does not
 // fail once it is open, and goes on by itself.
 func TestFull(t *testing.T) {
+	testenv.Medium(t)
 	n := recordChanges(t)
 	begin, step := sampleCases(t, 40)
 	for _, refusals := range []int64{1, 30} {

@@ -79,6 +79,7 @@ func TestOpenOnFullDisk(t *testing.T) {
 
 // Pebble blocks its caller when a few thousand writes wait, so they must be kept from it.
 func TestManyRemovalsOnFullDisk(t *testing.T) {
+	testenv.Medium(t)
 	const count = 6000
 	for _, freed := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -16,9 +16,18 @@ import (
 )
 
 var (
-	long    = flag.Bool("long", os.Getenv("TEST_FULL_SIZE") != "", "also run the long tests, and run all tests at full size")
-	longTag bool // the build tag "long" is set
+	long      = flag.Bool("long", os.Getenv("TEST_FULL_SIZE") != "", "also run the long tests, and run all tests at full size")
+	longTag   bool // the build tag "long" is set
+	mediumTag bool // the build tag "medium" is set
 )
+
+// Medium is like Long, but the test also runs with the build tag "medium", as in the stages busy, 32bit and wine of CI.
+func Medium(t testing.TB) {
+	t.Helper()
+	if !mediumTag {
+		Long(t)
+	}
+}
 
 // Long skips the test unless the build tag "long" is set, as it is in CI, or -long is given. It never skips a benchmark.
 func Long(t testing.TB) {

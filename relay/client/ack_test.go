@@ -195,6 +195,7 @@ func TestLater(t *testing.T) {
 
 // TestLaterBesideSpill: that holds for more than the relay keeps in memory, too.
 func TestLaterBesideSpill(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		const letters = 40
 		r.dialect.Durable = true

@@ -139,6 +139,7 @@ func TestReaderSlowsSender(t *testing.T) {
 }
 
 func TestQuotaWithoutAReader(t *testing.T) {
+	testenv.Medium(t)
 	for _, connected := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			r, bob := withQuota(t, relay.DialectLimits{}), testenv.NumberedIdentity(2)

@@ -235,6 +235,7 @@ func TestSilentRelay(t *testing.T) {
 // TestEvilRelay: what a relay can say about cards that is not so. Nothing is sent
 // then, and nothing is forgotten by it.
 func TestEvilRelay(t *testing.T) {
+	testenv.Medium(t)
 	alice, bob, eve := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), testenv.NumberedIdentity(3)
 	always := func(b []byte) func([]byte) []byte { return func([]byte) []byte { return b } }
 	edited := func(at int) func([]byte) []byte {
@@ -378,6 +379,7 @@ func TestCardWithheldWhileValid(t *testing.T) {
 
 // TestContactLostKeys: a contact's card is looked up again after a day.
 func TestContactLostKeys(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		bob := testenv.NumberedIdentity(2)
 		set := func(c *Config) { c.Store = inbox.NewMemoryState(nil) }

@@ -171,6 +171,7 @@ func TestTrust(t *testing.T) {
 // TestCodes: after 3, 4, 5, 17 and 18 a client stays away, in whichever session;
 // after the others it comes back.
 func TestCodes(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		for code := frame.CodeMalformed; code <= frame.CodeInternal; code++ {
 			r := &fakeRelay{t: t, seed: relaySeed}
@@ -247,6 +248,7 @@ func TestGoAway(t *testing.T) {
 // TestBackoff: the times between attempts are random below a bound that doubles,
 // and begin again after a connection that lasted.
 func TestBackoff(t *testing.T) {
+	testenv.Medium(t)
 	testenv.SeedBackoff(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

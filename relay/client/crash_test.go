@@ -137,6 +137,7 @@ func TestCrashes(t *testing.T) {
 // TestRestarts: when everybody is killed again and again, connections break, and
 // letters are refused, what was taken arrives once and in order.
 func TestRestarts(t *testing.T) {
+	testenv.Medium(t)
 	seed := testenv.FreshSeed(t)
 	for _, durable := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -145,6 +145,7 @@ func background(ctx context.Context, c *Client, to crypto.PublicKey, f FileSourc
 // TestSendFile: files of every length around the bounds of parts arrive whole, are
 // private, and replace none; both sides see it happen.
 func TestSendFile(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		bob := testenv.NumberedIdentity(2)
 		a, b := r.client(testenv.NumberedIdentity(1), nil), r.receiver(bob, nil)
@@ -272,6 +273,7 @@ func TestSendFileCut(t *testing.T) {
 // TestSlowReceiver: a sender reads no further ahead of a receiver than the window,
 // and letters pass.
 func TestSlowReceiver(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		bob := testenv.NumberedIdentity(2)
 		a := r.client(testenv.NumberedIdentity(1), nil)
@@ -353,6 +355,7 @@ func TestFileRefused(t *testing.T) {
 // TestFileCancelled: either side can end a transfer, at any time; the other learns
 // it, and nothing is left of the file.
 func TestFileCancelled(t *testing.T) {
+	testenv.Medium(t)
 	for _, during := range []string{"offer", "transfer"} {
 		for _, by := range []string{"sender", "receiver", "nobody else"} {
 			t.Run(during+" by "+by, func(t *testing.T) {

@@ -71,6 +71,7 @@ func TestReceiverRestart(t *testing.T) {
 // TestSenderRestart: a sender that is started again, with the same transfer, sends
 // what the receiver does not have.
 func TestSenderRestart(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
 		a, b := r.client(alice, nil), r.receiver(bob, nil)

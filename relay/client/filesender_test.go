@@ -80,6 +80,7 @@ func TestFileLegacyRelay(t *testing.T) {
 
 // TestFileRelayFull: a sender waits for room at the relay, and sends what was refused.
 func TestFileRelayFull(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxMessages: 3}}

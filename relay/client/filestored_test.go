@@ -36,6 +36,7 @@ func answering(err error) func(*fileReceiver) {
 }
 
 func TestStoredFile(t *testing.T) {
+	testenv.Medium(t)
 	for _, deciding := range []time.Duration{time.Second, time.Minute} {
 		bubble(t, func(t *testing.T, r *rig) {
 			bob, data := testenv.NumberedIdentity(2), content(few(36)*part)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestSendFilePathResumesInALaterRun(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		const size = 24 * crypto.MaxPartSize
 		alice, dir, path := testenv.NumberedIdentity(1), t.TempDir(), filepath.Join(t.TempDir(), "a")

@@ -86,6 +86,7 @@ func TestSenderCut(t *testing.T) {
 // TestBothCut: when the recipient's connections and the relay break too, letters
 // still come exactly once and in order.
 func TestBothCut(t *testing.T) {
+	testenv.Medium(t)
 	seed := testenv.FreshSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		const messages = 500

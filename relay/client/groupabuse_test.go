@@ -105,6 +105,7 @@ func crowdOf(t *testing.T, n int) (crowd []crypto.PublicKey) {
 }
 
 func TestAllOfALargeRemovalAreTold(t *testing.T) {
+	testenv.Medium(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		bob, crowd := owner.invite(t, 2), crowdOf(t, 256)
 		require.NoError(t, owner.Add(t.Context(), crowd...))

@@ -325,6 +325,7 @@ func TestJobFindsGroupByAlias(t *testing.T) {
 }
 
 func TestDeviceFollowsIntoAndOutOfGroup(t *testing.T) {
+	testenv.Medium(t)
 	exits := map[string]func(owner, phone *teammate) error{
 		"leaves":     func(_, phone *teammate) error { return phone.Leave(context.Background()) },
 		"is removed": func(owner, phone *teammate) error { return owner.Remove(context.Background(), phone.key) },

@@ -242,6 +242,7 @@ func TestInvitationsArePaced(t *testing.T) {
 }
 
 func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
+	testenv.Medium(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		carol, stranger := owner.meet(3), owner.meet(4)
 		require.NoError(t, carol.Close())

@@ -525,6 +525,7 @@ func TestMemberWithoutUsableCard(t *testing.T) {
 }
 
 func TestGroupTooLargeForRoster(t *testing.T) {
+	testenv.Medium(t)
 	skipInRace(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.invite(t, 2)

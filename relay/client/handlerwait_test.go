@@ -167,6 +167,7 @@ func TestSeveralKeysShareAHandlersWait(t *testing.T) {
 
 // The first answer is refused, so the handler waits for a retry instead of for its turn.
 func TestFullInboxDoesNotStallAHandler(t *testing.T) {
+	testenv.Medium(t)
 	skipInRace(t)
 	withService(t, 1000, nil, func(s *service) {
 		victim := testenv.NumberedIdentity(1)

@@ -34,6 +34,7 @@ func TestKeyedIDs(t *testing.T) {
 
 // A new producer repeats a job at each stage of the first one's way, and then the worker restarts.
 func TestRepeatsFromANewProducer(t *testing.T) {
+	testenv.Medium(t)
 	for _, stage := range []string{"stored", "delivered", "postponed", "handled"} {
 		for _, until := range []Status{Handed, Stored} {
 			t.Run(stage+", until "+until.String(), func(t *testing.T) {

@@ -32,6 +32,7 @@ func TestLetterTime(t *testing.T) {
 }
 
 func TestRequeuedLettersKeepTheirTime(t *testing.T) {
+	testenv.Medium(t)
 	for name, interrupt := range map[string]func(*rig, *Client){
 		"takeover":       func(*rig, *Client) {},
 		"logout":         func(_ *rig, b *Client) { _ = b.Close() },

@@ -180,6 +180,7 @@ func TestLinkApproval(t *testing.T) {
 }
 
 func TestWhatEndsALink(t *testing.T) {
+	testenv.Medium(t)
 	type team struct{ owner, admin, member *teammate }
 	for name, c := range map[string]struct {
 		do   func(context.Context, *testing.T, team) error
@@ -303,6 +304,7 @@ func TestLinksOfAnotherProcess(t *testing.T) {
 }
 
 func TestGroupsOnly(t *testing.T) {
+	testenv.Medium(t)
 	withHost(t, func(t *testing.T, owner *teammate) {
 		link := owner.newLink(t, LinkOptions{})
 		secondary := owner.r.client(owner.id, func(c *Config) { c.Secondary = true })
@@ -327,6 +329,7 @@ func TestGroupsOnly(t *testing.T) {
 }
 
 func TestSyncGroupsWithAFullInbox(t *testing.T) {
+	testenv.Medium(t)
 	withHost(t, func(t *testing.T, owner *teammate) {
 		link := owner.newLink(t, LinkOptions{})
 		require.NoError(t, owner.Close())

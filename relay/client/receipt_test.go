@@ -171,6 +171,7 @@ func (c *fakeConn) say(f *frame.Brep, s frame.ReceiptStatus) {
 // TestExpiry: a sealed message of which no more than Handed is heard is sent again
 // after each reconnect, the same, for 7 days, whether anything happens or not.
 func TestExpiry(t *testing.T) {
+	testenv.Medium(t)
 	for _, quiet := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var sent atomic.Int64

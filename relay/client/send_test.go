@@ -292,6 +292,7 @@ func TestSendAgain(t *testing.T) {
 
 // TestOffline: messages wait for a relay, for 7 days at most, and within bounds.
 func TestOffline(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		bob := testenv.NumberedIdentity(2)
 		r := newRig(t)
@@ -340,6 +341,7 @@ func TestPendingBytes(t *testing.T) {
 // TestPace: a client that sends as fast as it may is not cut by a relay with
 // default limits, not even when the network held everything up for a while.
 func TestPace(t *testing.T) {
+	testenv.Medium(t)
 	skipInRace(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		r.limits.Dialects = map[string]relay.DialectLimits{"brep": {MessageRate: 200, MessageBurst: 400}}

@@ -151,6 +151,7 @@ func TestStandbyRoles(t *testing.T) {
 
 // The role moves while letters arrive and are read. Each device may repeat what the other was handling.
 func TestRoleChangesKeepLetters(t *testing.T) {
+	testenv.Medium(t)
 	unlimited := func(s *relay.Server) { s.Limits.TakeoverBurst = 1000 }
 	atEachSite(t, unlimited, func(t *testing.T, s *site) {
 		seed := testenv.FreshSeed(t)
@@ -214,6 +215,7 @@ func TestRoleReturnsDuringAHandler(t *testing.T) {
 }
 
 func TestRoleIsTakenFromAFrozenSession(t *testing.T) {
+	testenv.Medium(t)
 	atEachSite(t, nil, func(t *testing.T, s *site) {
 		alice, bob := testenv.NumberedIdentity(1), s.device(testenv.NumberedIdentity(2))
 		frozen := s.login(alice, true) // never reads
@@ -380,6 +382,7 @@ func TestStandbyGetsItsReceiptsInEitherRole(t *testing.T) {
 }
 
 func TestStandbySendsFileAcrossRoleChanges(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, data := testenv.NumberedIdentity(1), content(20*part)
 		devices := []*Client{r.client(alice, allOf(shared, emptyStore)), r.client(alice, allOf(shared, emptyStore))}

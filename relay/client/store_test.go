@@ -268,6 +268,7 @@ func TestSeenStore(t *testing.T) {
 // TestRecordsShare: letters that are taken at the same time are recorded with one
 // write, each before it is acknowledged; and a store that fails holds up nothing.
 func TestRecordsShare(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		const senders, letters = 50, 20
 		bob := testenv.NumberedIdentity(2)

@@ -118,6 +118,7 @@ func TestMailboxClientAtPrivateRelay(t *testing.T) {
 }
 
 func TestBlindClientAtPrivateRelay(t *testing.T) {
+	testenv.Medium(t)
 	ctx, d := startDoorkeeper(t)
 	stranger := blind.NewClient(blind.ClientConfig{Dial: d.ws("/blind"), Token: "wrong"})
 	defer stranger.Close()
@@ -141,6 +142,7 @@ func TestBlindClientAtPrivateRelay(t *testing.T) {
 }
 
 func TestJSONClientAtPrivateRelay(t *testing.T) {
+	testenv.Medium(t)
 	ctx, d := startDoorkeeper(t)
 	for _, dial := range []transport.Dialer{d.ws("/json"), tcp.Dialer(d.streams[0], jsonmsg.Dialect{}.Framing(), nil), udp.Dialer(d.streams[1], nil)} {
 		c, err := jsonmsg.Connect(ctx, dial, &jsonmsg.ClientOptions{Address: "ann", Token: longToken})

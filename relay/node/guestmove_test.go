@@ -23,6 +23,7 @@ func (h *home) requireGuest(id *crypto.Identity, token string) {
 }
 
 func TestGuestsOfAStolenKeyMoveToANewOne(t *testing.T) {
+	testenv.Medium(t)
 	inviters := map[string]func(*home) *client.Client{
 		"listed": func(h *home) *client.Client {
 			id := testenv.Identity(h.t)
@@ -63,6 +64,7 @@ func TestGuestsOfAStolenKeyMoveToANewOne(t *testing.T) {
 }
 
 func TestAnEndedGuestThatHasTriedALinkCanBeRestored(t *testing.T) {
+	testenv.Medium(t)
 	remedies := map[string]func(*home, crypto.PublicKey){
 		"move": func(h *home, _ crypto.PublicKey) {
 			moved, err := h.node.Admin().MoveGuests(h.t.Context(), h.annID.Public(), bobsToken)

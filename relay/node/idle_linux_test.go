@@ -118,6 +118,7 @@ func TestIdleCost(t *testing.T) {
 }
 
 func TestParkedSessions(t *testing.T) {
+	testenv.Medium(t)
 	for _, scheme := range []string{"ws", "wss"} {
 		t.Run(scheme, func(t *testing.T) {
 			n, url := runWeb(t, scheme)

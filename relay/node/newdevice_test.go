@@ -98,6 +98,7 @@ func TestANewDeviceMayComeBeforeItsPass(t *testing.T) {
 }
 
 func TestADevicePassEnds(t *testing.T) {
+	testenv.Medium(t)
 	type maker struct {
 		client *client.Client
 		cancel func()

@@ -61,6 +61,7 @@ func TestReplicaDoesNotBringBackAGroupThatHasEnded(t *testing.T) {
 }
 
 func TestMemberStartsWithALinkThatHasEnded(t *testing.T) {
+	testenv.Medium(t)
 	inEachRole(t, func(t *testing.T, h *home, role func(*client.Config)) {
 		id, link := testenv.Identity(t), h.link(h.group, client.LinkOptions{Lifetime: time.Minute})
 		bot, _ := h.joinAs(id, link)

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/history"
@@ -56,6 +57,7 @@ func counts(devices ...*person) (all []int) {
 }
 
 func TestEachDeviceHasItsOwnSubscription(t *testing.T) {
+	testenv.Medium(t)
 	inBothWorlds(t, func(w *world) {
 		ann, phone := w.person(0), w.sharedPerson().subscribe().logOut()
 		laptop, tablet := phone.device().subscribe().logOut(), phone.device().subscribe().logOut()

@@ -215,6 +215,7 @@ func TestPushWaitsWhileThePolicyFails(t *testing.T) {
 }
 
 func TestStrangerDoesNotHideAFriend(t *testing.T) {
+	testenv.Medium(t)
 	for _, c := range []struct {
 		keys   int // of the stranger
 		within time.Duration

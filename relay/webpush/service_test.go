@@ -39,6 +39,7 @@ func requireRefusal(t testing.TB, code frame.Code, err error) {
 }
 
 func TestRequestIsSignedAndPadded(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, true, nil, func(w *world) {
 		ann, bob := w.person(0), w.person(0).subscribe()
 		caps, err := bob.Capabilities(w.Context()) // of the node that does not send
@@ -253,6 +254,7 @@ func TestNoRedirectIsFollowed(t *testing.T) {
 }
 
 func TestSlowServiceDelaysNoOther(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, false, nil, func(w *world) {
 		ann, bob := w.person(0), w.person(1).subscribe().logOut()
 		var slow []*person

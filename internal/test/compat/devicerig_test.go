@@ -1,3 +1,5 @@
+//go:build long || medium
+
 package compat
 
 // This file is also compiled against the releases of WithDevices, so it may use only the API of the first of them.

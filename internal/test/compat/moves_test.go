@@ -1,3 +1,5 @@
+//go:build long || medium
+
 package compat
 
 // These tests read what testdata/moves_test.go wrote.

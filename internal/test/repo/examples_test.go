@@ -1,3 +1,5 @@
+//go:build long || medium
+
 package repo
 
 import (
@@ -116,12 +118,12 @@ func TestExamplesBuildInAnotherModule(t *testing.T) {
 	goCommand := func(args ...string) {
 		cmd := exec.CommandContext(t.Context(), "go", args...)
 		cmd.Dir = dir
-		cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK=off")
+		cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK="+filepath.Join(dir, "go.work"))
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "go %s:\n%s", strings.Join(args, " "), out)
 	}
-	sotto := strings.TrimSuffix(module, "/")
-	goCommand("mod", "edit", "-module=example.com/app", "-require="+sotto+"@v0.0.0", "-replace="+sotto+"="+checkout)
+	goCommand("mod", "edit", "-module=example.com/app", "go.mod")
+	goCommand("work", "init", ".", checkout) // with a replace directive, the whole library would be compiled again
 	// This compiles each package and its tests, without the time that linking would take.
 	goCommand("list", "-export", "-test", "-tags=long", "./...")
 }

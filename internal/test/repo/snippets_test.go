@@ -1,3 +1,5 @@
+//go:build long || medium
+
 package repo
 
 import (

@@ -1,8 +1,11 @@
+//go:build long || medium
+
 package years
 
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +22,10 @@ var (
 	readers   = flag.Bool("readers", false, "make the groups of TestChosenLives read-only")
 )
 
-func TestMain(m *testing.M) { testenv.Main(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // each life has a small heap
+	testenv.Main(m)
+}
 
 // A life determines a simulation.
 type life struct {
@@ -43,7 +49,7 @@ func runLives(t *testing.T, count uint64, first life) {
 }
 
 func (l life) run(t *testing.T) {
-	t.Logf("go test ./internal/test/years -run Chosen -seed %d -years %d -uptime %d -readers=%t",
+	t.Logf("go test -tags long ./internal/test/years -run Chosen -seed %d -years %d -uptime %d -readers=%t",
 		l.seed, l.years, l.uptime, l.hasReaders)
 	w := newWorld(t, l)
 	w.foundGroup()

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -99,6 +100,7 @@ func (r *countingReader) Read(p []byte) (int, error) {
 }
 
 func TestLimitsRefuseAtOnce(t *testing.T) {
+	testenv.Medium(t)
 	for name, c := range map[string]struct {
 		prepare     func(*world)
 		code        frame.Code
@@ -174,6 +176,7 @@ func TestOneSourceCannotFillTheRoom(t *testing.T) {
 }
 
 func TestStoreOutage(t *testing.T) {
+	testenv.Medium(t)
 	down := func(context.Context) error { return errors.New("connection refused by 10.1.2.3") }
 	for name, fault := range map[string]func(context.Context) error{"down": down, "hanging": hang} {
 		t.Run(name, func(t *testing.T) {

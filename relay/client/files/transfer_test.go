@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -125,6 +126,7 @@ func TestTransfersLeaveRoomOnASlowLink(t *testing.T) {
 }
 
 func TestTransfersFillALongLink(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, nil, func(w *world) {
 		ann, content := w.person(1), w.content(24*mib)
 		link := relaytest.Faults{Bandwidth: 8 * mib, Delay: 50 * time.Millisecond, Buffer: 8 * mib}
@@ -139,6 +141,7 @@ func TestTransfersFillALongLink(t *testing.T) {
 }
 
 func TestManyTransfersShareLittleMemory(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, func(w *world) { w.limits.TransitBytes = 8 * mib }, func(w *world) {
 		var all sync.WaitGroup
 		for host := range byte(3) {
@@ -324,6 +327,7 @@ func FuzzHeader(f *testing.F) {
 }
 
 func TestSlowUploadsDoNotHoldUpOthers(t *testing.T) {
+	testenv.Medium(t)
 	for name, hostOf := range map[string]func(int) byte{"one address": func(int) byte { return 1 }, "many": func(i int) byte { return byte(1 + i) }} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) { w.limits.TransitBytes = 16 * mib }, func(w *world) {

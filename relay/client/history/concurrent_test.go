@@ -52,6 +52,7 @@ func (w *world) expectNoGap(log *Log, live *follower, count int) {
 }
 
 func TestOpenForEachRequest(t *testing.T) {
+	testenv.Medium(t)
 	for _, hasStore := range []bool{true, false} {
 		for _, requests := range []int{20, 200} {
 			t.Run(fmt.Sprintf("store=%v/requests=%d", hasStore, requests), func(t *testing.T) {
@@ -85,6 +86,7 @@ func TestOpenForEachRequest(t *testing.T) {
 }
 
 func TestProcessesPostAtOnce(t *testing.T) {
+	testenv.Medium(t)
 	const processes = 20
 	for _, spread := range []int{1, 1000} { // over how many ms they start; later ones find earlier entries in the Store
 		t.Run(fmt.Sprint("spread=", spread), func(t *testing.T) {

@@ -100,6 +100,7 @@ func endless(entry func(s *script, seq uint32) []byte) func(*script, logs.Read) 
 }
 
 func TestEndlessRelay(t *testing.T) {
+	testenv.Medium(t)
 	relays := map[string]func(*script, logs.Read) logs.Reply{
 		"repeats":  endless(func(s *script, _ uint32) []byte { return s.replay(1) }),
 		"cycles":   endless(func(s *script, seq uint32) []byte { return s.replay(1 + seq%5) }),

@@ -168,6 +168,7 @@ func TestUnawareSessionThatWasRemoved(t *testing.T) {
 
 // The writer's own reader tells it of new epochs, while entries under older ones are still on their way.
 func TestEpochsChangeUnderABusyWriter(t *testing.T) {
+	testenv.Medium(t)
 	r := testenv.Rand(t)
 	inWorld(t, unmetered, func(w *world) {
 		others := []*person{w.member(), w.member(), w.member(), w.member()}

@@ -493,6 +493,7 @@ func TestOwnerRemovesAdminWhoRaisesTheEpoch(t *testing.T) {
 }
 
 func TestValueRetainedAfterRemovalIsDropped(t *testing.T) {
+	testenv.Medium(t)
 	for name, c := range map[string]struct{ byAdmin, restarts, lettersLost bool }{
 		"by the owner, reconnect": {},
 		"by the owner, restart":   {restarts: true},
@@ -653,6 +654,7 @@ func TestInvitationOutlastsLetters(t *testing.T) {
 }
 
 func TestAddAfterLeave(t *testing.T) {
+	testenv.Medium(t)
 	// Each timing is set up before Bob leaves. Its results are called before and after Ann adds him.
 	type timing func(w *watchedWorld) (before, after func())
 	nothing := func() {}

@@ -229,6 +229,7 @@ func TestGroupListInACluster(t *testing.T) {
 }
 
 func TestMemberOfManyGroups(t *testing.T) {
+	testenv.Medium(t)
 	listingBubble(t, func(t *testing.T, r *rig, store *listingStore) {
 		rosters, member := r.logPeer(groupOwner).invite(500), r.logPeer(groupMember)
 		first := member.groups()
@@ -252,6 +253,7 @@ func TestMemberOfManyGroups(t *testing.T) {
 }
 
 func TestInvitationsAreLimitedBySource(t *testing.T) {
+	testenv.Medium(t)
 	listingBubble(t, func(t *testing.T, r *rig, _ *listingStore) {
 		honest := r.logPeerAt(groupOwner, 1).invite(1)[0]
 		time.Sleep(time.Second)

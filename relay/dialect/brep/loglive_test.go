@@ -225,6 +225,7 @@ func (r *simulatedReader) take(credit uint32) {
 // Entries reach a reader in several ways: at once or in a turn, and from the appender, the tail or the store. Whichever
 // way each takes, a reader must get all of them once and in order.
 func TestEveryPathKeepsTheOrder(t *testing.T) {
+	testenv.Medium(t)
 	rnd := testenv.Rand(t)
 	for _, reads := range []int{4, 40} {
 		withMemory(t, 512<<20, func(s *relay.Server) { s.Limits.Unmetered = true }, func(t *testing.T, r *smallRelay) {

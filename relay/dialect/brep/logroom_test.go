@@ -302,6 +302,7 @@ func requireOneShare(t *testing.T, relays int, start func() *rig) {
 }
 
 func TestSharesOutlastRestarts(t *testing.T) {
+	testenv.Medium(t)
 	dir := t.TempDir()
 	var r *rig
 	var db *disk.DB

@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
@@ -167,6 +168,7 @@ func (p *logPeer) freeze(writer *logPeer) {
 }
 
 func TestNoticesWaitForAFrozenReader(t *testing.T) {
+	testenv.Medium(t)
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
 		member, admin := r.logPeer(groupMember).listen(), r.logPeer(groupAdmin).listen()
 		member.freeze(owner)
@@ -185,6 +187,7 @@ func TestNoticesWaitForAFrozenReader(t *testing.T) {
 }
 
 func TestTooManyPendingNoticesBecomeOne(t *testing.T) {
+	testenv.Medium(t)
 	hookedBubble(t, func(t *testing.T, r *rig, owner *logPeer, _ *hookedStore) {
 		member := r.logPeer(groupMember).listen()
 		member.freeze(owner)

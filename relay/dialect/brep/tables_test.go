@@ -54,6 +54,7 @@ func (p *peer) publishCard() string {
 const ok = `"ok":true`
 
 func TestListsAreBounded(t *testing.T) {
+	testenv.Medium(t)
 	for verb, limit := range map[string]int{"block": 1000, "reserve": 256} {
 		state := inbox.NewMemoryState(nil)
 		set := func(r *rig) { r.server.State = state }
@@ -81,6 +82,7 @@ func TestListsAreBounded(t *testing.T) {
 }
 
 func TestOneSourceCannotFillATable(t *testing.T) {
+	testenv.Medium(t)
 	const size = 64
 	for name, c := range map[string]struct {
 		state  int64

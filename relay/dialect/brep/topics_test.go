@@ -125,6 +125,7 @@ func TestTopicRefusals(t *testing.T) {
 }
 
 func TestShortFiltersCountLess(t *testing.T) {
+	testenv.Medium(t)
 	blinded := strings.Repeat("x", 22) + "/%022d"
 	for name, c := range map[string]struct {
 		limits relay.DialectLimits

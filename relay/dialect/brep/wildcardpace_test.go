@@ -83,6 +83,7 @@ func (p *peer) publishNumbers(topic string, count int) time.Duration {
 }
 
 func TestSlowWildcardSubscriberDoesNotPacePublisher(t *testing.T) {
+	testenv.Medium(t)
 	for name, c := range map[string]struct {
 		strangers       int
 		delay, interval time.Duration

@@ -171,6 +171,7 @@ func TestFetchesShare(t *testing.T) {
 // fetched, 1,000 times, with readers at the same time and answers that are cut: each
 // blob comes to one of them, once, and the order of each sender holds.
 func TestStoreWhileFetching(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, unmetered, func(t *testing.T, r *rig) {
 		senders, each := 4, 250
 		if race.Enabled {

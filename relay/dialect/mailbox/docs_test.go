@@ -14,12 +14,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // TestDocs runs the commands of docs/spec/mailbox-client.md, but for the first block, which
 // starts a relay, and compares what they say with the blocks of JSON there.
 func TestDocs(t *testing.T) {
+	testenv.Medium(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("the commands need a Unix shell and OpenSSL 3; macOS comes with LibreSSL")
 	}

@@ -12,12 +12,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport"
 )
 
 // Transfers outlast the lease and the window of timestamps, and each blob still arrives once.
 func TestSlowLink(t *testing.T) {
+	testenv.Medium(t)
 	for name, receive := range receivers {
 		for _, buffer := range []int{512 << 10, 8 << 20} {
 			t.Run(fmt.Sprint(name, "/", buffer), func(t *testing.T) {

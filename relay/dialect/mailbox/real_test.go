@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // A realRig has its mailbox on an http.Server on loopback too.
@@ -80,6 +82,7 @@ func get(target, headers string) string {
 
 // TestBodies: chunked, with Expect, none, and too long, which is not read to its end.
 func TestBodies(t *testing.T) {
+	testenv.Medium(t)
 	r := newRealRig(t)
 	body := storeBody(r.alice, r.bob.Public(), `"x"`)
 	chunked := fmt.Sprintf("POST /relay/store HTTP/1.1\r\nHost: relay\r\nTransfer-Encoding: chunked\r\n%s\r\n5\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n",

@@ -28,6 +28,7 @@ var receivers = map[string]func(*Client, context.Context, func(context.Context, 
 // TestReceive: letters come in order, each once, through connections that break and
 // acknowledgements that are lost, and are gone in the end.
 func TestReceive(t *testing.T) {
+	testenv.Medium(t)
 	for name, receive := range receivers {
 		forms(t, nil, func(t *testing.T, r *rig, form func(*ClientOptions)) {
 			n := 0

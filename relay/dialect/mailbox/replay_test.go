@@ -10,10 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 func TestBusyKeyIsServedWithoutReplays(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		var replays []func() reply
 		for i := range 1500 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
@@ -58,6 +59,7 @@ func TestATransferDoesNotWaitASecond(t *testing.T) {
 }
 
 func TestSeriesOfShortChannels(t *testing.T) {
+	testenv.Medium(t)
 	for _, pause := range []time.Duration{0, 20 * time.Second} {
 		for _, want := range []error{nil, ErrDeclined} {
 			inRig(t, func(t *testing.T, r *rig) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
@@ -46,6 +47,7 @@ func liveHeap() int64 {
 }
 
 func TestIndexStaysWithinItsBudget(t *testing.T) {
+	testenv.Medium(t)
 	const budget = 4 << 20
 	same := randomKeys(257)
 	for name, keys := range map[string]func() []crypto.PublicKey{

@@ -1,0 +1,5 @@
+//go:build medium
+
+package testenv
+
+func init() { mediumTag = true }
