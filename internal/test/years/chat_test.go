@@ -24,6 +24,10 @@ type view struct {
 	cursor  history.Cursor
 	read    []*message
 	lastGap time.Time // when a gap or an expiry was last reported
+
+	// withoutBlock is the client with which a member's new device has got its first roster. Until it is seen with another client
+	// or roster, it may have only its part of the key block (spec groups.md, "Rosters").
+	withoutBlock *client.Client
 }
 
 func (d *device) viewOf(g *group) *view {

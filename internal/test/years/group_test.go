@@ -34,7 +34,13 @@ func (g *group) leadsToItsHost(h *host) bool {
 
 // recordUse records that a device and its relay have the latest roster.
 func (g *group) recordUse(d *device) {
-	d.viewOf(g).roster = g.latest()
+	v := d.viewOf(g)
+	if v.roster < 0 && d.deviceCount > 1 && !d.world.isManager(d.person) {
+		v.withoutBlock = d.client
+	} else if v.roster != g.latest() || v.withoutBlock != d.client {
+		v.withoutBlock = nil
+	}
+	v.roster = g.latest()
 	d.at.group = g
 	d.at.roster = g.latest()
 	d.at.used = time.Now()

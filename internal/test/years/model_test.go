@@ -138,5 +138,7 @@ func (h *host) knownRoster(g *group) int {
 // mustWorkFor reports whether every call of a member's device must succeed. After a restore, or once the roster has expired,
 // that takes a device which can repair the relay.
 func (g *group) mustWorkFor(d *device) bool {
-	return g.current().has(d.person) && max(g.current().at.knownRoster(g), d.viewOf(g).roster) == g.latest()
+	v := d.viewOf(g)
+	canRepair := v.roster == g.latest() && v.withoutBlock == nil
+	return g.current().has(d.person) && (canRepair || g.current().at.knownRoster(g) == g.latest())
 }

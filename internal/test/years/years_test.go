@@ -84,6 +84,7 @@ func TestKeptLives(t *testing.T) {
 	runLives(t, 1, life{seed: 303, years: 7, hasReaders: true}) // the owner fetches a roster that lacks a lasting frame
 	runLives(t, 1, life{seed: 75002, years: 10})                // in these two, letters of groups wait at a former relay
 	runLives(t, 1, life{seed: 75006, years: 10})
+	runLives(t, 1, life{seed: 930009088, years: 5}) // a new device is alone at a restored relay
 }
 
 func TestMillennium(t *testing.T) {
