@@ -191,7 +191,7 @@ func TestOwnerResealsARosterThatItFetchesAtItsLogin(t *testing.T) {
 			if f.Type == frame.TypeLogReply { // the roster arrives after the pass over all groups
 				time.Sleep(100 * time.Millisecond)
 			}
-			return true
+			return f.Type != frame.TypeSealed // as if the admin's signal had expired
 		})
 		owner.start()
 		quiesce()
