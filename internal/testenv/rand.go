@@ -13,7 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
-// Seed logs and returns TEST_SEED, or 1. tools/search runs every test that calls it, FreshSeed, Seeds or Rand.
+// Seed logs and returns TEST_SEED, or 1. tools/search runs the tests that take their seed from this file.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	return seedOr(t, 1)

@@ -34,7 +34,7 @@ func Long(t testing.TB) {
 	t.Helper()
 	_, isBenchmark := t.(*testing.B)
 	if !*long && !longTag && !isBenchmark {
-		t.Skip("a long test; run it with -tags long")
+		t.Skip("not a quick test; run it with -tags long")
 	}
 }
 
