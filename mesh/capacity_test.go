@@ -14,6 +14,7 @@ import (
 )
 
 func TestMessagesAboveDefaultSize(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, w *world) {
 		a, b, small := w.start("a", ""), w.start("b", ""), w.start("c", "")
 		for _, n := range []*node{a, b} {

@@ -98,6 +98,7 @@ func converse(a, b end) {
 }
 
 func TestChannelsBetweenSecondarySessions(t *testing.T) {
+	testenv.Medium(t)
 	for _, primariesAt := range []string{"nowhere", "a", "b", "c"} {
 		t.Run(primariesAt, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {

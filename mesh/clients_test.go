@@ -102,6 +102,7 @@ func TestMailToClient(t *testing.T) {
 // A secondary session gets receipts and file controls across the mesh wherever its primary session
 // is, and attracts no mail.
 func TestSecondarySession(t *testing.T) {
+	testenv.Medium(t)
 	for _, primaryAt := range []string{"nowhere", "a", "b", "c"} {
 		t.Run(primaryAt, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {

@@ -21,6 +21,7 @@ import (
 
 // Live and stored messages cross a link of 64 kbit/s once, and the link stays up.
 func TestLargeMessagesOnSlowLink(t *testing.T) {
+	testenv.Medium(t)
 	for _, stored := range []bool{false, true} {
 		bubble(t, func(t *testing.T, w *world) {
 			n, l := relaytest.NewNetwork(t, 1), relaytest.NewListener()

@@ -397,6 +397,7 @@ func TestLegacyRelay(t *testing.T) {
 
 // Many relays on one: links with those that are told of are few.
 func TestLinksMost(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, w *world) {
 		var dials recorder
 		a := w.start("a", "", func(c *Config) { c.Dial = dials.dial })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 )
 
@@ -77,6 +78,7 @@ func heap() int {
 }
 
 func TestMemory(t *testing.T) {
+	testenv.Medium(t)
 	if race.Enabled {
 		t.Skip("long, and nothing in it is concurrent")
 	}

@@ -149,6 +149,7 @@ func TestValid(t *testing.T) {
 }
 
 func TestMatchRandom(t *testing.T) {
+	testenv.Medium(t)
 	r := newSource(testenv.Seed(t))
 	matches := 0
 	n := size(1_000_000)

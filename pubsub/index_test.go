@@ -92,6 +92,7 @@ func TestIndex(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
+	testenv.Medium(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	var s set
 	m := make(map[id]bool)

@@ -23,6 +23,7 @@ func (r *Retained[V]) all(filter string, look int) (topics []string) {
 }
 
 func TestRetainedRandom(t *testing.T) {
+	testenv.Medium(t)
 	r := newSource(testenv.Seed(t))
 	kept, m := NewRetained[int](), map[string]int{}
 	for i := range size(40_000) {

@@ -252,6 +252,7 @@ func TestHostile(t *testing.T) {
 
 // Many subscribers of one filter, and many filters with one parent.
 func TestWide(t *testing.T) {
+	testenv.Medium(t)
 	if race.Enabled {
 		t.Skip("long, and nothing in it is concurrent")
 	}

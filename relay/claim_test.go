@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -173,6 +174,7 @@ func TestMoveRefused(t *testing.T) {
 // Sessions move between addresses at random while others send to those: each
 // message arrives once, and those of one sender to one address in order.
 func TestMovesLoseNothing(t *testing.T) {
+	testenv.Medium(t)
 	seeds := random(t)
 	for range 20 {
 		seed := seeds.Uint64()

@@ -368,6 +368,7 @@ func TestReplayToUnproven(t *testing.T) {
 // Sessions that subscribe while publications are going on get each value either
 // retained or live: behind the retained one, all that came after it, in order.
 func TestSubscribeWhilePublishing(t *testing.T) {
+	testenv.Medium(t)
 	rnd := testenv.Rand(t)
 	const publishers, each, subscribers, topics = 3, 300, 40, 4
 	b := newBench(t, &Server{Limits: Limits{OutboxMessages: 1 << 20, OutboxBytes: 1 << 30}}, talk{})

@@ -340,6 +340,7 @@ func TestQuarantineCut(t *testing.T) {
 // TestDamageBlocksCompaction: when a damaged table has blocked compactions for so long
 // that writes must stop, the store fails instead of hanging. Quarantine repairs it.
 func TestDamageBlocksCompaction(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		db := reopen(t, &Options{FS: mem, CacheBytes: 1, tune: func(o *pebble.Options) { quiet(o); o.MemTableSize = 64 << 10 }})

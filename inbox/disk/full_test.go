@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 var (
@@ -231,6 +232,7 @@ func TestLastByte(t *testing.T) {
 // all that goes by it, and is not there when there is room again, nor after a
 // power cut at any moment.
 func TestTakenBack(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewCrashableMem()
 		fs, fault := failing(mem, errorfs.OpFileWrite)

@@ -15,6 +15,7 @@ import (
 
 // Writers mostly count up, but also skip numbers and go back, while the store forgets their runs.
 func TestRepeatsWithinRuns(t *testing.T) {
+	testenv.Medium(t)
 	type name struct {
 		to, from inbox.Address
 		id       inbox.ID

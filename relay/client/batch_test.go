@@ -24,6 +24,7 @@ func batchTo(to *crypto.Identity, n int, options ...SendOption) (batch []Outgoin
 }
 
 func TestBatchSharesAWriteAndSurvivesARestart(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, bob, state := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), inbox.NewMemoryState(nil)
 		config := func(c *Config) {

@@ -307,6 +307,7 @@ func TestBackoff(t *testing.T) {
 
 // TestFlapping: a relay that takes logins and ends them at once is not hammered.
 func TestFlapping(t *testing.T) {
+	testenv.Medium(t)
 	testenv.SeedBackoff(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &fakeRelay{t: t, seed: relaySeed, script: func(c *fakeConn) { c.fail(frame.CodeOverloaded, transport.CloseTryLater) }}

@@ -436,6 +436,7 @@ func TestFileCancelled(t *testing.T) {
 
 // TestFilesBesideUnread: an application that takes no letters gets its files.
 func TestFilesBesideUnread(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		r.limits = relay.MaxLimits()
 		r.stop()

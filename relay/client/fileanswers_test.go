@@ -42,6 +42,7 @@ func startBehindOldRelay(t *testing.T, r *rig) (sender *Client, wait func() erro
 }
 
 func TestPromotionLastsForOneTransfer(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		alice := testenv.NumberedIdentity(1)
 		send(t, r.client(testenv.NumberedIdentity(3), nil), alice, "waiting")
@@ -55,6 +56,7 @@ func TestPromotionLastsForOneTransfer(t *testing.T) {
 }
 
 func TestPromotionYieldsToThePrimarySession(t *testing.T) {
+	testenv.Medium(t)
 	// A login between the sender's question and its own login is replaced.
 	for _, loginFirst := range []bool{true, false} {
 		bubble(t, func(t *testing.T, r *rig) {

@@ -33,6 +33,7 @@ func smallDisk(t *testing.T, predictable bool) *atomic.Int64 {
 }
 
 func TestFullDiskWithSenderPresent(t *testing.T) {
+	testenv.Medium(t)
 	for predictable, cause := range map[bool]error{false: syscall.ENOSPC, true: ErrFileDiskFull} {
 		room := smallDisk(t, predictable)
 		bubble(t, func(t *testing.T, r *rig) {
@@ -61,6 +62,7 @@ func TestFullDiskWithSenderPresent(t *testing.T) {
 }
 
 func TestFullDiskWithStoredFile(t *testing.T) {
+	testenv.Medium(t)
 	for _, predictable := range []bool{false, true} {
 		room := smallDisk(t, predictable)
 		bubble(t, func(t *testing.T, r *rig) {

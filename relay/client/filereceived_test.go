@@ -175,6 +175,7 @@ func TestFilesPassUnreadLetters(t *testing.T) {
 }
 
 func TestSendFilePathTakesTurns(t *testing.T) {
+	testenv.Medium(t)
 	path := filepath.Join(t.TempDir(), "a")
 	require.NoError(t, os.WriteFile(path, content(firstPart+1), 0o600))
 	bubble(t, func(t *testing.T, r *rig) {

@@ -19,6 +19,7 @@ import (
 // TestFileChanged: a file that changes while it is sent, or cannot be read, ends the
 // transfer on both sides.
 func TestFileChanged(t *testing.T) {
+	testenv.Medium(t)
 	broken := errors.New("broken disk")
 	for name, at := range map[string]func(n int, b []byte) (int, error){
 		"changed": func(_ int, b []byte) (int, error) { b[0]++; return len(b), nil },

@@ -59,6 +59,7 @@ func TestSignalsDoNotHoldUpRemove(t *testing.T) {
 }
 
 func TestOpenInvitationDoesNotBlockTheInbox(t *testing.T) {
+	testenv.Medium(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		asked := make(chan Invitation, 10)
 		carol, friend := owner.meet(3, askUser(asked, nil)), owner.meet(4)
@@ -117,6 +118,7 @@ func TestAllOfALargeRemovalAreTold(t *testing.T) {
 }
 
 func TestOldRosterOfLargeGroupRemovesNobody(t *testing.T) {
+	testenv.Medium(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		eve, crowd := owner.invite(t, 2), crowdOf(t, 255)
 		require.NoError(t, owner.Remove(t.Context()))

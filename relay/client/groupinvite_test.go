@@ -144,6 +144,7 @@ func withCrowd(t *testing.T, owner *teammate) {
 
 // A relay may have frames from rosters that it has refused, whose key somebody has who is not on this one.
 func TestKeyFromAnotherRosterOfTheEpoch(t *testing.T) {
+	testenv.Medium(t)
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		var forged atomic.Pointer[[]byte]
 		admin, eve := owner.inviteAdmin(t, 2), owner.invite(t, 4)

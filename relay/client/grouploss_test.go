@@ -62,6 +62,7 @@ func TestChangeWaitsForKey(t *testing.T) {
 }
 
 func TestKeyIsSuppliedAgain(t *testing.T) {
+	testenv.Medium(t)
 	withRecoveredOwner(t, func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys) {
 		bob.start()
 		require.NoError(t, owner.Group.Err())
@@ -90,6 +91,7 @@ func TestChangeAcceptingLoss(t *testing.T) {
 }
 
 func TestAdminWhoHasLeftIsAddedAgain(t *testing.T) {
+	testenv.Medium(t)
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.inviteAdmin(t, 3)
 		link := carol.newLink(t, LinkOptions{})

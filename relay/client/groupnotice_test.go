@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
@@ -48,6 +49,7 @@ var slowRosters = filterIncoming(func(f *frame.Brep) bool {
 })
 
 func TestRemovalReachesEverySession(t *testing.T) {
+	testenv.Medium(t)
 	for name, session := range map[string]func(t *testing.T, owner, bob *teammate) *teammate{
 		"the owner's secondary": func(_ *testing.T, owner, _ *teammate) *teammate { return owner.secondary(slowRosters) },
 		"a member's secondary":  func(_ *testing.T, _, bob *teammate) *teammate { return bob.secondary(slowRosters) },

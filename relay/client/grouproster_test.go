@@ -271,6 +271,7 @@ func TestTwoAdminsAtOnce(t *testing.T) {
 }
 
 func TestCrashAfterRelayAcceptedChange(t *testing.T) {
+	testenv.Medium(t)
 	for _, byOwner := range []bool{true, false} {
 		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 			bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
@@ -311,6 +312,7 @@ func (s *crashingState) Put(ctx context.Context, bucket, key string, value []byt
 }
 
 func TestCrashBeforeTellingMembers(t *testing.T) {
+	testenv.Medium(t)
 	for _, invite := range []func(*teammate, *testing.T, byte, ...func(*Config)) *teammate{(*teammate).invite, (*teammate).inviteAdmin} {
 		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 			bob, carol := invite(owner, t, 2), owner.invite(t, 3)
@@ -338,6 +340,7 @@ func TestCrashBeforeTellingMembers(t *testing.T) {
 }
 
 func TestRestoredOwnerAndAdmin(t *testing.T) {
+	testenv.Medium(t)
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		carol, dave := owner.invite(t, 3), owner.invite(t, 4)
 		beforeHosting := owner.backup(t)
@@ -370,6 +373,7 @@ func TestRestoredOwnerWithoutHostedRoster(t *testing.T) {
 }
 
 func TestMemberRepairsRelay(t *testing.T) {
+	testenv.Medium(t)
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol, dave := owner.inviteAdmin(t, 2), owner.invite(t, 3), owner.invite(t, 4)
 		old := r.rosterEntries(owner.Group)
@@ -391,6 +395,7 @@ func TestMemberRepairsRelay(t *testing.T) {
 }
 
 func TestRemovalSurvivesForkAtRestoredRelay(t *testing.T) {
+	testenv.Medium(t)
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, dave, eve := owner.inviteAdmin(t, 2), owner.invite(t, 4, ignoreSignals), owner.meet(5)
 		old := r.rosterEntries(owner.Group)
@@ -407,6 +412,7 @@ func TestRemovalSurvivesForkAtRestoredRelay(t *testing.T) {
 }
 
 func TestRelayWithoutTheRoster(t *testing.T) {
+	testenv.Medium(t)
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		reconnect := func() {

@@ -137,6 +137,7 @@ func TestStoredFileCancelledAndSentAgain(t *testing.T) {
 }
 
 func TestStoredFileSurvivesAVisitFromElsewhere(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		bob, data := testenv.NumberedIdentity(2), content(6*part)
 		r.storeFile(bob, data)

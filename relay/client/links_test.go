@@ -66,6 +66,7 @@ func (m *teammate) pendingJoins(t *testing.T) []*PendingJoin {
 }
 
 func TestLinkWhileNobodyIsOnlineTogether(t *testing.T) {
+	testenv.Medium(t)
 	for name, with := range map[string]func(*testing.T, func(*testing.T, *teammate)){"hosted": withHost, "not hosted": withoutHost} {
 		t.Run(name, func(t *testing.T) {
 			with(t, func(t *testing.T, owner *teammate) {

@@ -46,6 +46,7 @@ func (r *rig) visit(id *crypto.Identity, set func(*Config)) {
 }
 
 func TestResealAfterLostKeys(t *testing.T) {
+	testenv.Medium(t)
 	for name, o := range map[string]struct{ volatile, online, noStore, secondary bool }{
 		"stored": {}, "volatile relay": {volatile: true}, "live": {online: true},
 		"no store": {noStore: true}, "secondary sender": {secondary: true},

@@ -17,6 +17,7 @@ import (
 )
 
 func TestRetryHoldsOnlyItsSender(t *testing.T) {
+	testenv.Medium(t)
 	for _, workers := range []int{1, 4} {
 		bubble(t, func(t *testing.T, r *rig) {
 			const letters = 900

@@ -109,6 +109,7 @@ func TestBadLetter(t *testing.T) {
 // TestLegacyRecipient: what went to a recipient that acknowledges nothing is not sent
 // again, once that shows, and does not hold up what follows.
 func TestLegacyRecipient(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t).start()
 		p := r.v1Peer(bytes.Repeat([]byte{2}, 32))

@@ -213,6 +213,7 @@ func TestDivergedRecordsAreMerged(t *testing.T) {
 }
 
 func TestLimitsOfRecords(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		c, ctx := r.recordDevice(nil), t.Context()
 		require.ErrorContains(t, setRecord(ctx, c, "", "x"), "name of a record")

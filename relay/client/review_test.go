@@ -118,6 +118,7 @@ func (s *hungState) Delete(ctx context.Context, bucket, key string) error {
 
 // TestCloseWithHungStore: store.Timeout bounds the end, however much is to be deleted.
 func TestCloseWithHungStore(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		s := &hungState{State: inbox.NewMemoryState(nil)}
 		r.dialect.Durable = true

@@ -41,6 +41,7 @@ func TestSecondarySessions(t *testing.T) {
 }
 
 func TestSecondarySendsFile(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, data := testenv.NumberedIdentity(1), content(20*part)
 		r.visit(alice, emptyStore) // the secondary session lacks the keys of this card
@@ -63,6 +64,7 @@ func TestSecondarySendsFile(t *testing.T) {
 }
 
 func TestTooManySecondarySessions(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
 		limit, alice := r.lastLimit(), testenv.NumberedIdentity(1)
 		var last *Client

@@ -626,6 +626,7 @@ func TestRoleIsReclaimedFromADeadConnection(t *testing.T) {
 }
 
 func TestClaimRepeatsNoLetterThatIsBeingHandled(t *testing.T) {
+	testenv.Medium(t)
 	atEachSite(t, nil, func(t *testing.T, s *site) {
 		const letters = 100
 		id := testenv.NumberedIdentity(1)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/metrics"
 	"github.com/sotto-relay/sotto/transport"
@@ -54,6 +55,7 @@ func (s *session) Close(error) {}
 // TestIdentities: 1,000 peers that write to 100 others each, all with names of
 // their own, make no series.
 func TestIdentities(t *testing.T) {
+	testenv.Medium(t)
 	const peers, others = 1000, 100
 	synctest.Test(t, func(t *testing.T) {
 		srv := &relay.Server{Inbox: inbox.NewMemory(nil), Limits: relay.MaxLimits(), Logger: slog.New(slog.DiscardHandler)}

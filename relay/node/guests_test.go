@@ -320,6 +320,7 @@ func TestOnlyAPromotedGuestInvitesGuests(t *testing.T) {
 }
 
 func TestGuestsEndWithTheirSponsor(t *testing.T) {
+	testenv.Medium(t)
 	ban := func(target func(*home) admin.Target) func(*home) {
 		return func(h *home) {
 			_, err := h.node.Admin().Ban(h.t.Context(), target(h), 0)

@@ -30,6 +30,7 @@ import (
 
 // A network without faults is not to be noticed.
 func TestNetworkIsAConn(t *testing.T) {
+	testenv.Medium(t)
 	transporttest.Run(t, transporttest.Traits{}, func(t *testing.T) (a, b transport.Conn) {
 		a, b = pipe.New()
 		return relaytest.NewNetwork(t, 1).Conn(a), b
@@ -328,6 +329,7 @@ func TestListener(t *testing.T) {
 // Messages that a client keeps until their receipt survive whatever a network
 // does, and are seen once.
 func TestPairThroughChaos(t *testing.T) {
+	testenv.Medium(t)
 	first := testenv.Seed(t)
 	for seed := first; seed < first+5; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -155,6 +155,7 @@ func TestFailingEndpointsAffectNoOtherDevice(t *testing.T) {
 }
 
 func TestDevicesShareTheirLists(t *testing.T) {
+	testenv.Medium(t)
 	inBothWorlds(t, func(w *world) {
 		ann, cat, laptop := w.person(0), w.person(0), w.sharedPerson()
 		released := laptop.releasedDevice().subscribe().logOut()
@@ -202,6 +203,7 @@ func TestDevicesShareTheirLists(t *testing.T) {
 }
 
 func TestDeviceHoldsBackOnlyItsOwnPushes(t *testing.T) {
+	testenv.Medium(t)
 	inBothWorlds(t, func(w *world) {
 		ann, laptop := w.person(0), w.sharedPerson()
 		ann.group(laptop)

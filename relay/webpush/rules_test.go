@@ -70,6 +70,7 @@ func TestRepeatedPushOmitsADeletedEntry(t *testing.T) {
 }
 
 func TestWaitingPushObeysWhatHappensMeanwhile(t *testing.T) {
+	testenv.Medium(t)
 	for name, event := range map[string]func(w *world, ann, bob *person){
 		"the log is erased": func(w *world, ann, _ *person) { require.NoError(w, ann.chat.Erase(w.Context())) },
 		"the member is removed": func(w *world, ann, bob *person) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/push"
@@ -52,6 +53,7 @@ func TestLettersPushToAbsentKeys(t *testing.T) {
 }
 
 func TestEntriesPushToAbsentMembers(t *testing.T) {
+	testenv.Medium(t)
 	inBothWorlds(t, func(w *world) {
 		ann, bob, cat, unlisted, removed, banned := w.person(0), w.person(0), w.person(0), w.person(0), w.person(0), w.person(0)
 		g := ann.group(bob, cat, unlisted, removed, banned)
@@ -103,6 +105,7 @@ func TestOnlyTheInvitationAndTheOfferPush(t *testing.T) {
 }
 
 func TestBurstEndsWithItsLastMessage(t *testing.T) {
+	testenv.Medium(t)
 	inBothWorlds(t, func(w *world) {
 		ann, bob := w.person(0), w.person(0).subscribe().logOut()
 		for i := range 20 {
@@ -120,6 +123,7 @@ func TestBurstEndsWithItsLastMessage(t *testing.T) {
 }
 
 func TestSilentConnectionGetsPushWithin15Seconds(t *testing.T) {
+	testenv.Medium(t)
 	inBothWorlds(t, func(w *world) {
 		ann, bob, cat := w.person(0), w.person(0), w.person(0)
 		ann.group(bob, cat)

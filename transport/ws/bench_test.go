@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -43,6 +44,7 @@ func batch(n, size int) [][]byte {
 }
 
 func TestAllocs(t *testing.T) {
+	testenv.Medium(t)
 	if race.Enabled {
 		t.Skip("a sync.Pool forgets on purpose under the race detector")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/stream"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -29,6 +30,7 @@ func inFragments(message []byte, size int, masked bool) (frames []byte) {
 }
 
 func TestLargeMessageInSmallFragments(t *testing.T) {
+	testenv.Medium(t)
 	for size, length := range map[int]int{1: 256 << 10, 64: 4 << 20, 256: 4 << 20} {
 		message := bytes.Repeat([]byte("0123456789abcdef"), length/16)
 		for _, toServer := range []bool{true, false} {

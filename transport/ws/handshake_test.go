@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -25,6 +26,7 @@ var closeAtOnce = transport.HandlerFunc(func(c transport.Conn) { c.Close(transpo
 // TestUpgrade sends requests as they stand. A line that is prefixed with "-"
 // removes that header from the usual request.
 func TestUpgrade(t *testing.T) {
+	testenv.Medium(t)
 	origins := []string{"https://App.example", "http://dev.example:8080", "https://[::1]:444"}
 	protocols := []string{"brep.2", "brep.1"}
 	for _, test := range []struct {

@@ -391,6 +391,7 @@ func TestChannelOutlastsLargeLettersOnASlowLink(t *testing.T) {
 }
 
 func TestBulkLettersAndChannelsShareALink(t *testing.T) {
+	testenv.Medium(t)
 	bandwidths := []int{500 << 10, 2 << 20}
 	if testenv.Quick() {
 		bandwidths = bandwidths[:1]

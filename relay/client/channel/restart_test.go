@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -109,6 +110,7 @@ func TestIdleChannelsShareTheirPings(t *testing.T) {
 }
 
 func TestDialWait(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := relaytest.NewPair(t, nil)
 		r := &rig{

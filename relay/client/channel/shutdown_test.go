@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
@@ -20,6 +21,7 @@ import (
 
 // The shutdown begins during each step of dialing, and while calls are running.
 func TestCallsMoveToAnotherReplica(t *testing.T) {
+	testenv.Medium(t)
 	for after := time.Duration(0); after < 700*time.Millisecond; after += 70 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			network := relaytest.NewNetwork(t, 1)

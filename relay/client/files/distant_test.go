@@ -58,6 +58,7 @@ func TestDownloadFromADistantStore(t *testing.T) {
 }
 
 func TestReadingAheadIsBounded(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, nil, func(w *world) {
 		ann := w.person(1)
 		ref := ann.put(w.content(12 * mib))

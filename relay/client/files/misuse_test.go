@@ -15,6 +15,7 @@ import (
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 	"github.com/sotto-relay/sotto/relay"
@@ -102,6 +103,7 @@ func TestDataBeyondItsSegment(t *testing.T) {
 
 // A peer that announces segments and sends nothing, or asks and never reads, must not keep the relay's memory.
 func TestStalledPeersYield(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, func(w *world) { w.limits.TransitBytes = 16 * mib }, func(w *world) {
 		ann, content := w.person(1), w.content(2*mib)
 		ref := ann.put(content)

@@ -318,6 +318,7 @@ func TestPermissionsAndPolicy(t *testing.T) {
 }
 
 func TestCluster(t *testing.T) {
+	testenv.Medium(t)
 	var db *clustertest.Database
 	var node *clustertest.Node
 	inWorld(t, func(w *world) {

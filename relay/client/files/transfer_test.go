@@ -67,6 +67,7 @@ func TestTokenStaysOutOfTheText(t *testing.T) {
 }
 
 func TestTransfersSurviveCutsAndRestarts(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, nil, func(w *world) {
 		ann, content := w.person(1), w.content(6*mib)
 		link := relaytest.Faults{Bandwidth: 2 * mib, Delay: 20 * time.Millisecond}

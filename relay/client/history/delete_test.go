@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -55,6 +56,7 @@ func forged(log *Log, v *extension.View, t trailer) *frame.Brep {
 }
 
 func TestDelete(t *testing.T) {
+	testenv.Medium(t)
 	for _, by := range []string{"author", "owner", "admin"} {
 		t.Run(by, func(t *testing.T) {
 			inWorld(t, nil, func(w *world) {

@@ -202,6 +202,7 @@ func TestResendAfterASnapshotIsDropped(t *testing.T) {
 }
 
 func TestRestoreRepeatsNothingOld(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, nil, func(w *world) {
 		bobs := w.bob.open(nil)
 		for range spareRuns + 3 {
@@ -343,6 +344,7 @@ func readInPages(r *rand.Rand, log logs.ID, records []*record) (entries []*Entry
 }
 
 func TestSimulatedWriters(t *testing.T) {
+	testenv.Medium(t)
 	r, log := testenv.Rand(t), logID(logs.Group{}, logs.KindFeed, "chat")
 	hasGap := func(e *Entry) bool { return e.Gap }
 	for range 100 {

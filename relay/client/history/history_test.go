@@ -266,6 +266,7 @@ func TestFullDocument(t *testing.T) {
 }
 
 func TestDocumentLastsWhileItIsOpened(t *testing.T) {
+	testenv.Medium(t)
 	inWorld(t, nil, func(w *world) {
 		anns := w.ann.open(document)
 		w.forge(anns, func(v *extension.View) *frame.Brep { // by a writer whose clock is a year ahead

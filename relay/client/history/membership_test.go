@@ -577,6 +577,7 @@ func (w *world) loseLetters(senders ...*person) {
 }
 
 func TestIdentityIsEnough(t *testing.T) {
+	testenv.Medium(t)
 	for _, role := range []string{"owner", "member"} {
 		t.Run(role, func(t *testing.T) {
 			inWatchedWorld(t, func(w *watchedWorld) {
@@ -610,6 +611,7 @@ func TestIdentityIsEnough(t *testing.T) {
 }
 
 func TestInvitationOutlastsLetters(t *testing.T) {
+	testenv.Medium(t)
 	invite := func(w *watchedWorld) *person {
 		cat := w.person()
 		cat.Close()

@@ -171,6 +171,7 @@ func TestMoveIsLifted(t *testing.T) {
 }
 
 func TestAnnounceMoveRepeatsRemovals(t *testing.T) {
+	testenv.Medium(t)
 	for _, isOlder := range []bool{false, true} {
 		inWorld(t, nil, func(w *world) {
 			eve := w.member()

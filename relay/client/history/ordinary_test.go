@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -69,6 +70,7 @@ func (c overtakenConn) Read() (transport.Kind, []byte, error) {
 }
 
 func TestOrdinaryChangesCauseNoErrors(t *testing.T) {
+	testenv.Medium(t)
 	inWatchedWorld(t, func(w *watchedWorld) {
 		guest := w.member()
 		w.bob.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
@@ -99,6 +100,7 @@ func newSink() *sink { return &sink{closed: make(chan struct{})} }
 
 // TestAllocations: none for a frame and 100 subscribers, logged or not.
 func TestAllocations(t *testing.T) {
+	testenv.Medium(t)
 	if race.Enabled {
 		t.Skip("the race detector has sync.Pool forget at random")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -50,6 +51,7 @@ func TestSize(t *testing.T) {
 // TestRate: 200 messages a second, 400 at once, and 4 MiB a second, 16 MiB at
 // once; the rest is delayed.
 func TestRate(t *testing.T) {
+	testenv.Medium(t)
 	for name, c := range map[string]struct {
 		text        string
 		burst, rate int

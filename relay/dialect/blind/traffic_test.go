@@ -22,6 +22,7 @@ import (
 // frame of the others once, in the order of each sender, by whichever name it was
 // sent; and the audit file has a line for each of these deliveries, and no other.
 func TestTraffic(t *testing.T) {
+	testenv.Medium(t)
 	rnd := testenv.Rand(t)
 	const (
 		devices = 6 // that all send and subscribe

@@ -174,6 +174,7 @@ func (h *hall) run(t testing.TB) {
 // TestAllocationsOfFanOut: none for a publication, however many it reaches, with a
 // receipt.
 func TestAllocationsOfFanOut(t *testing.T) {
+	testenv.Medium(t)
 	skipUnderRace(t)
 	for name, typ := range postNames {
 		for _, size := range []int{100, 4 << 10} {

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
@@ -149,6 +150,7 @@ func TestLeavingIsErasedAndSwept(t *testing.T) {
 }
 
 func TestLeftGroupsMakeRoomForInvitations(t *testing.T) {
+	testenv.Medium(t)
 	listingBubble(t, func(t *testing.T, r *rig, _ *listingStore) {
 		r.logPeer(groupOwner).invite(300)
 		synctest.Wait()

@@ -109,6 +109,7 @@ func TestAppendsArePipelinedAndConfirmedWhenDurable(t *testing.T) {
 }
 
 func TestSimultaneousLargeAppendsWaitForTheStore(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		const writers = 12
 		store, commits := &hookedStore{Store: inbox.NewMemory(nil)}, make(chan func(), writers)

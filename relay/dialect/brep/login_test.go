@@ -278,6 +278,7 @@ func TestTrimV2(t *testing.T) {
 
 // TestLastUse: a login a day writes, and no more.
 func TestLastUse(t *testing.T) {
+	testenv.Medium(t)
 	state := &countingState{State: inbox.NewMemoryState(nil)}
 	bubble(t, func(r *rig) { r.server.State = state }, func(t *testing.T, r *rig) {
 		for _, c := range []struct {

@@ -153,6 +153,7 @@ func (s *delayedStore) Entries(ctx context.Context, to inbox.Address, from uint6
 }
 
 func TestRoutineChecksOfOtherLogsDoNotDelayAnEntry(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := &delayedStore{Store: inbox.NewMemory(nil)}
 		start := time.Now()

@@ -38,6 +38,7 @@ func withAdmins(old *roster.Roster, epoch uint32, admins ...crypto.PublicKey) *r
 }
 
 func TestOnlyAdminsWriteInAReadOnlyGroup(t *testing.T) {
+	testenv.Medium(t)
 	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
 		owner := a.logPeer(groupOwner)
 		reader := b.logPeer(groupMember)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
@@ -55,6 +56,7 @@ func TestLogIsReadAndFollowed(t *testing.T) {
 }
 
 func TestLiveReadersGetEveryWritersEntriesInOrder(t *testing.T) {
+	testenv.Medium(t)
 	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
 		const each = 300
 		peers := []*logPeer{a.host(), b.logPeer(groupAdmin), b.logPeer(groupMember)}

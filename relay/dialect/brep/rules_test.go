@@ -125,6 +125,7 @@ func sessionBreaches(t testing.TB, form uint8, id, other *crypto.Identity) []bre
 }
 
 func TestBreaches(t *testing.T) {
+	testenv.Medium(t)
 	for form, name := range formNames {
 		for _, b := range sessionBreaches(t, uint8(form), testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)) {
 			t.Run(name+"/"+b.name, func(t *testing.T) {

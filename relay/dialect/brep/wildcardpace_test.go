@@ -115,6 +115,7 @@ func TestSlowWildcardSubscriberDoesNotPacePublisher(t *testing.T) {
 }
 
 func TestWildcardSubscriberLosesNothingInABurst(t *testing.T) {
+	testenv.Medium(t)
 	for name, c := range map[string]struct{ delay, interval time.Duration }{
 		"fast":           {},
 		"stalls briefly": {delay: 400 * time.Millisecond},
@@ -140,6 +141,7 @@ func TestWildcardSubscriberLosesNothingInABurst(t *testing.T) {
 
 // The subscriber's outbox is never empty during the flood.
 func TestSlowSubscriberIsToldOfLaterGaps(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		p := r.extended(2)
 		l := listen(p[1], 0, 2*time.Millisecond, "#")
@@ -201,6 +203,7 @@ func TestExactSubscriptionPacesDespiteAWildcard(t *testing.T) {
 
 // A cluster holds every publisher to the publication rate, and no subscriber lowers that.
 func TestSlowWildcardSubscriberInACluster(t *testing.T) {
+	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
 		db := clustertest.New()
 		one, _ := spiedRig(t, db)

@@ -25,6 +25,7 @@ import (
 // TestClientMedia: an exchange over sockets of each medium, the other side being on
 // another one.
 func TestClientMedia(t *testing.T) {
+	testenv.Medium(t)
 	srv := &relay.Server{
 		Inbox: inbox.NewMemory(nil), Limits: relay.MaxLimits(), Logger: slog.New(slog.DiscardHandler),
 	}

@@ -97,6 +97,7 @@ func TestPinStoresConcurrently(t *testing.T) {
 
 // TestPinStoresFull: strangers do not fill the memory.
 func TestPinStoresFull(t *testing.T) {
+	testenv.Medium(t)
 	key := newKey(t).Public()
 	path := filepath.Join(t.TempDir(), "pins")
 	var lines strings.Builder

@@ -60,6 +60,7 @@ func (r *rig) answerLen(target string) int {
 // loses nothing, with a lease and without, as far as the relay can see the cut; and
 // what was whole is given once.
 func TestCutAnswer(t *testing.T) {
+	testenv.Medium(t)
 	for _, params := range []string{"", "&lease=60"} {
 		bubble(t, func(r *rig) { r.server.Limits = relay.MaxLimits(); r.PerKey = 1 << 20 }, func(t *testing.T, r *rig) {
 			want := []string{"é\n", "last"}

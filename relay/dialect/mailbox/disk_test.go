@@ -27,6 +27,7 @@ func openDisk(t *testing.T, server *relay.Server, dir string) *disk.DB {
 // TestDisk: on a disk nothing is lost or doubled either, and what has been answered
 // is known after a restart.
 func TestDisk(t *testing.T) {
+	testenv.Medium(t)
 	rnd := testenv.Rand(t)
 	dir := t.TempDir()
 	var db *disk.DB

@@ -247,6 +247,7 @@ func (b slowBody) Read(p []byte) (int, error) {
 // TestReceiveSlowLink: letters arrive although all of them together take longer than one
 // request may.
 func TestReceiveSlowLink(t *testing.T) {
+	testenv.Medium(t)
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		const n = 10
 		for i := range n {

@@ -48,6 +48,7 @@ func (b *balancer) cut(n int) {
 // Real clients write to each other in a ring while their connections are cut and their nodes stall and
 // fail. No client may end, and each letter must arrive once and in order.
 func TestRandomFaults(t *testing.T) {
+	testenv.Medium(t)
 	rnd := testenv.Rand(t)
 	t.Parallel()
 	const users, letters, faults = 4, 300, 25

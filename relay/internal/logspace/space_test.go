@@ -76,6 +76,7 @@ func (w *world) erase(id logs.ID) {
 
 // Sources append to feeds and documents, which expire and are erased, while the relay restarts.
 func TestRandomWriters(t *testing.T) {
+	testenv.Medium(t)
 	random := testenv.Rand(t)
 	for range 8 {
 		synctest.Test(t, func(t *testing.T) {

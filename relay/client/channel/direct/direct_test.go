@@ -260,6 +260,7 @@ func TestSlowLinkIsNotSilence(t *testing.T) {
 }
 
 func TestPathSlowerThanTheRelay(t *testing.T) {
+	testenv.Medium(t)
 	for bandwidth, want := range map[int]error{100 << 10: errSlow, 300 << 10: nil} {
 		inRig(t, func(t *testing.T, r *rig) {
 			both(r.relay, relaytest.Faults{Delay: relayDelay, Bandwidth: 400 << 10})
@@ -400,6 +401,7 @@ func TestBlockClosesThePath(t *testing.T) {
 }
 
 func TestPeersThatAllDialEachOther(t *testing.T) {
+	testenv.Medium(t)
 	inRig(t, func(t *testing.T, r *rig) {
 		var muxes []*channel.Mux
 		var keys []crypto.PublicKey

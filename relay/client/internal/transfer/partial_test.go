@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
 // TestPartialNames: which names files get, and what becomes of hidden ones.
@@ -91,6 +92,7 @@ func TestLayout(t *testing.T) {
 
 // The operating system reports a failed write to only one sync.
 func TestFailedBackgroundSyncFailsTheFile(t *testing.T) {
+	testenv.Medium(t)
 	data := make([]byte, syncEvery)
 	for name, next := range map[string]func(*partial) error{
 		"write": func(p *partial) error { return p.write(data) },

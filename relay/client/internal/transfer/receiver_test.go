@@ -33,6 +33,7 @@ func parts(name string, data []byte) []crypto.TransferPart {
 // TestFileLies: parts that are not what was announced make no file and leave
 // nothing behind, and the receiver says so at once.
 func TestFileLies(t *testing.T) {
+	testenv.Medium(t)
 	skipInRace(t)
 	data := content(3 * part)
 	edit := func(change func(p []crypto.TransferPart)) []crypto.TransferPart {

@@ -17,6 +17,7 @@ import (
 // TestFileSender: a sender goes back when it is told to, but not for ever, and is
 // not led astray by nonsense.
 func TestFileSender(t *testing.T) {
+	testenv.Medium(t)
 	skipInRace(t)
 	run(t, func(t *testing.T, r *network) {
 		bob := testenv.NumberedIdentity(2)
@@ -97,6 +98,7 @@ func TestFileReminder(t *testing.T) {
 }
 
 func TestFinishedTransfersLeaveNothingBehind(t *testing.T) {
+	testenv.Medium(t)
 	run(t, func(t *testing.T, r *network) {
 		a, b := r.receiver(testenv.NumberedIdentity(1), nil), r.receiver(testenv.NumberedIdentity(2), nil)
 		data := content(40 * part)

@@ -205,6 +205,7 @@ func normal(v any) any {
 
 // TestMemory: texts that are made to take much memory for their length.
 func TestMemory(t *testing.T) {
+	testenv.Medium(t)
 	const size = 1 << 20
 	for name, text := range map[string]string{
 		"one key":       `{"blob":{` + strings.Repeat(`"":0,`, size/5) + `"a":0}}`,

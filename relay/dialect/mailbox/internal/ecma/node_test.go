@@ -42,6 +42,7 @@ lines.on('line', line => {
 // TestNode compares with Node, on texts that were chosen and on random ones, valid
 // and not.
 func TestNode(t *testing.T) {
+	testenv.Medium(t)
 	path, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("NOT COMPARED WITH NODE: it is not installed")
