@@ -238,14 +238,15 @@ func TestNoticesInACluster(t *testing.T) {
 	})
 }
 
-// A failingStore cannot be read while failing is set.
+// A failingStore's logs cannot be read while failing is set. Its inboxes can, since a new session reads its own in the
+// background, and ends if that fails.
 type failingStore struct {
 	inbox.Store
 	failing atomic.Bool
 }
 
 func (s *failingStore) Entries(ctx context.Context, to inbox.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
-	if s.failing.Load() {
+	if s.failing.Load() && to.Realm == relay.RealmLog {
 		return func(yield func(*inbox.Entry, error) bool) { yield(nil, errors.New("the disk is busy")) }
 	}
 	return s.Store.Entries(ctx, to, from)
