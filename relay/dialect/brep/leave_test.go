@@ -142,6 +142,7 @@ func TestLeavingIsErasedAndSwept(t *testing.T) {
 		member.requireGroup(firstRoster, false)
 
 		member.leave(1)
+		synctest.Wait() // a scan that is still running would sweep the mark right after the removal
 		owner.change(firstRoster, removeMember)
 		require.Equal(t, 1, countMarks(t, r))
 		time.Sleep(7 * time.Minute)
