@@ -157,6 +157,32 @@ func TestSnapshotRequests(t *testing.T) {
 	}
 }
 
+// A slowCounter returns each count a second late.
+type slowCounter struct{ inbox.Store }
+
+func (s slowCounter) Count(ctx context.Context, to inbox.Address) (int, int64, error) {
+	defer time.Sleep(time.Second)
+	return s.Store.Count(ctx, to)
+}
+
+// A snapshot wakes the readers before the entries that it covers are deleted.
+func TestSnapshotIsNotRequestedAgainBecauseOfTheEntriesThatItCovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &hookedStore{Store: slowCounter{inbox.NewMemory(nil)}}
+		store.delete = func() error { time.Sleep(time.Millisecond); return nil }
+		owner := newRig(t, withLogs(store, func(s *relay.Server) { s.Limits.LogEntries = 6 })).host()
+		owner.add(document, "a b c")
+		read := owner.follow(document, logs.Anchor{})
+		request := owner.reply(read)
+		require.NotZero(t, request.Flags&logs.SnapshotWanted)
+		time.Sleep(5 * time.Second)
+
+		owner.must(owner.snapshot(anchorAt(request.Entries[2]), "ABC"))
+		time.Sleep(5 * time.Second)
+		owner.silent(read)
+	})
+}
+
 type sourcedConn struct {
 	transport.Conn
 	remote net.Addr

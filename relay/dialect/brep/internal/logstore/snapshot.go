@@ -162,6 +162,12 @@ func (r *read) isAskedForSnapshot(m *turnMemory, cached bool) bool {
 // wantsSnapshot reports whether the caller must ask its reader for a snapshot.
 func (t *tail) wantsSnapshot(ctx context.Context, m *turnMemory) bool {
 	k, now := t.group.keeper, time.Now()
+	k.mu.Lock()
+	pending := k.asked.Has(t.log, now)
+	k.mu.Unlock()
+	if pending { // the snapshot may be arriving, so the count could include entries that are about to be deleted
+		return false
+	}
 	n, bytes, err := k.store.Count(ctx, addressOf(t.log))
 	if err != nil || n == 0 {
 		return false
