@@ -41,6 +41,7 @@ func (m *Machine) join(offer Event, inviter crypto.PublicKey, r *roster.Roster) 
 		if s != nil {
 			next.Retained = s.Retained
 		}
+		m.sync.isUnlisted = false // that was about the earlier membership
 		if m.replace(next); m.sync.verdict != unknown {
 			m.sync.doubt()
 		}

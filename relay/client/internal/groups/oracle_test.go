@@ -203,6 +203,9 @@ func (o *oracle) checkResult(c *client, err error) {
 
 // stepped checks a client after a step.
 func (o *oracle) stepped(c *client, before *State, e Event, out Output) {
+	if m := c.machine; !before.IsJoined() && m.State.IsJoined() && m.Err() == ErrRemoved {
+		fail(4, "%v has joined again, but still reports its earlier removal", c.key)
+	}
 	s := c.machine.State
 	if before.IsJoined() && s.HasEnded() {
 		o.checkEnd(c, e)

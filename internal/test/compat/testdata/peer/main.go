@@ -60,6 +60,9 @@ func main() {
 		case "epoch":
 			epoch, _ := group.Epoch()
 			answer = fmt.Sprint(epoch)
+		case "usable":
+			g, hasErr := any(group).(interface{ Err() error })
+			answer = fmt.Sprint(!hasErr || g.Err() == nil)
 		case "subscribe":
 			if sub != nil {
 				sub.Close()

@@ -33,6 +33,7 @@ export function join(m: Core, offer: Received | Fetched, inviter: Key, r?: Signe
     return false;
   }
   if (i.accepted || m.owns()) {
+    m.sync.isUnlisted = false; // that was about the earlier membership
     m.replace({ ...newState(m.owner), retained: s?.retained ?? [] });
     if (m.sync.verdict !== 'unknown') m.sync.doubt();
     return true;
