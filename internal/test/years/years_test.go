@@ -73,9 +73,13 @@ func takesDecades(t *testing.T) {
 func TestDecades(t *testing.T) {
 	takesDecades(t)
 	seed := testenv.Seed(t)
-	runLives(t, 4, life{seed: seed + 11, years: 10})
-	runLives(t, 2, life{seed: seed + 20, years: 3, uptime: 10})
-	runLives(t, 2, life{seed: seed + 30, years: 8, hasReaders: true})
+	count := uint64(2)
+	if testenv.Quick() {
+		count = 1
+	}
+	runLives(t, 2*count, life{seed: seed + 11, years: 10})
+	runLives(t, count, life{seed: seed + 20, years: 3, uptime: 10})
+	runLives(t, count, life{seed: seed + 30, years: 8, hasReaders: true})
 }
 
 // These lives have failed before. They keep their steps only as long as the simulation draws the same random numbers.

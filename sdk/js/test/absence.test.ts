@@ -188,8 +188,14 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
 
   for (const days of [100, 730]) {
     for (const [lifetimes, limits] of Object.entries({ default: [], private: privateLimits })) {
-      test(`one member is away for ${days} days, with ${lifetimes} lifetimes`, (t) => oneIsAway(t, days, limits));
-      test(`everybody is away for ${days} days, with ${lifetimes} lifetimes`, (t) => allAreAway(t, days, limits));
+      // By default the two scenarios take turns, so that each meets both durations and both kinds of lifetimes.
+      const isTurnOfOne = (days === 100) === (lifetimes === 'default');
+      if (isTurnOfOne || process.env.TEST_FULL_SIZE) {
+        test(`one member is away for ${days} days, with ${lifetimes} lifetimes`, (t) => oneIsAway(t, days, limits));
+      }
+      if (!isTurnOfOne || process.env.TEST_FULL_SIZE) {
+        test(`everybody is away for ${days} days, with ${lifetimes} lifetimes`, (t) => allAreAway(t, days, limits));
+      }
     }
   }
 
