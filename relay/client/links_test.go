@@ -150,7 +150,7 @@ func TestLinkRefusals(t *testing.T) {
 		full := *owner.state()
 		full.Members = make([]crypto.PublicKey, roster.MaxMembers)
 		offer := invite.Offer{Terms: invite.Terms{Link: invite.Link{Owner: owner.key, Maker: owner.key}, Uses: 1, Epoch: full.Epoch()}}
-		require.Equal(t, invite.Full, offer.Judge(&full, bob.key, time.Time{}, false))
+		require.Equal(t, invite.Full, offer.Judge(&full, bob.key, invite.Nonce{}, time.Time{}, false))
 	})
 }
 
@@ -380,16 +380,44 @@ func TestRequestIsAnsweredOnce(t *testing.T) {
 	})
 }
 
+func TestLateRepeatOfAnAnsweredRequestChangesNoHostedRoster(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		bob := owner.ask(t, 2, link)
+		terms, err := invite.ParseLink(link.URL())
+		require.NoError(t, err)
+		changesRoster := func(nonce byte) bool {
+			time.Sleep(time.Minute)
+			before := owner.state().Roster.ID
+			request := (&invite.Join{Link: *terms, Nonce: invite.Nonce{nonce}}).Request().Content()
+			_, err := bob.sender.sendToIdentity(t.Context(), owner.key, newMessageID(invite.Marker, false), request)
+			require.NoError(t, err)
+			quiesce()
+			return owner.state().Roster.ID != before
+		}
+		require.True(t, changesRoster(1))
+		require.False(t, changesRoster(1), "while the key is listed")
+
+		require.NoError(t, bob.Leave(t.Context()))
+		require.False(t, changesRoster(1), "after it has left")
+		require.Empty(t, owner.Members())
+		require.True(t, changesRoster(2), "a new nonce is a new request")
+		require.Equal(t, keysOf(bob), owner.Members())
+	})
+}
+
 func TestRepeatedRequestsCauseFewRosters(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		link := owner.newLink(t, LinkOptions{})
 		eve := owner.ask(t, 2, link)
 		terms, err := invite.ParseLink(link.URL())
 		require.NoError(t, err)
-		request := (&invite.Join{Link: *terms}).Request().Content()
+		join := invite.Join{Link: *terms}
 		rostersAfter := func(requests int) (n int) {
 			for range requests {
-				time.Sleep(time.Minute) // an earlier repeat counts as answered
+				time.Sleep(time.Minute)
+				join.Nonce[0]++
+				request := join.Request().Content()
 				before := owner.state().Roster.ID
 				_, err := eve.sender.sendToIdentity(t.Context(), owner.key, newMessageID(invite.Marker, false), request)
 				require.NoError(t, err)

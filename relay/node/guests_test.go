@@ -212,6 +212,25 @@ func TestAnApplicantWaitsForAnAbsentMakerWithoutItsPass(t *testing.T) {
 	})
 }
 
+func TestARepeatedRequestMakesAListedKeyAGuestAgain(t *testing.T) {
+	inHome(t, func(t *testing.T, h *home) {
+		link := h.link(h.group, client.LinkOptions{Uses: 2})
+		require.NoError(t, h.ann.Close())
+		id, store := testenv.Identity(t), inbox.NewMemoryState(nil)
+		withStore := func(c *client.Config) { c.Store = store }
+		c := h.mustConnect(id, link.Pass(), withStore)
+		h.ask(c, link)
+		require.NoError(t, c.Close())
+		h.mustConnect(h.annID, annsToken)
+		time.Sleep(time.Hour)
+		require.NoError(t, h.node.Admin().RemoveGuest(t.Context(), id.Public()))
+
+		h.mustConnect(id, link.Pass(), withStore)
+		time.Sleep(time.Minute)
+		assert.Len(t, h.guests(), 1)
+	})
+}
+
 func TestAUserWhoJoinsByALinkIsNoGuest(t *testing.T) {
 	inHome(t, func(t *testing.T, h *home) {
 		id := testenv.Identity(t)

@@ -94,7 +94,7 @@ func TestRecoveryAtAPrivateRelayAfterYears(t *testing.T) {
 
 func TestLeaveAfterAnUnacknowledgedAddition(t *testing.T) {
 	runCase(t, publicSeed, func(w *world, owner, member *device) {
-		w.must("add a member again", owner.handle().Add(w.ctx(), member.key())) // as a repeated request to join does
+		w.must("add a member again", owner.handle().Add(w.ctx(), member.key())) // as a second request to join does
 		owner.remove(w.group.current().members[2])
 		settle()
 		w.pause(8 * day)

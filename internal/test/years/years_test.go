@@ -89,6 +89,7 @@ func TestKeptLives(t *testing.T) {
 	runLives(t, 1, life{seed: 75002, years: 10})                // in these two, letters of groups wait at a former relay
 	runLives(t, 1, life{seed: 75006, years: 10})
 	runLives(t, 1, life{seed: 930009088, years: 5}) // a new device is alone at a restored relay
+	runLives(t, 1, life{seed: 39449338, years: 4})  // a newcomer leaves before the owner has read its repeated request
 }
 
 func TestMillennium(t *testing.T) {

@@ -4,12 +4,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { inspect } from 'node:util';
-import { hex, random, u32 } from '../src/bytes.js';
+import { type Bytes, hex, random, u32 } from '../src/bytes.js';
 import { linkContent } from '../src/groups/letters.js';
 import { openLog } from '../src/history/index.js';
 import { type ClientOptions, Identity, parseGroupName, SottoError } from '../src/index.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
 import { type Link, type LinkEvents, Links, parseLink } from '../src/links/index.js';
+import { Passes } from '../src/links/passes.js';
 import { type Join, joinName } from '../src/links/rules.js';
 import type { Sender } from '../src/sender.js';
 import { isQuiet, Type } from '../src/wire/frame.js';
@@ -207,6 +208,35 @@ test('a member that keeps asking causes only a few rosters', async () => {
     rosters.add(hex(ann.client.groupKeys.table.get(parseGroupName(group.name))!.state.roster!.id));
   }
   assert.equal(rosters.size, 4);
+});
+
+test('a late repeat of an answered request changes no hosted roster', async (t) => {
+  const [ann, bob] = [await person(), await person()];
+  const group = await ann.client.createGroup();
+  await openLog(ann.client, group, 'chat'); // which hosts the roster
+  const link = await ann.links.create(group);
+  const joined = await bob.join(link);
+  const { secret } = decodeLink(link.url);
+  const { login, table } = ann.client.groupKeys;
+  const state = () => table.get(parseGroupName(group.name))!.state;
+  const changesRoster = async (nonce: Bytes) => {
+    const rosterID = hex(state().roster!.id);
+    const request = encodeLinkLetter({ kind: 'request', group: group.name, nonce, secret, name: '' });
+    await (bob.client as unknown as { sender: Sender }).sender.send(ann.key, request, { until: 'read' });
+    return hex(state().roster!.id) !== rosterID;
+  };
+  const nonce = random(8);
+  assert.ok(await changesRoster(nonce));
+  t.mock.method(login, 'now', () => Date.now() + 60_000);
+  const addGuest = t.mock.method(Passes.prototype, 'addGuest');
+  assert.ok(!(await changesRoster(nonce)), 'while the key is listed');
+  assert.equal(addGuest.mock.callCount(), 1);
+
+  await bob.client.leaveGroup(joined);
+  await until(() => state().members.length === 0);
+  assert.ok(!(await changesRoster(nonce)), 'after it has left');
+  assert.equal(addGuest.mock.callCount(), 1);
+  assert.ok(await changesRoster(random(8)), 'a new nonce is a new request');
 });
 
 test('failed attempts to add a key do not use up its link', async (t) => {

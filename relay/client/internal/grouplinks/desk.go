@@ -248,7 +248,7 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 		if !a.Waiting {
 			a.Asked = now.Add(-min(age, invite.MaxDelay))
 		}
-		decided = decision{verdict: o.Judge(s, key, a.Asked, false), key: key, applicant: a}
+		decided = decision{verdict: o.Judge(s, key, a.Nonce, a.Asked, false), key: key, applicant: a}
 		o.Apply(decided.verdict, s, key, a)
 		return nil
 	})
@@ -271,6 +271,8 @@ func (d *Desk) carryOut(ctx context.Context, o *invite.Offer, s *groups.State, d
 	switch v := decided.verdict; {
 	case v == invite.Admit:
 		return d.admit(ctx, o, s, key, a)
+	case v == invite.Confirm:
+		return d.passes.addGuest(ctx, o, key)
 	case v == invite.Hold && !a.Waiting:
 		d.cfg.Requested(requestOf(o, key, a), false)
 	case v.IsRefusal() && !s.Has(key): // a refusal could overtake a member's invitation

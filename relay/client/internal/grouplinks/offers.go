@@ -233,7 +233,7 @@ func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.Publi
 			if !a.Waiting { // another device has decided
 				return errNoRequest
 			}
-			decided = decision{verdict: o.Judge(s, key, a.Asked, true), key: key, applicant: a}
+			decided = decision{verdict: o.Judge(s, key, a.Nonce, a.Asked, true), key: key, applicant: a}
 			o.Apply(decided.verdict, s, key, a)
 			return nil
 		})

@@ -43,8 +43,9 @@ const (
 	Full
 
 	Admit
-	Hold   // for approval
-	Ignore // the newcomer has been answered, or asks again
+	Hold    // for approval
+	Ignore  // the newcomer has been answered, or asks again
+	Confirm // the roster lists the key already, so it is only made a guest
 )
 
 // IsRefusal reports whether the newcomer is told of v.
@@ -82,8 +83,10 @@ func (a Applicant) isUncounted() bool { return !a.Counted && (a.Waiting || a.Dec
 // IsAnswered reports whether the key has been added for a request that the relay accepted at the given time.
 // A browser's service worker answers requests, but leaves them in the inbox.
 func (a Applicant) IsAnswered(nonce Nonce, accepted time.Time) bool {
-	return !a.Rested.IsZero() && a.Nonce == nonce && !accepted.After(a.Asked.Add(clockTolerance))
+	return a.wasAddedUnder(nonce) && !accepted.After(a.Asked.Add(clockTolerance))
 }
+
+func (a Applicant) wasAddedUnder(nonce Nonce) bool { return !a.Rested.IsZero() && a.Nonce == nonce }
 
 // NoteAddition records that the key has been added.
 func (a *Applicant) NoteAddition() {
@@ -185,8 +188,10 @@ func (o *Offer) IsKnownToHaveEnded(s *groups.State) bool {
 }
 
 // Judge decides on a request that was made at the time asked, for a group in the state s.
-func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, isApproved bool) Verdict {
+func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, nonce Nonce, asked time.Time, isApproved bool) Verdict {
 	a := o.Applicants[key]
+	// The key may have left since it repeated its request. Without a hosted roster, it may need the invitation again.
+	isRepeat := s.IsHosted() && a.wasAddedUnder(nonce)
 	switch {
 	case o.HasEnded(s):
 		return Revoked
@@ -194,7 +199,9 @@ func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, asked time.Time, is
 		return Declined
 	case asked.After(o.Expiry()) && !a.Waiting:
 		return Expired
-	case !a.Counted && o.Used() >= o.Uses:
+	case isRepeat && s.Has(key):
+		return Confirm
+	case isRepeat, !a.Counted && o.Used() >= o.Uses:
 		return UsedUp
 	case s.IsHosted() && len(s.Members) >= roster.MaxMembers && !s.Has(key):
 		return Full

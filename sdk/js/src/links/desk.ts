@@ -150,6 +150,8 @@ export class Desk {
       await this.admit(offer, a, lastEpoch);
       const wasInterrupted = a.counted && a.rested === 0; // it has taken a use, but no addition was noted
       if (!wasListed || wasInterrupted) this.onRequest(requestOf(offer, a), true);
+    } else if (verdict === 'confirm') {
+      await this.passes.addGuest(offer, a.key);
     } else if (verdict === 'hold') {
       if (!a.waiting) this.onRequest(requestOf(offer, a), false);
     } else if (!wasListed) { // a refusal could overtake a member's invitation

@@ -164,8 +164,8 @@ function hasEnded(o: Offer, s: State | undefined): boolean {
 /** Is `hasEnded` for a device that may lack the state of the link's group. */
 export const isKnownToHaveEnded = (o: Offer, s: State | undefined): boolean => o.revoked || (!isAhead(o, s) && hasEnded(o, s));
 
-/** After `ignore`, the newcomer asks again. */
-export type Verdict = Refusal | 'admit' | 'hold' | 'ignore';
+/** After `ignore`, the newcomer asks again. `confirm` only makes a guest of a key that the roster lists already. */
+export type Verdict = Refusal | 'admit' | 'confirm' | 'hold' | 'ignore';
 
 /** How many keys that wait or were declined a link holds. */
 const maxUncounted = 256;
@@ -182,21 +182,31 @@ export const unseen = { waiting: false, counted: false, declined: false, rested:
 /** How far two devices may differ on the relay's time. A newcomer's first repeat comes a minute after its request. */
 const clockTolerance = 5000;
 
-/** Reports whether a key has been added for a request that the relay accepted at the given time. */
-export function isAnswered(a: Applicant | undefined, nonce: Bytes, accepted: number): boolean {
-  return a !== undefined && a.rested > 0 && equal(a.nonce, nonce) && accepted <= a.asked + clockTolerance;
+function wasAddedUnder(a: Applicant | undefined, nonce: Bytes): boolean {
+  return a !== undefined && a.rested > 0 && equal(a.nonce, nonce);
 }
 
-export function judge(o: Offer, s: State | undefined, a: Omit<Applicant, 'name' | 'nonce'>, isApproved = false): Verdict {
+/** Reports whether a key has been added for a request that the relay accepted at the given time. */
+export function isAnswered(a: Applicant | undefined, nonce: Bytes, accepted: number): boolean {
+  return wasAddedUnder(a, nonce) && accepted <= a!.asked + clockTolerance;
+}
+
+export function judge(o: Offer, s: State | undefined, a: Omit<Applicant, 'name'>, isApproved = false): Verdict {
   if (hasEnded(o, s)) return 'revoked';
   if (a.declined) return 'declined';
   if (a.asked > o.terms.expires && !a.waiting) return 'expired';
+  // The key may have left since it repeated its request. Without a hosted roster, it may need the invitation again.
+  if (isHosted(s) && wasAddedUnder(applicantOf(o, a.key), a.nonce)) return has(s, a.key) ? 'confirm' : 'used-up';
   if (!a.counted && used(o) >= o.uses) return 'used-up';
   if (isHosted(s) && s!.members.length >= maxMembers && !has(s, a.key)) return 'full';
   if (!a.waiting && a.rested - a.asked > (admissionBurst - 1) * hour) return 'used-up';
   if (a.counted || !o.terms.approval || isApproved) return 'admit';
+  return hasRoomToWait(o, a) ? 'hold' : 'ignore';
+}
+
+function hasRoomToWait(o: Offer, a: Pick<Applicant, 'waiting'>): boolean {
   const uncounted = o.applicants.filter((other) => !other.counted && (other.waiting || other.declined));
-  return !a.waiting && uncounted.length >= maxUncounted ? 'ignore' : 'hold';
+  return a.waiting || uncounted.length < maxUncounted;
 }
 
 export function isOpenWithoutApproval(o: Offer, now: number): boolean {
@@ -210,7 +220,7 @@ export function isOpenWithoutApproval(o: Offer, now: number): boolean {
 export function mayAdmitUnattended(o: Offer, s: State | undefined, key: Key, now: number): boolean {
   if (!o.shared || !isOpenWithoutApproval(o, now)) return false;
   if (!isHosted(s) || needsRepair(s!) || epoch(s) !== o.lastEpoch || has(s, key)) return false;
-  const applicant = { key, ...unseen, ...applicantOf(o, key), asked: now };
+  const applicant = { key, nonce: new Uint8Array(), ...unseen, ...applicantOf(o, key), asked: now };
   const lacksApplicants = o.applicants.filter((a) => a.counted).length < used(o); // the record has had no room for them
   return applicant.rested === 0 && !lacksApplicants && judge(o, s, applicant) === 'admit';
 }
