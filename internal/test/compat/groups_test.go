@@ -141,8 +141,8 @@ func TestReleaseAsMember(t *testing.T) {
 			m.until("the removal", func() bool { return m.do("epoch") == "0" })
 		}
 		require.NoError(t, admins.Add(m.ctx, old))
-		// Until fa4b8bfe, a client that gets its new key by letter reports the removal until it has fetched the roster.
-		m.until("the addition", func() bool { return m.do("usable") == "true" })
+		// Until fa4b8bfe, a client that gets its new key by letter may report the removal until it has the roster.
+		m.until("the addition", func() bool { return m.do("settled") == "true" })
 		m.talk(admin, admins)
 		require.Equal(t, "0 letters, 0 dropped", m.do("stats"))
 	})

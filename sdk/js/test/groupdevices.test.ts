@@ -11,7 +11,7 @@ import { openLog } from '../src/history/index.js';
 import { type ClientOptions, Identity, MemoryStorage } from '../src/index.js';
 import { Links } from '../src/links/index.js';
 import { Type } from '../src/wire/frame.js';
-import { filtered, withoutLastingCards } from './groupsetup.js';
+import { agree, filtered, groupOf, withoutLastingCards } from './groupsetup.js';
 import { type Mate, Team } from './groupteam.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, newClient, startRelay, until } from './relay.js';
@@ -44,6 +44,33 @@ test('the lasting card and the record of groups are those of Go', async () => {
   for (let length = 2; length < encoded.length / 2; length++) {
     assert.throws(() => decodeAccepted(fromHex(encoded.slice(0, 2 * length), length)!), { code: 'unsupported-version' });
   }
+});
+
+test('a member who is added again keeps the group, although its removal is still on record', async () => {
+  let held: (() => void)[] | undefined;
+  const WebSocket = filtered((f, pass) => (held && f.type === Type.logReply ? held.push(() => pass(f)) : pass(f)));
+  const { owner, group, members } = await groupOf(relay, { WebSocket });
+  const bob = members[0]!;
+  const { accepted, table } = bob.groupKeys;
+  await openLog(owner, group, 'chat');
+  await until(() => accepted.includes(group));
+  await owner.expel(group, bob.key);
+  await until(() => table.get(group)!.stored.ended > 0 && !accepted.isBehind);
+
+  const wasMember: boolean[] = []; // at each step since the next letter
+  const show = table.show.bind(table);
+  table.show = (name, snapshot, cause) => {
+    if (cause?.type === 'received' || wasMember.length > 0) wasMember.push(snapshot.state.ended === 0);
+    return show(name, snapshot, cause);
+  };
+  held = []; // so the key comes before the roster
+  await owner.invite(group, bob.key);
+  await until(() => wasMember.length > 0);
+  await accepted.refresh(AbortSignal.timeout(60_000));
+  for (const pass of held) pass();
+  held = undefined;
+  await agree(owner, bob);
+  assert.ok(!wasMember.includes(false, wasMember.indexOf(true)), wasMember.join());
 });
 
 test('an owner recovers a group without members', async () => {

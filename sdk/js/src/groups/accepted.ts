@@ -43,6 +43,12 @@ export class Accepted {
     options.records.onChange((name) => name === recordName && this.wake());
   }
 
+  /** Returns the membership in the record, if one of the identity's devices has ever joined the group. */
+  recorded(group: GroupName): Membership | undefined {
+    const entry = this.current().get(formatGroupName(group)) ?? emptyEntry;
+    return wasJoined(entry) ? entry : undefined;
+  }
+
   /** Reports whether one of the identity's devices has accepted a group, and none has left it since. */
   includes(group: GroupName): boolean {
     const entry = this.current().get(formatGroupName(group)) ?? emptyEntry;

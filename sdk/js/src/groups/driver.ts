@@ -11,11 +11,11 @@ import type { Consent } from './consent.js';
 import type { Invitations } from './invitations.js';
 import { nameOf } from './letters.js';
 import type {
-  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Received, Send, Sign,
+  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Output, Received, Send, Sign,
 } from './machine/events.js';
 import { Machine } from './machine/machine.js';
 import { moved } from './machine/move.js';
-import { ended, isHosted, isJoined, keyEpoch, type State } from './machine/state.js';
+import { ended, isHosted, isJoined, keyEpoch, type Membership, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 import type { Rosters } from './rosters.js';
@@ -53,6 +53,8 @@ export interface Surroundings {
   leave(link: LogLink, address: Bytes, epoch: number): Promise<void>;
   /** Gets the record of the groups that the identity's devices have accepted. It must not reject. */
   readRecord(signal: AbortSignal): Promise<void>;
+  /** Returns what that record says of a group, if a device has ever joined it. */
+  recorded(group: GroupName): Membership | undefined;
   /** Makes a group's publications wait, at once and until it is shown again. */
   hold(group: GroupName): void;
   /** Shows a stored group to the application. It is awaited before anybody is told. `cause` is undefined for another tab's change. */
@@ -203,6 +205,7 @@ export class Driver {
     const outputs = [...this.takeDue(env), event].map((e) => m.step(env, e));
     const accept = this.decide(outputs.at(-1)!.effects);
     if (accept !== undefined) outputs.push(m.step(env, { type: 'decided', accept })); // stored before the invitation is acknowledged
+    outputs.push(...this.checkJoining(env));
     const rosterless = this.isRosterless(event);
     if (m.state !== undefined && (outputs.some((o) => o.store) || rosterless !== this.stored?.rosterless)) await this.store(m.state, rosterless);
     const effects = outputs.flatMap((o) => o.effects);
@@ -216,6 +219,13 @@ export class Driver {
     const local = effects.find((e) => e.type === 'sign' && e.draft.relay === undefined);
     for (const effect of effects) if (effect !== local) this.perform(effect, link!);
     if (local?.type === 'sign') await this.step(await this.around.rosters.sign(link, this.name!, local));
+  }
+
+  /** Applies the identity's record to a new membership before that is shown, since the record may end it again. */
+  private checkJoining(env: Env): Output[] {
+    const isJoining = isJoined(this.machine.state) && !isJoined(this.stored?.state);
+    const membership = isJoining ? this.around.recorded(this.name!) : undefined;
+    return membership === undefined ? [] : [this.machine.step(env, { type: 'recorded', membership })];
   }
 
   /** Returns the events that precede the next one. */

@@ -139,6 +139,7 @@ export class Groups {
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
       send: (...args) => this.mailer.send(...args),
       leave: (...args) => recordLeaving(options.ask, ...args),
+      recorded: (group) => this.accepted.recorded(group),
       readRecord: (signal) => this.accepted.refresh(signal).catch((err: unknown) => this.report(err)),
       hold: (group) => this.table.hold(group),
       show: async (group, snapshot, cause) => {

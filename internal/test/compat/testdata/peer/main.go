@@ -60,9 +60,9 @@ func main() {
 		case "epoch":
 			epoch, _ := group.Epoch()
 			answer = fmt.Sprint(epoch)
-		case "usable":
-			g, hasErr := any(group).(interface{ Err() error })
-			answer = fmt.Sprint(!hasErr || g.Err() == nil)
+		case "settled":
+			g, hasRosters := any(group).(interface{ Err() error })
+			answer = fmt.Sprint(!hasRosters || len(group.Members()) > 0 && g.Err() == nil)
 		case "subscribe":
 			if sub != nil {
 				sub.Close()
