@@ -68,9 +68,9 @@ type Config struct {
 	// AcceptGroup reports whether to join a group to which its owner or an admin has added the Client;
 	// [Client.JoinedGroups] then yields it. Each call has its own goroutine, and may ask the user. ctx is
 	// done when the Client ends. A refusal is not final: the Client is asked again at the next
-	// invitation, and after each login if the group is hosted. [Group.Leave] refuses for good. Beyond 256 open
-	// calls, or 64 for one inviter, invitations are refused. After a few dozen that were not accepted, further ones
-	// come slowly.
+	// invitation, and if the group is hosted, whenever it logs in or gets the primary role. [Group.Leave] refuses
+	// for good. Beyond 256 open calls, or 64 for one inviter, invitations are refused. After a few dozen that were
+	// not accepted, further ones come slowly.
 	//
 	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being
 	// opened. If AcceptGroup and Groups are nil, it joins no other.

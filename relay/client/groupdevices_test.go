@@ -298,6 +298,38 @@ func TestWaitingLettersDoNotMakeANewDeviceAsk(t *testing.T) {
 	})
 }
 
+func TestOpenInvitationFollowsThePrimaryRole(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		var openQuestions atomic.Int32
+		neverAnswers := func(c *Config) {
+			c.AcceptGroup = func(ctx context.Context, _ Invitation) bool {
+				openQuestions.Add(1)
+				<-ctx.Done()
+				return false
+			}
+		}
+		accepts := func(c *Config) { c.AcceptGroup = func(context.Context, Invitation) bool { return true } }
+		user := &teammate{r: r, id: testenv.NumberedIdentity(2), Group: owner.Group}
+		phone, laptop := user.device(shared, neverAnswers), user.device(shared, accepts)
+		require.NoError(t, owner.Add(t.Context(), user.id.Public()))
+		quiesce()
+
+		// A device is not asked again while its question is open.
+		tablet := user.device(shared)
+		require.NoError(t, tablet.ClaimPrimary(t.Context()))
+		require.NoError(t, phone.ClaimPrimary(t.Context()))
+		quiesce()
+		require.EqualValues(t, 1, openQuestions.Load())
+		require.Empty(t, laptop.Groups())
+
+		require.NoError(t, laptop.ClaimPrimary(t.Context()))
+		quiesce()
+		require.NoError(t, laptop.Group.Err())
+		require.NoError(t, phone.Group.Err())
+	})
+}
+
 func TestJobFindsGroupByAlias(t *testing.T) {
 	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
 		require.ErrorContains(t, owner.SetAlias(t.Context(), "mine"), "hosted")

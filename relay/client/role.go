@@ -152,7 +152,9 @@ func (s *session) changeRole(payload []byte) {
 		return
 	}
 	s.receiver.isSecondary = !primary
-	if !primary {
+	if primary {
+		s.receiver.groups.driver.Login().Promoted()
+	} else {
 		s.receiver.in.surrender()
 	}
 	s.role.set(roleOf(primary))

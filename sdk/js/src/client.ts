@@ -883,8 +883,12 @@ export class Client extends Emitter<ClientEvents> {
 
   /** A standby session has got or lost the primary role. */
   private changeRole(session: Session): void {
-    if (session.secondary) this.inbox.surrender();
-    else this.filesIn.rewind();
+    if (session.secondary) {
+      this.inbox.surrender();
+    } else {
+      this.filesIn.rewind();
+      this.groupKeys.promoted();
+    }
     if (session === this.session) this.assumeRole(session); // otherwise `up` is yet to come, or the session is ending
   }
 

@@ -100,8 +100,8 @@ export interface ClientOptions {
    * Decides whether to accept an invitation to a group. Default: refuse all. The inviter is the owner or an admin: the one
    * who added this client, or if its letter was lost, the one who last changed the members. A promise may take long, and holds
    * up nothing else; beyond 256 open decisions, or 64 for one inviter, invitations are refused. A refusal is not final:
-   * the invitation comes again, at the next login or when the owner repeats it. To refuse for good, first
-   * `await client.leaveGroup(client.group({ owner, id }))`.
+   * the invitation comes again, when this client logs in or gets the primary role, or the owner repeats it. To refuse for
+   * good, first `await client.leaveGroup(client.group({ owner, id }))`.
    */
   acceptGroup?(owner: Key, id: string, inviter: Key): boolean | Promise<boolean>;
   /**

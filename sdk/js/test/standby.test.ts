@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, mock, test } from 'node:test';
 import { base64 } from '../src/bytes.js';
+import { openLog } from '../src/history/index.js';
 import { type Client, type ClientOptions, Identity, MemoryStorage, SottoError } from '../src/index.js';
 import { Keyring } from '../src/keyring.js';
 import type { Requests } from '../src/requests.js';
@@ -80,6 +81,24 @@ test('unread letters follow the role in order, and the one being handled is not 
   await phone.claimPrimary();
   await bob.send(alice.key, 'last', { until: 'read' });
   assert.deepEqual(onPhone, ['0', 'last']);
+});
+
+test('an invitation that one device has left open follows the role', async () => {
+  const [alice, bob] = [await Identity.generate(), await newClient(relay)];
+  let questions = 0;
+  const neverAnswer = () => new Promise<boolean>(() => questions++);
+  const phone = await device(alice, { sharedIdentity: true, acceptGroup: neverAnswer });
+  const laptop = await device(alice, { sharedIdentity: true, acceptGroup: () => true });
+  const group = await bob.createGroup();
+  await openLog(bob, group, 'chat');
+  await bob.invite(group, alice.key);
+  await until(() => questions > 0);
+  await reaches(bob, phone, 'after the invitation');
+  assert.deepEqual(laptop.groups, []);
+
+  await laptop.claimPrimary();
+  await until(() => laptop.groups.length === 1 && phone.groups.length === 1);
+  assert.deepEqual([phone.errors, laptop.errors].flat(), []);
 });
 
 test('a shared identity opens what was sealed to its stored card, and replaces that card', async () => {

@@ -36,6 +36,7 @@ type Driver struct {
 	invitations *invitationQueue
 	resealer    *resealer
 	listAgain   chan struct{} // with a capacity of one; see listAgainAfter
+	promoted    chan struct{} // with a capacity of one; see Login.Promoted
 
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping Lock
@@ -62,6 +63,7 @@ func New(cfg *Config) (*Driver, error) {
 		consent:     &consent{cfg: cfg, granted: make(map[Name]int), open: make(map[crypto.PublicKey]int)},
 		invitations: newInvitationQueue(tasks),
 		listAgain:   make(chan struct{}, 1),
+		promoted:    make(chan struct{}, 1),
 		stepping:    NewLock(),
 		running:     make(map[logs.Group]*runningGroup),
 	}

@@ -97,11 +97,24 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 	}
 }
 
-// repeatList serves Driver.listAgainSoon until the connection ends.
+// Promoted is called when a standby session gets the primary role. The groups are listed again, because the device that
+// had the role may have left invitations unanswered.
+func (l Login) Promoted() {
+	select {
+	case l.driver.promoted <- struct{}{}:
+	default:
+	}
+}
+
+// repeatList serves Driver.listAgainSoon and Promoted until the connection ends.
 func (l Login) repeatList(link *exchange.Link) {
 	for repeats := 0; ; repeats++ {
 		listed := time.Now()
 		select {
+		case <-l.driver.promoted:
+			repeats = 0
+			l.driver.listAgainAfter(l.list(link))
+			continue
 		case <-l.driver.listAgain:
 		case <-link.Context.Done():
 			return

@@ -229,6 +229,11 @@ export class Groups {
     });
   }
 
+  /** A standby session has got the primary role. The device that had it may have left invitations unanswered. */
+  promoted(): void {
+    if (this.login.link !== undefined) void this.lister?.run(); // otherwise the login's own list is still to come
+  }
+
   /** Passes the rows of the relay's list to their groups. Invitations come last, unless none can be accepted. */
   private async list(link: LogLink): Promise<void> {
     const pass = ({ owner, id, rank, ...row }: Row) =>
