@@ -15,6 +15,9 @@ const restoringTime = 24 * 3600 * 1000;
 /** How long a group's former relay has to take the news of a move, in ms. */
 const announcingTime = 15_000;
 
+/** Marks a group in the storage while the user is leaving it, because the page may be closed before that is done. */
+const leavingMark = 'leaving-v1';
+
 export const restoredPlace = (self: Key): string => `demo/restored-v1/${self}`;
 
 export class Groups implements GroupHost {
@@ -28,6 +31,8 @@ export class Groups implements GroupHost {
   onHide = async (_id: string, _hidden: boolean): Promise<void> => {};
   onLeave = async (_id: string, _hasLeft: boolean): Promise<void> => {};
   private readonly chats = new Map<string, GroupChat>();
+  /** The groups that an earlier page has begun to leave. */
+  private interruptedLeaves: string[] = [];
   private closed = false;
   private creating = 0;
   private restored = 0; // when a recovery key brought the identity here, ms since 1970
@@ -43,6 +48,8 @@ export class Groups implements GroupHost {
       if (isGroupRecord(record)) this.add(place.slice(prefix.length), record);
       else this.unreadable.add(place.slice(prefix.length));
     }
+    const marks = this.place(leavingMark, '');
+    this.interruptedLeaves = (await this.options.storage.list(marks)).map(([place]) => place.slice(marks.length));
   }
 
   async loadFiles(): Promise<void> {
@@ -66,6 +73,10 @@ export class Groups implements GroupHost {
         if (!mayBeUnfinished) this.follow(group);
       }
       const current = new Set(client.groups.map((group) => group.name));
+      for (const id of this.interruptedLeaves.splice(0)) {
+        const isMember = current.has(id) || this.chats.get(id)?.waiting === true;
+        this.settleLeave(id, isMember).catch(() => undefined); // the mark stays for the next page
+      }
       for (const chat of this.chats.values()) if (!current.has(chat.id) && !chat.waiting) chat.removed(); // the page may have closed before storing that
     });
     client.on('group', (group) => this.follow(group));
@@ -170,15 +181,28 @@ export class Groups implements GroupHost {
     const group = chat.waiting ? chat.group : client.groups.find((g) => g.name === chat.id);
     chat.leaving = true;
     try {
+      // Leaving must also work when the storage is full.
+      await this.options.storage.set(this.place(leavingMark, chat.id), true).catch(() => undefined);
       await this.onLeave(chat.id, true);
       if (group?.owner === client.key) await dissolve(client, group, !chat.waiting);
       if (group !== undefined) await client.leaveGroup(group);
     } catch (err) {
-      chat.leaving = false;
-      await this.onLeave(chat.id, false);
+      await this.settleLeave(chat.id, true);
       throw err;
     }
-    await Promise.all([this.forget(chat), this.onMute(chat.id, false), this.onHide(chat.id, false)]);
+    await this.settleLeave(chat.id, false);
+  }
+
+  /** Ends an attempt to leave a group, which is deleted unless the user is still a member. */
+  private async settleLeave(id: string, isMember: boolean): Promise<void> {
+    const chat = this.chats.get(id);
+    if (isMember) {
+      if (chat !== undefined) chat.leaving = false;
+      await this.onLeave(id, false);
+    } else {
+      await Promise.all([chat && this.forget(chat), this.onMute(id, false), this.onHide(id, false)]);
+    }
+    if (!this.closed) await this.options.storage.delete(this.place(leavingMark, id));
   }
 
   /**

@@ -171,7 +171,13 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await ann.go(`${path}/members`);
   });
 
-  test('a member leaves', async () => {
+  test('a member leaves, and closes the page before the relay has answered', async () => {
+    await cat.page.evaluate(() => {
+      const { send } = WebSocket.prototype;
+      WebSocket.prototype.send = function (data) {
+        if (!new TextDecoder().decode(data).includes('leave_group')) send.call(this, data);
+      };
+    });
     await cat.choose('Leave');
     await shows(ann, '2 members');
     await cat.page.reload();
