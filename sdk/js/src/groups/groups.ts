@@ -24,7 +24,7 @@ import { type Invitation, Invitations } from './invitations.js';
 import { LastingCards, type LastingCardsOptions } from './lasting.js';
 import { recordLeaving } from './leaving.js';
 import { decodeLetter, departureKind, hostedID, isDispensable, linkContent } from './letters.js';
-import { byRank, decodeGroupList, type Row } from './list.js';
+import { byRank, pagesOfGroups, type Row } from './list.js';
 import { Lister } from './lister.js';
 import { LogAccess } from './logaccess.js';
 import { Login } from './login.js';
@@ -45,9 +45,6 @@ const keptNames = 1024;
 
 /** How long a login waits for the relay's answer about the lasting card. */
 const cardPatience = 5000;
-
-/** Ends a list of groups that a relay would continue for ever. */
-export const maxListPages = 64;
 
 export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions, MailerOptions,
   Omit<RostersOptions, 'latestTime' | 'cards' | 'needsFrame'> {
@@ -240,9 +237,10 @@ export class Groups {
       this.withDriver({ owner, id }, (driver) => driver.feedListed({ type: 'listed', ...row }, rank, link));
     const invitations: Row[] = [];
     const accepted: Row[] = [];
-    for (let page = 0, after: string | undefined; page < maxListPages; page++) {
-      const { rows, next } = decodeGroupList(await this.options.ask('list_groups', { after }, link.signal));
-      if (page === 0 && rows.length + this.table.states().length > 0) await this.accepted.refresh(link.signal);
+    let isFirstPage = true;
+    for await (const rows of pagesOfGroups((after) => this.options.ask('list_groups', { after }, link.signal))) {
+      if (isFirstPage && rows.length + this.table.states().length > 0) await this.accepted.refresh(link.signal);
+      isFirstPage = false;
       const isKnown = (row: Row) => this.table.get(row) !== undefined || row.owner === this.self || this.accepted.includes(row);
       const wanted = rows.filter((row) => (isKnown(row) || this.consent.isPossible) && !this.accepted.hasEnded(row));
       // What another device has accepted is no invitation.
@@ -250,8 +248,6 @@ export class Groups {
       accepted.push(...wanted.filter((row) => !row.left && this.accepted.includes(row)));
       invitations.push(...wanted.filter((row) => !row.used && !row.left));
       await Promise.all(wanted.filter((row) => row.used || row.left).map(pass));
-      after = next;
-      if (after === undefined) break;
     }
     this.catchUp.listed(accepted);
     await Promise.all(byRank(invitations).map(pass));

@@ -8,6 +8,9 @@ import type { GroupName } from './name.js';
 const maxRows = 256;
 const maxNext = 256;
 
+/** Ends a list of groups that a relay would continue for ever. */
+const maxPages = 64;
+
 export interface Row extends GroupName {
   /** The id of the current roster. */
   roster: Bytes;
@@ -43,6 +46,17 @@ export function decodeGroupList({ groups, next }: Answer): { rows: Row[]; next?:
     throw invalid(`row ${i + 1} must have "owner" with 64 hexadecimal digits, "id" and "roster" with 32, and a boolean "used"`);
   });
   return { rows, next };
+}
+
+/** Yields the rows of each page. `request` asks the relay for the page after a position. */
+export async function* pagesOfGroups(request: (after: string | undefined) => Promise<Answer>): AsyncGenerator<Row[]> {
+  let after: string | undefined;
+  for (let page = 0; page < maxPages; page++) {
+    const { rows, next } = decodeGroupList(await request(after));
+    yield rows;
+    if (next === undefined) return;
+    after = next;
+  }
 }
 
 /**

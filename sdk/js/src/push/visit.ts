@@ -6,8 +6,7 @@ import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { groupAddress, isAdminOf, type SignedRoster } from '../crypto/roster.js';
 import { nameOf } from '../groups/letters.js';
-import { byRank, decodeGroupList, type Row } from '../groups/list.js';
-import { maxListPages } from '../groups/groups.js';
+import { byRank, pagesOfGroups, type Row } from '../groups/list.js';
 import type { Fetched } from '../groups/machine/events.js';
 import { hasEnded, isJoined, mayRejoin } from '../groups/machine/state.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
@@ -199,12 +198,8 @@ export class Visit {
     const { client, link } = this.options;
     const all = new Map<string, Row>();
     if (!link.offers('groups')) return all;
-    let after: string | undefined;
-    for (let page = 0; page < maxListPages; page++) {
-      const { rows, next } = decodeGroupList(await client.requests.ask('list_groups', { after }, link.signal));
+    for await (const rows of pagesOfGroups((after) => client.requests.ask('list_groups', { after }, link.signal))) {
       for (const row of rows) all.set(formatGroupName(row), row);
-      if (next === undefined) break;
-      after = next;
     }
     return all;
   }
