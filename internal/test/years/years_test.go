@@ -103,6 +103,9 @@ func TestMillennium(t *testing.T) {
 
 func TestChosenLives(t *testing.T) {
 	if *yearCount == 0 {
+		if *firstSeed != 1 {
+			t.Fatal("-seed also needs -years")
+		}
 		t.Skip("needs -years")
 	}
 	runLives(t, *seedCount, life{seed: *firstSeed, years: *yearCount, uptime: *uptime, hasReaders: *readers})
