@@ -132,7 +132,7 @@ func (l *lane) accepted(m *Message, s Status, now time.Time) {
 // drop forgets the unread letters from index i up to j.
 func (l *lane) drop(i, j int) {
 	for _, u := range l.unread[i:j] {
-		l.load.Messages, l.load.Bytes = l.load.Messages-1, l.load.Bytes-u.size
+		l.load.Add(u.size, -1)
 	}
 	if i == 0 {
 		l.unread = l.unread[j:]
@@ -171,7 +171,7 @@ func (ls *lanes) add(m *Message, now time.Time) {
 		l.drop(0, 1)
 	}
 	l.unread = append(l.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
-	l.load.add(m)
+	l.load.Add(m.Frame.Size(), 1)
 	l.count++
 	l.users++
 	l.admitted, l.probeAt = now, now.Add(probeInterval)

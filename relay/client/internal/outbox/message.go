@@ -71,16 +71,6 @@ type Message struct {
 	watched bool     // such a message may be waiting for this one
 }
 
-// A stage is the progress of a message on the current connection.
-type stage uint8
-
-const (
-	queued   stage = iota // waiting to be sent
-	inFlight              // passed to the connection
-	kept                  // it has a receipt, and a better one is expected
-	held                  // waiting in its lane; see retry.go
-)
-
 // Settled returns a channel that is closed when an enqueued message has a result.
 func (m *Message) Settled() <-chan struct{} { return m.settled }
 
@@ -140,8 +130,11 @@ func (m *Message) isQuiet(now time.Time) bool { return !m.quietAt.IsZero() && !m
 // A Load is a number of messages and their size, or a limit on both.
 type Load struct{ Messages, Bytes int }
 
-func (l *Load) add(m *Message)    { l.Messages, l.Bytes = l.Messages+1, l.Bytes+m.Frame.Size() }
-func (l *Load) remove(m *Message) { l.Messages, l.Bytes = l.Messages-1, l.Bytes-m.Frame.Size() }
+// Add counts a message of the given size, or with a sign of -1 subtracts it.
+func (l *Load) Add(size, sign int) {
+	l.Messages += sign
+	l.Bytes += sign * size
+}
 
 // fits reports whether m can be added within a limit. A single message may have any size.
 func (l *Load) fits(m *Message, limit Load) bool {

@@ -59,13 +59,9 @@ func (o *Outbox) Defer(id [16]byte, err error) {
 
 func (o *Outbox) holdRefused(m *Message, err error) {
 	if m.stage == kept { // it was handed to a session that has ended, and could not be stored
-		o.kept.remove(m)
 		m.quietAt = time.Time{}
 		m.lane.lastAccepted = m.lane.lastStored
-	} else {
-		o.endFlight(m)
 	}
-	o.pending.add(m)
 	o.track(m)
 	m.refusal = err
 	o.hold(m)
@@ -110,7 +106,6 @@ func (l *lane) endOutage() {
 // sent records that m is on its way. If it was refused before, nothing follows until it is answered, since the
 // relay keeps a message from overtaking only once.
 func (l *lane) sent(m *Message) {
-	l.inFlight++
 	l.lastSent = m.place
 	if m.refusal != nil {
 		l.streak = 0

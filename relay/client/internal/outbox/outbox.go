@@ -185,7 +185,7 @@ func (o *Outbox) admit(m *Message) {
 func (o *Outbox) append(m *Message) {
 	e := o.all.PushBack(m)
 	o.byID[m.Frame.ID] = e
-	o.pending.add(m)
+	o.setStage(m, queued)
 	o.track(m)
 	o.lanes.add(m, time.Now())
 	if o.unsent == nil {
@@ -262,13 +262,11 @@ func (o *Outbox) pop() *Message {
 	if !m.ready || !o.inFlight.fits(m, limit) {
 		return nil
 	}
-	if m.stage == held {
-		o.unhold(m)
-	} else {
+	if m.stage != held {
 		o.unsent = o.unsent.Next()
 	}
-	m.stage, m.sentAt = inFlight, now
-	o.inFlight.add(m)
+	o.setStage(m, inFlight)
+	m.sentAt = now
 	if m.lane != nil {
 		m.lane.sent(m)
 	}
@@ -282,25 +280,18 @@ func (o *Outbox) Rewind(durable bool) {
 	o.durable = durable
 	for e := o.all.Front(); e != nil; e = e.Next() {
 		m := e.Value.(*Message)
-		switch m.stage {
-		case kept:
-			o.kept.remove(m)
-			o.pending.add(m)
-		case held:
-			o.unhold(m)
-		}
+		o.setStage(m, queued)
 		if m.lane != nil {
-			m.lane.inFlight = 0
 			m.lane.lastAccepted = 0
 			m.lane.lastStored = 0
 		}
-		m.stage, m.quietAt = queued, time.Time{}
+		m.quietAt = time.Time{}
 		m.deferred = false
 	}
 	o.lanes.reconnected(time.Now())
 	o.budget = newWaitBudget()
 	o.wake()
-	o.inFlight, o.share = Load{}, share{}
+	o.share = share{}
 	o.unsent = o.all.Front()
 	o.signal()
 }
@@ -385,32 +376,10 @@ func (o *Outbox) remove(e *list.Element) {
 	}
 	m := o.all.Remove(e).(*Message)
 	delete(o.byID, m.Frame.ID)
-	switch m.stage {
-	case held:
-		o.unhold(m)
-		fallthrough
-	case queued:
-		o.pending.remove(m)
-	case inFlight:
-		o.endFlight(m)
-	case kept:
-		o.kept.remove(m)
-	}
+	o.setStage(m, absent)
 	o.lanes.leave(m)
 	o.cfg.Queue.Done(&m.item, nil)
 	o.erase(m)
-	o.wake()
-}
-
-// endFlight removes m from the counts of messages that have no receipt.
-func (o *Outbox) endFlight(m *Message) {
-	o.inFlight.remove(m)
-	o.pending.remove(m)
-	if m.lane != nil {
-		m.lane.inFlight--
-	}
-	o.wake()
-	o.signal()
 }
 
 // changed returns a channel that the next call of wake closes.

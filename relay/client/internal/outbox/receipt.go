@@ -23,9 +23,7 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 		m.safe = m.safe || s == Read || s == Stored && o.durable
 		if m.stage == inFlight {
 			o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))
-			o.endFlight(m)
-			m.stage = kept
-			o.kept.add(m)
+			o.setStage(m, kept)
 			if m.lane != nil {
 				m.lane.accepted(m, s, time.Now())
 				o.failOvertaken(m)

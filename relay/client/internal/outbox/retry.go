@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -56,8 +55,6 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 		case !m.isFlowControlled(), m.stage != inFlight, m.StoreFirst: // the last may still be delivered live
 			o.fail(e, err)
 		case l.isWorthWaiting(now):
-			o.endFlight(m)
-			o.pending.add(m)
 			l.endOutage()
 			o.hold(m)
 			m.refusal, l.crowded, l.retryAt = err, true, now.Add(retryInterval)
@@ -87,19 +84,10 @@ func (m *Message) mustHold(now time.Time) bool {
 	return len(l.held) > 0 || l.outage.Ongoing()
 }
 
-// hold moves a pending message into its lane, where it counts as kept and so delays no other recipient.
+// hold makes a message wait in its lane.
 func (o *Outbox) hold(m *Message) {
-	l := m.lane
-	i, _ := slices.BinarySearchFunc(l.held, m, func(a, b *Message) int { return cmp.Compare(a.place, b.place) })
-	l.held = slices.Insert(l.held, i, m)
-	m.stage = held
-	o.pending.remove(m)
-	o.kept.add(m)
-	o.wake()
-	if len(l.held) == 1 {
-		o.retrying = append(o.retrying, l)
-	}
-	if l.outage.Ongoing() {
+	o.setStage(m, held)
+	if l := m.lane; l.outage.Ongoing() {
 		o.expireAt(l.retryAt)
 	}
 	select {
@@ -115,18 +103,6 @@ func (l *lane) refusal() error {
 		return nil
 	}
 	return l.held[0].refusal
-}
-
-// unhold undoes hold.
-func (o *Outbox) unhold(m *Message) {
-	l := m.lane
-	l.held = slices.DeleteFunc(l.held, func(other *Message) bool { return other == m })
-	m.stage = queued
-	o.kept.remove(m)
-	o.pending.add(m)
-	if len(l.held) == 0 {
-		o.retrying = slices.DeleteFunc(o.retrying, func(other *lane) bool { return other == l })
-	}
 }
 
 // nextRetry returns a held message that is due, or nil.
