@@ -12,9 +12,11 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
@@ -35,6 +37,7 @@ type Client struct {
 	flushedFailures atomic.Uint64 // how many failures of work.Queue have been reported by Flush
 
 	out      *outbox.Outbox
+	seen     *store.Seen
 	requests *request.Table
 	subs     *subscription.Set
 	channels *endpoint.Table
@@ -132,7 +135,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		}
 	}()
 
-	in := newInbound(cfg.Remembered, c.count, &c.work.Handlers)
+	c.seen = store.NewSeen(cfg.Remembered)
 	s := newStore(cfg)
 	if cfg.Store != nil {
 		if err := c.out.Restore(ctx, s); err != nil {
@@ -141,7 +144,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		if parts.Appends, err = s.OpenAppends(ctx, !cfg.ForgetEntries); err != nil {
 			return nil, err
 		}
-		if in.seen, err = s.OpenSeen(ctx, cfg.Remembered); err != nil {
+		if c.seen, err = s.OpenSeen(ctx, cfg.Remembered); err != nil {
 			return nil, err
 		}
 	}
@@ -173,17 +176,18 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	}
 	parts.Rosters, parts.Request = c.groups.driver.Logs(), c.requests.Do
 	c.letterOpener = extension.NewOpener(func(f *frame.Brep) *Letter { return openPushed(cfg, keys, f) })
-	in.clock.local = cfg.Now
-	in.ahead.logger = cfg.Logger
 	driver := c.groups.driver
-	in.ahead.isWanted = func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() }
+	in := inbound.New(inbound.Config{
+		Seen: c.seen, Handlers: &c.work.Handlers, Now: cfg.Now, Logger: cfg.Logger,
+		ExpectsOthers: func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() },
+	})
 	c.saved = newSavedFiles(cfg.Logger)
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(c.saved), cfg.Logger)
-	c.consumer = &consumer{in: in, sender: c.sender}
+	c.consumer = &consumer{in: in, sender: c.sender, count: c.count}
 	c.receiver = &receiver{
 		cfg: cfg, keys: keys, in: in, count: c.count, groups: c.groups, files: c.files,
 		notices: &noticeWorker{
-			cfg: cfg, life: c.life, in: in, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
+			cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
 			work: make(chan struct{}, 1),
 		},
 	}
@@ -205,9 +209,9 @@ func (c *Client) run() {
 	background.Go(c.groups.run)
 	defer func() {
 		c.life.cancel()              // already done, unless run panics
-		c.receiver.in.close(c.Err()) // after everything that was read is in it
+		c.receiver.in.Close(c.Err()) // after everything that was read is in it
 		background.Wait()
-		c.receiver.in.seen.Flush()
+		c.seen.Flush()
 		c.out.CloseJournal()
 		extension.PartsOf(c).Appends.Close()
 		close(c.done)

@@ -126,7 +126,7 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	end(nil)
 	probing.Wait()
 	if r.cfg.Standby {
-		s.receiver.in.surrender() // another session may get these letters now
+		s.receiver.in.Surrender() // another session may get these letters now
 	}
 	r.heldRole = time.Time{}
 	if last, _ := r.role.get(); last == rolePrimary && r.cfg.Standby && r.cfg.readsLetters() {

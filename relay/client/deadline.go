@@ -62,23 +62,3 @@ func unwrapDeadline(data []byte) (inner crypto.Content, deadline time.Time, err 
 	inner, err = crypto.ParseContent(data[deadlineHead:])
 	return inner, time.UnixMilli(int64(millis)), err
 }
-
-// isLate reports whether there is a deadline, and now has reached it.
-func isLate(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
-
-// A deadlineClock tells the later of the local time and the relay's. It is guarded by inbound.mu.
-type deadlineClock struct {
-	local    func() time.Time
-	awaited  bool      // letters may be arriving, but the relay has not told its time on this connection
-	reported time.Time // zero if the relay tells none
-	heardAt  time.Time // only its monotonic reading counts, since the local clock may be corrected later
-}
-
-func (c *deadlineClock) now() time.Time {
-	local := c.local()
-	relay := c.reported.Add(time.Since(c.heardAt))
-	if !c.reported.IsZero() && relay.After(local) {
-		return relay
-	}
-	return local
-}

@@ -179,7 +179,7 @@ func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 	if f.Transfer == [16]byte{} {
 		f.Transfer = c.files.NewID()
 	}
-	defer c.consumer.in.beginUpload()()
+	defer c.consumer.in.BeginUpload()()
 	stored, err = c.files.Send(ctx, to, transfer.Source(f), mayStore)
 	if waited, ok := err.(*transfer.WaitError); ok && waited.Err == transfer.ErrStopped {
 		waited.Err = c.Err()

@@ -21,6 +21,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
@@ -389,6 +390,8 @@ func TestCloseInHandler(t *testing.T) {
 		require.ErrorIs(t, b.Handle(t.Context(), func(context.Context, *Letter) error { return b.Close() }), ErrClosed)
 	})
 }
+
+const windowLetters = inbound.WindowLetters
 
 // TestAllocs pins what a letter costs on the way in, beside its cryptography.
 func TestAllocs(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouptopics"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
@@ -60,7 +61,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		return nil, err
 	}
 	links, err := grouplinks.New(ctx, &grouplinks.Config{
-		Config: cfg, Driver: driver, Invitations: invitations, Window: windowLetters,
+		Config: cfg, Driver: driver, Invitations: invitations, Window: inbound.WindowLetters,
 		Requested: func(r grouplinks.Request, admitted bool) { app.Trace.JoinRequest(JoinRequest(r), admitted) },
 	})
 	if err != nil {
@@ -85,16 +86,16 @@ func isAboutGroups(l *Letter) bool {
 	return l.Type == invite.ContentType || groupdriver.IsAboutGroups(l.ID, crypto.Content{Type: l.Type, Data: l.Data})
 }
 
-func (p *groupParts) receive(a *arrival) { p.handle(a, 0) }
+func (p *groupParts) receive(a *inbound.Arrival, waited int64) { p.handle(a, waited, 0) }
 
-// handle passes on a letter whose handling has failed so many times.
-func (p *groupParts) handle(a *arrival, failures int) {
-	l := a.letter
+// handle passes on a letter whose handling has failed so many times. waited is as in receiver.receive.
+func (p *groupParts) handle(a *inbound.Arrival, waited int64, failures int) {
+	l := letterOf(a)
 	in := &groupdriver.Incoming{
 		Content: crypto.Content{Type: l.Type, Data: l.Data},
-		From:    l.From, ID: l.ID, Time: l.Time, Waited: a.waited, Sealed: l.Protection == ProtectionSealed, Kept: a.kept,
-		Acknowledge: a.acknowledge, Skip: a.skip, Discard: func() { ackUnread(a.session, &a.frame) },
-		Retry: func() { p.retry(a, failures) },
+		From:    l.From, ID: l.ID, Time: l.Time, Waited: waited, Sealed: l.Protection == ProtectionSealed, Kept: a.Kept,
+		Acknowledge: a.Acknowledge, Skip: a.Skip, Discard: a.Discard,
+		Retry: func() { p.retry(a, waited, failures) },
 	}
 	if l.Type == invite.ContentType {
 		p.links.Receive(in)
@@ -107,12 +108,12 @@ func (p *groupParts) handle(a *arrival, failures int) {
 const maxGroupRetries = 14
 
 // retry handles a skipped letter again after a pause, since the relay would repeat it only after the next login.
-func (p *groupParts) retry(a *arrival, failures int) {
+func (p *groupParts) retry(a *inbound.Arrival, waited int64, failures int) {
 	if failures >= maxGroupRetries {
 		return
 	}
-	cost := int64(max(len(a.letter.Data), windowBytes/windowLetters))
-	if p.retryBytes.Add(cost) > windowBytes {
+	cost := int64(max(a.Size, inbound.WindowBytes/inbound.WindowLetters))
+	if p.retryBytes.Add(cost) > inbound.WindowBytes {
 		p.retryBytes.Add(-cost)
 		return
 	}
@@ -120,7 +121,7 @@ func (p *groupParts) retry(a *arrival, failures int) {
 		defer p.retryBytes.Add(-cost)
 		link, err := p.cfg.Connections.Link(p.cfg.Life)
 		if err == nil && retry.Sleep(link.Context, groupdriver.Backoff.Delay(failures)) {
-			p.handle(a, failures+1)
+			p.handle(a, waited, failures+1)
 		}
 	})
 }

@@ -11,7 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 // Messages returns an iterator over incoming letters, in order. A later call continues with
@@ -56,7 +57,7 @@ func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) er
 	consumer := *c.consumer
 	consumer.unwritten = o.repeats - max(o.workers, 1)
 	if consumer.unwritten > 0 {
-		defer consumer.in.seen.Flush()
+		defer c.seen.Flush()
 	}
 	handle := func(l *Letter) error {
 		var running atomic.Int32
@@ -86,9 +87,28 @@ func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.worker
 // By default, and if n is no more than the argument of [Concurrently], only the running ones can repeat.
 func MayRepeat(n int) HandleOption { return func(o *handleOptions) { o.repeats = n } }
 
+// RetryAfter returns an error with which the function passed to [Client.Handle] asks to get the same letter again after
+// a delay, with a higher Letter.Attempt. Later letters of that sender wait behind it, and those of others go on. All stay
+// unacknowledged at the relay, so after a restart they come at once. The wait ends early at the letter's deadline.
+//
+// If the delay is negative or exceeds 7 days, RetryAfter returns an ordinary error, which ends Handle.
+func RetryAfter(delay time.Duration) error {
+	if delay < 0 || delay > outbox.RetryTime {
+		return fmt.Errorf("client: invalid delay %v for RetryAfter: it must be between 0 and 7 days", delay)
+	}
+	return retryError(delay)
+}
+
+type retryError time.Duration
+
+func (e retryError) Error() string {
+	return fmt.Sprintf("client: the handler wants this letter again in %v", time.Duration(e))
+}
+
 // A consumer passes queued letters to the application, and acts on the results.
 type consumer struct {
-	in     *inbound
+	in     *inbound.Queue
+	count  *counters
 	sender *sender // for notices about discarded letters
 
 	unwritten int // how many consumed letters may be missing from the Store
@@ -96,7 +116,7 @@ type consumer struct {
 
 // runPool calls f from several goroutines until one of them fails.
 func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) error) error {
-	pool := &workerPool{busy: make(map[crypto.PublicKey]bool)}
+	pool := new(inbound.Pool)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	errs := make(chan error, 2*workers)
@@ -119,7 +139,7 @@ func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) err
 }
 
 // loop calls next until it fails.
-func (c *consumer) loop(ctx context.Context, pool *workerPool, f func(*Letter) error) error {
+func (c *consumer) loop(ctx context.Context, pool *inbound.Pool, f func(*Letter) error) error {
 	for {
 		if err := c.next(ctx, pool, f); err != nil {
 			return err
@@ -129,37 +149,43 @@ func (c *consumer) loop(ctx context.Context, pool *workerPool, f func(*Letter) e
 
 // next calls f with the next letter, and acknowledges, skips or requeues it depending on the
 // result. pool may be nil.
-func (c *consumer) next(ctx context.Context, pool *workerPool, f func(*Letter) error) error {
-	a, err := c.in.take(ctx, pool)
+func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter) error) error {
+	a, err := c.in.Take(ctx, pool)
 	if err != nil {
 		return err
 	}
-	finish := c.in.putBack
+	finish := c.in.PutBack
 	defer func() {
 		finish(a)
-		c.in.release(pool, a)
+		c.in.Release(pool, a)
 	}()
-	discard := func(a *arrival) { c.in.forget(a).discard() }
-	if a.late {
-		c.in.count.drop(a.letter.From, ErrDeadline)
-		c.sender.sendNotice(senderOf(&a.frame), notice{id: a.frame.ID, late: true})
+	discard := func(a *inbound.Arrival) {
+		c.in.Forget(a)
+		a.Discard()
+	}
+	if a.Late {
+		c.count.drop(a.Frame.Sender, ErrDeadline)
+		c.sender.sendNotice(senderOf(&a.Frame), notice{id: a.Frame.ID, late: true})
 		finish = discard
 		return nil
 	}
-	letter := *a.letter // which the application may keep and modify
-	letter.Attempt = a.attempts
+	letter := *letterOf(a) // which the application may keep and modify
+	letter.Attempt = a.Attempt
 	err = f(&letter)
 	delay, isRetry := errors.AsType[retryError](err)
 	switch {
 	case err == nil:
-		finish = func(a *arrival) { c.in.settle(a, c.unwritten) }
+		finish = func(a *inbound.Arrival) { c.in.Consume(a, c.unwritten) }
 	case isRetry:
-		finish = func(a *arrival) { c.in.postpone(a, time.Duration(delay)) }
+		finish = func(a *inbound.Arrival) { c.in.Postpone(a, time.Duration(delay)) }
 	case errors.Is(err, ErrLater):
-		finish = func(a *arrival) { c.in.forget(a).skip() }
+		finish = func(a *inbound.Arrival) {
+			c.in.Forget(a)
+			a.Skip()
+		}
 	case errors.Is(err, ErrDiscarded):
-		if a.letter.Protection == ProtectionSealed {
-			c.sender.flush(c.sender.sendNotice(senderOf(&a.frame), notice{id: a.frame.ID}))
+		if letterOf(a).Protection == ProtectionSealed {
+			c.sender.flush(c.sender.sendNotice(senderOf(&a.Frame), notice{id: a.Frame.ID}))
 		}
 		finish = discard
 	default:

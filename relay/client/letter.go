@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 )
 
@@ -34,8 +35,8 @@ type Letter struct {
 	// Deadline is that of the sender's option [Deadline], or zero. It had not passed when the letter was handed over.
 	Deadline time.Time
 
-	// Attempt counts from 1 how often this Client has handed the letter over since it arrived; see [RetryAfter]. All
-	// attempts share the bytes of Data.
+	// Attempt counts from 1 how often this Client has handed the letter over; see [RetryAfter]. The count is in memory, and
+	// outlasts connections. It begins again after [ErrLater]. Attempts may share the bytes of Data.
 	Attempt int
 }
 
@@ -146,7 +147,7 @@ func openPushed(cfg *Config, keys *e2ee.Keyring, f *frame.Brep) *Letter {
 		return nil
 	}
 	l, err := openLetter(keys, f, time.Now())
-	if err != nil || l.Type > crypto.File || isLate(l.Deadline, cfg.Now()) {
+	if err != nil || l.Type > crypto.File || inbound.IsLate(l.Deadline, cfg.Now()) {
 		return nil
 	}
 	return l

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 )
 
 // sealed returns a SEALED frame as a client sends it.
@@ -264,7 +265,7 @@ func FuzzOpen(f *testing.F) {
 		if err != nil || !isLetter(fr.Type) {
 			return
 		}
-		keyOf(&fr)
+		inbound.KeyOf(&fr)
 		before := bytes.Clone(b)
 		l, err := openLetter(o, &fr, time.Time{})
 		require.Equal(t, before, b)

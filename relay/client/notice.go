@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
@@ -63,7 +64,8 @@ const maxNotices = 1 << 14
 type noticeWorker struct {
 	cfg    *Config
 	life   *lifetime
-	in     *inbound
+	in     *inbound.Queue
+	count  *counters
 	out    *outbox.Outbox
 	sender *sender
 	cards  *cardPublisher
@@ -113,9 +115,9 @@ func (w *noticeWorker) run() {
 // unreadable tells a sender that we lack the key for a message. It first makes sure that the
 // relay has a card for which we have the keys. With DiscardUnreadable, it then deletes the message.
 // A hosted group's letter is always deleted, since every device can learn the same from the relay.
-func (w *noticeWorker) unreadable(a *arrival) {
-	to := senderOf(&a.frame)
-	isDispensable := roster.IsDispensable(a.frame.ID)
+func (w *noticeWorker) unreadable(a *inbound.Arrival) {
+	to := senderOf(&a.Frame)
+	isDispensable := roster.IsDispensable(a.Frame.ID)
 	if !isDispensable {
 		w.warned.Do(func() {
 			w.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy,
@@ -124,7 +126,7 @@ func (w *noticeWorker) unreadable(a *arrival) {
 	}
 	discards := w.cfg.DiscardUnreadable || isDispensable
 	if !discards {
-		a.skip()
+		a.Skip()
 	}
 	w.post(func(ctx context.Context) {
 		if !w.published {
@@ -132,53 +134,56 @@ func (w *noticeWorker) unreadable(a *arrival) {
 			w.published = true
 		}
 		if card, _ := w.cards.keys.Current(); card != nil {
-			w.sender.sendNotice(to, notice{id: a.frame.ID, card: card})
+			w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card})
 		}
 		if discards && w.life.Reason() == nil {
-			ackUnread(a.session, &a.frame)
+			a.Discard()
 		}
 	})
 }
 
-// receive queues an incoming notice.
-func (w *noticeWorker) receive(a *arrival) {
-	from := a.letter.From
-	n, err := parseNotice(a.letter.Data)
+// receive queues an incoming notice. If it is overheard, the session does not read letters, so it may be about another
+// Client's message.
+func (w *noticeWorker) receive(a *inbound.Arrival, overheard bool) {
+	from := letterOf(a).From
+	n, err := parseNotice(letterOf(a).Data)
 	if err != nil {
-		w.in.count.drop(from, err)
-		ackUnread(a.session, &a.frame)
+		w.count.drop(from, err)
+		a.Discard()
 		return
 	}
 	queued := w.post(func(ctx context.Context) {
-		if a.keyed && w.in.dropDuplicate(a.session, &a.frame, a.key) { // of one that was queued before it
+		if w.in.Classify(a.Key, &a.Frame, a.Session) == inbound.IsConsumed { // a repeat of one that was queued before it
+			w.count.repeats.Add(1)
+			a.Acknowledge()
 			return
 		}
-		switch known := w.handle(ctx, from, n, a.overheard); {
-		case !a.kept, a.overheard && !known:
-			a.skip()
+		switch known := w.handle(ctx, from, n, overheard); {
+		case !a.Kept, overheard && !known:
+			a.Skip()
 		case w.out.Unconfirmed(n.id) == nil:
 			w.consume(a, n)
 		case !w.post(func(context.Context) { w.consume(a, n) }): // after the other notices are handled
-			a.skip()
+			a.Skip()
 		}
 	})
 	if !queued {
-		a.skip()
+		a.Skip()
 	}
 }
 
 // consume acknowledges a notice that has been handled. It first waits until the relay has the
 // resealed message, if any, so that the next Client gets the notice if this one ends before that.
-func (w *noticeWorker) consume(a *arrival, n notice) {
+func (w *noticeWorker) consume(a *inbound.Arrival, n notice) {
 	for changed := w.out.Unconfirmed(n.id); changed != nil; changed = w.out.Unconfirmed(n.id) {
 		<-changed
 	}
 	switch {
 	case w.life.Reason() != nil:
 	case n.card == nil:
-		a.acknowledge() // not remembered: a file can be sent and refused again under the same ID
+		a.Acknowledge() // not remembered: a file can be sent and refused again under the same ID
 	default:
-		w.in.settle(a, 0)
+		w.in.Consume(a, 0)
 	}
 }
 

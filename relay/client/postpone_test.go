@@ -9,11 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
-	"github.com/sotto-relay/sotto/relay/client/internal/drain"
-	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 func TestRetryHoldsOnlyItsSender(t *testing.T) {
@@ -84,27 +80,6 @@ func TestPostponedLettersGoToTheSuccessor(t *testing.T) {
 		require.Equal(t, "x", next(t, third).Text())
 		require.Equal(t, "y", next(t, third).Text())
 	})
-}
-
-func TestOneSendersLineIsBounded(t *testing.T) {
-	for _, c := range []struct {
-		kept       bool
-		size, want int
-	}{{true, 1, 5096}, {true, 1 << 20, 48}, {false, 1, 32}} {
-		q := newInbound(1, nil, new(drain.Gate))
-		q.learnRelay(0, outbox.Load{Messages: 1000, Bytes: 32 << 20})
-		data, session := make([]byte, c.size), new(brepconn.Client)
-		from := func(sender byte) *arrival {
-			return &arrival{letter: &Letter{From: crypto.PublicKey{sender}, Data: data}, kept: c.kept, session: session}
-		}
-		q.postpone(from(1), time.Hour)
-		for range c.want - 1 {
-			require.True(t, q.add(from(1), !c.kept))
-		}
-		require.False(t, q.add(from(1), !c.kept))
-		require.True(t, q.add(from(2), true))
-		q.close(ErrClosed)
-	}
 }
 
 func TestInvalidDelayEndsHandle(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -19,7 +21,7 @@ type receiver struct {
 	keys  *e2ee.Keyring
 	count *counters
 
-	in      *inbound
+	in      *inbound.Queue
 	groups  *groupParts
 	files   *transfer.Manager
 	notices *noticeWorker
@@ -28,15 +30,17 @@ type receiver struct {
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
-// it would come again for ever, but without the signature that says it was read.
+// it would come again for ever, but without the signature that says it was read. waited is since when the frame
+// has waited at the relay, in ms by its clock, or zero.
 func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 	if r.cfg.SealedOnly && f.Type != frame.TypeSealed && r.takesAll() {
 		r.count.drop(f.Sender, ErrNotSealed)
-		ackUnread(s, f)
+		inbound.AckUnread(s, f)
 		return
 	}
-	k, ok := keyOf(f)
-	if ok && r.in.dropDuplicate(s, f, k) {
+	k := inbound.KeyOf(f)
+	if verdict := r.in.Classify(k, f, s); verdict != inbound.IsNew {
+		r.receiveRepeat(s, f, verdict)
 		return
 	}
 	l, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
@@ -49,40 +53,47 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 		return
 	case err != nil:
 		r.count.drop(f.Sender, err)
-		ackUnread(s, f)
+		inbound.AckUnread(s, f)
 		return
 	}
 	extended := s.Relay().Version > 1
-	a := &arrival{
-		letter: l, key: k, keyed: ok, session: s, frame: *f, overheard: !r.takesAll(), waited: waited,
-		kept: isKept(s, f),
-	}
-	a.frame.Payload = nil
+	a := inbound.NewArrival(s, f, k)
+	a.Letter = l
+	a.Size = len(l.Data)
+	a.Deadline = l.Deadline
 	if l.Type == noticeType {
-		r.notices.receive(a)
+		r.notices.receive(a, !r.takesAll())
 		return
 	}
 	if isAboutGroups(l) {
-		r.groups.receive(a)
+		r.groups.receive(a, waited)
 		return
 	}
 	if isFile(l) {
 		r.receiveFile(a)
 		return
 	}
-	if !r.in.add(a, extended && !a.kept) {
+	if !r.in.Add(a, extended && !a.Kept) {
 		r.count.drop(f.Sender, errNoRoom)
-		if a.kept {
-			a.skip()
+		if a.Kept {
+			a.Skip()
 		}
 		return
 	}
 	r.count.letters.Add(1)
 }
 
-// isKept reports whether the relay keeps a letter that it has delivered to s until that is acknowledged.
-func isKept(s *brepconn.Client, f *frame.Brep) bool {
-	return s.Relay().Version > 1 && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0
+func letterOf(a *inbound.Arrival) *Letter { return a.Letter.(*Letter) }
+
+// receiveRepeat answers a frame whose letter has arrived before.
+func (r *receiver) receiveRepeat(s *brepconn.Client, f *frame.Brep, verdict inbound.Verdict) {
+	r.count.repeats.Add(1)
+	switch verdict {
+	case inbound.IsConsumed:
+		s.Ack(f)
+	case inbound.IsSpare, inbound.IsDiscarded:
+		inbound.AckUnread(s, f)
+	}
 }
 
 func (r *receiver) takesAll() bool { return !r.isSecondary && r.cfg.readsLetters() }
@@ -102,38 +113,30 @@ func (r *receiver) takes(l *Letter) bool {
 func (r *receiver) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why error) {
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
-		a := &arrival{session: s, frame: *f}
-		a.frame.Payload = nil
-		r.notices.unreadable(a)
+		r.notices.unreadable(inbound.NewArrival(s, f, store.LetterKey{}))
 		if roster.IsDispensable(f.ID) {
 			return
 		}
 	case r.cfg.DiscardUnreadable:
-		ackUnread(s, f)
+		inbound.AckUnread(s, f)
 	default:
 		s.Skip(f)
 	}
 	r.count.drop(f.Sender, &UnreadableError{f.ID, why})
 }
 
-// ackUnread acknowledges a frame without signing that it was read.
-func ackUnread(s *brepconn.Client, f *frame.Brep) {
-	unsigned := *f
-	unsigned.Flags &^= frame.FlagReceipt
-	s.Ack(&unsigned)
-}
-
 // receiveFile passes a file part or control to the transfers, which detect duplicates themselves.
-func (r *receiver) receiveFile(a *arrival) {
+func (r *receiver) receiveFile(a *inbound.Arrival) {
+	l := letterOf(a)
 	err := errUnkept
-	if a.kept || r.cfg.Secondary || r.cfg.Standby {
-		err = r.files.Take(&transfer.Message{Session: a.session, Header: a.frame, Time: a.letter.Time}, crypto.Content{Type: a.letter.Type, Data: a.letter.Data})
+	if a.Kept || r.cfg.Secondary || r.cfg.Standby {
+		m := &transfer.Message{Session: a.Session, Header: a.Frame, Time: l.Time}
+		err = r.files.Take(m, crypto.Content{Type: l.Type, Data: l.Data})
 	}
 	if err != nil {
-		r.count.drop(a.letter.From, err)
+		r.count.drop(l.From, err)
 	}
 	if err != nil && !errors.Is(err, transfer.ErrBusy) {
-		a.frame.Flags &^= frame.FlagReceipt
-		a.acknowledge()
+		a.Discard()
 	}
 }

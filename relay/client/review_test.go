@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -163,8 +165,9 @@ func TestSendWithHungStore(t *testing.T) {
 // even for one that was about to take.
 func TestCrewAfterError(t *testing.T) {
 	for range 1000 {
-		c := &Client{consumer: &consumer{in: newInbound(1, nil, new(drain.Gate))}}
-		c.consumer.in.queue = []*arrival{{letter: new(Letter)}}
+		in := inbound.New(inbound.Config{Handlers: new(drain.Gate)})
+		in.Add(&inbound.Arrival{Letter: new(Letter)}, false)
+		c := &Client{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, consumer: &consumer{in: in}}
 		var calls atomic.Int64
 		err := c.Handle(t.Context(), func(context.Context, *Letter) error {
 			calls.Add(1)

@@ -155,7 +155,7 @@ func (s *session) changeRole(payload []byte) {
 	if primary {
 		s.receiver.groups.driver.Login().Promoted()
 	} else {
-		s.receiver.in.surrender()
+		s.receiver.in.Surrender()
 	}
 	s.role.set(roleOf(primary))
 	s.files.Reconnected() // their answers take another way from now on

@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -128,7 +129,7 @@ func (s *sender) checkOptions(to crypto.PublicKey, o *sendOptions) error {
 	if _, manual := s.sealer.ManualKey(to); manual || o.frameType != 0 {
 		return errNeedsSealing
 	}
-	if isLate(o.deadline, time.Now()) {
+	if inbound.IsLate(o.deadline, time.Now()) {
 		return ErrDeadline
 	}
 	return nil

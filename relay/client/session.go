@@ -25,6 +25,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
@@ -144,7 +145,7 @@ func (s *session) firstRequest() []byte {
 // that reads, so a wrong clock is known before it makes a later request fail.
 func (s *session) askCapabilities(ctx context.Context) *request.Call {
 	asked := s.cfg.Now()
-	s.receiver.in.awaitRelay()
+	s.receiver.in.AwaitRelay()
 	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
 	call, _ := s.requests.Post(s.firstRequest(), func(r *frame.Response, err error) {
 		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
@@ -168,7 +169,7 @@ func (s *session) askCapabilities(ctx context.Context) *request.Call {
 			s.link.Features, s.link.Unavailable = caps.Features, caps.Unavailable
 			s.link.Supported, s.link.MaxPayload = slices.Contains(caps.Features, logs.Feature), min(link.MaxPayload, maxPayload)
 		}
-		s.receiver.in.learnRelay(relayTime, quota)
+		s.receiver.in.LearnRelay(relayTime, quota)
 		s.channels.Connect(link)
 		s.links.Connect(s.link)
 		s.receiver.groups.driver.Login().Connected(s.link, relayTime)
@@ -294,7 +295,7 @@ func sessionFlags(m *outbox.Message, features uint32, current sessionRole) (flag
 func (s *session) read(ctx context.Context) error {
 	var waited int64 // what the previous frame said, if it was WAITED
 	for {
-		if err := s.receiver.in.awaitRoom(ctx); err != nil {
+		if err := s.receiver.in.AwaitRoom(ctx); err != nil {
 			return err
 		}
 		f, err := s.conn.Receive()
@@ -307,7 +308,7 @@ func (s *session) read(ctx context.Context) error {
 			return err
 		case f.IsChannel():
 			s.channels.Deliver(&f)
-			ackUnread(s.conn, &f) // in case an older relay has stored it
+			inbound.AckUnread(s.conn, &f) // in case an older relay has stored it
 		case isLetter(f.Type):
 			s.receiver.receive(s.conn, &f, since)
 		case f.Type == frame.TypeWaited && len(f.Payload) == 8:

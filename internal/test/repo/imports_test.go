@@ -118,6 +118,9 @@ var allowed = []struct {
 		[]string{"relay/client/internal/outbox", "relay/client/internal/extension", "relay/client/channel", "relay/client/history"},
 		[]string{"relay/client/internal/drain"},
 	},
+	{[]string{"relay/client/internal/inbound"}, []string{
+		"frame", "crypto", "relay/client/brepconn", "relay/client/internal/drain", "relay/client/internal/outbox", "relay/client/internal/store",
+	}},
 	{[]string{"relay/client/internal/drain"}, nil},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
@@ -223,6 +226,7 @@ func init() {
 	linked["relay/internal/host"], linked["relay/internal/brepletter"] = linked["relay"], linked["relay"]
 	linked["relay/internal/logsource"] = linked["crypto"]
 	linked["relay/client/internal/records"] = linked["crypto"]
+	linked["relay/client/internal/inbound"] = linked["crypto"]
 	linked["relay/dialect/brep/internal/logstore"] = linked["relay/dialect/brep"]
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)

@@ -1,233 +1,142 @@
-package client
+// Package inbound holds a client's incoming letters until the application has finished with them, and recognizes their repeats
+// (spec native.md, "Delivery"). It does no cryptography, and calls no handler.
+//
+// Each sender has a line of letters, which is not due while it waits for a retry. Of the lines that are due, the one whose next
+// letter arrived first is served first.
+//
+// The relay's window and the lookahead bound the lines, so reading continues and receipts arrive however slow the application
+// is. Letters that the relay does not keep are outside that window, and are dropped while a window's worth is queued. A legacy
+// session has no window, so there the client stops reading; it has no receipts to delay.
+package inbound
 
 import (
 	"context"
-	"crypto/sha256"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/brepstore"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// A relay delivers at most this much without an acknowledgement (spec native.md, "Delivery").
+// A relay delivers at most this much without an acknowledgement.
 const (
-	windowLetters = 256
-	windowBytes   = 8 << 20
+	WindowLetters = 256
+	WindowBytes   = 8 << 20
 )
 
-// An arrival is a letter on its way to the application.
-type arrival struct {
-	letter *Letter
-	key    store.LetterKey
-	keyed  bool // key is valid
-	kept   bool // the relay has it until it is acknowledged
+// A Config holds what a Queue depends on. All fields are required.
+type Config struct {
+	Seen     *store.Seen // the consumed and the discarded letters
+	Handlers *drain.Gate // is entered from Take to Release
+	Now      func() time.Time
+	Logger   *slog.Logger
 
-	overheard bool // the session does not read letters, so a notice may be about another Client's message
-	returned  bool // the relay took it back with the primary role while it was being handled
-
-	waited int64     // since when it has waited at the relay, in ms by the relay's clock, or zero
-	queued time.Time // when it arrived
-	passed bool      // it was skipped, and so is outside the relay's window; see lookahead.go
-
-	attempts int  // how often the application has had it
-	late     bool // its deadline had passed when it was last taken
-
-	// repeats counts the frames in the session's window that were sealed anew under its ID. They are answered together with the
-	// letter. An earlier answer would remove the first frame there, so that after a crash the repeat would come instead.
-	repeats int
-
-	session *brepconn.Client // that delivered it most recently
-	frame   frame.Brep       // without the payload
+	// ExpectsOthers reports whether a file or a group's key may be behind the letters. It is called with the lock.
+	ExpectsOthers func() bool
 }
 
-// acknowledge tells the relay that a letter has been taken.
-func (a *arrival) acknowledge() { a.answer((*brepconn.Client).Ack) }
+// A Queue is safe for concurrent use, but only one goroutine may add to it. Unexported methods that do not lock mu require it.
+type Queue struct {
+	cfg  Config
+	room chan struct{} // with a capacity of one; signaled when isFull may have changed
 
-// discard deletes a letter at the relay without confirming that it was read.
-func (a *arrival) discard() { a.answer(ackUnread) }
+	mu       sync.Mutex
+	lines    lines
+	unread   map[store.LetterKey]*Arrival          // the letters in lines that have a key
+	attempts *ttlcache.Cache[store.LetterKey, int] // of the letters that the relay has taken back
+	turns    int64                                 // given out so far
+	quota    outbox.Load                           // what the relay stores from one sender; zero is unknown or unlimited
+	ahead    lookahead
+	clock    clock
+	closed   error
+	more     chan struct{} // closed when Take may have something; nil if nobody waits
+}
 
-// skip leaves a letter at the relay until the next login.
-func (a *arrival) skip() { a.answer((*brepconn.Client).Skip) }
+// A Pool is a set of goroutines that take at most one letter of a sender at a time. Its zero value is ready.
+type Pool struct {
+	busy []crypto.PublicKey // senders whose letter is being handled; guarded by Queue.mu
+}
 
-func (a *arrival) answer(send func(*brepconn.Client, *frame.Brep)) {
-	header := &a.frame
-	if a.kept && header.Flags&frame.FlagEphemeral != 0 { // the relay keeps a repeat of this ephemeral letter
-		header = new(a.frame)
-		header.Flags &^= frame.FlagEphemeral
-	}
-	send(a.session, header)
-	for ; a.repeats > 0; a.repeats-- {
-		send(a.session, header)
+// New returns an empty Queue.
+func New(cfg Config) *Queue {
+	return &Queue{
+		cfg: cfg, room: make(chan struct{}, 1), clock: clock{local: cfg.Now},
+		lines:    lines{of: make(map[crypto.PublicKey]*line)},
+		unread:   make(map[store.LetterKey]*Arrival),
+		attempts: ttlcache.New[store.LetterKey, int](maxPassedLetters + WindowLetters),
 	}
 }
 
-// An inbound queue holds the letters that the application has not consumed, and remembers those
-// that it has. One goroutine adds to it; any may call the other methods.
-//
-// The relay's window and the lookahead bound the queue, so reading continues and receipts arrive however slow the
-// application is. Letters that the relay does not keep are outside that window, and are dropped
-// while a window's worth is queued. A legacy session has no window, so there the client stops
-// reading; it has no receipts to delay.
-type inbound struct {
-	taken    chan struct{} // with a capacity of one; signaled when isFull may have changed
-	seen     *store.Seen   // the consumed letters
-	count    *counters
-	handlers *drain.Gate
-
-	mu        sync.Mutex
-	queue     []*arrival
-	bytes     int
-	ahead     lookahead
-	postponed postponed
-	clock     deadlineClock
-	unread    map[store.LetterKey]*arrival // queued, or being handled
-	closed    error
-	more      chan struct{} // closed when take may have something; nil if nobody waits
-}
-
-// A workerPool is a set of goroutines that take letters, at most one per sender at a time.
-type workerPool struct {
-	busy map[crypto.PublicKey]bool // senders whose letter is being handled; guarded by inbound.mu
-}
-
-func newInbound(remembered int, count *counters, handlers *drain.Gate) *inbound {
-	return &inbound{
-		taken: make(chan struct{}, 1), count: count, handlers: handlers,
-		unread: make(map[store.LetterKey]*arrival), seen: store.NewSeen(remembered),
-		postponed: postponed{lines: make(map[crypto.PublicKey]*retryLine)},
-	}
-}
-
-// awaitRelay holds back letters with a deadline until learnRelay is called.
-func (q *inbound) awaitRelay() {
+// AwaitRelay holds back letters with a deadline until LearnRelay is called.
+func (q *Queue) AwaitRelay() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.clock.awaited = true
 }
 
-// learnRelay records the relay's time in ms, or zero, and what it stores from one sender.
-func (q *inbound) learnRelay(millis int64, quota outbox.Load) {
+// LearnRelay records the relay's time in ms, or zero, and what it stores from one sender.
+func (q *Queue) LearnRelay(millis int64, quota outbox.Load) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.postponed.quota = quota
-	q.clock = deadlineClock{local: q.clock.local, heardAt: time.Now()}
-	if millis > 0 {
-		q.clock.reported = time.UnixMilli(millis)
-	}
+	q.quota = quota
+	q.clock.learn(millis)
 	q.wake()
 }
 
-// A duplicate says what to do with a frame whose letter may have arrived before.
-type duplicate uint8
-
-const (
-	isNew      duplicate = iota
-	isConsumed           // under this ID: acknowledge it again
-	isSpare              // nothing was consumed under its ID: acknowledge it without a signature
-	isHeld               // a redelivery of an unconsumed letter: acknowledged when that is consumed
-)
-
-// dropDuplicate reports whether a frame's letter has arrived before, and acknowledges the frame if
-// that is due.
-func (q *inbound) dropDuplicate(s *brepconn.Client, f *frame.Brep, k store.LetterKey) bool {
-	d := q.classify(k, f, s)
-	if d == isNew {
-		return false
-	}
-	q.count.repeats.Add(1)
-	switch d {
-	case isConsumed:
-		s.Ack(f)
-	case isSpare:
-		ackUnread(s, f)
-	}
-	return true
-}
-
-// classify looks up a letter. ENCRYPTED_DATA is remembered by its content, so whoever repeats it
-// under another ID must not get our signature for that ID.
-func (q *inbound) classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client) duplicate {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if f.Type == frame.TypeEncryptedData {
-		if q.seen.Has(k) {
-			return isSpare
-		}
-	} else if q.seen.Has(k) || q.seen.Has(store.LetterKey{Sender: f.Sender, ID: f.ID}) { // older Stores have only ids
-		return isConsumed
-	}
-	a := q.unread[k]
-	switch {
-	case a == nil:
-		return isNew
-	case a.frame.ID != f.ID || !isKept(s, f):
-		return isSpare
-	case a.session != s || a.returned || !a.kept:
-		a.session = s
-		a.kept = true
-		a.returned = false
-		a.repeats = 0
-	case a.passed:
-		// The relay may have failed to store the skipped frame, so this one may be its only copy.
-	case f.Type != frame.TypeSealed || f.Signature == a.frame.Signature || a.repeats == windowLetters:
-		return isSpare // the window still has the first frame
-	default:
-		a.repeats++
-	}
-	if a.passed {
-		a.skip()
-	}
-	return isHeld
-}
-
-// add queues a letter. If mayDrop is set and a window is queued, or if too many of its sender wait for a retry, it
+// Add queues a letter. If mayDrop is set and a window is queued, or if too many of its sender wait for a retry, it
 // returns false instead.
-func (q *inbound) add(a *arrival, mayDrop bool) bool {
+func (q *Queue) Add(a *Arrival, mayDrop bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if letters, bytes := q.inWindow(); mayDrop && (letters >= windowLetters || bytes >= windowBytes) {
+	if used := q.lines.window; mayDrop && (used.Messages >= WindowLetters || used.Bytes >= WindowBytes) {
 		return false
 	}
-	line := q.postponed.lines[a.letter.From]
-	if line != nil && (mayDrop || a.kept) && !q.postponed.hasRoom(line, a) {
+	l := q.lines.of[a.Frame.Sender]
+	mustWait := l != nil && l.notBefore != nil
+	if mustWait && (mayDrop || a.Kept) && !q.hasRoomToWait(l, a) {
 		return false
-	}
-	if a.keyed {
-		q.unread[a.key] = a
 	}
 	a.queued = time.Now()
-	q.account(a, 1)
-	if line != nil {
-		q.joinLine(line, a)
+	if a.hasKey() {
+		q.unread[a.Key] = a
+		a.Attempt, _ = q.attempts.Get(a.Key, a.queued)
+		q.attempts.Remove(a.Key)
+	}
+	a.turn = q.nextTurn()
+	q.lines.add(a)
+	if mustWait {
+		q.setAside(a)
 		return true
 	}
-	q.queue = append(q.queue, a)
 	q.watchWindow()
 	q.wake()
 	return true
 }
 
-// isFull reports whether more is queued than a relay with a window can cause: one window of kept
-// letters, one of others, and a large letter.
-func (q *inbound) isFull() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	letters, bytes := q.inWindow()
-	return letters > 2*windowLetters || letters > 1 && bytes > 3*windowBytes
+func (q *Queue) nextTurn() int64 {
+	q.turns++
+	return q.turns
 }
 
-// awaitRoom waits until isFull is false.
-func (q *inbound) awaitRoom(ctx context.Context) error {
+// isFull reports whether more is queued than a relay with a window can cause: one window of kept
+// letters, one of others, and a large letter.
+func (q *Queue) isFull() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	used := q.lines.window
+	return used.Messages > 2*WindowLetters || used.Messages > 1 && used.Bytes > 3*WindowBytes
+}
+
+// AwaitRoom waits until the next frame may be read.
+func (q *Queue) AwaitRoom(ctx context.Context) error {
 	for q.isFull() {
 		select {
-		case <-q.taken:
+		case <-q.room:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -235,12 +144,12 @@ func (q *inbound) awaitRoom(ctx context.Context) error {
 	return nil
 }
 
-// take waits for the oldest letter whose sender is not busy in pool, which may be nil. The caller
-// passes it to settle, putBack, postpone or forget, and then to release. After close, take fails once the
-// queue is empty. During a shutdown it returns no letter, and waits for close.
-func (q *inbound) take(ctx context.Context, pool *workerPool) (*arrival, error) {
+// Take waits for the next letter whose sender is not busy in pool, which may be nil. The caller passes it to one of Consume,
+// Discard, Forget, PutBack and Postpone, and then to Release. After Close, Take fails once the Queue is empty. During a shutdown
+// it returns no letter, and waits for Close.
+func (q *Queue) Take(ctx context.Context, pool *Pool) (*Arrival, error) {
 	for {
-		a, more, err := q.pop(ctx, pool)
+		a, more, err := q.tryTake(ctx, pool)
 		if a != nil || err != nil {
 			return a, err
 		}
@@ -252,149 +161,202 @@ func (q *inbound) take(ctx context.Context, pool *workerPool) (*arrival, error) 
 	}
 }
 
-func (q *inbound) pop(ctx context.Context, pool *workerPool) (a *arrival, more <-chan struct{}, err error) {
+func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err := ctx.Err(); err != nil { // under mu, because a failing worker cancels ctx before putBack
+	if err := ctx.Err(); err != nil { // under mu, because a failing worker cancels ctx before PutBack
 		return nil, nil, err
 	}
-	i := 0
-	for pool != nil && i < len(q.queue) && pool.busy[q.queue[i].letter.From] {
-		i++
+	if q.closed != nil && len(q.lines.due) == 0 {
+		return nil, nil, q.closed
 	}
-	awaitsClock := i < len(q.queue) && q.clock.awaited && !q.queue[i].letter.Deadline.IsZero()
-	if i == len(q.queue) || awaitsClock || !q.handlers.Enter() {
-		if i == 0 && q.closed != nil {
-			return nil, nil, q.closed
-		}
+	a = q.next(pool)
+	if a == nil || q.clock.awaited && !a.Deadline.IsZero() || !q.cfg.Handlers.Enter() {
 		if q.more == nil {
 			q.more = make(chan struct{})
 		}
 		return nil, q.more, nil
 	}
-	a = q.queue[i]
-	a.attempts++
-	a.late = !a.letter.Deadline.IsZero() && isLate(a.letter.Deadline, q.clock.now())
-	if i == 0 {
-		q.queue[0] = nil
-		q.queue = q.queue[1:]
-	} else {
-		q.queue = slices.Delete(q.queue, i, i+1)
-	}
-	q.account(a, -1)
+	a.Attempt++
+	a.Late = !a.Deadline.IsZero() && IsLate(a.Deadline, q.clock.now())
+	q.lines.setTaken(a, true)
 	if pool != nil {
-		pool.busy[a.letter.From] = true
+		pool.busy = append(pool.busy, a.Frame.Sender)
 	}
-	signal(q.taken)
+	q.signalRoom()
 	return a, nil, nil
 }
 
-// release ends the handling of a letter, and lets the pool take the next one from the same sender.
-func (q *inbound) release(pool *workerPool, a *arrival) {
-	q.handlers.Leave()
+// next returns the letter that a worker of pool should take, or nil.
+func (q *Queue) next(pool *Pool) *Arrival {
+	for _, a := range q.lines.due {
+		if pool == nil || !slices.Contains(pool.busy, a.line.sender) {
+			return a
+		}
+	}
+	if len(q.lines.due) > 0 {
+		q.ahead.starved = true
+		q.watchWindow()
+	}
+	return nil
+}
+
+// Release ends the handling of a letter, and lets the pool take the next one from the same sender.
+func (q *Queue) Release(pool *Pool, a *Arrival) {
+	q.cfg.Handlers.Leave()
 	if pool == nil {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	delete(pool.busy, a.letter.From)
+	pool.busy = slices.DeleteFunc(pool.busy, func(sender crypto.PublicKey) bool { return sender == a.Frame.Sender })
 	q.wake()
 }
 
-// wake makes those who wait for letters look again. The caller holds mu.
-func (q *inbound) wake() {
+// wake makes those who wait for letters look again.
+func (q *Queue) wake() {
+	q.ahead.starved = false
 	if q.more != nil {
 		close(q.more)
 		q.more = nil
 	}
 }
 
-// settle notes that the application has taken a letter, records that, and
-// acknowledges it. If the present session has not brought it again yet, that is for
-// when it does. Up to unwritten letters may be recorded later.
-func (q *inbound) settle(a *arrival, unwritten int) {
-	if a.keyed {
-		q.seen.AddSoon(a.key, unwritten) // before it leaves unread, so that classify finds it in one of the two
+func (q *Queue) signalRoom() {
+	select {
+	case q.room <- struct{}{}:
+	default:
 	}
-	q.forget(a).acknowledge()
 }
 
-// putBack returns a letter that the application has not taken to the front of
-// the queue.
-func (q *inbound) putBack(a *arrival) {
+// Consume records that a letter has been read, and acknowledges it. If the present session has not brought it again yet,
+// that is for when it does. Up to unwritten letters may be recorded later.
+func (q *Queue) Consume(a *Arrival, unwritten int) {
+	if a.hasKey() {
+		q.cfg.Seen.AddSoon(a.Key, unwritten) // before it leaves unread, so that Classify finds it in one of the two
+	}
+	q.Forget(a)
+	a.Acknowledge()
+}
+
+// Discard is like Consume for a letter that must never be handled again, but the caller answers the relay.
+func (q *Queue) Discard(a *Arrival, unwritten int) {
+	if a.hasKey() {
+		q.cfg.Seen.AddSoon(discardedKey(a.Key), unwritten)
+	}
+	q.Forget(a)
+}
+
+// Forget drops a letter, so that it may come again. The caller answers the relay.
+func (q *Queue) Forget(a *Arrival) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.requeue(a)
+	q.remove(a)
 }
 
-// requeue is putBack for a caller that holds mu. It returns false if the letter is left to the relay instead.
-func (q *inbound) requeue(a *arrival) bool {
-	if q.closed != nil && a.kept {
+func (q *Queue) remove(a *Arrival) {
+	if a.line != nil {
+		q.lines.remove(a)
+		delete(q.unread, a.Key)
+	}
+}
+
+// PutBack makes a letter the next one to be taken.
+func (q *Queue) PutBack(a *Arrival) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.putBack(a)
+}
+
+// putBack returns false if the letter is left to the relay instead.
+func (q *Queue) putBack(a *Arrival) bool {
+	if a.returned || q.closed != nil && a.Kept {
+		q.leaveToRelay(a)
 		return false
 	}
-	if a.returned {
-		delete(q.unread, a.key)
-		return false
-	}
-	q.queue = slices.Insert(q.queue, 0, a)
-	q.account(a, 1)
+	a.turn = -q.nextTurn()
+	q.lines.setTaken(a, false)
 	q.wake()
 	return true
 }
 
-// forget drops a letter, so that it may come again. It returns a, which the caller may now use without mu.
-func (q *inbound) forget(a *arrival) *arrival {
+// Postpone is like PutBack, but holds all letters of that sender for a while, outside the relay's window.
+func (q *Queue) Postpone(a *Arrival, delay time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if a.keyed {
-		delete(q.unread, a.key)
+	if q.closed != nil {
+		q.remove(a)
+		return
 	}
-	return a
-}
-
-// surrender drops the letters that the relay has taken back, because the session has lost the primary role.
-func (q *inbound) surrender() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.queue = append(q.queue, q.postponed.endAll()...)
-	q.queue = slices.DeleteFunc(q.queue, func(a *arrival) bool {
-		if a.kept {
-			q.account(a, -1)
-			delete(q.unread, a.key)
+	if !q.putBack(a) {
+		return
+	}
+	if !a.Deadline.IsZero() {
+		delay = min(delay, a.Deadline.Sub(q.clock.now()))
+	}
+	l := a.line
+	q.lines.endWait(l) // which another call of Handle may have begun
+	var timer *time.Timer
+	timer = time.AfterFunc(delay, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if l.notBefore == timer {
+			q.resume(l)
 		}
-		return a.kept
 	})
-	for _, a := range q.unread {
-		a.returned = a.kept
+	l.notBefore = timer
+	q.lines.schedule(l)
+	for _, waiting := range l.letters {
+		q.setAside(waiting)
 	}
-	q.wake()
-	signal(q.taken)
+	q.signalRoom()
 }
 
-// close ends the queue, and drops the letters that the relay will deliver again.
-func (q *inbound) close(err error) {
+// resume ends the wait of a line. Its letters come after those of other senders, which short delays would starve otherwise.
+func (q *Queue) resume(l *line) {
+	for _, a := range l.letters {
+		a.turn = q.nextTurn()
+	}
+	q.lines.endWait(l)
+	q.wake()
+}
+
+// leaveToRelay drops a letter that the relay will deliver again, perhaps to this client.
+func (q *Queue) leaveToRelay(a *Arrival) {
+	q.remove(a)
+	if a.Attempt > 0 {
+		q.attempts.Put(a.Key, a.Attempt, time.Time{})
+	}
+}
+
+// Surrender drops the letters that the relay has taken back, because the session has lost the primary role.
+func (q *Queue) Surrender() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.queue = append(q.queue, q.postponed.endAll()...)
-	q.queue = slices.DeleteFunc(q.queue, func(a *arrival) bool { return a.kept })
-	q.closed = err
-	q.wake()
+	q.surrender()
 }
 
-// keyOf returns the key of a letter in a frame. ok is false if it has none.
-//
-// The signature of ENCRYPTED_DATA does not cover the id, which may be missing
-// too; but its ciphertext has a random nonce, so that it never is the same again.
-// Any relay can forge DATA or SIGNED_DATA under the id of another message, so their content counts
-// too.
-func keyOf(f *frame.Brep) (k store.LetterKey, ok bool) {
-	k.Sender, k.ID = f.Sender, f.ID
-	switch {
-	case f.Type == frame.TypeEncryptedData:
-		sum := sha256.Sum256(f.Payload)
-		copy(k.ID[:], sum[:])
-	case f.Type != frame.TypeSealed && f.ID != [16]byte{}:
-		k.ID = brepstore.DeriveID(f, f.ID)
+func (q *Queue) surrender() {
+	for _, l := range q.lines.of {
+		for _, a := range slices.Clone(l.letters) {
+			if a.taken {
+				a.returned = a.Kept
+			} else if a.Kept {
+				q.leaveToRelay(a)
+			}
+		}
+		if l.notBefore != nil {
+			q.resume(l)
+		}
 	}
-	return k, k.ID != [16]byte{}
+	q.wake()
+	q.signalRoom()
+}
+
+// Close drops the letters that the relay will deliver again, and makes Take fail with err when the others are gone.
+func (q *Queue) Close(err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.closed = err
+	q.surrender()
 }

@@ -1,0 +1,99 @@
+package inbound
+
+import (
+	"crypto/sha256"
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepstore"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// An Arrival is a letter that the relay has delivered. Once it has been added to a Queue, only that may answer it.
+type Arrival struct {
+	Letter   any // what the application gets
+	Size     int
+	Deadline time.Time // may be zero
+
+	Session *brepconn.Client // that delivered it most recently
+	Frame   frame.Brep       // without the payload
+	Key     store.LetterKey  // zero if its repeats cannot be recognized
+	Kept    bool             // the relay has it until it is acknowledged
+
+	// These are set by Take.
+	Attempt int  // how often it has been taken
+	Late    bool // its deadline has passed
+
+	line     *line // nil unless it is in a Queue
+	turn     int64 // of all senders' next letters, the one with the lowest is taken first
+	queued   time.Time
+	taken    bool // it is being handled
+	passed   bool // it was skipped, and so is outside the relay's window; see lookahead.go
+	returned bool // the relay took it back with the primary role while it was being handled
+
+	// repeats counts the frames in the session's window that were sealed anew under its ID. They are answered together with the
+	// letter. An earlier answer would remove the first frame there, so that after a crash the repeat would come instead.
+	repeats int
+}
+
+// NewArrival returns the arrival of a frame, without its letter.
+func NewArrival(s *brepconn.Client, f *frame.Brep, key store.LetterKey) *Arrival {
+	a := &Arrival{Session: s, Frame: *f, Key: key, Kept: isKept(s, f)}
+	a.Frame.Payload = nil
+	return a
+}
+
+// isKept reports whether the relay keeps a letter that it has delivered to s until that is acknowledged.
+func isKept(s *brepconn.Client, f *frame.Brep) bool {
+	return s.Relay().Version > 1 && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0
+}
+
+// Acknowledge tells the relay that a letter has been read.
+func (a *Arrival) Acknowledge() { a.answer((*brepconn.Client).Ack) }
+
+// Discard deletes a letter at the relay without confirming that it was read.
+func (a *Arrival) Discard() { a.answer(AckUnread) }
+
+// Skip leaves a letter at the relay until the next login.
+func (a *Arrival) Skip() { a.answer((*brepconn.Client).Skip) }
+
+func (a *Arrival) answer(send func(*brepconn.Client, *frame.Brep)) {
+	header := &a.Frame
+	if a.Kept && header.Flags&frame.FlagEphemeral != 0 { // the relay keeps a repeat of this ephemeral letter
+		header = new(a.Frame)
+		header.Flags &^= frame.FlagEphemeral
+	}
+	send(a.Session, header)
+	for ; a.repeats > 0; a.repeats-- {
+		send(a.Session, header)
+	}
+}
+
+func (a *Arrival) hasKey() bool { return a.Key != store.LetterKey{} }
+
+// AckUnread acknowledges a frame without signing that it was read.
+func AckUnread(s *brepconn.Client, f *frame.Brep) {
+	unsigned := *f
+	unsigned.Flags &^= frame.FlagReceipt
+	s.Ack(&unsigned)
+}
+
+// KeyOf returns what the repeats of a frame's letter have in common, or zero if nothing does.
+//
+// The signature of ENCRYPTED_DATA does not cover the id, which may be missing too; but its ciphertext has a random nonce, so
+// that it never is the same again. Any relay can forge DATA or SIGNED_DATA under the id of another message, so their content
+// counts too.
+func KeyOf(f *frame.Brep) store.LetterKey {
+	k := store.LetterKey{Sender: f.Sender, ID: f.ID}
+	switch {
+	case f.Type == frame.TypeEncryptedData:
+		sum := sha256.Sum256(f.Payload)
+		copy(k.ID[:], sum[:])
+	case f.ID == [16]byte{}:
+		return store.LetterKey{}
+	case f.Type != frame.TypeSealed:
+		k.ID = brepstore.DeriveID(f, f.ID)
+	}
+	return k
+}
