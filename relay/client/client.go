@@ -28,10 +28,11 @@ type Client struct {
 	sharedParts
 	letterOpener
 
-	cfg   Config
-	life  *lifetime
-	done  chan struct{} // closed when all goroutines have ended
-	count *counters
+	cfg    Config
+	logger *slog.Logger // unlike that of cfg, it also takes the reason why the Client has ended
+	life   *lifetime
+	done   chan struct{} // closed when all goroutines have ended
+	count  *counters
 
 	work            drain.Work
 	flushedFailures atomic.Uint64 // how many failures of work.Queue have been reported by Flush
@@ -114,6 +115,7 @@ func (c *Client) awaitReady(ctx context.Context) {
 func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c := &Client{cfg: config, life: newLifetime(ctx), done: make(chan struct{}), requests: request.NewTable()}
 	cfg := &c.cfg
+	c.logger = cfg.Logger
 	cfg.Logger = slog.New(endFilter{cfg.Logger.Handler(), c.life})
 	c.count = &counters{trace: cfg.Trace}
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
@@ -183,13 +185,13 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	})
 	c.saved = newSavedFiles(cfg.Logger)
 	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(c.saved), cfg.Logger)
-	c.consumer = &consumer{in: in, sender: c.sender, count: c.count}
+	notices := &noticeWorker{
+		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
+		work: make(chan struct{}, 1),
+	}
+	c.consumer = &consumer{in: in, count: c.count, notices: notices}
 	c.receiver = &receiver{
-		cfg: cfg, keys: keys, in: in, count: c.count, groups: c.groups, files: c.files,
-		notices: &noticeWorker{
-			cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
-			work: make(chan struct{}, 1),
-		},
+		cfg: cfg, keys: keys, in: in, count: c.count, groups: c.groups, files: c.files, notices: notices,
 	}
 	if cfg.Store != nil {
 		if err := c.files.Restore(ctx, s); err != nil {

@@ -67,4 +67,4 @@ func (m sentMessage) WasRead() bool {
 
 func (m sentMessage) Settled() <-chan struct{} { return m.msg.Settled() }
 
-func (m sentMessage) Flush() { m.s.flush(m.msg) }
+func (m sentMessage) Flush() { m.s.flush(m.Settled()) }

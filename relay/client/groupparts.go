@@ -141,7 +141,11 @@ func (g groupSender) Send(ctx context.Context, l groupdriver.Outgoing) error {
 
 func (g groupSender) SendToIdentity(ctx context.Context, l groupdriver.Outgoing) (flush func(), err error) {
 	sent, err := g.sender.sendToIdentity(ctx, l.To, newMessageID(l.IDPrefix, l.Quiet), l.Content)
-	return func() { g.sender.flush(sent) }, err
+	return func() {
+		if sent != nil {
+			g.sender.flush(sent.Settled())
+		}
+	}, err
 }
 
 func (g groupSender) AwaitCard(ctx context.Context) { g.cards.awaitFirst(ctx, g.sender.life) }

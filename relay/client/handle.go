@@ -46,7 +46,17 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 // panics, the letter is the next one that Handle or Messages delivers, on this Client or the
 // next with this identity. The exceptions are [RetryAfter], [ErrLater] and [ErrDiscarded], after which Handle
 // continues with another letter.
+//
+// Since Handle often runs on a goroutine of its own, it also logs its error, unless ctx is done or the Client was closed.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
+	err := c.handle(ctx, f, options)
+	if ctx.Err() == nil && !errors.Is(c.Err(), ErrClosed) {
+		c.logger.Warn("client: Handle has returned, so letters are not handled until it is called again", "err", err)
+	}
+	return err
+}
+
+func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) error, options []HandleOption) error {
 	o := handleOptions{workers: 1, repeats: 1}
 	for _, set := range options {
 		set(&o)
@@ -107,9 +117,9 @@ func (e retryError) Error() string {
 
 // A consumer passes queued letters to the application, and acts on the results.
 type consumer struct {
-	in     *inbound.Queue
-	count  *counters
-	sender *sender // for notices about discarded letters
+	in      *inbound.Queue
+	count   *counters
+	notices *noticeWorker
 
 	unwritten int // how many consumed letters may be missing from the Store
 }
@@ -159,14 +169,12 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter)
 		finish(a)
 		c.in.Release(pool, a)
 	}()
-	discard := func(a *inbound.Arrival) {
-		c.in.Forget(a)
-		a.Discard()
-	}
 	if a.Late {
 		c.count.drop(a.Frame.Sender, ErrDeadline)
-		c.sender.sendNotice(senderOf(&a.Frame), notice{id: a.Frame.ID, late: true})
-		finish = discard
+		finish = func(a *inbound.Arrival) {
+			c.in.Discard(a, inbound.WindowLetters) // after a crash it would be late again
+			c.notices.discard(a, true)
+		}
 		return nil
 	}
 	letter := *letterOf(a) // which the application may keep and modify
@@ -184,10 +192,10 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter)
 			a.Skip()
 		}
 	case errors.Is(err, ErrDiscarded):
-		if letterOf(a).Protection == ProtectionSealed {
-			c.sender.flush(c.sender.sendNotice(senderOf(&a.Frame), notice{id: a.Frame.ID}))
+		finish = func(a *inbound.Arrival) {
+			c.in.Discard(a, c.unwritten)
+			c.notices.sender.flush(c.notices.discard(a, false))
 		}
-		finish = discard
 	default:
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
@@ -59,7 +60,7 @@ func parseNotice(b []byte) (n notice, err error) {
 // an inbox. What does not fit comes up again at the next login.
 const maxNotices = 1 << 14
 
-// A noticeWorker reports unreadable messages and handles incoming notices. Both can wait for the
+// A noticeWorker reports unreadable and discarded messages, and handles incoming notices. Both can wait for the
 // relay, so they run on a goroutine of their own, in order.
 type noticeWorker struct {
 	cfg    *Config
@@ -140,6 +141,43 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 			a.Discard()
 		}
 	})
+}
+
+// discard deletes a letter at the relay, and closes done then. It first waits until the relay has the notice for the letter's
+// sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
+func (w *noticeWorker) discard(a *inbound.Arrival, late bool) (done chan struct{}) {
+	done = make(chan struct{})
+	answer := func(err error) {
+		if isTemporary(err) || w.life.Reason() != nil {
+			a.Skip()
+		} else {
+			a.Discard()
+		}
+		close(done)
+	}
+	if a.Frame.Type != frame.TypeSealed {
+		answer(nil)
+		return done
+	}
+	sent := w.sender.sendNotice(senderOf(&a.Frame), notice{id: a.Frame.ID, late: late})
+	queued := w.post(func(ctx context.Context) {
+		var err error
+		if sent != nil { // otherwise an earlier job has waited for the same notice
+			_, err = w.out.Await(ctx, sent)
+		}
+		answer(err)
+	})
+	if !queued {
+		answer(nil)
+	}
+	return done
+}
+
+// discardAgain answers the repeat of a letter that was discarded.
+func (w *noticeWorker) discardAgain(a *inbound.Arrival, late bool) {
+	if !w.post(func(context.Context) { w.discard(a, late) }) {
+		a.Skip()
+	}
 }
 
 // receive queues an incoming notice. If it is overheard, the session does not read letters, so it may be about another

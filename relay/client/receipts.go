@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"math/bits"
+	"sync"
 	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -31,8 +32,12 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 		Retry:      cfg.retryPolicy(),
 		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
 		IsHarmless: isHarmless,
-		Settled:    resultsTo(cfg.Trace.Settled),
-		Revoked:    resultsTo(cfg.Trace.Revoked),
+		KeptFull: sync.OnceFunc(func() {
+			cfg.Logger.Warn("client: sending is blocked until recipients read the letters that wait for Until(Read); "+
+				"raise Config.KeptMessages and KeptBytes, or wait only for Stored", "kept_messages", cfg.KeptMessages)
+		}),
+		Settled: resultsTo(cfg.Trace.Settled),
+		Revoked: resultsTo(cfg.Trace.Revoked),
 	})
 }
 
@@ -99,7 +104,7 @@ func (h *receiptHandler) handle(r *frame.Receipt, flags uint8) {
 	case frame.ReceiptAcknowledged:
 		h.handleRead(r)
 	case frame.ReceiptExpired:
-		h.out.Fail(r.ID, ErrUnread)
+		h.out.Lose(r.ID, ErrUnread)
 	default:
 		h.handleRefusal(r.ID, flags, &RefusedError{r.Code, r.Reason})
 	}

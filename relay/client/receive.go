@@ -91,8 +91,12 @@ func (r *receiver) receiveRepeat(s *brepconn.Client, f *frame.Brep, verdict inbo
 	switch verdict {
 	case inbound.IsConsumed:
 		s.Ack(f)
-	case inbound.IsSpare, inbound.IsDiscarded:
+	case inbound.IsSpare:
 		inbound.AckUnread(s, f)
+	case inbound.IsDiscarded:
+		l, err := openLetter(r.keys, f, time.Now())
+		isLate := err == nil && inbound.IsLate(l.Deadline, r.cfg.Now())
+		r.notices.discardAgain(inbound.NewArrival(s, f, store.LetterKey{}), isLate)
 	}
 }
 

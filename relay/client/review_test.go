@@ -167,7 +167,7 @@ func TestCrewAfterError(t *testing.T) {
 	for range 1000 {
 		in := inbound.New(inbound.Config{Handlers: new(drain.Gate)})
 		in.Add(&inbound.Arrival{Letter: new(Letter)}, false)
-		c := &Client{cfg: Config{Logger: slog.New(slog.DiscardHandler)}, consumer: &consumer{in: in}}
+		c := &Client{logger: slog.New(slog.DiscardHandler), life: newLifetime(t.Context()), consumer: &consumer{in: in}}
 		var calls atomic.Int64
 		err := c.Handle(t.Context(), func(context.Context, *Letter) error {
 			calls.Add(1)

@@ -266,14 +266,13 @@ func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
 	return m
 }
 
-// flush waits up to a second for the relay to have a control, since the program may exit next.
-// m may be nil.
-func (s *sender) flush(m *outbox.Message) {
-	if m == nil || !s.requests.Online() {
+// flush waits up to a second for the relay to have a control, since the program may exit next. sent is closed then.
+func (s *sender) flush(sent <-chan struct{}) {
+	if !s.requests.Online() {
 		return
 	}
 	select {
-	case <-m.Settled():
+	case <-sent:
 	case <-time.After(time.Second):
 	case <-s.life.Done():
 	}

@@ -49,7 +49,7 @@ func (c *Client) Flush(ctx context.Context) error {
 // anything is queued. It returns a [*ShutdownError] if work is left, or if a queued message has failed since the
 // last Flush.
 func (c *Client) Shutdown(ctx context.Context) error {
-	if inHandler(context.Background()) {
+	if inHandler(context.Background()) && c.work.Handlers.Running() > 0 { // otherwise the handler is another Client's
 		return errShutdownInHandler
 	}
 	reported := c.flushedFailures.Load()

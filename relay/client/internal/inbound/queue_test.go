@@ -122,3 +122,26 @@ func TestOneSendersLineIsBounded(t *testing.T) {
 		q.Close(context.Canceled)
 	}
 }
+
+// The relay refuses what is skipped beyond the quota, and must also have room for the window when the session ends.
+func TestIdleWorkersSkipNoMoreThanTheRelayStores(t *testing.T) {
+	for _, c := range []struct{ size, want int }{{1, 1000 - WindowLetters}, {1 << 20, 32 - 8}} {
+		synctest.Test(t, func(t *testing.T) {
+			q, pool := newQueue(), new(Pool)
+			q.LearnRelay(0, outbox.Load{Messages: 1000, Bytes: 32 << 20})
+			for range 1000 {
+				q.Add(&Arrival{Size: c.size, Kept: true, Session: new(brepconn.Client)}, false)
+			}
+			running, err := q.Take(t.Context(), pool)
+			require.NoError(t, err)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, err = q.Take(ctx, pool)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			require.Equal(t, c.want, q.lines.passed.Messages)
+			require.True(t, running.passed)
+		})
+	}
+}

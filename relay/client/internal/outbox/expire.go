@@ -14,17 +14,20 @@ const RetryTime = 7 * 24 * time.Hour
 // stores a message that is unacknowledged for 10 s. Otherwise the recipient sends no acknowledgements.
 const QuietTime = 15 * time.Second
 
-// makeRoomToKeep reports whether m would fit within MaxKept, after evicting messages if necessary.
-func (o *Outbox) makeRoomToKeep(m *Message) bool {
+// makeRoomToKeep reports whether m would fit within MaxKept, after evicting messages if necessary. awaitsRead says that
+// stored ones had to stay because they wait for Until(Read).
+func (o *Outbox) makeRoomToKeep(m *Message) (fits, awaitsRead bool) {
 	now := time.Now()
 	for e := o.all.Front(); e != nil && !o.kept.fits(m, o.cfg.MaxKept); {
 		q, after := e.Value.(*Message), e.Next()
 		if q.stage == kept && (q.reported && q.best == Stored || q.isQuiet(now)) {
 			o.release(e)
+		} else if q.stage == kept && q.best == Stored {
+			awaitsRead = true
 		}
 		e = after
 	}
-	return o.kept.fits(m, o.cfg.MaxKept)
+	return o.kept.fits(m, o.cfg.MaxKept), awaitsRead
 }
 
 // Expire fails expired messages, and releases unsealed ones that have been Handed for QuietTime.

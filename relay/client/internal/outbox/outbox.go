@@ -57,6 +57,9 @@ type Config struct {
 	// a success. They are called without the lock.
 	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)
 
+	// KeptFull, if not nil, is called without the lock when a sender begins to wait at MaxKept for stored letters to be read.
+	KeptFull func()
+
 	// IsHarmless selects the failures that Queue does not count. It may be nil.
 	IsHarmless func(id [16]byte, err error) bool
 }

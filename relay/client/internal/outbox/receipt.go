@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 )
 
 // Confirm records a receipt.
@@ -51,6 +52,25 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 // Fail ends a message with err, if it is in the Outbox.
 func (o *Outbox) Fail(id [16]byte, err error) {
 	o.failIf(id, func(*Message) bool { return true }, err)
+}
+
+// Lose is like Fail for a message that the relay had stored and has dropped.
+func (o *Outbox) Lose(id [16]byte, err error) {
+	o.update(func() {
+		if e := o.byID[id]; e != nil {
+			o.fail(e, err)
+		} else {
+			o.revokeStored(id, err)
+		}
+	})
+}
+
+// revokeStored reports the failure of a message that has left the Outbox, if its original is still there.
+func (o *Outbox) revokeStored(id [16]byte, err error) {
+	if original := o.unread.get(id); original != nil {
+		o.unread.remove(id)
+		o.report(&Message{To: original.To, Frame: frame.Brep{ID: id}, reported: true, best: Stored}, err)
+	}
 }
 
 // FailTo is like Fail for a message to the given recipient, and reports whether there was one.

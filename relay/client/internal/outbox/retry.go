@@ -48,6 +48,7 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 	o.update(func() {
 		e, now := o.byID[id], time.Now()
 		if e == nil {
+			o.revokeStored(id, err) // it was evicted
 			return
 		}
 		m := e.Value.(*Message)

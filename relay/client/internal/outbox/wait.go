@@ -13,6 +13,8 @@ import (
 type wait struct {
 	changed <-chan struct{}
 
+	keptFull bool // see Config.KeptFull
+
 	// If limit is positive, the sender is a handler, and its time is charged to the recipient.
 	limit     time.Duration
 	recipient crypto.PublicKey
@@ -20,6 +22,9 @@ type wait struct {
 
 // sleep waits until something has changed, the limit has passed or m has a result.
 func (o *Outbox) sleep(ctx context.Context, m *Message, w wait) error {
+	if w.keptFull && o.cfg.KeptFull != nil {
+		o.cfg.KeptFull()
+	}
 	var timeout <-chan time.Time
 	if w.limit > 0 {
 		timeout = time.After(w.limit)
@@ -62,7 +67,7 @@ func (o *Outbox) handlerWait(to crypto.PublicKey) (wait, bool) {
 		return wait{changed: o.changed()}, true
 	}
 	if left := o.budget.left(to, time.Now()); left > 0 {
-		return wait{o.changed(), left, to}, true
+		return wait{changed: o.changed(), limit: left, recipient: to}, true
 	}
 	return wait{}, false
 }
@@ -117,11 +122,12 @@ func (o *Outbox) waitForRecipient(ctx context.Context, m *Message) (wait, error)
 // oldest message there. If that has no time left, its message is given up. One that is still waiting for
 // Until(Read) is spared, since it would seem to have succeeded.
 func (o *Outbox) waitForRoomToKeep(ctx context.Context, m *Message) wait {
-	if o.makeRoomToKeep(m) {
+	fits, awaitsRead := o.makeRoomToKeep(m)
+	if fits {
 		return wait{}
 	}
 	if !o.inHandler(ctx) {
-		return wait{changed: o.changed()}
+		return wait{changed: o.changed(), keptFull: awaitsRead}
 	}
 	for e := o.all.Front(); e != nil; {
 		old, after := e.Value.(*Message), e.Next()
@@ -140,7 +146,7 @@ func (o *Outbox) waitForRoomToKeep(ctx context.Context, m *Message) wait {
 		}
 		e = after
 	}
-	return wait{changed: o.changed()}
+	return wait{changed: o.changed(), keptFull: awaitsRead}
 }
 
 // awaitInHandler waits for the result of a message that the relay had no room for, while a handler is waiting
