@@ -173,7 +173,7 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter)
 		c.count.drop(a.Frame.Sender, ErrDeadline)
 		finish = func(a *inbound.Arrival) {
 			c.in.Discard(a, inbound.WindowLetters) // after a crash it would be late again
-			c.notices.discard(a, true)
+			c.notices.discard(a, notice{id: a.Frame.ID, late: true})
 		}
 		return nil
 	}
@@ -194,7 +194,7 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter)
 	case errors.Is(err, ErrDiscarded):
 		finish = func(a *inbound.Arrival) {
 			c.in.Discard(a, c.unwritten)
-			c.notices.sender.flush(c.notices.discard(a, false))
+			c.notices.sender.flush(c.notices.discard(a, notice{id: a.Frame.ID}))
 		}
 	default:
 		return err

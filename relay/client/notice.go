@@ -21,6 +21,8 @@ type notice struct {
 	id   [16]byte     // of the message
 	card *crypto.Card // the recipient's current one; nil if the message was discarded
 	late bool         // it was discarded because of its deadline
+
+	again bool // it answers a repeat, so it must not pass for a duplicate of the first notice, which may have been read
 }
 
 const (
@@ -145,7 +147,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 
 // discard deletes a letter at the relay, and closes done then. It first waits until the relay has the notice for the letter's
 // sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
-func (w *noticeWorker) discard(a *inbound.Arrival, late bool) (done chan struct{}) {
+func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}) {
 	done = make(chan struct{})
 	answer := func(err error) {
 		if isTemporary(err) || w.life.Reason() != nil {
@@ -159,7 +161,7 @@ func (w *noticeWorker) discard(a *inbound.Arrival, late bool) (done chan struct{
 		answer(nil)
 		return done
 	}
-	sent := w.sender.sendNotice(senderOf(&a.Frame), notice{id: a.Frame.ID, late: late})
+	sent := w.sender.sendNotice(senderOf(&a.Frame), n)
 	queued := w.post(func(ctx context.Context) {
 		var err error
 		if sent != nil { // otherwise an earlier job has waited for the same notice
@@ -175,7 +177,8 @@ func (w *noticeWorker) discard(a *inbound.Arrival, late bool) (done chan struct{
 
 // discardAgain answers the repeat of a letter that was discarded.
 func (w *noticeWorker) discardAgain(a *inbound.Arrival, late bool) {
-	if !w.post(func(context.Context) { w.discard(a, late) }) {
+	n := notice{id: a.Frame.ID, late: late, again: true}
+	if !w.post(func(context.Context) { w.discard(a, n) }) {
 		a.Skip()
 	}
 }

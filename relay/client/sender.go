@@ -262,7 +262,11 @@ func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
 		_, _ = s.sendControl(s.life, to, randomID(), content)
 	}
 	sum := sha256.Sum256(slices.Concat([]byte(label.Notice), to.Key[:], content.Data))
-	m, _ := s.sendControl(s.life, transfer.Peer{Key: to.Key}, [16]byte(sum[:]), content)
+	id := [16]byte(sum[:])
+	if n.again {
+		id = randomID()
+	}
+	m, _ := s.sendControl(s.life, transfer.Peer{Key: to.Key}, id, content)
 	return m
 }
 

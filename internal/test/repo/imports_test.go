@@ -31,6 +31,7 @@ var allowed = []struct {
 	{[]string{"internal/expiry", "internal/statelock", "internal/testenv/storetest"}, []string{"inbox"}},
 	{[]string{"internal/testenv"}, []string{"crypto"}},
 	{[]string{"internal/test/scenario"}, []string{"crypto", "inbox", "transport", "relay", "relay/"}},
+	{[]string{"internal/testenv/faulty"}, []string{"blob", "inbox", "relay"}},
 	{[]string{"internal/testenv/cardflag"}, []string{"frame", "transport"}},
 	{[]string{"internal/testenv/pushcount"}, []string{"crypto", "relay", "relay/webpush"}},
 	{[]string{"internal/testenv/servetest"}, []string{"crypto", "relay/client", "transport"}},

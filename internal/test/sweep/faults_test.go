@@ -3,57 +3,39 @@
 package sweep
 
 import (
-	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 )
 
-var errInjected = errors.New("injected failure")
-
-// A mode is a way in which a call fails.
-type mode string
-
+// These modes are in addition to those that the stores know.
 const (
-	works       mode = ""
-	once        mode = "once"
-	forAWhile   mode = "5s"       // so do all calls of that method during the outage
-	afterEffect mode = "effect"   // it takes effect, or a loop yields its first item, and then it reports an error
-	late        mode = "late"     // a put reports its failure when later ones have succeeded
-	hangs       mode = "hang"     // a hook returns only when the relay has stopped waiting for it
-	everything  mode = "database" // all stores and hooks of the same owner fail during the outage
+	forAWhile  faulty.Mode = "5s"       // so do all calls of that method during the outage
+	hangs      faulty.Mode = "hang"     // a hook returns only when the relay has stopped waiting for it
+	everything faulty.Mode = "database" // all stores and hooks of the same owner fail during the outage
 )
 
-const (
-	outage   = 5 * time.Second
-	lateness = time.Millisecond
-)
-
-// A site is a kind of call.
-type site struct {
-	owner  string // "relay", or the name of a person
-	method string // such as "Store.Put"
-	detail string // the bucket or the realm, if any
-}
+const outage = 5 * time.Second
 
 // A call is named so that it keeps its name when unrelated goroutines run in another order.
 type call struct {
 	step string
-	site
+	faulty.Site
 	number int // among those of the step and the site, from 1
 }
 
 // A fault is one case of the sweep. With the zero fault, nothing fails.
 type fault struct {
 	call
-	mode mode
+	mode faulty.Mode
 }
 
 func (f fault) String() string {
-	parts := []string{f.step, f.owner, f.method, f.detail, fmt.Sprint(f.number), string(f.mode)}
+	parts := []string{f.step, f.Owner, f.Method, f.Detail, fmt.Sprint(f.number), string(f.mode)}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ",")
 }
 
@@ -63,7 +45,7 @@ type injector struct {
 
 	mu       sync.Mutex
 	step     string // empty while calls are not numbered
-	counts   map[site]int
+	counts   map[faulty.Site]int
 	possible []fault   // for the calls so far
 	began    time.Time // zero until the fault has happened
 	failures int
@@ -75,7 +57,7 @@ func (in *injector) beginStep(name string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.step = name
-	in.counts = make(map[site]int)
+	in.counts = make(map[faulty.Site]int)
 }
 
 // setDown replaces the list of stores that are down.
@@ -92,15 +74,15 @@ func (in *injector) failed() int {
 	return in.failures
 }
 
-// enter returns how a call fails: once, not at all, or in one of the special modes that it supports.
-func (in *injector) enter(s site, special ...mode) mode {
+// Enter implements faulty.Injector.
+func (in *injector) Enter(s faulty.Site, special ...faulty.Mode) faulty.Mode {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.step != "" {
 		in.counts[s]++
 		c := call{in.step, s, in.counts[s]}
-		if in.fault.mode == works {
-			for _, m := range append(special, once, forAWhile, everything) {
+		if in.fault.mode == faulty.Works {
+			for _, m := range append(special, faulty.Once, forAWhile, everything) {
 				in.possible = append(in.possible, fault{c, m})
 			}
 		}
@@ -110,20 +92,20 @@ func (in *injector) enter(s site, special ...mode) mode {
 			if slices.Contains(special, in.fault.mode) {
 				return in.fault.mode
 			}
-			return once
+			return faulty.Once
 		}
 	}
-	if in.fault.mode == late && s == in.fault.site && time.Since(in.began) < lateness {
+	if in.fault.mode == faulty.Late && s == in.fault.Site && time.Since(in.began) < faulty.Lateness {
 		in.passed = true
 	}
-	isAffected := in.fault.mode == everything || in.fault.mode == forAWhile && s.method == in.fault.method
-	isInOutage := isAffected && s.owner == in.fault.owner && time.Since(in.began) < outage
-	store, _, _ := strings.Cut(s.method, ".")
+	isAffected := in.fault.mode == everything || in.fault.mode == forAWhile && s.Method == in.fault.Method
+	isInOutage := isAffected && s.Owner == in.fault.Owner && time.Since(in.began) < outage
+	store, _, _ := strings.Cut(s.Method, ".")
 	if isInOutage || slices.Contains(in.down, store) {
 		in.failures++
-		return once
+		return faulty.Once
 	}
-	return works
+	return faulty.Works
 }
 
 // overtaken returns how many messages the fault has put out of order, so that nothing could save them.
@@ -134,43 +116,4 @@ func (in *injector) overtaken() int {
 		return 1
 	}
 	return 0
-}
-
-// fails is for a call that has no effect.
-func (in *injector) fails(s site) bool { return in.enter(s) != works }
-
-// write is for a call that has an effect.
-func (in *injector) write(s site, effect func() error) error {
-	switch in.enter(s, afterEffect) {
-	case works:
-		return effect()
-	case afterEffect:
-		_ = effect()
-	}
-	return errInjected
-}
-
-// loop is for a call that yields items.
-func loop[T any](in *injector, s site, items iter.Seq2[T, error]) iter.Seq2[T, error] {
-	return func(yield func(T, error) bool) {
-		var special []mode
-		for range items { // an empty loop can fail only at its start
-			special = []mode{afterEffect}
-			break
-		}
-		switch in.enter(s, special...) {
-		case works:
-			items(yield)
-			return
-		case afterEffect:
-			for item, err := range items {
-				if !yield(item, err) {
-					return
-				}
-				break
-			}
-		}
-		var none T
-		yield(none, errInjected)
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -13,13 +14,13 @@ import (
 const forbiddenTopic = "forbidden"
 
 func (in *injector) hook(ctx context.Context, name string) error {
-	switch in.enter(site{owner: "relay", method: name}, hangs) {
-	case works:
+	switch in.Enter(faulty.Site{Owner: "relay", Method: name}, hangs) {
+	case faulty.Works:
 		return nil
 	case hangs:
 		<-ctx.Done()
 	}
-	return errInjected
+	return faulty.ErrInjected
 }
 
 func allow[Info any](in *injector, name string) func(context.Context, Info) error {
@@ -64,8 +65,8 @@ func (a *accounts) AuthenticateSponsor(_ context.Context, sponsor string) (relay
 
 func (a *accounts) check(hook, token string) (relay.Permit, error) {
 	// These hooks never hang: the relay holds a mutex meanwhile, whose waiters would stop the bubble's clock.
-	if a.in.fails(site{owner: "relay", method: hook}) {
-		return relay.Permit{}, errInjected
+	if a.in.Enter(faulty.Site{Owner: "relay", Method: hook}) != faulty.Works {
+		return relay.Permit{}, faulty.ErrInjected
 	}
 	if _, isRevoked := a.revoked.Load(token); isRevoked || token == "" {
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeNotAuthenticated}

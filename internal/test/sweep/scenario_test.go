@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -282,7 +283,7 @@ func (s *scenario) revoke() {
 		before := s.faults.failed()
 		err := s.node.Load().Reload()
 		if err != nil && s.faults.failed() > before { // Reload leaves the cause to the log
-			return errors.Join(err, errInjected)
+			return errors.Join(err, faulty.ErrInjected)
 		}
 		return err
 	})

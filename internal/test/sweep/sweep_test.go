@@ -49,7 +49,7 @@ func TestEverySite(t *testing.T) {
 	candidates := make(map[fault][]fault) // the keys have no step and number
 	for _, f := range shuffled(t, possibleFaults(t)) {
 		if f.mode != everything && f.mode != hangs {
-			kind := fault{call{site: f.site}, f.mode}
+			kind := fault{call{Site: f.Site}, f.mode}
 			candidates[kind] = append(candidates[kind], f)
 		}
 	}

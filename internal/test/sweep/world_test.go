@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/cardflag"
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/internal/testenv/pushcount"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
@@ -38,7 +39,7 @@ type world struct {
 	t        *testing.T
 	faults   *injector
 	log      *slog.Logger
-	database database
+	database faulty.Database
 	accounts *accounts
 	node     atomic.Pointer[node.Node] // nil while the relay is down
 	pushes   atomic.Int64
@@ -47,8 +48,8 @@ type world struct {
 }
 
 func newWorld(t *testing.T, in *injector) *world {
-	w := &world{t: t, faults: in, log: slog.New(slog.DiscardHandler), database: newDatabase(in), accounts: &accounts{in: in}}
-	if *only != "" && testing.Verbose() && in.fault.mode != works {
+	w := &world{t: t, faults: in, log: slog.New(slog.DiscardHandler), database: faulty.NewDatabase(in), accounts: &accounts{in: in}}
+	if *only != "" && testing.Verbose() && in.fault.mode != faulty.Works {
 		w.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	t.Cleanup(func() {
@@ -102,7 +103,7 @@ func (w *world) check(ok bool, format string, args ...any) {
 
 // isPassing reports whether an error tells an application that it may repeat its call.
 func isPassing(err error) bool {
-	return errors.Is(err, errInjected) || isRefusal(err, frame.CodeInternal) || isRefusal(err, frame.CodeOverloaded)
+	return errors.Is(err, faulty.ErrInjected) || isRefusal(err, frame.CodeInternal) || isRefusal(err, frame.CodeOverloaded)
 }
 
 func isRefusal(err error, code frame.Code) bool {
@@ -189,7 +190,7 @@ func (w *world) newPerson(name string) *person {
 }
 
 func (p *person) withStore() *person {
-	p.store = newState(p.world.faults, p.name)
+	p.store = faulty.NewState(p.world.faults, p.name)
 	return p
 }
 

@@ -1,0 +1,11 @@
+// Package letters tests that no letter is lost in silence, whatever options and faults meet. Several producers and workers
+// act at the same time, through public packages only, and never repeat a call because it has failed.
+//
+// The parts are separate:
+//
+//   - model_test.go has the rules, and exceptions_test.go all that the specification excepts from them;
+//   - history_test.go records what has happened to each job, and judge_test.go applies the rules to that;
+//   - world_test.go chooses the relays, and faults_test.go what goes wrong;
+//   - program_test.go starts and stops the clients, which producer_test.go and worker_test.go use;
+//   - letters_test.go runs the seeds.
+package letters

@@ -1,0 +1,85 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// exceptions lists all that the specification allows in spite of the rules. An entry must cite it, and be no wider.
+var exceptions = []struct {
+	name    string
+	rules   []rule
+	applies func(*world, breach) bool
+}{
+	{"an expiry or eviction that the sender cannot hear", []rule{notLost}, func(w *world, b breach) bool {
+		mayVanish := w.limits.InboxTTL > 0 || w.limits.DropOldest
+		return mayVanish && (b.job.unsealed || w.since(b.job, b.job.producer(), stops, disconnected))
+	}},
+	{"a producer without a Store has ended", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		accepted := b.job.lastAccepted()
+		return accepted != nil && !accepted.run.program.hasStore && accepted.run.pending[b.job.id]
+	}},
+	{"a letter that is not sealed gets no notice", []rule{callsEnd}, func(_ *world, b breach) bool {
+		return b.job.unsealed && b.job.ended(discarded)
+	}},
+	{"ErrLater", []rule{inOrder}, func(_ *world, b breach) bool {
+		return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })
+	}},
+	{"resealing", []rule{inOrder}, func(w *world, b breach) bool {
+		return w.sealings[b.job.id] > 1 && w.happened(b.job.worker(), time.Time{}, storeLost)
+	}},
+	{"a worker has ended before it could record a letter", []rule{onlyOnce}, func(w *world, b breach) bool {
+		run := b.earlier.run
+		if run.ending == "" {
+			return false
+		}
+		if !run.program.hasStore || w.happened([]string{run.program.name}, b.earlier.ended.time, storeFails, storeLost) {
+			return true
+		}
+		return run.ending != shutDown && run.ended.time.Sub(b.earlier.ended.time) <= 100*time.Millisecond
+	}},
+	{"another device has got the role", []rule{onlyOnce}, func(_ *world, b breach) bool {
+		return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.run.program != b.earlier.run.program })
+	}},
+	{"a letter has expired or become unreadable at the relay after a worker got it", []rule{trueResult}, func(w *world, b breach) bool {
+		if errors.Is(b.err, client.ErrUnreadable) {
+			return w.since(b.job, b.job.worker(), storeLost)
+		}
+		return errors.Is(b.err, client.ErrUnread) && w.limits.InboxTTL > 0
+	}},
+	{"an outage has outlasted RetryTimeout, so a notice waits for the next login", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		return b.job.needsNotice() && slices.ContainsFunc(w.periods, func(p *period) bool {
+			return p.kind == storeFails && p.ended.time.Sub(p.began.time) > time.Minute && b.job.calls[0].began.before(p.ended)
+		})
+	}},
+	{"a letter that was refused for a quota or an outage had been handed over", []rule{trueResult}, func(_ *world, b breach) bool {
+		return errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary)
+	}},
+}
+
+func (j *job) needsNotice() bool { return j.ended(discarded) || j.isLate(time.Now()) }
+
+func (j *job) producer() []string { return []string{j.stream.producer.name} }
+
+func (j *job) worker() (names []string) {
+	for _, p := range j.stream.worker.devices {
+		names = append(names, p.name)
+	}
+	return names
+}
+
+// since reports whether one of the named has had one of these faults since a job was first sent.
+func (w *world) since(j *job, who []string, kinds ...periodKind) bool {
+	return w.happened(who, j.calls[0].began.time, kinds...)
+}
+
+func (w *world) happened(who []string, since time.Time, kinds ...periodKind) bool {
+	return slices.ContainsFunc(w.periods, func(p *period) bool {
+		return slices.Contains(who, p.who) && slices.Contains(kinds, p.kind) && (p.ended.number == 0 || !p.ended.time.Before(since))
+	})
+}

@@ -1,0 +1,175 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+)
+
+// faultyTime is for how long faults begin. The producers take about as long if nothing holds them up.
+const faultyTime = 3 * time.Minute
+
+// A fault returns when it is over. It gets the lock of what it affects, so that this has only one such fault at a time.
+type fault struct {
+	lock  *sync.Mutex
+	cause func()
+}
+
+// causeFaults causes some kinds of faults, which may overlap, and returns when all are over.
+func (w *world) causeFaults() {
+	kinds := []func() fault{
+		w.cutLink, w.cutLink, w.stallLink, w.failRelayStore, w.failClientStore, w.restartProgram, w.restartProgram,
+		w.restartRelay, w.claimRole, w.loseStore,
+	}
+	kinds = slices.DeleteFunc(kinds, func(func() fault) bool { return w.dice.oneIn(2) })
+	pause := pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)
+	var running sync.WaitGroup
+	for start := time.Now(); time.Since(start) < faultyTime && len(kinds) > 0; {
+		time.Sleep(time.Duration(w.dice.Int64N(int64(2 * pause))))
+		synctest.Wait()
+		f := pick(w.dice, kinds...)()
+		if f.cause != nil && f.lock.TryLock() {
+			running.Go(func() {
+				defer f.lock.Unlock()
+				f.cause()
+			})
+		}
+	}
+	running.Wait()
+	w.note("the faults are over")
+}
+
+func (w *world) duration() time.Duration {
+	return pick(w.dice, 0, 100*time.Millisecond, 100*time.Millisecond, 5*time.Second, 5*time.Second, 20*time.Second, 3*time.Minute)
+}
+
+func (w *world) cutLink() fault {
+	name, network := "the mesh", w.meshLinks
+	if w.layout != aMesh || !w.dice.oneIn(3) {
+		p := pick(w.dice, w.programs...)
+		name, network = p.name, p.network
+	}
+	return fault{new(sync.Mutex), func() {
+		w.note("the link of %s is cut", name)
+		network.Cut()
+	}}
+}
+
+// stallLink loses what is written in the last moments of a connection.
+func (w *world) stallLink() fault {
+	p, d := pick(w.dice, w.programs...), min(w.duration(), 20*time.Second)
+	return fault{new(sync.Mutex), func() {
+		w.note("the link of %s stalls for %v", p.name, d)
+		resume := p.network.Suspend()
+		time.Sleep(d)
+		p.network.Cut()
+		resume()
+	}}
+}
+
+func (w *world) failRelayStore() fault {
+	h, d, mode := pick(w.dice, w.hosts...), w.duration(), pick(w.dice, faulty.Once, faulty.Once, faulty.AfterEffect)
+	if w.layout == inMemory {
+		return fault{}
+	}
+	return fault{&h.faulting, func() {
+		w.note("the store of %s fails for %v (%s)", h.name, d, mode)
+		defer w.during(storeFails, h.name)()
+		if h.member == nil {
+			h.outage.last(d, mode)
+			return
+		}
+		h.member.Disconnect()
+		time.Sleep(d)
+		h.member.Reconnect()
+	}}
+}
+
+func (w *world) failClientStore() fault {
+	p, d, mode := pick(w.dice, w.programs...), min(w.duration(), 20*time.Second), pick(w.dice, faulty.Once, faulty.AfterEffect)
+	if !p.hasStore {
+		return fault{}
+	}
+	return fault{&p.faulting, func() {
+		w.note("the store of %s fails for %v (%s)", p.name, d, mode)
+		defer w.during(storeFails, p.name)()
+		p.outage.last(d, mode)
+	}}
+}
+
+func (w *world) restartProgram() fault {
+	p, how, d := pick(w.dice, w.programs...), pick(w.dice, crash, closed, shutDown), w.duration()
+	return fault{&p.faulting, func() {
+		p.stop(how)
+		time.Sleep(d)
+		p.start()
+	}}
+}
+
+func (w *world) loseStore() fault {
+	p, d := pick(w.dice, pick(w.dice, w.workers...).devices...), w.duration()
+	if !p.hasStore || !w.dice.oneIn(3) {
+		return fault{}
+	}
+	return fault{&p.faulting, func() {
+		p.stop(crash)
+		w.note("%s loses its store", p.name)
+		w.during(storeLost, p.name)()
+		p.store = faulty.NewState(p.outage, p.name)
+		time.Sleep(d)
+		p.start()
+	}}
+}
+
+func (w *world) restartRelay() fault {
+	h, gracefully, d := pick(w.dice, w.hosts...), w.dice.oneIn(2), min(w.duration(), 20*time.Second)
+	return fault{&h.faulting, func() {
+		w.note("%s stops for %v; gracefully: %v", h.name, d, gracefully)
+		defer w.during(relayDown, h.name)()
+		h.stop(gracefully)
+		time.Sleep(d)
+		h.start()
+	}}
+}
+
+func (w *world) claimRole() fault {
+	worker := pick(w.dice, w.workers...)
+	p := pick(w.dice, worker.devices...)
+	run := p.current()
+	if len(worker.devices) == 1 || run == nil {
+		return fault{}
+	}
+	return fault{new(sync.Mutex), func() {
+		w.note("%s claims the role", p.name)
+		ctx, cancel := context.WithTimeout(run.ctx, 10*time.Second)
+		defer cancel()
+		_ = run.client.ClaimPrimary(ctx)
+	}}
+}
+
+// An outage makes all calls of some stores fail while it lasts.
+type outage struct{ mode atomic.Pointer[faulty.Mode] }
+
+func (o *outage) last(d time.Duration, mode faulty.Mode) {
+	o.mode.Store(&mode)
+	time.Sleep(d)
+	o.mode.Store(nil)
+}
+
+// Enter implements faulty.Injector.
+func (o *outage) Enter(_ faulty.Site, special ...faulty.Mode) faulty.Mode {
+	switch mode := o.mode.Load(); {
+	case mode == nil:
+		return faulty.Works
+	case slices.Contains(special, *mode):
+		return *mode
+	}
+	return faulty.Once
+}

@@ -1,0 +1,277 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// A history records what happens, without judging it. It is safe for concurrent use.
+type history struct {
+	test  *testing.T
+	began time.Time
+	ended atomic.Bool
+
+	mu       sync.Mutex
+	events   int
+	notes    []string
+	jobs     map[string]*job
+	reports  map[[16]byte][]report
+	sealings map[[16]byte]int
+	periods  []*period
+}
+
+// A moment is when something has happened. Its number orders the events of one instant.
+type moment struct {
+	number int // zero if it has not happened
+	time   time.Time
+}
+
+func (m moment) before(other moment) bool { return m.number < other.number }
+
+// A job is a letter, which has several calls if it has a key.
+type job struct {
+	options
+	name     string
+	stream   *stream
+	deadline time.Time
+	steps    []step
+
+	id        [16]byte // zero until a call or a handler has seen it
+	calls     []*call
+	handlings []*handling
+}
+
+// A call is that of Send, or one letter's part in that of SendBatch.
+type call struct {
+	job          *job
+	run          *run
+	began, ended moment
+	status       client.Status
+	err          error
+}
+
+var errRestOfBatch = errors.New("the batch has failed at this letter or an earlier one")
+
+// A report is a call of Trace.Settled or Trace.Revoked.
+type report struct {
+	hook   string
+	at     moment
+	status client.Status
+	err    error
+}
+
+// A handling is a call of a handler.
+type handling struct {
+	step
+	job          *job
+	run          *run
+	began, ended moment
+}
+
+// A period is the time of a fault.
+type period struct {
+	kind         periodKind
+	who          string
+	began, ended moment
+}
+
+type periodKind int
+
+const (
+	storeFails periodKind = iota
+	storeLost
+	relayDown
+	stops
+	disconnected
+	roleChanges
+)
+
+func (h *history) init(t *testing.T) {
+	h.test = t
+	h.began = time.Now()
+	h.jobs = make(map[string]*job)
+	h.reports = make(map[[16]byte][]report)
+	h.sealings = make(map[[16]byte]int)
+}
+
+// now requires mu.
+func (h *history) now() moment {
+	h.events++
+	return moment{h.events, time.Now()}
+}
+
+func (h *history) stamp(t time.Time) string { return fmt.Sprintf("%8.3f ", t.Sub(h.began).Seconds()) }
+
+// note adds a line to what every failure prints.
+func (h *history) note(format string, args ...any) {
+	h.trace(format, args...)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.notes = append(h.notes, h.stamp(time.Now())+fmt.Sprintf(format, args...))
+}
+
+func (h *history) trace(format string, args ...any) {
+	if *trace {
+		fmt.Fprintln(h.test.Output(), h.stamp(time.Now())+fmt.Sprintf(format, args...))
+	}
+}
+
+// during records a period, which lasts until end is called.
+func (h *history) during(kind periodKind, who string) (end func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := &period{kind: kind, who: who, began: h.now()}
+	h.periods = append(h.periods, p)
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		p.ended = h.now()
+	}
+}
+
+func (h *history) newJob(s *stream, o options, steps []step) *job {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	j := &job{options: o, name: fmt.Sprint(s.name, "-", len(s.jobs)), stream: s, steps: steps}
+	if o.lifetime > 0 {
+		j.deadline = time.Now().Add(o.lifetime).Truncate(time.Millisecond)
+	}
+	s.jobs = append(s.jobs, j)
+	h.jobs[j.name] = j
+	return j
+}
+
+func (h *history) finish(s *stream) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.finished = true
+}
+
+func (h *history) beginCall(r *run, j *job) *call {
+	h.trace("%s is sent: %+v", j.name, j.options)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := &call{job: j, run: r, began: h.now()}
+	j.calls = append(j.calls, c)
+	return c
+}
+
+func (h *history) endCall(c *call, receipt client.Receipt, err error) {
+	h.trace("%s (%x) returns %v, %v", c.job.name, receipt.ID[:4], receipt.Status, err)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c.ended = h.now()
+	if c.run.ending == crash {
+		c.err = errCrashed
+		return
+	}
+	c.status = receipt.Status
+	c.err = err
+	if err == nil {
+		c.job.id = receipt.ID
+	}
+	if err == nil && c.run.ending != "" {
+		c.run.pending[receipt.ID] = true
+	}
+}
+
+func (h *history) report(r *run, hook string, receipt client.Receipt, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r.ending != crash {
+		h.trace("%s: %s of %x: %v, %v", r.program.name, hook, receipt.ID[:4], receipt.Status, err)
+		h.reports[receipt.ID] = append(h.reports[receipt.ID], report{hook, h.now(), receipt.Status, err})
+	}
+}
+
+func (h *history) sealed(id [16]byte) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.sealings[id]++
+}
+
+// beginHandling returns nil if the run has crashed.
+func (h *history) beginHandling(r *run, l *client.Letter) *handling {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r.ending == crash {
+		return nil
+	}
+	j := h.jobs[l.Text()]
+	j.id = l.ID
+	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, began: h.now()}
+	j.handlings = append(j.handlings, started)
+	h.trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
+	return started
+}
+
+// endHandling returns false if the run has crashed.
+func (h *history) endHandling(started *handling) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if started.run.ending == crash {
+		return false
+	}
+	started.ended = h.now()
+	return true
+}
+
+func (h *history) endRun(r *run, how ending) {
+	pending := make(map[[16]byte]bool)
+	for _, p := range r.client.Pending() {
+		pending[p.ID] = true
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r.ending = how
+	r.ended = h.now()
+	r.pending = pending
+}
+
+func (h *history) hasCrashed(r *run) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return r.ending == crash
+}
+
+// story tells what has happened to a job. It requires mu.
+func (h *history) story(j *job) string {
+	type line struct {
+		at   moment
+		text string
+	}
+	var lines []line
+	for _, c := range j.calls {
+		lines = append(lines, line{c.began, "is sent"})
+		if c.ended.number > 0 {
+			lines = append(lines, line{c.ended, fmt.Sprintf("the call returns %v, %v", c.status, c.err)})
+		}
+	}
+	for _, r := range h.reports[j.id] {
+		lines = append(lines, line{r.at, fmt.Sprintf("%s: %v, %v", r.hook, r.status, r.err)})
+	}
+	for _, handling := range j.handlings {
+		lines = append(lines, line{handling.began, handling.run.program.name + " begins"})
+		if handling.ended.number > 0 {
+			lines = append(lines, line{handling.ended, fmt.Sprint("the handler returns ", handling.result)})
+		}
+	}
+	slices.SortFunc(lines, func(a, b line) int { return cmp.Compare(a.at.number, b.at.number) })
+	var story strings.Builder
+	fmt.Fprintf(&story, "%s (%x) %+v", j.name, j.id[:4], j.options)
+	for _, l := range lines {
+		story.WriteString("\n" + h.stamp(l.at.time) + l.text)
+	}
+	return story.String()
+}

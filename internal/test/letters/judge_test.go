@@ -1,0 +1,84 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A tally counts the jobs of all seeds, and how often each exception was used.
+type tally struct {
+	jobs int
+	uses map[string]int
+}
+
+func (t *tally) String() string {
+	text := fmt.Sprintf("exceptions among %d jobs:", t.jobs)
+	for _, e := range exceptions {
+		text += fmt.Sprintf("\n%7d %s", t.uses[e.name], e.name)
+	}
+	return text
+}
+
+func (w *world) streams() (all []*stream) {
+	for _, p := range w.producers {
+		all = append(all, p.streams...)
+	}
+	return all
+}
+
+// excuse returns the name of the first exception that allows a breach, or "". It requires mu.
+func (w *world) excuse(b breach) string {
+	for _, e := range exceptions {
+		if slices.Contains(e.rules, b.rule) && e.applies(w, b) {
+			return e.name
+		}
+	}
+	return ""
+}
+
+// isAtRest reports whether all calls have ended, and nothing is awaited that must still happen.
+func (w *world) isAtRest() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range w.streams() {
+		isAwaited := func(b breach) bool { return (b.rule == notLost || b.rule == callsEnd) && w.excuse(b) == "" }
+		if !s.finished || slices.ContainsFunc(w.breaches(s), isAwaited) {
+			return false
+		}
+	}
+	return true
+}
+
+// judge fails the test for each breach that has no exception, and counts the others.
+func (w *world) judge(used *tally) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	used.jobs += len(w.jobs)
+	failures := 0
+	for _, s := range w.streams() {
+		if !s.finished {
+			w.t.Errorf("%s: %s has not finished", callsEnd, s.name)
+		}
+		for _, b := range slices.Backward(w.breaches(s)) {
+			if name := w.excuse(b); name != "" {
+				used.uses[name]++
+				continue
+			}
+			failures++
+			if failures > 3 {
+				continue
+			}
+			story := w.story(b.job)
+			if b.rule == inOrder {
+				story += "\nwas overtaken by " + w.story(b.earlier.job)
+			}
+			w.t.Errorf("broken: %s\n%s", b.rule, story)
+		}
+	}
+	if w.t.Failed() {
+		w.t.Logf("%d breaches in:\n%s", failures, strings.Join(w.notes, "\n"))
+	}
+}

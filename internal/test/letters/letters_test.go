@@ -1,0 +1,66 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+)
+
+var (
+	seedCount = flag.Uint64("seeds", 0, "how many seeds to run, from TEST_SEED on; the default is 12, or 300 with -long")
+	trace     = flag.Bool("trace", false, "print every event, and the logs of relays and clients")
+)
+
+func TestMain(m *testing.M) { testenv.Main(m) }
+
+func TestLetters(t *testing.T) {
+	count := *seedCount
+	if count == 0 && testenv.Quick() {
+		count = 12
+	} else if count == 0 {
+		count = 300
+	}
+	first, used := testenv.Seed(t), &tally{uses: make(map[string]int)}
+	for i := range count {
+		runSeed(t, first+i, used)
+	}
+	t.Log(used)
+}
+
+func runSeed(t *testing.T, seed uint64, used *tally) {
+	t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		t.Setenv("TEST_SEED", fmt.Sprint(seed))
+		testenv.SeedBackoff(t)
+		defer func() {
+			if t.Failed() {
+				t.Logf("to repeat: TEST_SEED=%d go test -tags long ./internal/test/letters -run TestLetters -seeds 1 -trace", seed)
+			}
+		}()
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, seed)
+			defer w.stop()
+			w.start()
+			w.causeFaults()
+			w.awaitRest()
+			w.judge(used)
+		})
+	})
+}
+
+// patience is how long everything may take once the faults have stopped.
+const patience = time.Hour
+
+// awaitRest waits until nothing is left to wait for, and then for late repeats.
+func (w *world) awaitRest() {
+	for start := time.Now(); time.Since(start) < patience && !w.isAtRest(); {
+		time.Sleep(10 * time.Second)
+	}
+	time.Sleep(2 * time.Minute)
+	synctest.Wait()
+}

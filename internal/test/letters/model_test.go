@@ -1,0 +1,118 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// A rule is a promise about letters. The exceptions are in exceptions_test.go.
+type rule string
+
+const (
+	notLost    rule = "an accepted letter is handled, or its sender is told why not"
+	inOrder    rule = "each sender's order holds"
+	onlyOnce   rule = "a letter is handled to its end only once"
+	trueResult rule = "every result is true, or says that the outcome is unknown"
+	callsEnd   rule = "every call ends once the faults have stopped"
+)
+
+// A breach is a case that a rule forbids, unless there is an exception.
+type breach struct {
+	rule    rule
+	job     *job
+	earlier *handling // for onlyOnce; for inOrder, that of a later job, which has overtaken this one
+	err     error     // for trueResult, if the result is an error
+}
+
+// breaches applies the rules to a stream. It requires mu.
+func (h *history) breaches(s *stream) (all []breach) {
+	var overtaker *handling // the first that has begun of all later jobs
+	for _, j := range slices.Backward(s.jobs) {
+		finals, results := j.finals(), h.results(j)
+		if accepted := j.lastAccepted(); accepted != nil {
+			isTold := slices.ContainsFunc(results, func(r report) bool { return r.err != nil && accepted.began.before(r.at) })
+			if !isTold && !j.ended(done) && !(j.unsealed && j.ended(discarded)) {
+				all = append(all, breach{rule: notLost, job: j})
+			}
+			if j.noWait && len(h.reports[j.id]) == 0 {
+				all = append(all, breach{rule: callsEnd, job: j})
+			}
+		}
+		if len(finals) > 0 && overtaker != nil && overtaker.began.before(finals[0].began) {
+			all = append(all, breach{rule: inOrder, job: j, earlier: overtaker})
+		}
+		if len(finals) > 0 && (overtaker == nil || finals[0].began.before(overtaker.began)) {
+			overtaker = finals[0]
+		}
+		if len(finals) > 0 && finals[0] != j.handlings[len(j.handlings)-1] {
+			all = append(all, breach{rule: onlyOnce, job: j, earlier: finals[0]})
+		}
+		if i := slices.IndexFunc(results, func(r report) bool { return !j.isTrue(r) }); i >= 0 {
+			all = append(all, breach{rule: trueResult, job: j, err: results[i].err})
+		}
+		if slices.ContainsFunc(j.handlings, func(h *handling) bool { return j.isLate(h.began.time) }) {
+			all = append(all, breach{rule: trueResult, job: j})
+		}
+		if slices.ContainsFunc(j.calls, func(c *call) bool { return c.ended.number == 0 }) {
+			all = append(all, breach{rule: callsEnd, job: j})
+		}
+	}
+	return all
+}
+
+// isTrue reports whether a result agrees with what has happened.
+func (j *job) isTrue(r report) bool {
+	switch {
+	case r.err == nil && r.status == client.Read:
+		return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == done && h.ended.before(r.at) })
+	case r.err == nil:
+		return r.status >= j.until || r.status == client.Queued && j.noWait || r.status == client.Handed && j.unsealed
+	case errors.Is(r.err, client.ErrDeadline):
+		return j.isLate(r.at.time)
+	case errors.Is(r.err, client.ErrDiscarded):
+		return j.ended(discarded)
+	case r.hook == "":
+		return true // after any other error of a call, the letter may or may not have arrived
+	case errors.Is(r.err, client.ErrClosed):
+		return true // likewise
+	}
+	// It has failed for good, so only a repeat with its key may make it run.
+	isRepeated := len(j.calls) > 1
+	return isRepeated || !j.ended(done)
+}
+
+// results returns what the producer was told of a job, by calls and hooks. It requires mu.
+func (h *history) results(j *job) []report {
+	results := slices.Clone(h.reports[j.id])
+	for _, c := range j.calls {
+		if c.ended.number > 0 {
+			results = append(results, report{at: c.ended, status: c.status, err: c.err})
+		}
+	}
+	return results
+}
+
+func (j *job) lastAccepted() *call {
+	for _, c := range slices.Backward(j.calls) {
+		if c.ended.number > 0 && c.err == nil {
+			return c
+		}
+	}
+	return nil
+}
+
+// finals returns the handlings that have consumed or discarded the job.
+func (j *job) finals() []*handling {
+	return slices.DeleteFunc(slices.Clone(j.handlings), func(h *handling) bool { return h.ended.number == 0 || !h.result.isFinal() })
+}
+
+func (j *job) ended(with result) bool {
+	return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == with })
+}
+
+func (j *job) isLate(now time.Time) bool { return j.lifetime > 0 && !now.Before(j.deadline) }

@@ -1,0 +1,159 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// A program is a process with a client, which is started again and again.
+type program struct {
+	world    *world
+	name     string
+	config   client.Config
+	network  *relaytest.Network
+	hasStore bool
+	store    inbox.State
+	outage   *outage // of the store
+	faulting sync.Mutex
+
+	work func(*run) // is called for each run, on a goroutine of its own; may be nil
+
+	mu      sync.Mutex
+	running *run // nil unless one takes new work
+}
+
+// A run is the time from a program's start to its end.
+type run struct {
+	program *program
+	client  *client.Client
+	ctx     context.Context
+	cancel  context.CancelFunc
+
+	// These are guarded by history.mu.
+	ending  ending // empty while it runs
+	ended   moment
+	pending map[[16]byte]bool // the letters that its client may still have had to send
+}
+
+type ending string
+
+const (
+	crash    ending = "crashes"
+	closed   ending = "is closed"
+	shutDown ending = "shuts down"
+)
+
+func newProgram(w *world, name string, identity *crypto.Identity, home *host) *program {
+	p := &program{world: w, name: name, network: w.newNetwork(), hasStore: !w.dice.oneIn(3), outage: new(outage)}
+	p.store = faulty.NewState(p.outage, name)
+	p.config = client.Config{
+		Identity: identity, Dial: p.network.Dialer(w.dialer(home)), StartOffline: true, Logger: w.logger(name),
+	}
+	w.programs = append(w.programs, p)
+	return p
+}
+
+func (p *program) current() *run {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.running
+}
+
+func (p *program) start() {
+	w := p.world
+	w.note("%s starts", p.name)
+	r := &run{program: p}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	config := p.config
+	if p.hasStore {
+		config.Store = mortalStore{p.store, r}
+	}
+	config.Trace = &client.Trace{
+		Settled:      func(_ crypto.PublicKey, receipt client.Receipt, err error) { w.report(r, "Settled", receipt, err) },
+		Revoked:      func(_ crypto.PublicKey, receipt client.Receipt, err error) { w.report(r, "Revoked", receipt, err) },
+		Sealed:       func(_ crypto.PublicKey, id [16]byte, _ crypto.Suite) { w.sealed(id) },
+		Disconnected: func(error, time.Duration) { w.during(disconnected, p.name)() },
+		Primary:      func(bool) { w.during(roleChanges, p.name)() },
+	}
+	var err error
+	r.client, err = client.New(r.ctx, &config)
+	if err != nil {
+		w.t.Errorf("%s cannot start: %v", p.name, err)
+		return
+	}
+	p.mu.Lock()
+	p.running = r
+	p.mu.Unlock()
+	if p.work != nil {
+		w.background.Go(func() { p.work(r) })
+	}
+}
+
+func (p *program) stop(how ending) {
+	p.mu.Lock()
+	r := p.running
+	p.running = nil
+	p.mu.Unlock()
+	if r == nil {
+		return
+	}
+	w := p.world
+	if !w.ended.Load() {
+		w.note("%s %s", p.name, how)
+	}
+	if err := r.client.Err(); err != nil {
+		w.t.Errorf("the client of %s has ended by itself: %v", p.name, err)
+	}
+	defer w.during(stops, p.name)()
+	w.endRun(r, how)
+	switch how {
+	case crash:
+		resume := p.network.Suspend() // so that Close sends nothing more
+		defer resume()
+		p.network.Cut()
+		defer p.network.Cut()
+	case shutDown:
+		ctx, cancel := context.WithTimeout(r.ctx, 30*time.Second)
+		defer cancel()
+		err := r.client.Shutdown(ctx)
+		w.note("Shutdown of %s returns %v", p.name, err)
+	}
+	_ = r.client.Close()
+	r.cancel()
+}
+
+var errCrashed = errors.New("the program has crashed")
+
+// A mortalStore takes no writes from a run that has crashed or is over.
+type mortalStore struct {
+	inbox.State
+	run *run
+}
+
+func (s mortalStore) isDead() bool {
+	return s.run.ctx.Err() != nil || s.run.program.world.hasCrashed(s.run)
+}
+
+func (s mortalStore) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if s.isDead() {
+		return errCrashed
+	}
+	return s.State.Put(ctx, bucket, key, value)
+}
+
+func (s mortalStore) Delete(ctx context.Context, bucket, key string) error {
+	if s.isDead() {
+		return errCrashed
+	}
+	return s.State.Delete(ctx, bucket, key)
+}

@@ -1,0 +1,134 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// A worker is an identity that handles jobs, on one device or on two that take turns.
+type worker struct {
+	world     *world
+	name      string
+	key       crypto.PublicKey
+	devices   []*program
+	handlers  int
+	mayRepeat int
+	results   []result // that its handlers have before the final one
+}
+
+// A result is what a handler returns.
+type result string
+
+const (
+	done      result = "nil"
+	discarded result = "ErrDiscarded"
+	retried   result = "RetryAfter"
+	later     result = "ErrLater"
+	failed    result = "an error"
+)
+
+func (r result) isFinal() bool { return r == done || r == discarded }
+
+// A step is what a handler does with a job at one attempt.
+type step struct {
+	takes  time.Duration
+	result result
+	delay  time.Duration // of a retry
+}
+
+var errJobFailed = errors.New("the job has failed")
+
+func newWorker(w *world, index int) *worker {
+	d, identity := w.dice, testenv.NumberedIdentity(byte(100+index))
+	k := &worker{
+		world: w, name: fmt.Sprint("w", index), key: identity.Public(), handlers: pick(d, 1, 4), mayRepeat: pick(d, 1, 1, 8),
+		results: pick(d, nil, []result{retried}, []result{retried, failed}, []result{retried, failed, later}),
+	}
+	home, devices := pick(d, w.hosts...), pick(d, 1, 1, 2)
+	for i := range devices {
+		p := newProgram(w, fmt.Sprint("worker", index, string(rune('a'+i))), identity, home)
+		p.config.SharedIdentity = devices > 1
+		p.work = k.work
+		k.devices = append(k.devices, p)
+		w.note("%s: store %v, %d handlers, may repeat %d", p.name, p.hasStore, k.handlers, k.mayRepeat)
+	}
+	return k
+}
+
+// plan returns the steps for one of so many jobs. The last step is final, and is repeated if the job is.
+func (k *worker) plan(d dice, among int) (steps []step) {
+	takes := func() time.Duration {
+		if d.oneIn(5 + among) {
+			return pick(d, time.Second, 3*time.Second, 15*time.Second)
+		}
+		return pick(d, 0, 10*time.Millisecond)
+	}
+	for len(k.results) > 0 && d.oneIn(4+among) {
+		steps = append(steps, step{takes(), pick(d, k.results...), pick(d, 0, time.Second, 5*time.Second, 40*time.Second)})
+	}
+	final := done
+	if d.oneIn(10) {
+		final = discarded
+	}
+	return append(steps, step{takes: takes(), result: final})
+}
+
+// work handles jobs until the run ends. After a handler's error, it calls Handle again.
+func (k *worker) work(r *run) {
+	handle := func(ctx context.Context, l *client.Letter) error { return k.handle(ctx, r, l) }
+	for {
+		err := r.client.Handle(r.ctx, handle, client.Concurrently(k.handlers), client.MayRepeat(k.mayRepeat))
+		if !errors.Is(err, errJobFailed) {
+			return
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
+	h := k.world.beginHandling(r, l)
+	if h == nil {
+		return errCrashed
+	}
+	select {
+	case <-time.After(h.takes):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !k.world.endHandling(h) {
+		return errCrashed
+	}
+	switch h.result {
+	case discarded:
+		return client.ErrDiscarded
+	case retried:
+		return client.RetryAfter(h.delay)
+	case failed:
+		return errJobFailed
+	case later:
+		k.world.background.Go(func() { k.logInAgain(r.ctx) })
+		return client.ErrLater
+	}
+	return nil
+}
+
+// logInAgain fetches a job that was left for later.
+func (k *worker) logInAgain(ctx context.Context) {
+	select {
+	case <-time.After(20 * time.Second):
+	case <-ctx.Done():
+		return
+	}
+	k.world.note("%s logs in again", k.name)
+	for _, p := range k.devices {
+		p.network.Cut()
+	}
+}

@@ -1,0 +1,226 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/cluster/clustertest"
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/mesh"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/node"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// dice make the choices of one goroutine.
+type dice struct{ *rand.Rand }
+
+func (d dice) split() dice      { return dice{rand.New(rand.NewPCG(d.Uint64(), 0))} }
+func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
+
+func pick[T any](d dice, choices ...T) T { return choices[d.IntN(len(choices))] }
+
+type layout string
+
+const (
+	oneRelay layout = "one relay"
+	inMemory layout = "one relay in memory"
+	aCluster layout = "a cluster"
+	aMesh    layout = "a mesh"
+)
+
+// A world is some relays, producers and workers, in a synctest bubble.
+type world struct {
+	history
+	t    *testing.T
+	dice dice // of the test's goroutine
+
+	layout    layout
+	limits    relay.DialectLimits
+	hosts     []*host
+	meshLinks *relaytest.Network
+	producers []*producer
+	workers   []*worker
+	programs  []*program
+
+	background sync.WaitGroup
+}
+
+func newWorld(t *testing.T, seed uint64) *world {
+	d := dice{rand.New(rand.NewPCG(seed, 0))}
+	w := &world{t: t, dice: d, layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
+	w.history.init(t)
+	if d.oneIn(3) {
+		w.limits.InboxPerSender = pick(d, 4, 20, 300)
+	}
+	if d.oneIn(6) {
+		w.limits.InboxMessages = pick(d, 10, 50)
+		w.limits.DropOldest = d.oneIn(2)
+	}
+	if d.oneIn(6) {
+		w.limits.InboxTTL = time.Minute
+	}
+	w.note("%s; per sender %d, per inbox %d, evicts %v, lifetime %v",
+		w.layout, w.limits.InboxPerSender, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL)
+	w.addHosts()
+	for i := range 1 + d.IntN(2) {
+		w.workers = append(w.workers, newWorker(w, i))
+	}
+	for i := range 2 + d.IntN(2) {
+		w.producers = append(w.producers, newProducer(w, i))
+	}
+	return w
+}
+
+func (w *world) start() {
+	for _, h := range w.hosts {
+		h.start()
+	}
+	for _, p := range w.programs {
+		p.start()
+	}
+	for _, p := range w.producers {
+		p.produce()
+	}
+}
+
+func (w *world) stop() {
+	w.ended.Store(true)
+	for _, p := range w.programs {
+		p.stop(crash)
+	}
+	w.background.Wait()
+	for _, h := range w.hosts {
+		h.stop(false)
+	}
+}
+
+func (w *world) logger(who string) *slog.Logger {
+	if !*trace {
+		return slog.New(slog.DiscardHandler)
+	}
+	return slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("who", who)
+}
+
+func (w *world) newNetwork() *relaytest.Network {
+	n := relaytest.NewNetwork(quiet{w.t}, 1+w.dice.Uint64()/2)
+	delay := relaytest.Faults{Delay: pick(w.dice, 0, time.Millisecond, 40*time.Millisecond, 400*time.Millisecond)}
+	n.Set(delay, delay)
+	return n
+}
+
+// quiet hides the seeds of networks, which follow from that of the test.
+type quiet struct{ testing.TB }
+
+func (quiet) Logf(string, ...any) {}
+
+// A host runs a relay, or a node of a cluster.
+type host struct {
+	world    *world
+	name     string
+	identity *crypto.Identity
+	outage   *outage           // of its database
+	database node.Store        // nil if that is in memory, or a cluster's
+	member   *clustertest.Node // nil outside a cluster
+	node     atomic.Pointer[node.Node]
+	faulting sync.Mutex
+}
+
+func (w *world) addHosts() {
+	count := 1
+	if w.layout == aCluster || w.layout == aMesh {
+		count = 2 + w.dice.IntN(2)
+	}
+	w.meshLinks = w.newNetwork()
+	shared := clustertest.New()
+	for i := range count {
+		h := &host{world: w, name: fmt.Sprint("relay", i), identity: testenv.NumberedIdentity(200), outage: new(outage)}
+		switch w.layout {
+		case aCluster:
+			h.member = shared.Node()
+		case aMesh:
+			h.identity = testenv.NumberedIdentity(byte(200 + i))
+			h.database = faulty.NewDatabase(h.outage)
+		case oneRelay:
+			h.database = faulty.NewDatabase(h.outage)
+		}
+		w.hosts = append(w.hosts, h)
+	}
+}
+
+func (h *host) url() string { return "ws://" + h.name + ".example" }
+
+func (h *host) start() {
+	w := h.world
+	config := node.Config{Identity: h.identity, Store: h.database, Logger: w.logger(h.name)}
+	config.Limits.Dialects = map[string]relay.DialectLimits{"brep": w.limits}
+	if h.member != nil {
+		config.Cluster = h.member
+	}
+	if w.layout == aMesh {
+		config.Advertise = h.url()
+		config.Mesh = &mesh.Config{Dial: w.dialPeer}
+		for _, peer := range w.hosts {
+			if peer != h {
+				config.Mesh.Peers = append(config.Mesh.Peers, mesh.Peer{Address: peer.url(), Key: new(peer.identity.Public())})
+			}
+		}
+	}
+	n, err := node.New(config)
+	require.NoError(w.t, err)
+	h.node.Store(n)
+}
+
+func (h *host) stop(gracefully bool) {
+	n := h.node.Swap(nil)
+	if n == nil {
+		return
+	}
+	if gracefully {
+		_ = n.Shutdown(context.Background())
+	}
+	_ = n.Close()
+}
+
+func (h *host) dial(ctx context.Context) (transport.Conn, error) {
+	n := h.node.Load()
+	if n == nil {
+		return nil, net.ErrClosed
+	}
+	return n.Dialer("brep")(ctx)
+}
+
+func (w *world) dialPeer(ctx context.Context, address string, _ *net.Dialer) (transport.Conn, error) {
+	for _, h := range w.hosts {
+		if h.url() == address {
+			return w.meshLinks.Dialer(h.dial)(ctx)
+		}
+	}
+	return nil, net.ErrClosed
+}
+
+// dialer returns the way to a client's relay. A cluster's load balancer takes its nodes in turn.
+func (w *world) dialer(home *host) transport.Dialer {
+	if w.layout != aCluster {
+		return home.dial
+	}
+	var turn atomic.Int64
+	turn.Store(w.dice.Int64N(6))
+	return func(ctx context.Context) (transport.Conn, error) {
+		return w.hosts[int(turn.Add(1))%len(w.hosts)].dial(ctx)
+	}
+}
