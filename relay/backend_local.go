@@ -52,7 +52,7 @@ func (localClaims) strengthen(p *Port, strength uint8) error {
 	return nil
 }
 
-func (localClaims) claimRole(p *Port) error              { return p.recipient.ClaimRole() }
+func (localClaims) claimRole(p *Port) error              { return p.recipient.ClaimRole(p.ctx) }
 func (localClaims) setUnproven(*Port, bool)              {}
 func (localClaims) setBound(*Port, Endpoint, bool) error { return nil }
 func (localClaims) setDevice(*Port, [16]byte) error      { return nil }

@@ -86,6 +86,8 @@ func TestDiscardedLetterStaysDiscarded(t *testing.T) {
 		losesAcks.Store(true)
 		require.ErrorIs(t, submit(), ErrDiscarded)
 		require.NoError(t, b.Close())
+		require.ErrorIs(t, submit(), ErrDiscarded, "while the relay still has the first")
+		time.Sleep(time.Hour)
 		require.EqualValues(t, 1, discarded.Load())
 
 		losesAcks.Store(false)

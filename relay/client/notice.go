@@ -252,6 +252,9 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 		}
 	}
 	w.out.NoteConsumed(from, n.id)
+	if n.card == nil {
+		w.out.NoteDiscarded(from, n.id, why)
+	}
 	if ctx.Err() != nil || w.files.IsSending(from, n.id) || w.out.FailTo(from, n.id, why) {
 		return true
 	}

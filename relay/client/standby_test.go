@@ -625,6 +625,19 @@ func TestRoleIsReclaimedFromADeadConnection(t *testing.T) {
 	})
 }
 
+func TestClaimEndsWithItsConnection(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		id := testenv.NumberedIdentity(1)
+		holder := r.client(id, shared)
+		send(t, r.client(testenv.NumberedIdentity(2), nil), id, "keeps the claim waiting")
+		go r.client(id, shared).ClaimPrimary(t.Context())
+		synctest.Wait()
+		require.Equal(t, 1, r.server.KickFunc(func(s relay.SessionInfo) bool { return s.Secondary }, nil))
+		time.Sleep(time.Minute)
+		require.True(t, holder.IsPrimary())
+	})
+}
+
 func TestClaimRepeatsNoLetterThatIsBeingHandled(t *testing.T) {
 	testenv.Medium(t)
 	atEachSite(t, nil, func(t *testing.T, s *site) {

@@ -57,9 +57,26 @@ var exceptions = []struct {
 			return p.kind == storeFails && p.ended.time.Sub(p.began.time) > time.Minute && b.job.calls[0].began.before(p.ended)
 		})
 	}},
+	{"in a mesh, a letter that was stored on its way is overtaken", []rule{inOrder}, (*world).wasStoredOnItsWay},
+	{"in a mesh, unreadable letters use up the quota for those that wait elsewhere", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		return w.hasSmallQuota() && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
+	}},
+	{"the store has failed after it wrote a letter, which comes at the next login", []rule{inOrder}, func(w *world, b breach) bool {
+		return slices.ContainsFunc(w.results(b.job), func(r report) bool { return errors.Is(r.err, client.ErrTemporary) })
+	}},
 	{"a letter that was refused for a quota or an outage had been handed over", []rule{trueResult}, func(_ *world, b breach) bool {
 		return errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary)
 	}},
+}
+
+func (w *world) hasSmallQuota() bool {
+	return w.limits.InboxPerSender > 0 || w.limits.InboxMessages > 0
+}
+
+func (w *world) wasStoredOnItsWay(b breach) bool {
+	from, to := b.job.stream.producer.home, b.job.stream.worker.devices[0].home
+	_, stored := from.stored.Load(b.job.id)
+	return stored && from != to
 }
 
 func (j *job) needsNotice() bool { return j.ended(discarded) || j.isLate(time.Now()) }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 )
 
 var (
@@ -37,6 +38,7 @@ func runSeed(t *testing.T, seed uint64, used *tally) {
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {
 		t.Setenv("TEST_SEED", fmt.Sprint(seed))
 		testenv.SeedBackoff(t)
+		watchdog.Start(t, watchdog.DefaultLimit, "A goroutine that waits for a mutex stops the clock of a bubble.")
 		defer func() {
 			if t.Failed() {
 				t.Logf("to repeat: TEST_SEED=%d go test -tags long ./internal/test/letters -run TestLetters -seeds 1 -trace", seed)

@@ -71,7 +71,7 @@ func (j *job) isTrue(r report) bool {
 	case r.err == nil && r.status == client.Read:
 		return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == done && h.ended.before(r.at) })
 	case r.err == nil:
-		return r.status >= j.until || r.status == client.Queued && j.noWait || r.status == client.Handed && j.unsealed
+		return r.status >= j.until || r.status == client.Queued && j.noWait || j.unsealed
 	case errors.Is(r.err, client.ErrDeadline):
 		return j.isLate(r.at.time)
 	case errors.Is(r.err, client.ErrDiscarded):

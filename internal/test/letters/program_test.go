@@ -19,6 +19,7 @@ import (
 type program struct {
 	world    *world
 	name     string
+	home     *host
 	config   client.Config
 	network  *relaytest.Network
 	hasStore bool
@@ -54,7 +55,7 @@ const (
 )
 
 func newProgram(w *world, name string, identity *crypto.Identity, home *host) *program {
-	p := &program{world: w, name: name, network: w.newNetwork(), hasStore: !w.dice.oneIn(3), outage: new(outage)}
+	p := &program{world: w, name: name, home: home, network: w.newNetwork(), hasStore: !w.dice.oneIn(3), outage: new(outage)}
 	p.store = faulty.NewState(p.outage, name)
 	p.config = client.Config{
 		Identity: identity, Dial: p.network.Dialer(w.dialer(home)), StartOffline: true, Logger: w.logger(name),

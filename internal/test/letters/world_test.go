@@ -17,6 +17,8 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/mesh"
@@ -138,6 +140,7 @@ type host struct {
 	member   *clustertest.Node // nil outside a cluster
 	node     atomic.Pointer[node.Node]
 	faulting sync.Mutex
+	stored   sync.Map // in a mesh, the IDs of the letters that it has stored, as keys
 }
 
 func (w *world) addHosts() {
@@ -154,12 +157,30 @@ func (w *world) addHosts() {
 			h.member = shared.Node()
 		case aMesh:
 			h.identity = testenv.NumberedIdentity(byte(200 + i))
-			h.database = faulty.NewDatabase(h.outage)
+			h.database = watchedDatabase{faulty.NewDatabase(h.outage), h}
 		case oneRelay:
 			h.database = faulty.NewDatabase(h.outage)
 		}
 		w.hosts = append(w.hosts, h)
 	}
+}
+
+// A watchedDatabase records which letters a relay stores.
+type watchedDatabase struct {
+	faulty.Database
+	host *host
+}
+
+func (d watchedDatabase) Inbox() inbox.Store {
+	return inbox.Wrap(d.Database.Inbox(), inbox.Hooks{
+		Encode: func(_ inbox.Address, data []byte) []byte {
+			if f, err := frame.DecodeBrep(data); err == nil {
+				d.host.stored.Store(f.ID, nil)
+			}
+			return data
+		},
+		Decode: func(_ inbox.Address, data []byte) ([]byte, error) { return data, nil },
+	})
 }
 
 func (h *host) url() string { return "ws://" + h.name + ".example" }

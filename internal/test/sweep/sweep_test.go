@@ -142,7 +142,7 @@ var notCalled = map[string]string{
 func checkCoverage(t *testing.T, faults []fault) {
 	names := fallibleFunctions()
 	for _, name := range names {
-		isCalled := slices.ContainsFunc(faults, func(f fault) bool { return f.method == name })
+		isCalled := slices.ContainsFunc(faults, func(f fault) bool { return f.Method == name })
 		if !isCalled && notCalled[name] == "" {
 			t.Errorf("no call of %s is made to fail; extend the scenario, or give a reason in notCalled", name)
 		}

@@ -117,18 +117,19 @@ func (rc *recipient) promote(s *Session) (handover bool) {
 
 // Drain prepares a standby session for losing the role, so that its successor does not get the letters that it is handling.
 // New ones go to the inbox until end is called. It may be called from any goroutine.
-func (s *Session) Drain() (end func()) {
-	config := &s.router.config
-	if config.Inbox == nil {
+func (s *Session) Drain() (end func()) { return s.drain(s.router.config.Context) }
+
+func (s *Session) drain(ctx context.Context) (end func()) {
+	if s.router.config.Inbox == nil {
 		return func() {}
 	}
-	ctx, cancel := context.WithTimeout(config.Context, drainTime)
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	return s.queue.Drain(ctx)
 }
 
-// ClaimRole gives the role to a standby session of a server that does not share its inbox.
-func (s *Session) ClaimRole() error {
+// ClaimRole gives the role to a standby session of a server that does not share its inbox. ctx ends with the session.
+func (s *Session) ClaimRole(ctx context.Context) error {
 	rc := s.recipient.Load()
 	holder, refusal := rc.admitRoleClaim(s)
 	switch {
@@ -137,8 +138,11 @@ func (s *Session) ClaimRole() error {
 	case holder == s:
 		return nil
 	}
-	end := holder.Drain()
+	end := holder.drain(ctx)
 	defer end()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 
 	rc.order.Lock()
 	defer rc.order.Unlock()

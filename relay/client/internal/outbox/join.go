@@ -1,10 +1,40 @@
 package outbox
 
-import "time"
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+// A recipient deletes a discarded letter only after its notice. Until then, the relay would drop a repeat as a duplicate, and
+// no second notice would come. So the Outbox remembers discarded letters for a while, and answers their repeats itself.
+const (
+	discardTime = 2 * time.Minute
+	maxDiscards = 4096
+)
+
+type letterID struct {
+	to crypto.PublicKey
+	id [16]byte
+}
+
+// NoteDiscarded records that a recipient has discarded a letter, which its repeats report with err.
+func (o *Outbox) NoteDiscarded(to crypto.PublicKey, id [16]byte, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.discards.Put(letterID{to, id}, err, time.Now().Add(discardTime))
+}
 
 // join deals with a Keyed message whose ID another one has. Once that has come as far as the caller wants to wait, m ends with
 // its receipt, and is never sent. If the other leaves the Outbox before that, m takes its place: handled is then false.
 func (o *Outbox) join(m *Message) (w wait, handled bool) {
+	if err, ok := o.discards.Get(letterID{m.To, m.Frame.ID}, time.Now()); ok {
+		o.track(m) // so that Flush reports the failure
+		o.cfg.Queue.Done(&m.item, err)
+		o.report(m, err)
+		o.erase(m)
+		return wait{}, true
+	}
 	e := o.byID[m.Frame.ID]
 	if e != nil {
 		m.joins = e.Value.(*Message)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
@@ -86,6 +87,7 @@ type Outbox struct {
 	budget   waitBudget
 	retrying []*lane // those that hold messages
 	unread   originals
+	discards *ttlcache.Cache[letterID, error]
 	room     chan struct{} // see changed; nil if nobody waits
 	timer    *time.Timer   // runs Expire
 	due      time.Time     // when the timer fires, or zero
@@ -105,6 +107,7 @@ func New(cfg Config) *Outbox {
 	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
 	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element), budget: newWaitBudget()}
 	o.lanes = lanes{quota: defaultQuota, to: make(map[laneKey]*lane)}
+	o.discards = ttlcache.New[letterID, error](maxDiscards)
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o
 }
