@@ -12,6 +12,10 @@ type history struct {
 	details     []detail // of the same length, or nil while all of them would be zero
 	chains      []chain  // by hash
 	first, next uint16   // the numbers of the oldest message and of the next one
+
+	// forgotUnread is set once a message has been dropped that was still in an inbox. From then on, an id that seems
+	// to be new may be one for which another session is waiting.
+	forgotUnread bool
 }
 
 // A chain is the head of a list of messages. Its filter answers most searches for a new id without
@@ -73,6 +77,9 @@ func (h *history) add(e entry) uint16 {
 }
 
 func (h *history) dropOldest() {
+	if h.entry(h.first).status == frame.ReceiptStored {
+		h.forgotUnread = true
+	}
 	if h.details != nil {
 		h.setDetail(h.first, detail{})
 	}
@@ -98,14 +105,16 @@ func (h *history) setDetail(n uint16, d detail) {
 
 // resize changes the capacity to zero or a power of two. It keeps the newest messages and their numbers.
 func (h *history) resize(capacity int) {
+	for h.len() > capacity {
+		h.dropOldest()
+	}
 	old := *h
-	first := old.next - uint16(min(old.len(), capacity))
-	*h = history{first: first, next: first}
+	*h = history{first: old.first, next: old.first, forgotUnread: old.forgotUnread}
 	if capacity == 0 {
 		return
 	}
 	h.entries, h.chains = make([]entry, capacity), make([]chain, capacity)
-	for n := first; n != old.next; n++ {
+	for n := old.first; n != old.next; n++ {
 		h.setDetail(h.add(*old.entry(n)), old.detail(n))
 	}
 }

@@ -83,27 +83,30 @@ func (c *common) recipientFlags(to relay.Address, status relay.Status) uint8 {
 // that they leave in the order of what is known. later is set for the outcomes
 // that follow the first, of which all sessions of the key are notified.
 func (s *session) report(id relay.ID, flags uint8, o outcome, later bool) {
-	to := s
 	if x := s.sent; x != nil && id != (relay.ID{}) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		asks, news := x.learn(id, o, s.number)
-		switch {
-		case !news:
+		if !news {
 			return
-		case asks != nil:
-			to = asks
-		case later:
-			if n, ok := x.find(id); ok && !s.follows(x.history.detail(n)) {
-				return // another session of this key sent it
-			}
+		}
+		if asks != nil && asks != s {
+			asks.tell(id, flags, o, later)
+		}
+		if later && !x.concerns(s, id) {
+			return // another session of this key sent it
 		}
 	}
+	s.tell(id, flags, o, later)
+}
+
+// tell is the part of report that replies.
+func (s *session) tell(id relay.ID, flags uint8, o outcome, later bool) {
 	switch {
 	case flags&frame.FlagReceipt != 0 && id != relay.ID{}:
-		to.receipt(id, o)
+		s.receipt(id, o)
 	case !later && o.status == frame.ReceiptRefused:
-		to.replyError(id, o.code, o.sentence())
+		s.replyError(id, o.code, o.sentence())
 	}
 }
 

@@ -62,6 +62,7 @@ type detail struct {
 	code   relay.Code
 
 	hadRole bool // the owner was a standby session with the primary role
+	shared  bool // another session has sent a message with this id too
 }
 
 // forgotten is the status of an entry that no longer counts.
@@ -73,16 +74,19 @@ const forgotten frame.ReceiptStatus = 0xff
 func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bool) {
 	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
 	mustWait := s.requests.ordered && m.Flags&(frame.FlagReceipt|frame.FlagEphemeral) == frame.FlagReceipt
-	if n, ok := x.findHash(id); ok && h.entry(n).content == content {
+	n, known := x.findHash(id)
+	shared := known && (h.detail(n).shared || h.detail(n).owner != s.owner())
+	if known && h.entry(n).content == content {
 		mustWait = mustWait && h.detail(n).told != s.number
 		if x.mayRetry(n) { // it keeps its place, so that it does not seem to overtake those that failed with it
 			h.entry(n).status = 0
 			h.entry(n).tick = uint8(x.memory.tick.Load())
-			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole()})
+			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole(), shared: shared})
 			return x.checkTurn(n, s, mustWait)
 		}
 		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
+			d.shared = shared
 			if d.told != 0 {
 				d.told = s.number
 			}
@@ -96,9 +100,9 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 	if h.len() == h.capacity() {
 		x.grow()
 	}
-	n := h.add(entry{id: id, content: content, to: x.hashDestination(m), tick: uint8(x.memory.tick.Load())})
-	if owner := s.owner(); owner != 0 {
-		h.setDetail(n, detail{owner: owner, hadRole: s.hasRole()})
+	n = h.add(entry{id: id, content: content, to: x.hashDestination(m), tick: uint8(x.memory.tick.Load())})
+	if owner := s.owner(); owner != 0 || shared {
+		h.setDetail(n, detail{owner: owner, hadRole: s.hasRole(), shared: shared})
 	}
 	return x.checkTurn(n, s, mustWait)
 }
@@ -136,6 +140,17 @@ func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news boo
 	e.status, d.code, d.reason, d.proof = o.status, o.code, o.reason, o.proof
 	x.history.setDetail(n, d)
 	return asks, true
+}
+
+// concerns reports whether a session is told the later outcomes of a message. If several sessions have sent its id, or
+// may have, each of them may be waiting.
+func (x *sent) concerns(s *session, id relay.ID) bool {
+	n, ok := x.find(id)
+	if !ok || x.history.forgotUnread {
+		return true
+	}
+	d := x.history.detail(n)
+	return d.shared || s.follows(d)
 }
 
 // forget makes a resend of a message count as new.
