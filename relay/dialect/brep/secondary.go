@@ -40,7 +40,7 @@ func (p *peerSet) has(key string) bool {
 	return len(p.keys) == maxPeers || p.keys[key]
 }
 
-// Observes selects the messages that may be file controls or notices for this secondary session
+// Observes selects the messages that may be file controls or notices for this secondary or yielding session
 // (spec native.md, "Secondary sessions"). It implements relay.Observer.
 func (s *session) Observes(m *relay.Message) bool {
 	m.Flags |= frame.FlagEphemeral

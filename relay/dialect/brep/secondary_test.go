@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
@@ -60,6 +61,33 @@ func TestSecondaryGetsOnlyItsOwn(t *testing.T) {
 		got = primary.next()
 		require.EqualValues(t, 4, got.ID[0], "neither the receipts nor the reply")
 		require.Zero(t, got.Flags)
+	})
+}
+
+func TestYieldingSessionGetsCopiesOfAnswers(t *testing.T) {
+	test := func(t *testing.T, a, b *rig) {
+		alice, bob := testenv.NumberedIdentity(1), b.login(testenv.NumberedIdentity(2), formExtended)
+		aliceKey, bobKey := alice.Public(), bob.id.Public()
+		follower := a.loginWith(alice, frame.FlagLoginSecondary|frame.FlagLoginStandby|frame.FlagLoginYielding)
+		require.Equal(t, frame.TypeResponse, follower.next().Type, "its role")
+		follower.send(follower.frame(frame.TypeData, bobKey[:]))
+		bob.next()
+
+		toCard := frame.Sealed{Recipient: aliceKey, Suite: 2, KeyID: [8]byte{1}, Sealed: make([]byte, 64)}
+		bob.send(withID(bob.frame(frame.TypeSealed, toCard.Append(nil)), 1, 0))
+		require.EqualValues(t, frame.FlagEphemeral, follower.next().Flags)
+		require.EqualValues(t, 1, a.login(alice, formExtended).next().ID[0], "the original")
+	}
+	t.Run("one relay", func(t *testing.T) {
+		bubble(t, func(r *rig) { r.server.Inbox = inbox.NewMemory(nil) }, func(t *testing.T, r *rig) { test(t, r, r) })
+	})
+	t.Run("cluster", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			db := clustertest.New()
+			a, _ := spiedRig(t, db)
+			b, _ := spiedRig(t, db)
+			test(t, a, b)
+		})
 	})
 }
 

@@ -248,7 +248,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 		claim.MessageBytes = s.dialect.Limits().MessageBytes // the default, whatever this relay accepts
 	}
 	if s.StandbyRank() == standby.Yielding {
-		claim.Selects = s.selectsWhileYielding
+		claim.Selects = mayBeAboutGroups
 	}
 	if err := s.claimAsUserOrGuest(ctx, claim); err != nil {
 		return err

@@ -73,13 +73,8 @@ func (h requestHandler) claimPrimary(_ context.Context, q *request) error {
 // maxGroupLetter is more than the size of any letter about a group. The largest has a roster and as many removals.
 const maxGroupLetter = 32 << 10
 
-// selectsWhileYielding selects the letters for a yielding session, which would have to download the others only to skip them.
-// The first release answers a file with ordinary letters.
-func (s *session) selectsWhileYielding(m *relay.Message) bool {
-	mayBeAnswer := len(m.Data) <= frame.MaxReply && s.secondary.peers.has(m.From.Name)
-	return mayBeAnswer || mayBeAboutGroups(m)
-}
-
+// mayBeAboutGroups selects the letters for a yielding session, which would have to download the others only to skip them.
+// The first release answers a file with ordinary letters, of which the session gets copies; see Observes.
 func mayBeAboutGroups(m *relay.Message) bool {
 	if len(m.Data) > maxGroupLetter {
 		return false

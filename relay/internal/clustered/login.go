@@ -151,7 +151,8 @@ func (all logins) replaceWeaker(strength uint8) (changed logins) {
 func (all logins) copyNodes() (nodes []cluster.NodeID) {
 	consumer := all.consumer()
 	for _, l := range all {
-		if l != consumer && !l.isLeaving() && !slices.Contains(nodes, l.node) {
+		getsCopies := l != consumer || l.standby == standby.Yielding
+		if getsCopies && !l.isLeaving() && !slices.Contains(nodes, l.node) {
 			nodes = append(nodes, l.node)
 		}
 	}

@@ -69,7 +69,7 @@ const (
 // message also copies it to the other sessions.
 func (rc *recipient) offer(e *envelope) offerResult {
 	rc.mu.Lock()
-	if !e.offered && len(rc.sharers)+len(rc.secondaries) > 0 {
+	if !e.offered && (len(rc.sharers)+len(rc.secondaries) > 0 || rc.consumer.isYielding()) {
 		rc.mu.Unlock()
 		rc.copyToOthers(e)
 		rc.mu.Lock()
@@ -102,6 +102,9 @@ func (rc *recipient) offer(e *envelope) offerResult {
 
 // copyToOthers queues copies of e for the sessions that share the address, and for the secondary
 // sessions that want one. It reports whether a secondary session took it.
+//
+// A yielding consumer counts as secondary for a message that it does not select. If it took the message itself and
+// skipped it, later ones could overtake that.
 func (rc *recipient) copyToOthers(e *envelope) (observed bool) {
 	if f := e.origin.Flusher; f.Hold() {
 		defer f.Release()
@@ -113,12 +116,13 @@ func (rc *recipient) copyToOthers(e *envelope) (observed bool) {
 			e.meta.Shared = true
 		}
 	}
-	flags := e.Flags
 	for _, s := range rc.secondaries {
-		if s.conn.Observes(e.Message) && s.pushCopy(e) {
+		if s.observe(e) {
 			observed = true
 		}
-		e.Flags = flags
+	}
+	if s := rc.consumer; s.isYielding() && !e.SecondaryOnly && !s.queue.Fits(e.Message) {
+		s.observe(e)
 	}
 	return observed
 }

@@ -212,6 +212,14 @@ func (s *Session) greet(c *Claim) (flush bool) {
 	return len(c.Greeting) > 0 && s.queue.PushControl(c.Kind, c.Greeting) == sendq.NeedsFlush
 }
 
+// observe queues a copy of e if the session wants one, and reports whether it did.
+func (s *Session) observe(e *envelope) bool {
+	flags := e.Flags // Observes may change them for the copy
+	observed := s.conn.Observes(e.Message) && s.pushCopy(e)
+	e.Flags = flags
+	return observed
+}
+
 // pushCopy queues a copy of e, and reports whether there was room for it.
 func (s *Session) pushCopy(e *envelope) bool {
 	result := s.queue.PushCopy(e.Message)

@@ -31,6 +31,9 @@ func RoleRefusal(claimant, consumer standby.Rank) *msg.Refusal {
 // isStandby may be called on nil. The caller holds the recipient's lock.
 func (s *Session) isStandby() bool { return s != nil && s.standing.standby != standby.None }
 
+// isYielding may be called on nil. The caller holds the recipient's lock.
+func (s *Session) isYielding() bool { return s != nil && s.standing.standby == standby.Yielding }
+
 // announceRole tells the dialect and the peer. The caller holds the recipient's lock, which puts the notice in
 // order with the messages.
 func (s *Session) announceRole(primary bool) {
