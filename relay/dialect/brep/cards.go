@@ -177,6 +177,13 @@ func (h requestHandler) answerCard(q *request, r brepstore.CardRecord, mark []by
 	}
 }
 
+// MayReplace reports whether a message is sealed to a card, and so may be one for Replaces. Its sender need not know
+// that: after a restart, it can send a letter again under the same idempotency key.
+func (*common) MayReplace(data []byte) bool {
+	_, sealed, ok := decodeSealedFrame(data)
+	return ok && sealed.KeyID != [8]byte{}
+}
+
 // Replaces reports whether newer is a stored message that its sender has sealed again, to the
 // recipient's current card (spec native.md, "Unreadable messages"). It implements relay.Replacer.
 func (*common) Replaces(ctx context.Context, state relay.State, newer, stored []byte) bool {

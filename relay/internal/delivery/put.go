@@ -43,7 +43,7 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL)
 	done := r.reporting(entry, e.origin.Sender, p.done)
 	rc.order.RLock()
-	r.puts.Put(r.config.Context, rc.storeFor(e.Message, r.config.Inbox), entry, quota, done)
+	r.puts.Put(r.config.Context, rc.storeFor(e.Message, r.config.Inbox, nil), entry, quota, done)
 	rc.order.RUnlock()
 	if p.oneFinished.Swap(true) {
 		return p.receipt.Outcome

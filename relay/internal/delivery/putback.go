@@ -66,7 +66,8 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 		}
 		rc.retain()
 		entry := rc.newEntry(&l.Message, l.Received, s.Quota.TTL)
-		rc.router.puts.Put(config.Context, config.Inbox, entry, quota, rc.router.reporting(entry, nil, func(result inbox.Result) {
+		store := rc.storeFor(&l.Message, config.Inbox, func() { s.queue.Entries().Delayed(&l) })
+		rc.router.puts.Put(config.Context, store, entry, quota, rc.router.reporting(entry, nil, func(result inbox.Result) {
 			defer rc.release()
 			rc.putBackDone(s, &l, result)
 		}))

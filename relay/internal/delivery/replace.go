@@ -3,7 +3,6 @@ package delivery
 import (
 	"bytes"
 	"context"
-	"strings"
 	"sync"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -18,6 +17,11 @@ type replacer interface {
 	Replaces(ctx context.Context, state inbox.State, newer, stored []byte) bool
 }
 
+// A replacementFilter is a replacer that chooses which duplicates it is offered. Others get those with StoreFirst.
+type replacementFilter interface {
+	MayReplace(data []byte) bool
+}
+
 // The duplicates of one recipient that wait for the replacer are limited to about 64 MiB and
 // 4,096 messages.
 const (
@@ -25,52 +29,72 @@ const (
 	duplicateOverhead = 16 << 10
 )
 
-// storeFor returns the store into which m is put: s, which for a message with StoreFirst also replaces duplicates.
-func (rc *recipient) storeFor(m *msg.Message, s putretry.Store) putretry.Store {
-	if m.StoreFirst {
-		return replacingStore{rc, s}
+// storeFor returns the store into which m is put: s, which also replaces a duplicate if the realm's replacer may want
+// that. delayed, if not nil, is called before m is put a second time, when later messages may have overtaken it.
+func (rc *recipient) storeFor(m *msg.Message, s putretry.Store, delayed func()) putretry.Store {
+	judge, ok := rc.router.config.Extension(rc.addr.Realm).(replacer)
+	if !ok {
+		return s
 	}
-	return s
+	offered := m.StoreFirst
+	if filter, ok := judge.(replacementFilter); ok {
+		offered = filter.MayReplace(m.Data)
+	}
+	if !offered {
+		return s
+	}
+	return &replacingStore{recipient: rc, inner: s, judge: judge, delayed: delayed}
 }
 
+// A replacingStore offers duplicates to a replacer.
 type replacingStore struct {
 	recipient *recipient
 	inner     putretry.Store
+	judge     replacer
+	delayed   func()
 }
 
-func (s replacingStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
-	s.inner.Put(ctx, e, q, replaceDuplicate(s.recipient, e, q, done))
-}
+// spareCopies holds values of type *bytes.Buffer. Every put needs a copy of its message, although few are duplicates.
+var spareCopies = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// replaceDuplicate wraps done, the callback of a put of e, so that a duplicate is offered to the
-// realm's replacer.
-func replaceDuplicate(rc *recipient, e *inbox.Entry, quota inbox.Quota, done func(inbox.Result)) func(inbox.Result) {
-	config := &rc.router.config
-	judge, ok := config.Extension(e.To.Realm).(replacer)
-	if !ok {
-		return done
-	}
-	newer := *e
-	newer.Data, newer.From.Name = bytes.Clone(e.Data), strings.Clone(e.From.Name)
-	return func(result inbox.Result) {
+func (s *replacingStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Quota, done func(inbox.Result)) {
+	saved := spareCopies.Get().(*bytes.Buffer)
+	saved.Reset()
+	saved.WriteString(e.From.Name)
+	saved.Write(e.Data)
+	header := *e // its name and data are only good for their lengths once Put has returned
+	s.inner.Put(ctx, e, quota, func(result inbox.Result) {
+		defer spareCopies.Put(saved)
 		if !result.Repeat {
 			done(result)
 			return
 		}
-		rc.router.countDisplaced(result)
-		err := rc.duplicates.run(config.Tasks, len(newer.Data)+duplicateOverhead, func() {
-			switch gone, err := removeReplaced(config, judge, &newer, result.Seq); {
-			case err != nil:
-				done(inbox.Result{Err: err})
-			case gone:
-				config.Inbox.Put(config.Context, &newer, quota, done)
-			default:
-				done(inbox.Result{Seq: result.Seq, Repeat: true})
-			}
-		})
-		if err != nil {
+		newer := header
+		newer.From.Name = string(saved.Next(len(header.From.Name)))
+		newer.Data = bytes.Clone(saved.Bytes())
+		s.recipient.router.countDisplaced(result)
+		s.offer(&newer, result.Seq, quota, done)
+	})
+}
+
+// offer puts newer in place of the entry numbered seq, if the replacer agrees. It does not block.
+func (s *replacingStore) offer(newer *inbox.Entry, seq uint64, quota inbox.Quota, done func(inbox.Result)) {
+	config := &s.recipient.router.config
+	err := s.recipient.duplicates.run(config.Tasks, len(newer.Data)+duplicateOverhead, func() {
+		switch gone, err := removeReplaced(config, s.judge, newer, seq); {
+		case err != nil:
 			done(inbox.Result{Err: err})
+		case gone:
+			if s.delayed != nil {
+				s.delayed()
+			}
+			config.Inbox.Put(config.Context, newer, quota, done)
+		default:
+			done(inbox.Result{Seq: seq, Repeat: true})
 		}
+	})
+	if err != nil {
+		done(inbox.Result{Err: err})
 	}
 }
 

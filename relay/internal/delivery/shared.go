@@ -38,7 +38,7 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 		rc.release()
 		done(r.countPut(result, origin.Sender))
 	})
-	r.puts.Put(r.config.Context, rc.storeFor(m, put), entry, r.QuotaFor(m, origin.Quota.Quota), finish)
+	r.puts.Put(r.config.Context, rc.storeFor(m, put, nil), entry, r.QuotaFor(m, origin.Quota.Quota), finish)
 }
 
 // Wake tells the consumer and the watchers of a that a message has been stored.

@@ -76,6 +76,21 @@ func (e *Entries) Stored(l *Leftover, seq uint64) Original {
 	return c.original
 }
 
+// Delayed records that l is going to be stored behind entries that may be unread. If it is a copy, reading must
+// neither continue after it nor queue it again, so it is treated like a skipped message.
+func (e *Entries) Delayed(l *Leftover) {
+	e.queue.mu.Lock()
+	defer e.queue.mu.Unlock()
+	c := l.copy
+	if c == nil {
+		return
+	}
+	c.unordered = true
+	if c.original != TakenBack { // otherwise it has been skipped already, or the session no longer has it
+		e.rememberSkip(messageKey{l.From, l.ID}, c)
+	}
+}
+
 // TakeDelivered returns the entries that the caller must delete from the inbox.
 func (e *Entries) TakeDelivered() []uint64 {
 	e.queue.mu.Lock()
