@@ -1,6 +1,9 @@
 package mesh
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +13,50 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/transport"
 )
+
+// A deafConn loses what it reads while deaf is set.
+type deafConn struct {
+	transport.Conn
+	deaf *atomic.Bool
+}
+
+func (c deafConn) Read() (transport.Kind, []byte, error) {
+	for {
+		kind, data, err := c.Conn.Read()
+		if err != nil || !c.deaf.Load() {
+			return kind, data, err
+		}
+	}
+}
+
+func TestReadReceiptOutlastsItsLink(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		var deaf atomic.Bool
+		b := w.start("b", "")
+		a := w.start("a", "b", func(c *Config) {
+			dial := c.Dial
+			c.Dial = func(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error) {
+				conn, err := dial(ctx, address, d)
+				return deafConn{conn, &deaf}, err
+			}
+		})
+		settle()
+		alice, bob := a.attach(testenv.NumberedIdentity(1)), b.attach(testenv.NumberedIdentity(2))
+		bob.mute.Store(true)
+		synctest.Wait()
+		alice.text(bob.id, "one")
+		f := bob.next()
+		require.Equal(t, []string{"one:1"}, alice.hears(time.Second))
+		deaf.Store(true)
+		bob.conn.Ack(&f)
+		require.Empty(t, alice.hears(time.Second))
+		w.cut(func(_, _ string) bool { return true })
+		deaf.Store(false)
+		assert.Equal(t, []string{"one:3"}, alice.hears(time.Minute))
+	})
+}
 
 func TestLateReceipts(t *testing.T) {
 	testenv.Long(t)

@@ -152,11 +152,15 @@ func (s *session) Close(err error) {
 	s.leases.Close()
 	s.channels.Close()
 	p.locate.Finder.LinkClosed(s.link)
+	mayHaveLost := !peering.ClosedAsIdle(err) && p.exec.Running()
+	if mayHaveLost {
+		p.handoff.Receipts.Lost(s.link.Key, now)
+	}
 	if !current {
 		return
 	}
 	p.stopWaiting(s.link.Key, now)
-	if !peering.ClosedAsIdle(err) && p.exec.Running() {
+	if mayHaveLost {
 		p.sendAgain(s.link.Key)
 	}
 }

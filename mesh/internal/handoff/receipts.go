@@ -22,6 +22,9 @@ const (
 	maxUnsentRelays   = 64
 	maxUnsentReceipts = 1024 // for each
 
+	// inDoubtTime is for how long before the end of a link its receipts may have been lost. A silent link ends sooner.
+	inDoubtTime = 90 * time.Second
+
 	// Receipts without a route. Most are for senders that were here and have gone offline.
 	unroutedRate  = 100 // per second
 	unroutedBurst = 500
@@ -34,9 +37,15 @@ type ReceiptRoutes struct {
 	arrivals *arrivals
 	find     findFunc
 
-	routes   *ttlcache.Cache[deliveryKey, *receiptRoute] // under both IDs of a message
-	unsent   *ttlcache.Cache[crypto.PublicKey, [][]byte] // RECEIPT payloads, by relay
+	routes   *ttlcache.Cache[deliveryKey, *receiptRoute]      // under both IDs of a message
+	unsent   *ttlcache.Cache[crypto.PublicKey, [][]byte]      // RECEIPT payloads, by relay
+	inDoubt  *ttlcache.Cache[crypto.PublicKey, []sentReceipt] // the latest read receipts, by relay
 	unrouted *rate.Limiter
+}
+
+type sentReceipt struct {
+	payload []byte
+	at      time.Time
 }
 
 // A findFunc calls found if a client is attached to another relay. See Router.findAttached.
@@ -55,6 +64,7 @@ func newReceiptRoutes(cfg *Config, a *arrivals, find findFunc) *ReceiptRoutes {
 		cfg: cfg, arrivals: a, find: find,
 		routes:   ttlcache.New[deliveryKey, *receiptRoute](maxRemembered),
 		unsent:   ttlcache.New[crypto.PublicKey, [][]byte](maxUnsentRelays),
+		inDoubt:  ttlcache.New[crypto.PublicKey, []sentReceipt](maxUnsentRelays),
 		unrouted: rate.NewLimiter(unroutedRate, unroutedBurst),
 	}
 }
@@ -62,6 +72,7 @@ func newReceiptRoutes(cfg *Config, a *arrivals, find findFunc) *ReceiptRoutes {
 func (rr *ReceiptRoutes) sweep(now time.Time) {
 	rr.routes.Sweep(now)
 	rr.unsent.Sweep(now)
+	rr.inDoubt.Sweep(now)
 }
 
 // routeOf returns a route without relays for a message, or the zero value if the message wants no
@@ -156,9 +167,31 @@ func (rr *ReceiptRoutes) send(to crypto.PublicKey, payload []byte, now time.Time
 	if l := rr.cfg.Network.Link(to); l != nil {
 		l.Touch(now)
 		l.Send(frame.TypeReceipt, payload)
+		rr.noteSent(to, payload, now)
 	} else if queue, _ := rr.unsent.Get(to, now); len(queue) < maxUnsentReceipts {
 		rr.unsent.Put(to, append(queue, payload), now.Add(routeTTL))
 		rr.cfg.Network.Connect(to, now)
+	}
+}
+
+// noteSent keeps a read receipt for Lost. A refusal is not kept, since its repeat could be taken for that of a later attempt.
+func (rr *ReceiptRoutes) noteSent(to crypto.PublicKey, payload []byte, now time.Time) {
+	if r, err := frame.DecodeLinkReceipt(payload); err != nil || r.Status != frame.ReceiptAcknowledged {
+		return
+	}
+	sent, _ := rr.inDoubt.Get(to, now)
+	for len(sent) >= maxUnsentReceipts || len(sent) > 0 && now.Sub(sent[0].at) > inDoubtTime {
+		sent = sent[1:]
+	}
+	rr.inDoubt.Put(to, append(sent, sentReceipt{payload, now}), now.Add(inDoubtTime))
+}
+
+// Lost repeats the read receipts that the end of a link may have lost. Their senders would wait until they reconnect.
+func (rr *ReceiptRoutes) Lost(key crypto.PublicKey, now time.Time) {
+	sent, _ := rr.inDoubt.Get(key, now)
+	rr.inDoubt.Remove(key)
+	for _, r := range sent {
+		rr.send(key, r.payload, now)
 	}
 }
 
