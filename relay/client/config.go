@@ -208,7 +208,8 @@ type Config struct {
 	// been Handed for 15 s, or are Stored and not waiting for Until(Read). If there are none,
 	// Send blocks; in a handler only for a limited time (see [Client.Send]), after which the oldest are
 	// forgotten too. The defaults are 4,096 and 64 MiB. The same limits apply to the stored messages
-	// whose content stays in memory so that they can be sealed again (see [ErrUnreadable]).
+	// whose content stays in memory so that they can be sealed again (see [ErrUnreadable]). The Client logs
+	// one warning if letters that wait for Until(Read) block Send.
 	KeptMessages, KeptBytes int
 
 	// These fields configure the token buckets that pace sending, in messages and in bytes per
@@ -300,7 +301,8 @@ type Trace struct {
 	// Revoked is called when a pending message fails after Send or Settled has reported
 	// success. err is ErrExpired, ErrDeadline, ErrUnread or a *RefusedError, and r has the status reached
 	// so far. It is also called with ErrUnreadable, ErrDiscarded or ErrDeadline when a recipient says so of an
-	// earlier message, even one from another Client. The ID is then only the recipient's word.
+	// earlier message, even one from another Client. The ID is then only the recipient's word. And it is called when the relay
+	// drops a stored, sealed letter while the Client is connected and still has the content; see Config.KeptMessages.
 	// If Revoked is nil, warnings are logged as for Settled.
 	Revoked func(to crypto.PublicKey, r Receipt, err error)
 

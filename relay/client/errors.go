@@ -42,7 +42,8 @@ var (
 	// had been sent, a handler may have begun in time. The recipient sees the error in Trace.Dropped.
 	ErrDeadline = outbox.ErrDeadline
 
-	// ErrUnread means that the message expired in the recipient's inbox at the relay.
+	// ErrUnread means that the message expired in the recipient's inbox at the relay. A recipient that had already
+	// got it may still handle it.
 	ErrUnread = errors.New("client: the message has expired unread")
 
 	// ErrCancelled means that the message was withdrawn with Client.Cancel. It may have
@@ -75,6 +76,7 @@ func (e *UnreadableError) Unwrap() error { return e.err }
 
 // ErrDiscarded can be returned by the function passed to [Client.Handle] to delete a letter at the
 // relay without confirming that it was read. The sender of a sealed letter gets the same error.
+// The Client remembers the letter like a consumed one, and discards its repeats too.
 var ErrDiscarded = errors.New("client: the recipient discarded the message")
 
 // ErrNotSealed is what Trace.Dropped gets for a letter that was discarded because of Config.SealedOnly.

@@ -43,7 +43,7 @@ func (c *Client) Flush(ctx context.Context) error {
 //
 // Handle and the other readers return ErrClosed at the end. Give Handle a context that lasts until then, since its
 // handlers get that context too. Shutdown does not wait for loops over subscriptions and logs, for incoming files,
-// for transfers of package files, or for channels that carry no calls. It must not be called by a handler.
+// for transfers of package files, or for channels that carry no calls. It must not be called by one of this Client's handlers.
 //
 // If ctx is done first, Shutdown goes on with [Client.Close]. Give it a deadline, since it waits for a connection if
 // anything is queued. It returns a [*ShutdownError] if work is left, or if a queued message has failed since the
