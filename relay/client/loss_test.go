@@ -97,6 +97,30 @@ func TestDiscardedLetterStaysDiscarded(t *testing.T) {
 	})
 }
 
+// A slowDeleteStore takes a second to delete.
+type slowDeleteStore struct{ inbox.Store }
+
+func (s slowDeleteStore) Delete(ctx context.Context, to inbox.Address, seqs ...uint64) (int, error) {
+	time.Sleep(time.Second)
+	return s.Store.Delete(ctx, to, seqs...)
+}
+
+func TestRepeatOfALetterThatWasJustRead(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		r.store = slowDeleteStore{r.store}
+		r.limit(relay.DialectLimits{})
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		send(t, a, bob, "x", IdempotencyKey("x"))
+		handled, _ := handleWith(t, r.client(bob, nil), nil)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		receipt, err := a.Send(ctx, bob.Public(), Text("x"), IdempotencyKey("x"), Until(Read))
+		require.NoError(t, err)
+		require.Equal(t, Read, receipt.Status)
+		require.EqualValues(t, 1, handled.Load())
+	})
+}
+
 func TestNoticeOutlastsTheWorker(t *testing.T) {
 	for _, want := range []error{ErrDiscarded, ErrDeadline} {
 		bubble(t, func(t *testing.T, r *rig) {

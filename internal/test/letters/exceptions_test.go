@@ -17,8 +17,9 @@ var exceptions = []struct {
 	applies func(*world, breach) bool
 }{
 	{"an expiry or eviction that the sender cannot hear", []rule{notLost}, func(w *world, b breach) bool {
-		mayVanish := w.limits.InboxTTL > 0 || w.limits.DropOldest
-		return mayVanish && (b.job.unsealed || w.since(b.job, b.job.producer(), stops, disconnected))
+		isAway := w.since(b.job, b.job.producer(), stops, disconnected)
+		isUnreported := w.since(b.job, b.job.relays(), storeFails) // by a store that has failed after it dropped the letter
+		return w.mayVanish() && (b.job.unsealed || isAway || isUnreported)
 	}},
 	{"a producer without a Store has ended", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
 		accepted := b.job.lastAccepted()
@@ -57,6 +58,16 @@ var exceptions = []struct {
 			return p.kind == storeFails && p.ended.time.Sub(p.began.time) > time.Minute && b.job.calls[0].began.before(p.ended)
 		})
 	}},
+	{"in a mesh, a restart or a broken link loses a receipt", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		if w.layout != aMesh {
+			return false
+		}
+		hasRestarted := w.since(b.job, b.job.relays(), relayDown)
+		if b.job.ended(done) {
+			return hasRestarted
+		}
+		return w.mayVanish() && (hasRestarted || w.since(b.job, []string{"the mesh"}, linkCut))
+	}},
 	{"in a mesh, a letter that was stored on its way is overtaken", []rule{inOrder}, (*world).wasStoredOnItsWay},
 	{"in a mesh, unreadable letters use up the quota for those that wait elsewhere", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
 		return w.hasSmallQuota() && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
@@ -69,6 +80,8 @@ var exceptions = []struct {
 	}},
 }
 
+func (w *world) mayVanish() bool { return w.limits.InboxTTL > 0 || w.limits.DropOldest }
+
 func (w *world) hasSmallQuota() bool {
 	return w.limits.InboxPerSender > 0 || w.limits.InboxMessages > 0
 }
@@ -80,6 +93,11 @@ func (w *world) wasStoredOnItsWay(b breach) bool {
 }
 
 func (j *job) needsNotice() bool { return j.ended(discarded) || j.isLate(time.Now()) }
+
+// relays returns those that a job passes.
+func (j *job) relays() []string {
+	return []string{j.stream.producer.home.name, j.stream.worker.devices[0].home.name}
+}
 
 func (j *job) producer() []string { return []string{j.stream.producer.name} }
 

@@ -58,6 +58,7 @@ func (w *world) cutLink() fault {
 	}
 	return fault{new(sync.Mutex), func() {
 		w.note("the link of %s is cut", name)
+		defer w.during(linkCut, name)()
 		network.Cut()
 	}}
 }

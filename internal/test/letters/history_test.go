@@ -92,6 +92,7 @@ const (
 	storeFails periodKind = iota
 	storeLost
 	relayDown
+	linkCut
 	stops
 	disconnected
 	roleChanges

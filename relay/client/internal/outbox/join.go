@@ -6,11 +6,11 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A recipient deletes a discarded letter only after its notice. Until then, the relay would drop a repeat as a duplicate, and
-// no second notice would come. So the Outbox remembers discarded letters for a while, and answers their repeats itself.
+// The relay deletes a letter only after its sender has heard that it was read or discarded. Until then, it would drop a repeat
+// as a duplicate, and no second answer would come. So the Outbox remembers these outcomes for a while, and answers repeats itself.
 const (
-	discardTime = 2 * time.Minute
-	maxDiscards = 4096
+	outcomeTime = 2 * time.Minute
+	maxOutcomes = 4096
 )
 
 type letterID struct {
@@ -22,14 +22,22 @@ type letterID struct {
 func (o *Outbox) NoteDiscarded(to crypto.PublicKey, id [16]byte, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.discards.Put(letterID{to, id}, err, time.Now().Add(discardTime))
+	o.noteOutcome(letterID{to, id}, err)
+}
+
+// noteOutcome records that a letter was discarded, or with a nil error that it was read.
+func (o *Outbox) noteOutcome(id letterID, err error) {
+	o.outcomes.Put(id, err, time.Now().Add(outcomeTime))
 }
 
 // join deals with a Keyed message whose ID another one has. Once that has come as far as the caller wants to wait, m ends with
 // its receipt, and is never sent. If the other leaves the Outbox before that, m takes its place: handled is then false.
 func (o *Outbox) join(m *Message) (w wait, handled bool) {
-	if err, ok := o.discards.Get(letterID{m.To, m.Frame.ID}, time.Now()); ok {
-		o.track(m) // so that Flush reports the failure
+	if err, ok := o.outcomes.Get(letterID{m.To, m.Frame.ID}, time.Now()); ok {
+		if err == nil {
+			m.best = Read
+		}
+		o.track(m) // so that Flush reports a failure
 		o.cfg.Queue.Done(&m.item, err)
 		o.report(m, err)
 		o.erase(m)

@@ -87,11 +87,11 @@ type Outbox struct {
 	budget   waitBudget
 	retrying []*lane // those that hold messages
 	unread   originals
-	discards *ttlcache.Cache[letterID, error]
-	room     chan struct{} // see changed; nil if nobody waits
-	timer    *time.Timer   // runs Expire
-	due      time.Time     // when the timer fires, or zero
-	results  []result      // to be reported after unlocking
+	outcomes *ttlcache.Cache[letterID, error] // see join.go
+	room     chan struct{}                    // see changed; nil if nobody waits
+	timer    *time.Timer                      // runs Expire
+	due      time.Time                        // when the timer fires, or zero
+	results  []result                         // to be reported after unlocking
 }
 
 // A result is the outcome of a message. Any but the first revokes a success.
@@ -107,7 +107,7 @@ func New(cfg Config) *Outbox {
 	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
 	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element), budget: newWaitBudget()}
 	o.lanes = lanes{quota: defaultQuota, to: make(map[laneKey]*lane)}
-	o.discards = ttlcache.New[letterID, error](maxDiscards)
+	o.outcomes = ttlcache.New[letterID, error](maxOutcomes)
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o
 }

@@ -20,6 +20,9 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 			o.cfg.Queue.Done(&m.item, nil)
 		}
 		m.best = max(m.best, s)
+		if s == Read && m.Keyed {
+			o.noteOutcome(letterID{m.To, id}, nil)
+		}
 		o.wakeJoiners(m)
 		m.safe = m.safe || s == Read || s == Stored && o.durable
 		if m.stage == inFlight {
