@@ -9,7 +9,7 @@ import { browser, launch } from './kit.mjs';
 
 const contents = `
   export { compareXWing } from './test/xwingchecks.ts';
-  export { fromHex, hex } from './src/bytes.ts';
+  export { fromHex, hex } from './src/util/bytes.ts';
   export { encodeContent } from './src/crypto/content.ts';
   export { Identity } from './src/crypto/identity.ts';
   export { inJavaScript, inWebCrypto, mlkem } from './src/crypto/mlkem.ts';

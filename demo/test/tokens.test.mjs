@@ -9,7 +9,7 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'tokens.mjs');
-const contents = "export * from '../src/tokens.ts'; export * from '../../sdk/js/src/note.ts';";
+const contents = "export * from '../src/tokens.ts'; export * from '../../sdk/js/src/util/note.ts';";
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('.', import.meta.url)) }, outfile, format: 'esm', bundle: true });
 const { readToken, Tokens } = await import(outfile);
 

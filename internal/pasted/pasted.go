@@ -1,6 +1,6 @@
 // Package pasted finds the link to a stored file, or an invitation link, in text that has been through mail and chat
 // programs (spec links.md). It tells where a link ends, and of which kind it is, by its checksum. It does no I/O, and its
-// errors do not quote the text. sdk/js/src/pasted.ts does the same, and both are tested with testdata/cases.json.
+// errors do not quote the text. sdk/js/src/util/pasted.ts does the same, and both are tested with testdata/cases.json.
 package pasted
 
 import (

@@ -40,7 +40,7 @@ for (const [name, contents] of Object.entries(imports)) {
     process.exitCode = 1;
   }
   const bundled = Object.entries(Object.values(metafile.outputs)[0].inputs).filter(([, { bytesInOutput }]) => bytesInOutput > 0).map(([path]) => path);
-  if (name.includes('handlePush') && bundled.some((path) => /src\/(client|connection|session|tabs)\.ts/.test(path))) {
+  if (name.includes('handlePush') && bundled.some((path) => /src\/(client|session\/(connection|session|tabs))\.ts/.test(path))) {
     console.error('without connectWhenNeeded, a service worker must load nothing that connects or takes locks');
     process.exitCode = 1;
   }

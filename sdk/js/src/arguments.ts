@@ -1,19 +1,19 @@
 // The checks for the arguments of a Client's methods.
 
-import { utf8 } from './bytes.js';
+import { utf8 } from './util/bytes.js';
 import {
   aBoolean, aFlag, aFunction, aGroup, anAmount, aSignal, aString, check, checkClientOptions, checkOptions, oneOf, orFalsy,
   type Rule,
-} from './check.js';
+} from './util/check.js';
 import { isWellFormed } from './crypto/content.js';
 import { isDeadline } from './crypto/deadline.js';
 import { malformed } from './errors.js';
 import type { ChangeOptions, Group } from './groups/group.js';
 import type { ClientOptions } from './options.js';
-import { statuses } from './outbox.js';
-import type { GroupOption } from './publications.js';
-import type { SendOptions } from './sender.js';
-import type { SendFileOptions } from './sending.js';
+import { statuses } from './outbox/outbox.js';
+import type { GroupOption } from './subscription/publications.js';
+import type { SendOptions } from './outbox/sender.js';
+import type { SendFileOptions } from './transfer/sending.js';
 
 const aStatus = oneOf(...statuses);
 

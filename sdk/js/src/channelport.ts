@@ -2,10 +2,10 @@
 
 import type { Identity } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
-import { LetterShare } from './lettershare.js';
-import type { Pacer } from './pacer.js';
-import type { Answer, Requests } from './requests.js';
-import type { Session } from './session.js';
+import { LetterShare } from './outbox/lettershare.js';
+import type { Pacer } from './session/pacer.js';
+import type { Answer, Requests } from './session/requests.js';
+import type { Session } from './session/session.js';
 import { type Frame, Type } from './wire/frame.js';
 import type { Work } from './work.js';
 

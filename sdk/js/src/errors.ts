@@ -1,4 +1,4 @@
-import { detailOf, type ErrorDetail } from './reasons.js';
+import { detailOf, type ErrorDetail } from './wire/reasons.js';
 
 /** The codes that relays have, by number (spec native.md, "Codes"). Index 0 is none. */
 const relayCodes = [

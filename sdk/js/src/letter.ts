@@ -1,7 +1,7 @@
 // What clients tell one another: content on its way out, and letters that came in.
 
-import { type Bytes, equal, fromUTF8, hex, utf8 } from './bytes.js';
-import { aString, check, copyBytes } from './check.js';
+import { type Bytes, equal, fromUTF8, hex, utf8 } from './util/bytes.js';
+import { aString, check, copyBytes } from './util/check.js';
 import { type Content, ContentType, isWellFormed } from './crypto/content.js';
 import { decodeDeadline } from './crypto/deadline.js';
 import { decrypt } from './crypto/encrypted.js';
@@ -9,7 +9,7 @@ import type { Identity, Key } from './crypto/identity.js';
 import { openSealed, type OpenKey, type Suite } from './crypto/seal.js';
 import { openSigned } from './crypto/signed.js';
 import { malformed, SottoError } from './errors.js';
-import { localName, wireName } from './filename.js';
+import { localName, wireName } from './transfer/filename.js';
 import { type Frame, Type } from './wire/frame.js';
 import { decodeSealed } from './wire/payload.js';
 

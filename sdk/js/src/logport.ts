@@ -1,11 +1,11 @@
 // The boundary between a client and its logs and stored files, which are separate entry points (spec logs.md and files.md).
 // Nothing here outlives a connection: callers repeat on the next LogLink what was not answered.
 
-import type { Bytes } from './bytes.js';
+import type { Bytes } from './util/bytes.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { MovedError, SottoError } from './errors.js';
-import type { Patience } from './patience.js';
-import type { Storage } from './storage.js';
+import type { Patience } from './util/patience.js';
+import type { Storage } from './store/storage.js';
 import type { Frame } from './wire/frame.js';
 import type { Work } from './work.js';
 

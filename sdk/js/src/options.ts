@@ -1,20 +1,20 @@
 // The options and events of a Client.
 
-import type { Bytes } from './bytes.js';
-import type { ClockSkew } from './capabilities.js';
-import type { ExtraHeaders, Token } from './credentials.js';
+import type { Bytes } from './util/bytes.js';
+import type { ClockSkew } from './session/capabilities.js';
+import type { ExtraHeaders, Token } from './session/credentials.js';
 import type { Identity, Key } from './crypto/identity.js';
 import type { SottoError } from './errors.js';
-import type { AcceptFile, FileProgress } from './filereceive.js';
+import type { AcceptFile, FileProgress } from './transfer/filereceive.js';
 import type { Group } from './groups/group.js';
-import type { RelayInfo } from './handshake.js';
+import type { RelayInfo } from './session/handshake.js';
 import type { Letter } from './letter.js';
-import type { Gap } from './publications.js';
-import type { Unreadable } from './receiver.js';
-import type { Receipt } from './sender.js';
-import type { Server } from './servers.js';
-import type { WebSocketClass } from './session.js';
-import type { Storage } from './storage.js';
+import type { Gap } from './subscription/publications.js';
+import type { Unreadable } from './inbound/receiver.js';
+import type { Receipt } from './outbox/sender.js';
+import type { Server } from './session/servers.js';
+import type { WebSocketClass } from './session/session.js';
+import type { Storage } from './store/storage.js';
 import type { Warning } from './warnings.js';
 
 /** The configuration of a Client. */

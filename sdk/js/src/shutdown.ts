@@ -1,7 +1,7 @@
 // Flushing, and stopping without losing work.
 
 import { asError, SottoError } from './errors.js';
-import { untilAborted } from './outbox.js';
+import { untilAborted } from './outbox/outbox.js';
 import type { Warning } from './warnings.js';
 import type { Work } from './work.js';
 

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { concat, random, utf8 } from '../src/bytes.js';
+import { concat, random, utf8 } from '../src/util/bytes.js';
 import { maxPart } from '../src/crypto/filepart.js';
-import { type FileProgress, FileReceiver } from '../src/filereceive.js';
-import { LookAhead } from '../src/lookahead.js';
+import { type FileProgress, FileReceiver } from '../src/transfer/filereceive.js';
+import { LookAhead } from '../src/inbound/lookahead.js';
 
 test('a restarted sender takes over the slot of the same file', async () => {
   const steps: FileProgress[] = [];

@@ -5,7 +5,7 @@ import { setImmediate as nextTask, setTimeout as wait } from 'node:timers/promis
 import { promisify } from 'node:util';
 import { Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
 import * as Y from 'yjs';
-import { concat, hex, sha256, utf8 } from '../src/bytes.js';
+import { concat, hex, sha256, utf8 } from '../src/util/bytes.js';
 import type { SottoError } from '../src/index.js';
 import { SharedAwareness } from '../src/yjs/awareness.js';
 import { type Reason, Schedule, type Subscriber } from '../src/yjs/cursortopics.js';

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { concat } from '../src/bytes.js';
+import { concat } from '../src/util/bytes.js';
 import { type Client, Identity } from '../src/index.js';
-import { WaitBudget } from '../src/waitbudget.js';
+import { WaitBudget } from '../src/outbox/waitbudget.js';
 import { Flag, Type } from '../src/wire/frame.js';
 import { collect, mockTime, pass, settled, withFakeRelay } from './helpers.js';
 import { closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';

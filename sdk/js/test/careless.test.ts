@@ -4,15 +4,15 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { utf8 } from '../src/bytes.js';
+import { utf8 } from '../src/util/bytes.js';
 import { decodeCard, newCard, newCardSecret } from '../src/crypto/card.js';
 import { GroupKey } from '../src/crypto/group.js';
 import {
   type ClientOptions, Identity, MemoryStorage, type SottoError, WebStorage, type WebSocketClass,
 } from '../src/index.js';
 import { JsonClient } from '../src/json/index.js';
-import { Outbox } from '../src/outbox.js';
-import { Pacer } from '../src/pacer.js';
+import { Outbox } from '../src/outbox/outbox.js';
+import { Pacer } from '../src/session/pacer.js';
 import { type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { type Behaviour, type FakeConn, FakeRelay } from './fakerelay.js';
 import { offlineGroups, requestIn, takeKey } from './helpers.js';

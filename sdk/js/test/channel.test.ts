@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { WebSocket as Socket } from 'ws';
-import { type Bytes, concat, fromUTF8, random, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, fromUTF8, random, utf8 } from '../src/util/bytes.js';
 import { CallKind, encodeCallHead, maxCallBody } from '../src/channel/callwire.js';
 import { allow, allowAll, CallError, type Channel, Channels, type ChannelsOptions } from '../src/channel/index.js';
 import { decodePayload, encodePayload, Kind } from '../src/channel/wire.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Bytes, concat, fromUTF8, hex, random, u32, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, fromUTF8, hex, random, u32, utf8 } from '../src/util/bytes.js';
 import { type Agreement, answerQuery, DialerHandshake, ListenerHandshake, Query, serviceEndpoint } from '../src/channel/handshake.js';
 import { allow, type Channel, Channels } from '../src/channel/index.js';
 import { Opener, Sealer } from '../src/channel/keys.js';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Bytes, concat, hex, random, u32, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, hex, random, u32, utf8 } from '../src/util/bytes.js';
 import { decodeCall, encodeCallHead } from '../src/channel/callwire.js';
 import { type Agreement, DialerHandshake, ListenerHandshake, serviceEndpoint } from '../src/channel/handshake.js';
 import { Opener, Sealer } from '../src/channel/keys.js';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { utf8 } from '../src/bytes.js';
+import { utf8 } from '../src/util/bytes.js';
 import { chatLog, encodeMessage, type Message, messagesOf, openChat } from '../src/chat/index.js';
 import { openFile } from '../src/files/index.js';
 import { type Entry, openLog } from '../src/history/index.js';

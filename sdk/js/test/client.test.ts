@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { type FileProgress, Identity, type Letter, MemoryStorage, type Publication, type Receipt } from '../src/index.js';
-import { isPrivate } from '../src/servers.js';
+import { isPrivate } from '../src/session/servers.js';
 import { closeClients, GoClient, idleClient, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 
 let relay: Relay;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { base64, equal, fromBase64, hex, utf8, view } from '../src/bytes.js';
+import { base64, equal, fromBase64, hex, utf8, view } from '../src/util/bytes.js';
 import { decodeCard, maxCardLife, newCard, newCardSecret, openKeysOf, sealKeyOf } from '../src/crypto/card.js';
 import { decodeContent, encodeContent, isFileName } from '../src/crypto/content.js';
 import { isReducedScalar, toMontgomery } from '../src/crypto/curve.js';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { fromUTF8, utf8 } from '../src/bytes.js';
+import { fromUTF8, utf8 } from '../src/util/bytes.js';
 import { DeviceLog, type DeviceLogEntry, SharedMap } from '../src/devices/index.js';
 import { decodePart, encodePart, maxPartBytes, mergeParts, type Part, partCount, partOf } from '../src/devices/mapformat.js';
 import { type Client, Identity } from '../src/index.js';

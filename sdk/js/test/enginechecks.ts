@@ -5,12 +5,12 @@ import { ED25519_TORSION_SUBGROUP, ed25519 } from '@noble/curves/ed25519.js';
 import { bytesToNumberLE, numberToBytesLE } from '@noble/curves/utils.js';
 import { sha512 } from '@noble/hashes/sha2.js';
 import { shake256 } from '@noble/hashes/sha3.js';
-import { type Bytes, concat, fromHex, hex, own, sha256, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, fromHex, hex, own, sha256, utf8 } from '../src/util/bytes.js';
 import { Identity } from '../src/crypto/identity.js';
 import { symmetric } from '../src/crypto/symmetric.js';
 import { isSigned } from '../src/crypto/verify.js';
 import { exchangeUnreduced, importPair } from '../src/crypto/x25519.js';
-import { formatRecoveryKey } from '../src/recovery.js';
+import { formatRecoveryKey } from '../src/e2ee/recovery.js';
 
 const { Point } = ed25519;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { type Bytes, concat, equal, hex, isZero, u16, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, equal, hex, isZero, u16, utf8 } from '../src/util/bytes.js';
 import { decodeCard, newCard, newCardSecret, openKeysOf, type Card, type CardSecret } from '../src/crypto/card.js';
 import { encrypt } from '../src/crypto/encrypted.js';
 import { newID } from '../src/crypto/identity.js';

@@ -1,6 +1,6 @@
 // A relay in this process that does as a test says, good or evil.
 
-import { type Bytes, base64, concat, hex, random, u16, u32, utf8 } from '../src/bytes.js';
+import { type Bytes, base64, concat, hex, random, u16, u32, utf8 } from '../src/util/bytes.js';
 import { Client, type ClientOptions, Identity, type WebSocketClass } from '../src/index.js';
 import { decodeFrame, encodeFrame, type Frame, newFrame, Type } from '../src/wire/frame.js';
 

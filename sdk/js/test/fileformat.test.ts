@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { base64url, concat, u32 } from '../src/bytes.js';
+import { base64url, concat, u32 } from '../src/util/bytes.js';
 import { decodeReply } from '../src/files/conn.js';
 import { decodeHeader, paddedSize } from '../src/files/format.js';
 import { parseRef } from '../src/files/index.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isFileName } from '../src/crypto/content.js';
-import { localName, wireName } from '../src/filename.js';
+import { localName, wireName } from '../src/transfer/filename.js';
 
 test('names are escaped for the wire, and renamed only as the platform requires', () => {
   for (const [name, wire, unix, windows] of [

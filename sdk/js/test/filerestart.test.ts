@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { concat, hex, sha256 } from '../src/bytes.js';
+import { concat, hex, sha256 } from '../src/util/bytes.js';
 import { runMarker } from '../src/crypto/filepart.js';
-import { FileReceiver } from '../src/filereceive.js';
-import type { Delivery } from '../src/inbox.js';
-import type { SendPart } from '../src/sending.js';
+import { FileReceiver } from '../src/transfer/filereceive.js';
+import type { Delivery } from '../src/inbound/inbox.js';
+import type { SendPart } from '../src/transfer/sending.js';
 import { isStoredFirst, newFrame, Type } from '../src/wire/frame.js';
 
 test('the stored start of an earlier run is dropped once the file is whole, unless it goes on', async (t) => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { resumeIfStarved } from '../src/pause.js';
+import { resumeIfStarved } from '../src/util/pause.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { fromUTF8 } from '../src/bytes.js';
+import { fromUTF8 } from '../src/util/bytes.js';
 import { Channels } from '../src/channel/index.js';
 import type { Client } from '../src/index.js';
 import { newClient, type Relay, startPeer } from './relay.js';

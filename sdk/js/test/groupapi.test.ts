@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { concat, utf8 } from '../src/bytes.js';
+import { concat, utf8 } from '../src/util/bytes.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { withLogKeys } from '../src/crypto/logkeys.js';
 import { HeldPublications } from '../src/groups/held.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { fromHex, hex, sha256 } from '../src/bytes.js';
+import { fromHex, hex, sha256 } from '../src/util/bytes.js';
 import { isLasting, newLastingCard } from '../src/crypto/lastingcard.js';
 import { decodeAccepted, encodeAccepted } from '../src/groups/acceptedrecord.js';
 import { framesOf } from '../src/groups/rosters.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { hex, random } from '../src/bytes.js';
+import { hex, random } from '../src/util/bytes.js';
 import { encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { hasKey } from '../src/groups/machine/state.js';
 import { openLog } from '../src/history/index.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { hex, utf8 } from '../src/bytes.js';
+import { hex, utf8 } from '../src/util/bytes.js';
 import { groupAddress } from '../src/crypto/roster.js';
 import { openLog } from '../src/history/index.js';
 import { Identity, type SottoError } from '../src/index.js';

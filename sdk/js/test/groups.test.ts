@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { concat, hex, random, u32, utf8 } from '../src/bytes.js';
+import { concat, hex, random, u32, utf8 } from '../src/util/bytes.js';
 import { GroupKey } from '../src/crypto/group.js';
 import { padme } from '../src/crypto/padme.js';
 import { type Group, Identity, MemoryStorage, type Publication, type SottoError } from '../src/index.js';

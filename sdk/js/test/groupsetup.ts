@@ -1,7 +1,7 @@
 // Groups and unreliable connections, for the tests of groups.
 
 import { WebSocket as Socket } from 'ws';
-import { hex } from '../src/bytes.js';
+import { hex } from '../src/util/bytes.js';
 import type { Client, ClientOptions, Group, WebSocketClass } from '../src/index.js';
 import type { RosterView } from '../src/logport.js';
 import { decodeFrame, encodeFrame, type Frame, Type } from '../src/wire/frame.js';

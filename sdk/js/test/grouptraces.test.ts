@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { type Bytes, concat, hex, isZero, u16, u32, view } from '../src/bytes.js';
+import { type Bytes, concat, hex, isZero, u16, u32, view } from '../src/util/bytes.js';
 import { GroupKey } from '../src/crypto/group.js';
 import type { SignedRoster } from '../src/crypto/roster.js';
 import { SottoError } from '../src/errors.js';

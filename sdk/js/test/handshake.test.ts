@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hex } from '../src/bytes.js';
+import { hex } from '../src/util/bytes.js';
 import { Identity } from '../src/crypto/identity.js';
-import { Handshake } from '../src/handshake.js';
-import { MemoryStorage } from '../src/storage.js';
-import { addressOf, expectedKey, rememberKey } from '../src/trust.js';
+import { Handshake } from '../src/session/handshake.js';
+import { MemoryStorage } from '../src/store/storage.js';
+import { addressOf, expectedKey, rememberKey } from '../src/session/trust.js';
 import { decodeFrame, encodeFrame, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { bytes, cases } from './vectors.js';
 

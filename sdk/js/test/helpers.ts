@@ -2,16 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { mock, type TestContext } from 'node:test';
-import type { Bytes } from '../src/bytes.js';
+import type { Bytes } from '../src/util/bytes.js';
 import { ContentType } from '../src/crypto/content.js';
 import { Groups, type GroupsOptions } from '../src/groups/groups.js';
 import { type Client, type ClientEvents, type ClientOptions, type Identity, MemoryStorage, type Storage } from '../src/index.js';
 import { type Frame, Type } from '../src/wire/frame.js';
 import { RecordTable } from '../src/identityrecords/table.js';
-import { LogLinks } from '../src/loglinks.js';
-import { Pacer } from '../src/pacer.js';
-import { Patience } from '../src/patience.js';
-import { Requests } from '../src/requests.js';
+import { LogLinks } from '../src/session/loglinks.js';
+import { Pacer } from '../src/session/pacer.js';
+import { Patience } from '../src/util/patience.js';
+import { Requests } from '../src/session/requests.js';
 import { type Behaviour, FakeRelay } from './fakerelay.js';
 
 /** A storage that claims to last, so that cards get random keys. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { base64url, type Bytes, concat, fromBase64url, random, u32, utf8 } from '../src/bytes.js';
+import { base64url, type Bytes, concat, fromBase64url, random, u32, utf8 } from '../src/util/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
 import { decodeEntry, decodeSnapshot, decodeTrailer, encodeSnapshot } from '../src/history/frames.js';
 import { openLog } from '../src/history/index.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { type Bytes, view } from '../src/bytes.js';
+import { type Bytes, view } from '../src/util/bytes.js';
 import { SottoError } from '../src/errors.js';
 import { Cursor } from '../src/history/cursor.js';
 import { encodeFrame, type Frame, Type } from '../src/wire/frame.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { base64url, concat, fromBase64url, u32, u64 } from '../src/bytes.js';
+import { base64url, concat, fromBase64url, u32, u64 } from '../src/util/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
 import { seal, type Trailer } from '../src/history/frames.js';
 import { entryID, nameRun } from '../src/history/id.js';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { view } from '../src/bytes.js';
+import { view } from '../src/util/bytes.js';
 import { Cursor } from '../src/history/cursor.js';
 import { Sequencer } from '../src/history/sequencer.js';
 import { World } from './historykit.js';

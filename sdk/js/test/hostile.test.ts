@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { type Bytes, hex, random, utf8 } from '../src/bytes.js';
+import { type Bytes, hex, random, utf8 } from '../src/util/bytes.js';
 import { decodeCard, sealKeyOf } from '../src/crypto/card.js';
 import { type Content, ContentType } from '../src/crypto/content.js';
 import { encodePart } from '../src/crypto/filepart.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
-import { type Bytes, concat, fromBase64url, fromUTF8, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, fromBase64url, fromUTF8, utf8 } from '../src/util/bytes.js';
 import { decodePlaintext, encodePlaintext, RecordSealer } from '../src/identityrecords/seal.js';
 import { type Client, type ClientOptions, Identity, type RecordEvents, SottoError } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';

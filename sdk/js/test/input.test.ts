@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hex } from '../src/bytes.js';
+import { hex } from '../src/util/bytes.js';
 import { Client, fingerprint, formatPairing, Identity, MemoryStorage, parsePairing } from '../src/index.js';
 import { JsonClient } from '../src/json/index.js';
-import { expectedKey, forgetKey, rememberKey } from '../src/trust.js';
+import { expectedKey, forgetKey, rememberKey } from '../src/session/trust.js';
 import { collect } from './helpers.js';
 import { closeClients, newClient, startRelay, until, WebSocket } from './relay.js';
 

@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, before, mock, test, type TestContext } from 'node:test';
-import { InboxLanes } from '../src/inboxlanes.js';
-import { markID } from '../src/acks.js';
-import { hex, random, utf8 } from '../src/bytes.js';
+import { InboxLanes } from '../src/inbound/inboxlanes.js';
+import { markID } from '../src/inbound/acks.js';
+import { hex, random, utf8 } from '../src/util/bytes.js';
 import { type Content, ContentType } from '../src/crypto/content.js';
 import { encodeDeadline } from '../src/crypto/deadline.js';
 import { keyBytes } from '../src/crypto/identity.js';
 import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { type ClientOptions, Identity, type SendOptions, type SottoError } from '../src/index.js';
-import { Seen } from '../src/seen.js';
+import { Seen } from '../src/store/seen.js';
 import { Flag, Type } from '../src/wire/frame.js';
 import { ReceiptStatus } from '../src/wire/payload.js';
 import type { FakeConn } from './fakerelay.js';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { hex, random } from '../src/bytes.js';
+import { hex, random } from '../src/util/bytes.js';
 import { Identity } from '../src/index.js';
 import { goClient } from './gomember.js';
 import { collect } from './helpers.js';

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { fromBase64 } from '../src/bytes.js';
+import { fromBase64 } from '../src/util/bytes.js';
 import { Identity, MemoryStorage } from '../src/index.js';
 import { addressOfKey, JsonClient, type JsonClientOptions, type JsonMessage, type JsonPublication } from '../src/json/index.js';
 import { freePort, next, type Relay, scratch, startRelay, until, WebSocket } from './relay.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { concat, fromHex, random } from '../src/bytes.js';
+import { concat, fromHex, random } from '../src/util/bytes.js';
 import { Identity } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
 import { collect, settled, withFakeRelay } from './helpers.js';

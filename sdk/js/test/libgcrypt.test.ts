@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { createPublicKey, verify } from 'node:crypto';
 import { mock, test } from 'node:test';
-import { base64url, type Bytes, hex } from '../src/bytes.js';
+import { base64url, type Bytes, hex } from '../src/util/bytes.js';
 import { scalarOf } from '../src/crypto/ed25519.js';
 import { Identity } from '../src/crypto/identity.js';
 import { isSigned } from '../src/crypto/verify.js';

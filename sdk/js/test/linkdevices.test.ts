@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
-import { fromUTF8, hex, random, utf8 } from '../src/bytes.js';
+import { fromUTF8, hex, random, utf8 } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
 import { type ClientOptions, Identity } from '../src/index.js';
 import { encodeLinkLetter } from '../src/links/format.js';
 import { type Link, type LinkOptions, Links, parseLink } from '../src/links/index.js';
 import { decodeRecord, encodeRecord, mergeOffers, UnknownRecord } from '../src/links/record.js';
-import type { Sender } from '../src/sender.js';
+import type { Sender } from '../src/outbox/sender.js';
 import { Type } from '../src/wire/frame.js';
 import { goClient } from './gomember.js';
 import { recorded } from './groupsetup.js';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { inspect } from 'node:util';
-import { type Bytes, hex, random, u32 } from '../src/bytes.js';
+import { type Bytes, hex, random, u32 } from '../src/util/bytes.js';
 import { linkContent } from '../src/groups/letters.js';
 import { openLog } from '../src/history/index.js';
 import { type ClientOptions, Identity, parseGroupName, SottoError } from '../src/index.js';
@@ -12,7 +12,7 @@ import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../s
 import { type Link, type LinkEvents, Links, parseLink } from '../src/links/index.js';
 import { Passes } from '../src/links/passes.js';
 import { type Join, joinName } from '../src/links/rules.js';
-import type { Sender } from '../src/sender.js';
+import type { Sender } from '../src/outbox/sender.js';
 import { isQuiet, Type } from '../src/wire/frame.js';
 import { goClient } from './gomember.js';
 import { agree, recorded } from './groupsetup.js';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Client, ClientOptions, SendOptions, SottoError } from '../src/index.js';
-import { WaitBudget } from '../src/waitbudget.js';
+import { WaitBudget } from '../src/outbox/waitbudget.js';
 import { collect, turn } from './helpers.js';
 import { closeClients, newClient, type Relay, startRelay, until } from './relay.js';
 

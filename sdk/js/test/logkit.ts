@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as wait } from 'node:timers/promises';
-import { type Bytes, utf8 } from '../src/bytes.js';
+import { type Bytes, utf8 } from '../src/util/bytes.js';
 import { encodeItems, seal, setEntryHead } from '../src/history/frames.js';
 import { type Entry, type Log, openLog } from '../src/history/index.js';
 import { logID } from '../src/history/logid.js';

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, mock, test } from 'node:test';
-import { attachment, keepAttached } from '../src/attach.js';
-import { fromBase64, hex, view } from '../src/bytes.js';
+import { attachment, keepAttached } from '../src/session/attach.js';
+import { fromBase64, hex, view } from '../src/util/bytes.js';
 import { Identity, type Letter, SottoError } from '../src/index.js';
-import { Requests } from '../src/requests.js';
+import { Requests } from '../src/session/requests.js';
 import { bytes, cases } from './vectors.js';
 import { closeClients, freePort, idleClient, newClient, next, startRelay } from './relay.js';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { hex } from '../src/bytes.js';
+import { hex } from '../src/util/bytes.js';
 import { decodeMove, signMove } from '../src/crypto/move.js';
 import type { Log } from '../src/history/index.js';
 import { Identity, MovedError } from '../src/index.js';

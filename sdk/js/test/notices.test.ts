@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { type Bytes, concat, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, utf8 } from '../src/util/bytes.js';
 import { type Card, newCard, newCardSecret } from '../src/crypto/card.js';
 import type { Content } from '../src/crypto/content.js';
 import { encrypt } from '../src/crypto/encrypted.js';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { u32, view } from '../src/bytes.js';
+import { u32, view } from '../src/util/bytes.js';
 import { SottoError } from '../src/errors.js';
 import { MemoryStorage } from '../src/index.js';
-import { Outbox, type Pending } from '../src/outbox.js';
-import { Pacer } from '../src/pacer.js';
+import { Outbox, type Pending } from '../src/outbox/outbox.js';
+import { Pacer } from '../src/session/pacer.js';
 import { type Frame, newFrame, Type } from '../src/wire/frame.js';
 
 afterEach(() => mock.timers.reset());

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { base64url } from '../src/bytes.js';
+import { base64url } from '../src/util/bytes.js';
 import { formatPairing, parsePairing } from '../src/index.js';
 import { bytes, cases } from './vectors.js';
 

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
-import { concat, utf8 } from '../src/bytes.js';
+import { concat, utf8 } from '../src/util/bytes.js';
 import { type Client, formatRecoveryKey, Identity } from '../src/index.js';
 import {
   type Code, type Confirm, devicePurpose, invite, join, offerIdentity, type Question, receiveIdentity, UnconfirmedError,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { type Bytes, concat, hex, own, utf8 } from '../src/bytes.js';
+import { type Bytes, concat, hex, own, utf8 } from '../src/util/bytes.js';
 import { newCode } from '../src/pairing/code.js';
 import { decodeContact, encodeContact } from '../src/pairing/contact.js';
 import { Exchange, Role } from '../src/pairing/exchange.js';

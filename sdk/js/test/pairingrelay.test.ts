@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
-import { type Bytes, concat } from '../src/bytes.js';
+import { type Bytes, concat } from '../src/util/bytes.js';
 import { allowAll, type Channel, Channels } from '../src/channel/index.js';
 import { type Client, Identity } from '../src/index.js';
 import { type Code, exchangeContacts, invite, join } from '../src/pairing/index.js';

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { SottoError } from '../src/errors.js';
 import { parseRef } from '../src/files/index.js';
 import { decodeLink, encodeLink, parseLink, withSecret } from '../src/links/format.js';
-import { formatPairing, parsePairing } from '../src/pairing.js';
-import { refuseLinks } from '../src/pasted.js';
+import { formatPairing, parsePairing } from '../src/e2ee/pairing.js';
+import { refuseLinks } from '../src/util/pasted.js';
 import { seeded } from './seeded.js';
 
 const parsers = {

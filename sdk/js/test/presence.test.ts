@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, test, type TestContext } from 'node:test';
-import { utf8 } from '../src/bytes.js';
+import { utf8 } from '../src/util/bytes.js';
 import { type Client, type ClientOptions, Identity, type JoinedRoom, type Presence, type Watch } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
 import type { FakeConn, FakeRelay } from './fakerelay.js';

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import nodeCrypto from 'node:crypto';
 import { test, type TestContext } from 'node:test';
-import { type Bytes, hex } from '../src/bytes.js';
+import { type Bytes, hex } from '../src/util/bytes.js';
 import * as exchanger from '../src/crypto/exchanger.js';
 import * as kem from '../src/crypto/mlkem.js';
 import { portable, symmetric } from '../src/crypto/symmetric.js';
-import { Recent } from '../src/recent.js';
+import { Recent } from '../src/util/recent.js';
 import { seeded } from './seeded.js';
 import { compareXWing } from './xwingchecks.js';
 

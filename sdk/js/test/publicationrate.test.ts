@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fromUTF8 } from '../src/bytes.js';
-import { Intake } from '../src/intake.js';
+import { fromUTF8 } from '../src/util/bytes.js';
+import { Intake } from '../src/subscription/intake.js';
 import { encodeFrame, Flag, newFrame, Type } from '../src/wire/frame.js';
 import { ReceiptStatus } from '../src/wire/payload.js';
 import { FakeRelay } from './fakerelay.js';

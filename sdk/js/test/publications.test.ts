@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { isFilter, isTopic, matches, sharesGap } from '../src/filters.js';
+import { isFilter, isTopic, matches, sharesGap } from '../src/subscription/filters.js';
 import type { Gap, Publication } from '../src/index.js';
 import { Identity } from '../src/index.js';
 import { closeClients, freePort, idleClient, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { base64url, type Bytes, hex, random } from '../src/bytes.js';
+import { base64url, type Bytes, hex, random } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, type Group, Identity } from '../src/index.js';
 import { encodeLinkLetter } from '../src/links/format.js';

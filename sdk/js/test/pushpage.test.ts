@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { base64url, random } from '../src/bytes.js';
+import { base64url, random } from '../src/util/bytes.js';
 import { keyBytes } from '../src/crypto/identity.js';
 import { Identity } from '../src/index.js';
 import { disablePush, enablePush, pushState, resumePush, updatePush } from '../src/push/index.js';

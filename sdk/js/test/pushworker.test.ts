@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, mock, test } from 'node:test';
-import { base64url, hex, utf8 } from '../src/bytes.js';
+import { base64url, hex, utf8 } from '../src/util/bytes.js';
 import { keyBytes } from '../src/crypto/identity.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, loadOrCreateIdentity } from '../src/index.js';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import * as Y from 'yjs';
-import { hex, utf8 } from '../src/bytes.js';
+import { hex, utf8 } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
 import { Identity } from '../src/index.js';
 import { Flag, type Frame, isLetter, markQuiet, Type } from '../src/wire/frame.js';

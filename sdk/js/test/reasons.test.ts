@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SottoError } from '../src/errors.js';
 import { groupError, noLogsError } from '../src/groups/machine/errors.js';
-import { refusal } from '../src/refusal.js';
-import { closeError } from '../src/sessionend.js';
+import { refusal } from '../src/session/refusal.js';
+import { closeError } from '../src/session/sessionend.js';
 
 const applicant = 'you can only ask to join until the maker of your invitation link has let you in';
 

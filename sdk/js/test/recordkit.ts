@@ -1,6 +1,6 @@
 // What the tests of an identity's records share.
 
-import { fromUTF8, utf8 } from '../src/bytes.js';
+import { fromUTF8, utf8 } from '../src/util/bytes.js';
 import type { WebSocketClass } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
 import { filtered } from './groupsetup.js';

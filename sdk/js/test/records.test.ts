@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs';
 import { mock, test } from 'node:test';
 import { exchange, generateX25519, importPair } from '../src/crypto/x25519.js';
 import { GroupKey } from '../src/crypto/group.js';
-import { hex, random } from '../src/bytes.js';
+import { hex, random } from '../src/util/bytes.js';
 import {
   Identity, IndexedDBStorage, loadIdentity, loadOrCreateIdentity, saveIdentity, type Storage, WebStorage,
 } from '../src/index.js';
-import { Records } from '../src/records.js';
-import { Servers } from '../src/servers.js';
-import { expectedKey } from '../src/trust.js';
+import { Records } from '../src/store/records.js';
+import { Servers } from '../src/session/servers.js';
+import { expectedKey } from '../src/session/trust.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 import { collect, Disk, offlineGroups, takeKey, withFakeRelay } from './helpers.js';

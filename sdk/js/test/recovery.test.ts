@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import {
   formatRecoveryKey, Identity, IndexedDBStorage, loadIdentity, loadOrCreateIdentity, parseRecoveryKey, replaceIdentity, saveIdentity,
 } from '../src/index.js';
-import { readToken } from '../src/note.js';
+import { readToken } from '../src/util/note.js';
 
 const seed = Uint8Array.from({ length: 32 }, (_, i) => i + 1);
 const sum = createHash('sha256').update('sotto-recovery-v1\0').update(seed).digest('hex').slice(0, 8);

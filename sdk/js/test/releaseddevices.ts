@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { utf8 } from '../src/bytes.js';
+import { utf8 } from '../src/util/bytes.js';
 import type { Client, ClientOptions, Storage } from '../src/index.js';
 import type { HandlePushOptions } from '../src/push/index.js';
 import type { FullSDK } from './bundle.js';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';
 import { mock, test } from 'node:test';
-import { hex } from '../src/bytes.js';
+import { hex } from '../src/util/bytes.js';
 import { viewOf } from '../src/groups/logaccess.js';
 import { loadOrCreateIdentity } from '../src/index.js';
 import { FileStorage } from '../src/node/index.js';
-import { Records } from '../src/records.js';
-import { expectedKey } from '../src/trust.js';
+import { Records } from '../src/store/records.js';
+import { expectedKey } from '../src/session/trust.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 import { fingerprintOf } from './groupsetup.js';

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Acks, markID } from '../src/acks.js';
-import { random, utf8 } from '../src/bytes.js';
+import { Acks, markID } from '../src/inbound/acks.js';
+import { random, utf8 } from '../src/util/bytes.js';
 import { ContentType } from '../src/crypto/content.js';
 import { encrypt } from '../src/crypto/encrypted.js';
 import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { Identity } from '../src/index.js';
-import type { Session } from '../src/session.js';
+import type { Session } from '../src/session/session.js';
 import { Flag, type Frame, newFrame, Type } from '../src/wire/frame.js';
 import { collect, withFakeRelay } from './helpers.js';
 

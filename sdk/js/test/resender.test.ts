@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { u16 } from '../src/bytes.js';
+import { u16 } from '../src/util/bytes.js';
 import { Identity } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
 import { ReceiptStatus } from '../src/wire/payload.js';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
-import { type Bytes, concat, hex, u32, u64 } from '../src/bytes.js';
+import { type Bytes, concat, hex, u32, u64 } from '../src/util/bytes.js';
 import { ContentType } from '../src/crypto/content.js';
 import { groupAddress, signRoster } from '../src/crypto/roster.js';
 import { encodeLetter } from '../src/groups/letters.js';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import * as Y from 'yjs';
-import { fromUTF8, hex, random } from '../src/bytes.js';
+import { fromUTF8, hex, random } from '../src/util/bytes.js';
 import { allowAll, Channels, type Handler } from '../src/channel/index.js';
 import { openLog } from '../src/history/index.js';
 import { Identity } from '../src/index.js';

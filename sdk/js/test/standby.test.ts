@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, before, mock, test } from 'node:test';
-import { base64 } from '../src/bytes.js';
+import { base64 } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, type ClientOptions, Identity, MemoryStorage, SottoError } from '../src/index.js';
-import { Keyring } from '../src/keyring.js';
-import type { Requests } from '../src/requests.js';
+import { Keyring } from '../src/e2ee/keyring.js';
+import type { Requests } from '../src/session/requests.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
 import { releasedProgram } from './releasedprograms.js';

@@ -1,7 +1,7 @@
 import 'fake-indexeddb/auto';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { utf8 } from '../src/bytes.js';
+import { utf8 } from '../src/util/bytes.js';
 import {
   Identity, IndexedDBStorage, loadIdentity, loadOrCreateIdentity, MemoryStorage, saveIdentity, type Storage, WebStorage,
 } from '../src/index.js';

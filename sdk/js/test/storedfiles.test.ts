@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { hex, random } from '../src/bytes.js';
+import { hex, random } from '../src/util/bytes.js';
 import { type FilePart, maxPart } from '../src/crypto/filepart.js';
-import { type AcceptFile, FileReceiver } from '../src/filereceive.js';
+import { type AcceptFile, FileReceiver } from '../src/transfer/filereceive.js';
 import { Flag, newFrame, Type } from '../src/wire/frame.js';
 
 /** Returns the parts with these indexes of a file that has `count` parts. */

@@ -2,16 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { equal, fromBase64, view } from '../src/bytes.js';
+import { equal, fromBase64, view } from '../src/util/bytes.js';
 import { decodeCard } from '../src/crypto/card.js';
 import { derivedSealKey, type SealKey } from '../src/crypto/seal.js';
 import { Identity, MemoryStorage, type SottoError, type WebSocketClass } from '../src/index.js';
 import { JsonClient } from '../src/json/index.js';
-import { Keyring } from '../src/keyring.js';
-import { Requests } from '../src/requests.js';
-import { Retry } from '../src/retry.js';
-import { Session } from '../src/session.js';
-import type { SessionEnd } from '../src/sessionend.js';
+import { Keyring } from '../src/e2ee/keyring.js';
+import { Requests } from '../src/session/requests.js';
+import { Retry } from '../src/session/retry.js';
+import { Session } from '../src/session/session.js';
+import type { SessionEnd } from '../src/session/sessionend.js';
 import { Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { concat, isZero, utf8 } from '../src/bytes.js';
+import { concat, isZero, utf8 } from '../src/util/bytes.js';
 import { keyBytes, newID } from '../src/crypto/identity.js';
 import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { openSigned, signContent } from '../src/crypto/signed.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { unsupported, whyUnavailable } from '../src/unsupported.js';
+import { unsupported, whyUnavailable } from '../src/session/unsupported.js';
 
 test("a relay's reason is bounded and escaped, and only its absence suggests an old relay", () => {
   const explain = (unavailable: unknown) => unsupported('no files', whyUnavailable({ unavailable }, 'files')).message;

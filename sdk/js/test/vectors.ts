@@ -1,7 +1,7 @@
 // The vectors that the Go packages are tested with.
 
 import { readFileSync } from 'node:fs';
-import { type Bytes, fromHex } from '../src/bytes.js';
+import { type Bytes, fromHex } from '../src/util/bytes.js';
 
 /** The root of the repository, seen from build/test. */
 export const root = new URL('../../../../', import.meta.url);

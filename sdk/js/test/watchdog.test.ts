@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { u32 } from '../src/bytes.js';
+import { u32 } from '../src/util/bytes.js';
 import { Identity } from '../src/index.js';
-import { Session } from '../src/session.js';
+import { Session } from '../src/session/session.js';
 import { newFrame, Type } from '../src/wire/frame.js';
 import { FakeRelay } from './fakerelay.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { concat, hex, isZero, u16, u32, utf8 } from '../src/bytes.js';
+import { concat, hex, isZero, u16, u32, utf8 } from '../src/util/bytes.js';
 import { decodeFrame, encodeFrame, newFrame } from '../src/wire/frame.js';
 import { decodeServers } from '../src/wire/nodeinfo.js';
 import {

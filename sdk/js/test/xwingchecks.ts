@@ -1,7 +1,7 @@
 // Compares the SDK's X-Wing, on whatever this platform provides, with noble's. It runs in Node and in browsers.
 
 import { ml_kem768_x25519 as reference } from '@noble/post-quantum/hybrid.js';
-import { type Bytes, concat, fromHex, hex, own } from '../src/bytes.js';
+import { type Bytes, concat, fromHex, hex, own } from '../src/util/bytes.js';
 import { encapsulate, PrivateKey } from '../src/crypto/xwing.js';
 
 const lowOrder = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as Y from 'yjs';
-import { random } from '../src/bytes.js';
+import { random } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
 import { World } from './historykit.js';
 import { scratch, until } from './relay.js';

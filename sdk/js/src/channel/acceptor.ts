@@ -1,6 +1,6 @@
 // Runs the listener's side of handshakes, from OPEN to the confirmation.
 
-import { type Bytes, equal, hex } from '../bytes.js';
+import { type Bytes, equal, hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type SottoError } from '../errors.js';
 import { callerGrace } from './callwire.js';

@@ -1,4 +1,4 @@
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 
 const keptCapacity = 16 << 10; // of an empty queue
 

@@ -1,10 +1,10 @@
 // The handling side of calls (docs/spec/channel.md, "Calls").
 
-import { onAbort } from '../abort.js';
-import type { Bytes } from '../bytes.js';
+import { onAbort } from '../util/abort.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
-import { sleep } from '../pacer.js';
+import { sleep } from '../session/pacer.js';
 import type { Gate } from '../work.js';
 import { timedOut } from './caller.js';
 import {

@@ -1,7 +1,7 @@
 // The calling side of calls (docs/spec/channel.md, "Calls").
 
-import { onAbort } from '../abort.js';
-import type { Bytes } from '../bytes.js';
+import { onAbort } from '../util/abort.js';
+import type { Bytes } from '../util/bytes.js';
 import { asError, SottoError } from '../errors.js';
 import { CallError } from './callerror.js';
 import { allCalls, CallKind, type CallMessage, decodeCall, encodeCallHead } from './callwire.js';

@@ -1,6 +1,6 @@
 // The messages of calls (docs/spec/channel.md, "Calls"): kind u8 ‖ call id u64 ‖ rest.
 
-import { type Bytes, view } from '../bytes.js';
+import { type Bytes, view } from '../util/bytes.js';
 import { getU64, maxMessage, setU64 } from './wire.js';
 
 export const CallKind = { request: 1, response: 2, error: 3, refusal: 4, cancellation: 5 } as const;

@@ -1,5 +1,5 @@
-import type { Bytes } from '../bytes.js';
-import { bytesOf, checkSignal } from '../check.js';
+import type { Bytes } from '../util/bytes.js';
+import { bytesOf, checkSignal } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import type { Connection } from './connection.js';

@@ -1,11 +1,11 @@
-import { onAbort } from '../abort.js';
-import { type Bytes, utf8 } from '../bytes.js';
-import { aFunction, aSignal, aString, check, checkOptions, checkSignal, type Rule, withMethod } from '../check.js';
+import { onAbort } from '../util/abort.js';
+import { type Bytes, utf8 } from '../util/bytes.js';
+import { aFunction, aSignal, aString, check, checkOptions, checkSignal, type Rule, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { readKey } from '../input.js';
+import { readKey } from '../util/input.js';
 import { Acceptor } from './acceptor.js';
 import { CallError } from './callerror.js';
 import { Caller, givenUp, GoingAway } from './caller.js';

@@ -1,7 +1,7 @@
 // An open channel: drives the record layer with keys, a timer and the writer, and lets callers wait for it.
 
-import { onAbort } from '../abort.js';
-import { type Bytes, hex } from '../bytes.js';
+import { onAbort } from '../util/abort.js';
+import { type Bytes, hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, relayCode, SottoError } from '../errors.js';
 import type { Query } from './handshake.js';

@@ -1,10 +1,10 @@
 // Runs the dialer's side of handshakes: resends OPEN, and waits for the answer.
 
-import { onAbort } from '../abort.js';
-import { type Bytes, hex, random } from '../bytes.js';
+import { onAbort } from '../util/abort.js';
+import { type Bytes, hex, random } from '../util/bytes.js';
 import { asError, relayCode, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox.js';
-import { sleep } from '../pacer.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { sleep } from '../session/pacer.js';
 import type { Connection } from './connection.js';
 import { DialerHandshake, Query, serviceEndpoint } from './handshake.js';
 import { Opener, Sealer } from './keys.js';

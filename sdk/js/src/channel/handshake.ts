@@ -1,7 +1,7 @@
 // The handshake of a channel (docs/spec/channel.md, "Handshake"), without I/O or timers. A message
 // that fails a check yields undefined or false, and changes no state.
 
-import { type Bytes, concat, equal, random, sha256, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, random, sha256, utf8, view } from '../util/bytes.js';
 import { channelSuite } from '../channelport.js';
 import { exportWith, kemXWing } from '../crypto/hpke.js';
 import type { Identity } from '../crypto/identity.js';

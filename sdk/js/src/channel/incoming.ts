@@ -1,6 +1,6 @@
 // The receiving half of a channel's stream: its order, its division into messages, and credit.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import { ByteQueue } from './bytequeue.js';
 import { creditWindow, lengthSize, maxMessage } from './wire.js';
 

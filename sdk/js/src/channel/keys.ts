@@ -1,6 +1,6 @@
 // The protection of records and the key updates (docs/spec/channel.md, "Keys"), without I/O or timers.
 
-import { type Bytes, concat, utf8, view } from '../bytes.js';
+import { type Bytes, concat, utf8, view } from '../util/bytes.js';
 import { symmetric } from '../crypto/symmetric.js';
 import {
   type ChannelFrame, decodeRecordHeader, encodePayload, headerSize, Kind, recordHeaderSize, type Route, setU64,

@@ -1,11 +1,11 @@
 // A client's endpoints at its relay: binds them after each login, and routes the frames that arrive.
 
-import { type Bytes, hex, random } from '../bytes.js';
-import { limitOf } from '../capabilities.js';
+import { type Bytes, hex, random } from '../util/bytes.js';
+import { limitOf } from '../session/capabilities.js';
 import type { ChannelPort, Login, PortUser } from '../channelport.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox.js';
-import { sleep } from '../pacer.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { sleep } from '../session/pacer.js';
 import type { Frame } from '../wire/frame.js';
 import { openSize } from './handshake.js';
 import { Condition } from './waiting.js';

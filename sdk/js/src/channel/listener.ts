@@ -1,8 +1,8 @@
-import type { Bytes } from '../bytes.js';
-import { aFunction, check, checkSignal } from '../check.js';
+import type { Bytes } from '../util/bytes.js';
+import { aFunction, check, checkSignal } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
-import { readKey } from '../input.js';
+import { readKey } from '../util/input.js';
 import type { Work } from '../work.js';
 import type { Service } from './acceptor.js';
 import { Callee, type Handler } from './callee.js';

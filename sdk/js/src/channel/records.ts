@@ -1,7 +1,7 @@
 // The record layer of a channel (docs/spec/channel.md, "Records") as a state machine. It takes and
 // returns plaintexts, and has no I/O, timers or keys. Times are in ms on any monotonic clock.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import { Incoming } from './incoming.js';
 import { Outgoing } from './outgoing.js';
 import {

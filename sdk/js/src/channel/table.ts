@@ -1,6 +1,6 @@
 // The open and recently ended channels at one random endpoint, and the limits on their number.
 
-import { type Bytes, hex } from '../bytes.js';
+import { type Bytes, hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import type { SottoError } from '../errors.js';
 import { Connection, type ConnectionOptions } from './connection.js';

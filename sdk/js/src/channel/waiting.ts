@@ -1,6 +1,6 @@
 // Waiting that an AbortSignal or a timer can end.
 
-import { onAbort } from '../abort.js';
+import { onAbort } from '../util/abort.js';
 
 /** A condition variable. */
 export class Condition {

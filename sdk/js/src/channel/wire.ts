@@ -3,7 +3,7 @@
 //   payload    recipient 32 ‖ suite u8 ‖ to 16 ‖ from 16 ‖ kind u8 ‖ channel id 16 ‖ body
 //   plaintext  flags u8 ‖ seen u64 ‖ ack u64 ‖ credit u64 ‖ offset u64 ‖ length u32 ‖ [confirmation 64] ‖ data ‖ zeros
 
-import { type Bytes, concat, u16, view } from '../bytes.js';
+import { type Bytes, concat, u16, view } from '../util/bytes.js';
 import { channelSuite } from '../channelport.js';
 import { padme, padmeFloor } from '../crypto/padme.js';
 

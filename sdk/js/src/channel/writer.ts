@@ -1,8 +1,8 @@
 // Writes the frames of all channels of a client: in turn, at the relay's rates, and beside its letters.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { ChannelPort, Login } from '../channelport.js';
-import type { Session } from '../session.js';
+import type { Session } from '../session/session.js';
 import { Flag, newFrame, Type } from '../wire/frame.js';
 import { Condition } from './waiting.js';
 

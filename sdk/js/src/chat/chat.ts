@@ -1,6 +1,6 @@
 // A group's chat (spec chat.md).
 
-import { aBoolean, aSignal, aString, check, checkOptions, checkSignal, type Rule } from '../check.js';
+import { aBoolean, aSignal, aString, check, checkOptions, checkSignal, type Rule } from '../util/check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
 import { malformed, SottoError } from '../errors.js';

@@ -1,6 +1,6 @@
 // Deletes messages with their files (spec chat.md, "Deleting").
 
-import { fromHex } from '../bytes.js';
+import { fromHex } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';

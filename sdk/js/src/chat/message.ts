@@ -1,6 +1,6 @@
 // The messages of a chat (spec chat.md).
 
-import { utf8 } from '../bytes.js';
+import { utf8 } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import { parseRef } from '../files/ref.js';

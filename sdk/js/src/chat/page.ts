@@ -1,6 +1,6 @@
 // Reads a chat backwards, counting messages instead of entries.
 
-import { anAmount, check } from '../check.js';
+import { anAmount, check } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
 import type { Entry, Page } from '../history/index.js';
 import type { Message } from './message.js';

@@ -1,6 +1,6 @@
 // Which title counts (spec chat.md, "Titles").
 
-import { utf8 } from '../bytes.js';
+import { utf8 } from '../util/bytes.js';
 
 /** In bytes. With a longer title, a member could leave the others no room for a text. */
 export const maxTitle = 255;

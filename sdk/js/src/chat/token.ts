@@ -1,6 +1,6 @@
 // Lets a file be erased by all who may delete its message (spec chat.md, "Erasing a file").
 
-import { base64url, type Bytes, concat, fromBase64url, hex, utf8 } from '../bytes.js';
+import { base64url, type Bytes, concat, fromBase64url, hex, utf8 } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { toMontgomery } from '../crypto/curve.js';
 import { checkedKeyBytes, type Identity, type Key } from '../crypto/identity.js';

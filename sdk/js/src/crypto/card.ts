@@ -4,7 +4,7 @@
 //   01 ‖ identity 32 ‖ serial u64 ‖ not-before u64 ms ‖ not-after u64 ms ‖ X25519 32 ‖
 //   X-Wing 1216 ‖ Ed25519 64 over a label and all before
 
-import { type Bytes, concat, random, sha256, u64, utf8, view } from '../bytes.js';
+import { type Bytes, concat, random, sha256, u64, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { isReduced } from './curve.js';
 import type { Identity } from './identity.js';

@@ -1,6 +1,6 @@
 // What one client tells another, in the clear (spec brep.md, "Content").
 
-import { type Bytes, concat, fromUTF8, utf8 } from '../bytes.js';
+import { type Bytes, concat, fromUTF8, utf8 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 
 /** The first byte of what is signed or encrypted. Those from filePart up occur in SEALED only. */

@@ -1,7 +1,7 @@
 // The arithmetic of edwards25519 (RFC 8032) that WebCrypto does not offer: what an
 // encoded point is. All of it is on public values, so nothing is in constant time.
 
-import { type Bytes } from '../bytes.js';
+import { type Bytes } from '../util/bytes.js';
 
 export const p = 2n ** 255n - 19n;
 export const d = 37095705934669439343138083508754565189542113879843219016388785533085940283555n;

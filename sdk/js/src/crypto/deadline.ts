@@ -2,7 +2,7 @@
 //
 //   content type 10  version u8 (1) ‖ deadline u64, in ms since 1970 ‖ a content of type 0 to 3
 
-import { type Bytes, concat, u64, view } from '../bytes.js';
+import { type Bytes, concat, u64, view } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { type Content, ContentType, decodeContent, encodeContent } from './content.js';
 

@@ -2,7 +2,7 @@
 // @noble's own `verify` is not used: it multiplies by the cofactor, and so accepts signatures that Go refuses.
 
 import { edwards, type EdwardsPointCons } from '@noble/curves/abstract/edwards.js';
-import { type Bytes, concat, equal, own, random, utf8 } from '../bytes.js';
+import { type Bytes, concat, equal, own, random, utf8 } from '../util/bytes.js';
 import { d, encodeLittleEndian, l, littleEndian, p } from './curve.js';
 
 let built: EdwardsPointCons | undefined;

@@ -3,7 +3,7 @@
 //
 //   recipient 32 ‖ ephemeral X25519 32 ‖ nonce 12 ‖ AES-256-GCM ciphertext
 
-import { type Bytes, concat, equal, random, sha256 } from '../bytes.js';
+import { type Bytes, concat, equal, random, sha256 } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { type Content, ContentType, decodeContent, encodeContent } from './content.js';
 import { openGCM } from './hpke.js';

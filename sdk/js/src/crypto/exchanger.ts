@@ -1,7 +1,7 @@
 // The X25519 half of X-Wing. In Node, a call to WebCrypto costs three times as much as the same call to its own module.
 
-import { builtinModule } from '../builtin.js';
-import { base64url, type Bytes, fromBase64url, isZero, random } from '../bytes.js';
+import { builtinModule } from '../util/builtin.js';
+import { base64url, type Bytes, fromBase64url, isZero, random } from '../util/bytes.js';
 import { encodePKCS8, exchangeUnreduced, generateX25519, importPair } from './x25519.js';
 
 /** A private key. */

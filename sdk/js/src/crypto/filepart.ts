@@ -4,7 +4,7 @@
 //              beginning with u16 length ‖ JSON {name, size, sha256}
 //   FILE_CTL   transfer 16 ‖ op u8 ‖ for have: index u32
 
-import { type Bytes, concat, equal, fromUTF8, u16, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromUTF8, u16, u32, utf8, view } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { type Content, ContentType, isFileName } from './content.js';
 

@@ -1,6 +1,6 @@
-import { concat, sha256, utf8, view } from '../bytes.js';
-import { checkWebCrypto } from '../platform.js';
-import { readKey } from '../input.js';
+import { concat, sha256, utf8, view } from '../util/bytes.js';
+import { checkWebCrypto } from '../util/platform.js';
+import { readKey } from '../util/input.js';
 import { type Key, keyBytes } from './identity.js';
 import { words } from './words.js';
 

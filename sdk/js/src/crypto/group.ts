@@ -5,7 +5,7 @@
 //   sealed     group 16 ‖ epoch u32 ‖ nonce 12 ‖ AES-256-GCM, with the name of the topic
 //              or room, as it goes over the wire, as aad; padded as in SEALED
 
-import { base64url, type Bytes, concat, equal, fromHex, hex, isZero, random, u16, u32, utf8, view } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, fromHex, hex, isZero, random, u16, u32, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { ContentType, isWellFormed } from './content.js';
 import { openGCM } from './hpke.js';

@@ -1,7 +1,7 @@
 // HPKE (RFC 9180) in base mode, for one message, with HKDF-SHA256 and AES-256-GCM, or for exports only.
 // What is kept out: other suites, other modes, and contexts of several messages.
 
-import { type Bytes, concat, u16, utf8 } from '../bytes.js';
+import { type Bytes, concat, u16, utf8 } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import { symmetric } from './symmetric.js';
 import { exchange, generateX25519, type X25519Pair } from './x25519.js';

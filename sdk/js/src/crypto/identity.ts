@@ -1,8 +1,8 @@
-import { type Bytes, concat, fromHex, hex, isZero, random, u64, utf8 } from '../bytes.js';
-import { aFlag, aRawKey, aString, check, checkOptions } from '../check.js';
+import { type Bytes, concat, fromHex, hex, isZero, random, u64, utf8 } from '../util/bytes.js';
+import { aFlag, aRawKey, aString, check, checkOptions } from '../util/check.js';
 import { SottoError } from '../errors.js';
-import { readIdentityText } from '../note.js';
-import { checkPlatform } from '../platform.js';
+import { readIdentityText } from '../util/note.js';
+import { checkPlatform } from '../util/platform.js';
 import { toMontgomery } from './curve.js';
 import { scalarOf, signWithScalar } from './ed25519.js';
 import { longestForLibgcrypt, mayBeLibgcrypt } from './libgcrypt.js';

@@ -2,7 +2,7 @@
 //
 //   01 ‖ identity 32 ‖ X-Wing 1216 ‖ Ed25519 64 over a label and all before
 
-import { type Bytes, concat, equal, utf8 } from '../bytes.js';
+import { type Bytes, concat, equal, utf8 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { headerSize } from '../wire/frame.js';
 import type { Identity } from './identity.js';

@@ -1,6 +1,6 @@
 // The ids of letters that have an idempotency key.
 
-import { type Bytes, concat, utf8 } from '../bytes.js';
+import { type Bytes, concat, utf8 } from '../util/bytes.js';
 import type { Identity } from './identity.js';
 
 /** Derives ids with a secret of the identity, so that a relay cannot guess the keys from them. */

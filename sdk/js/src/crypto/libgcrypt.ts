@@ -1,7 +1,7 @@
 // WebKit outside Apple's systems, as in GNOME Web and in many Linux applications, has its WebCrypto from libgcrypt.
 // That ends the whole process when it signs or verifies a message of about 64 KiB or more with Ed25519.
 
-import { concat, fromHex } from '../bytes.js';
+import { concat, fromHex } from '../util/bytes.js';
 
 /** The longest message that libgcrypt is given. Its own limit is 65,535 bytes, less those of its framing. */
 export const longestForLibgcrypt = 60_000;

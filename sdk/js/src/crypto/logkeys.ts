@@ -1,6 +1,6 @@
 // The secrets that encrypt a group's logs (spec groups.md, "Rosters").
 
-import { type Bytes, concat, equal, random, u32, view } from '../bytes.js';
+import { type Bytes, concat, equal, random, u32, view } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import type { GroupKey } from './group.js';
 import { openGCM } from './hpke.js';

@@ -1,8 +1,8 @@
 // ML-KEM-768 (FIPS 203), from the platform where it has that, and otherwise in JavaScript.
 
 import { type KEMPrepared, ml_kem768 } from '@noble/post-quantum/ml-kem.js';
-import { builtinModule } from '../builtin.js';
-import { type Bytes, concat, equal, fromHex, own } from '../bytes.js';
+import { builtinModule } from '../util/builtin.js';
+import { type Bytes, concat, equal, fromHex, own } from '../util/bytes.js';
 
 export interface PublicKey {
   encapsulate(): Promise<{ secret: Bytes; enc: Bytes }>;

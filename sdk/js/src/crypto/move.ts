@@ -1,6 +1,6 @@
 // The owner's statement that a group has left one relay for another (spec groups.md, "Moving").
 
-import { type Bytes, concat, fromHex, hex, isZero, u16, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, fromHex, hex, isZero, u16, u32, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { type Identity, type Key, keyBytes } from './identity.js';
 import { verify } from './verify.js';

@@ -4,7 +4,7 @@
 import { poly1305 } from '@noble/ciphers/_poly1305.js';
 import { hchacha, xchacha20 } from '@noble/ciphers/chacha.js';
 import { hsalsa, secretbox } from '@noble/ciphers/salsa.js';
-import { type Bytes, own, random, utf8 } from '../bytes.js';
+import { type Bytes, own, random, utf8 } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { exchange } from './x25519.js';
 

@@ -2,7 +2,7 @@
 //
 //   NOTICE  reason u8 (1 unreadable, 2 discarded, 3 late) ‖ id 16 ‖ for reason 1: the recipient's card
 
-import { type Bytes, concat, sha256, utf8 } from '../bytes.js';
+import { type Bytes, concat, sha256, utf8 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { type Content, ContentType } from './content.js';
 

@@ -1,6 +1,6 @@
 // The signed member lists of groups, and their key blocks (spec groups.md, "Rosters").
 
-import { type Bytes, concat, equal, fromHex, hex, isZero, sha256, u16, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromHex, hex, isZero, sha256, u16, u32, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { type Identity, type Key, keyBytes } from './identity.js';
 import { verify } from './verify.js';

@@ -1,8 +1,8 @@
 // SEALED payloads (spec native.md, "Sealing").
 
-import { type Bytes, concat, equal, hex, isZero, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, hex, isZero, u32, utf8, view } from '../util/bytes.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { Recent } from '../recent.js';
+import { Recent } from '../util/recent.js';
 import { frameToSign, decodeSealed } from '../wire/payload.js';
 import { Type } from '../wire/frame.js';
 import { type Content, decodeContent, encodeContent } from './content.js';

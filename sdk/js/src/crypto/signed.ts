@@ -1,6 +1,6 @@
 // SIGNED_DATA (spec brep.md): readable to all, and signed.
 
-import { type Bytes, concat, equal, isZero } from '../bytes.js';
+import { type Bytes, concat, equal, isZero } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import { type Content, ContentType, decodeContent, encodeContent } from './content.js';
 import type { Identity } from './identity.js';

@@ -3,8 +3,8 @@
 
 import { hmac as hmacWith } from '@noble/hashes/hmac.js';
 import { sha256 } from '@noble/hashes/sha2.js';
-import { builtinModule } from '../builtin.js';
-import { type Bytes, concat, own } from '../bytes.js';
+import { builtinModule } from '../util/builtin.js';
+import { type Bytes, concat, own } from '../util/bytes.js';
 
 export interface Symmetric {
   hmac(key: Bytes, data: Bytes): Bytes;

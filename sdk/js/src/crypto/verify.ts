@@ -2,9 +2,9 @@
 // make of small-order and non-canonical keys and points, with which anybody can make
 // signatures that hold (spec brep.md, "Keys"). So those are refused here first.
 
-import { type Bytes, hex } from '../bytes.js';
+import { type Bytes, hex } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
-import { Recent } from '../recent.js';
+import { Recent } from '../util/recent.js';
 import { isReducedScalar, isStrictKey, isStrictPoint } from './curve.js';
 import { hasPrimeOrder, verifyInScript } from './ed25519.js';
 import { longestForLibgcrypt, mayBeLibgcrypt } from './libgcrypt.js';

@@ -2,7 +2,7 @@
 // for IndexedDB, but reads the whole record back as null. Any script of the origin can decrypt this form.
 // An identity's derived X25519 key is also its Ed25519 scalar, so that script can then sign as the identity.
 
-import { type Bytes, random } from '../bytes.js';
+import { type Bytes, random } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import { exportPrivate, importPair, type X25519Pair } from './x25519.js';
 

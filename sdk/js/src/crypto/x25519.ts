@@ -1,6 +1,6 @@
 // X25519 (RFC 7748) with WebCrypto.
 
-import { base64url, type Bytes, concat, fromBase64url, fromHex, isZero, random } from '../bytes.js';
+import { base64url, type Bytes, concat, fromBase64url, fromHex, isZero, random } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import { isReduced } from './curve.js';
 import { publicKeyOf } from './ed25519.js';

@@ -2,9 +2,9 @@
 // each half can come from the platform, and the checks are the same on every platform.
 
 import { sha3_256, shake256 } from '@noble/hashes/sha3.js';
-import { type Bytes, concat, own, utf8 } from '../bytes.js';
+import { type Bytes, concat, own, utf8 } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
-import { Recent } from '../recent.js';
+import { Recent } from '../util/recent.js';
 import { type Exchanger, newExchanger } from './exchanger.js';
 import { mlkem, type PrivateKey as MLKEMPrivateKey, type PublicKey as MLKEMPublicKey } from './mlkem.js';
 

@@ -1,6 +1,6 @@
 // Has letters and offers of files come to the device that the person is using.
 
-import { check, withMethod } from '../check.js';
+import { check, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { asError, malformed } from '../errors.js';
 

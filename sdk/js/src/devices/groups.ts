@@ -6,7 +6,7 @@ import { isDeviceGroup, newDeviceGroupID } from '../groups/devicegroup.js';
 import type { Group } from '../groups/group.js';
 import { parseGroupName } from '../groups/name.js';
 import { type Log, openLog } from '../history/log.js';
-import { Turns } from '../turns.js';
+import { Turns } from '../util/turns.js';
 
 /** Keeps the logs of one client from making a group each. */
 const turns = new WeakMap<Client, Turns>();

@@ -1,7 +1,7 @@
 // A log that only the devices of one identity read and write.
 
-import type { Bytes } from '../bytes.js';
-import { aBoolean, aFunction, aString, check, checkOptions, checkSignal, withMethod } from '../check.js';
+import type { Bytes } from '../util/bytes.js';
+import { aBoolean, aFunction, aString, check, checkOptions, checkSignal, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { asError, malformed } from '../errors.js';
 import { deviceCursorPrefix } from '../groups/devicegroup.js';
@@ -9,7 +9,7 @@ import type { Group } from '../groups/group.js';
 import { type Log, openLog } from '../history/log.js';
 import type { Entry } from '../history/sequencer.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox.js';
+import { untilAborted } from '../outbox/outbox.js';
 import { isUnusable, listDeviceGroups, openForWriting } from './groups.js';
 
 /** The most entries that a reader gets at a time, and the bytes after which a batch ends early. */

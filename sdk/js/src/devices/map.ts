@@ -1,11 +1,11 @@
 // A map that all devices of an identity share, and that each can change while it is offline.
 
-import { utf8 } from '../bytes.js';
-import { aString, check, checkSignal, withMethod } from '../check.js';
+import { utf8 } from '../util/bytes.js';
+import { aString, check, checkSignal, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { Emitter } from '../events.js';
-import { sleep } from '../pacer.js';
+import { Emitter } from '../util/events.js';
+import { sleep } from '../session/pacer.js';
 import {
   decodePart, encodePart, maxPartBytes, mergeParts, type Part, partCount, partOf, replaces, type Stamped,
 } from './mapformat.js';

@@ -1,6 +1,6 @@
 // How a shared map is kept in records, and how two versions of it are merged (spec records.md, "Shared maps").
 
-import { type Bytes, fromUTF8, utf8 } from '../bytes.js';
+import { type Bytes, fromUTF8, utf8 } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 
 /** A map is spread over this many records, so that a change rewrites only a part of it. */

@@ -1,7 +1,7 @@
 // The sizes, the header and the cryptography of a stored file (spec files.md, "Format").
 
 import { sha256 as sha256Now } from '@noble/hashes/sha2.js';
-import { type Bytes, concat, own, sha256, u16, u64, utf8, view } from '../bytes.js';
+import { type Bytes, concat, own, sha256, u16, u64, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 
 export const headerSize = 1024;

@@ -1,10 +1,10 @@
-import { onAbort } from '../abort.js';
-import { type Bytes, equal, hex } from '../bytes.js';
-import { aFunction, aSignal, checkOptions } from '../check.js';
+import { onAbort } from '../util/abort.js';
+import { type Bytes, equal, hex } from '../util/bytes.js';
+import { aFunction, aSignal, checkOptions } from '../util/check.js';
 import type { Client } from '../client.js';
 import { SottoError } from '../errors.js';
-import { fit, localName } from '../filename.js';
-import { pauseIfBusy } from '../pause.js';
+import { fit, localName } from '../transfer/filename.js';
+import { pauseIfBusy } from '../util/pause.js';
 import { Spool } from '../spool/spool.js';
 import {
   type Chunk, chunkCount, chunkSize, damaged, decodeHeader, extendHash, headerSize, importKey, initialHash, openChunk, sealedChunkSize,

@@ -1,7 +1,7 @@
 // Cuts the header, the content and the padding of a file into chunks.
 
-import type { Bytes } from '../bytes.js';
-import { check } from '../check.js';
+import type { Bytes } from '../util/bytes.js';
+import { check } from '../util/check.js';
 import { malformed } from '../errors.js';
 import { headerSize, paddedSize } from './format.js';
 

@@ -1,11 +1,11 @@
 // Files that a relay gives to outsiders, by HTTP and without a session (spec files.md, "Public links").
 
-import { type Bytes, hex } from '../bytes.js';
-import { aSignal, aString, check, checkOptions } from '../check.js';
+import { type Bytes, hex } from '../util/bytes.js';
+import { aSignal, aString, check, checkOptions } from '../util/check.js';
 import { SottoError } from '../errors.js';
-import { readURL } from '../input.js';
-import { sleep } from '../pacer.js';
-import { describeRedirect } from '../redirect.js';
+import { readURL } from '../util/input.js';
+import { sleep } from '../session/pacer.js';
+import { describeRedirect } from '../session/redirect.js';
 import { openFrom, type OpenFileOptions, type SealedReader, type StoredFile } from './open.js';
 import { decodeRef, type FileRef, type RefFields } from './ref.js';
 import { noToken, storePatience } from './remote.js';

@@ -1,8 +1,8 @@
-import { type Bytes, fromHex, hex, random, u64, view } from '../bytes.js';
-import { aBoolean, aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../check.js';
+import { type Bytes, fromHex, hex, random, u64, view } from '../util/bytes.js';
+import { aBoolean, aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../util/check.js';
 import type { Client } from '../client.js';
-import { untilAborted } from '../outbox.js';
-import { pauseIfBusy } from '../pause.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { pauseIfBusy } from '../util/pause.js';
 import { encodeRequest, invalidReply, Op } from './conn.js';
 import {
   chunkSize, encodeHeader, extendHash, headerSize, idOf, importKey, initialHash, maxNumber, sealChunk, sealedSize, segmentSize, tagSize,

@@ -1,16 +1,16 @@
 // The relay of a file, across a client's connections.
 
-import { onAbort } from '../abort.js';
-import { type Bytes, fromHex, hex } from '../bytes.js';
-import { aSignal, check, checkOptions } from '../check.js';
+import { onAbort } from '../util/abort.js';
+import { type Bytes, fromHex, hex } from '../util/bytes.js';
+import { aSignal, check, checkOptions } from '../util/check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { unwrap } from '../input.js';
-import { disconnected } from '../loglinks.js';
+import { unwrap } from '../util/input.js';
+import { disconnected } from '../session/loglinks.js';
 import type { LogLink, LogPort } from '../logport.js';
-import { sleep } from '../pacer.js';
-import { unsupported } from '../unsupported.js';
+import { sleep } from '../session/pacer.js';
+import { unsupported } from '../session/unsupported.js';
 import { Conn, encodeRequest, Op } from './conn.js';
 import { decodeRef, type FileRef } from './ref.js';
 import { childOf, over } from './waiting.js';

@@ -1,6 +1,6 @@
 // The two ways in which transfers wait for each other, and end together.
 
-import { onAbort } from '../abort.js';
+import { onAbort } from '../util/abort.js';
 
 /** The reason for aborting what nobody waits for any more. The default reason costs a stack trace. */
 export const over = new Error('the transfer has ended');

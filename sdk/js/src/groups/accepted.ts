@@ -1,11 +1,11 @@
 // Keeps the client's groups and the identity's record of them in step, so that each of its devices follows the others into
 // and out of groups (spec groups.md, "Several devices").
 
-import { type Bytes, utf8 } from '../bytes.js';
+import { type Bytes, utf8 } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { NoRecords, type RecordTable } from '../identityrecords/table.js';
-import { sleep } from '../pacer.js';
+import { sleep } from '../session/pacer.js';
 import {
   type AcceptedRecord, decodeAccepted, emptyEntry, encodeAccepted, type Entry, isAccepted, isRequested, mergeAccepted, wasJoined,
 } from './acceptedrecord.js';

@@ -1,6 +1,6 @@
 // The identity's record of its groups (spec groups.md, "Several devices").
 
-import { type Bytes, concat, fromHex, fromUTF8, hex, utf8 } from '../bytes.js';
+import { type Bytes, concat, fromHex, fromUTF8, hex, utf8 } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import { maxData } from '../identityrecords/seal.js';
 import { mergeMemberships } from './machine/membership.js';

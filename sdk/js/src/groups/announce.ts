@@ -1,12 +1,12 @@
 // Stores a signed move at a group's former relay, and repeats what was changed there (spec groups.md, "Moving").
 
-import { hex } from '../bytes.js';
+import { hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { signMove } from '../crypto/move.js';
 import { groupAddress, isAdminOf, isOn, type SignedRoster } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
-import { unsupported } from '../unsupported.js';
+import { unsupported } from '../session/unsupported.js';
 import type { Group } from './group.js';
 import type { Groups } from './groups.js';
 import { groupError } from './machine/errors.js';

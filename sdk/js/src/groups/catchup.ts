@@ -1,8 +1,8 @@
 // Lets a new device wait at its login for the groups that its identity has on others. An application that found none there
 // might make new ones.
 
-import { untilAborted } from '../outbox.js';
-import { sleep } from '../pacer.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { sleep } from '../session/pacer.js';
 import type { GroupName } from './name.js';
 import type { GroupTable } from './table.js';
 

@@ -2,7 +2,7 @@
 
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
-import { Turns } from '../turns.js';
+import { Turns } from '../util/turns.js';
 import { formatGroupName, type GroupName } from './name.js';
 
 /** The most decisions that are open at a time, in all and for one inviter. */

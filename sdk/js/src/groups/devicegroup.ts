@@ -1,6 +1,6 @@
 // The groups without members in which an identity keeps its device logs (spec records.md, "Device logs").
 
-import { hex, random } from '../bytes.js';
+import { hex, random } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import type { GroupName } from './name.js';
 

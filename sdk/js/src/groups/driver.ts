@@ -1,12 +1,12 @@
 // Feeds events to the machine of one group, stores its State, and then has its effects performed. It makes no decisions.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type MovedError, type SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
-import type { Storage } from '../storage.js';
-import { exclusively } from '../tabs.js';
-import { Turns } from '../turns.js';
+import type { Storage } from '../store/storage.js';
+import { exclusively } from '../session/tabs.js';
+import { Turns } from '../util/turns.js';
 import type { Consent } from './consent.js';
 import type { Invitations } from './invitations.js';
 import { nameOf } from './letters.js';

@@ -1,10 +1,10 @@
 // Fetches and verifies the signed move that a relay keeps for a group (spec logs.md, "Moves").
 
-import { type Bytes, equal, fromHex, hex } from '../bytes.js';
+import { type Bytes, equal, fromHex, hex } from '../util/bytes.js';
 import { decodeMove } from '../crypto/move.js';
 import { groupAddress } from '../crypto/roster.js';
 import { asError, malformed, MovedError } from '../errors.js';
-import { disconnected } from '../loglinks.js';
+import { disconnected } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
 import type { AskRelay } from './leaving.js';
 import type { Forward } from './machine/events.js';

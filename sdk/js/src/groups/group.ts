@@ -1,6 +1,6 @@
 // The application's handle for a group, which shows what its machine has stored.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { GroupKey, Names } from '../crypto/group.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type MovedError, SottoError } from '../errors.js';

@@ -1,20 +1,20 @@
 // A client's groups. It passes calls, letters and logins to the driver of the group that they concern.
 
-import { type Bytes, equal, hex, random, u32 } from '../bytes.js';
+import { type Bytes, equal, hex, random, u32 } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { logKeyOf } from '../crypto/logkeys.js';
 import { checkEpoch, groupAddress, type SignedRoster } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
 import type { RecordTable } from '../identityrecords/table.js';
-import type { Delivery } from '../inbox.js';
+import type { Delivery } from '../inbound/inbox.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox.js';
-import { sleep } from '../pacer.js';
-import type { Patience } from '../patience.js';
-import type { Answer } from '../requests.js';
-import { tabChannel } from '../tabs.js';
-import { Turns } from '../turns.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { sleep } from '../session/pacer.js';
+import type { Patience } from '../util/patience.js';
+import type { Answer } from '../session/requests.js';
+import { tabChannel } from '../session/tabs.js';
+import { Turns } from '../util/turns.js';
 import { Accepted } from './accepted.js';
 import { CatchUp } from './catchup.js';
 import { type AcceptGroup, Consent } from './consent.js';

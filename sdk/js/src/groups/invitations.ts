@@ -1,8 +1,8 @@
 // Anybody can put any key on a roster, so fetching the rosters of invitations has an allowance (spec groups.md, "Invitations").
 // Those that are accepted cost nothing.
 
-import { type Bytes, equal } from '../bytes.js';
-import { Turns } from '../turns.js';
+import { type Bytes, equal } from '../util/bytes.js';
+import { Turns } from '../util/turns.js';
 
 const burst = 64 << 10; // bytes
 const rate = 1024 / 1000; // bytes a ms

@@ -1,6 +1,6 @@
 // Restores retained values that a non-member may have replaced (spec groups.md, "Publications").
 
-import { type Bytes, equal } from '../bytes.js';
+import { type Bytes, equal } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import type { Group } from './group.js';
 

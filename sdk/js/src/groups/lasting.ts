@@ -1,11 +1,11 @@
 // Finds the cards to which key blocks are sealed (spec groups.md, "Lasting cards").
 
-import { base64, type Bytes, fromBase64, hex } from '../bytes.js';
+import { base64, type Bytes, fromBase64, hex } from '../util/bytes.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import { lastingCardSize, lastingSealKey, newLastingCard, verifyLastingCard } from '../crypto/lastingcard.js';
 import type { OpenKey } from '../crypto/seal.js';
 import type { LogLink } from '../logport.js';
-import type { Storage } from '../storage.js';
+import type { Storage } from '../store/storage.js';
 import type { AskRelay } from './leaving.js';
 
 /** The most keys in one request. */

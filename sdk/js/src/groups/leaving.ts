@@ -1,11 +1,11 @@
 // The relay's record of who has left a group (spec logs.md, "Leaving").
 
-import { type Bytes, hex } from '../bytes.js';
+import { type Bytes, hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed } from '../errors.js';
-import { disconnected } from '../loglinks.js';
+import { disconnected } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
-import type { Answer } from '../requests.js';
+import type { Answer } from '../session/requests.js';
 import { forEachMember } from './each.js';
 
 export type AskRelay = (verb: string, fields: Answer, signal: AbortSignal) => Promise<Answer>;

@@ -1,6 +1,6 @@
 // The encoding of the letters about groups (spec groups.md). Markers are in message ids, which released clients ignore.
 
-import { type Bytes, concat, equal, fromHex, hex, isZero, random, u32, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromHex, hex, isZero, random, u32, utf8, view } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { decodeControl, encodeControl } from '../crypto/filepart.js';
 import { GroupKey } from '../crypto/group.js';

@@ -1,8 +1,8 @@
 // The relay's list of the hosted groups that name a key (spec logs.md, "Listing groups").
 
-import { type Bytes, fromHex, hex } from '../bytes.js';
+import { type Bytes, fromHex, hex } from '../util/bytes.js';
 import { malformed } from '../errors.js';
-import type { Answer } from '../requests.js';
+import type { Answer } from '../session/requests.js';
 import type { GroupName } from './name.js';
 
 const maxRows = 256;

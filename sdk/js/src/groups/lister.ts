@@ -1,7 +1,7 @@
 // Reads the relay's list of groups in one session, and again if a failure may have made the client miss one.
 
 import { asError, type SottoError } from '../errors.js';
-import { type Backoff, mayPass, type Patience } from '../patience.js';
+import { type Backoff, mayPass, type Patience } from '../util/patience.js';
 
 export class Lister {
   private backoff: Backoff | undefined;

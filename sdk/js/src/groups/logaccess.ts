@@ -1,11 +1,11 @@
 // Gives logs their rosters and keys. See LogPort.
 
-import { type Bytes, equal, hex, isZero } from '../bytes.js';
+import { type Bytes, equal, hex, isZero } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { importLogKey } from '../crypto/logkeys.js';
 import { isAdminOf } from '../crypto/roster.js';
 import { asError, type MovedError, SottoError } from '../errors.js';
-import { disconnected } from '../loglinks.js';
+import { disconnected } from '../session/loglinks.js';
 import type { LogLink, RosterView } from '../logport.js';
 import { groupError, reasonOf } from './machine/errors.js';
 import type { Op } from './machine/events.js';

@@ -1,7 +1,7 @@
 // What the machines of groups know of the connection and the time.
 
 import type { LogLink } from '../logport.js';
-import type { Answer } from '../requests.js';
+import type { Answer } from '../session/requests.js';
 import type { Env } from './machine/events.js';
 
 export class Login {

@@ -1,6 +1,6 @@
 // Queues the letters about groups (spec groups.md, "Telling members").
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
 import { forEachMember } from './each.js';

@@ -2,7 +2,7 @@
 
 import type { Key } from '../crypto/identity.js';
 import { malformed } from '../errors.js';
-import { unwrap } from '../input.js';
+import { unwrap } from '../util/input.js';
 
 /** What identifies a group. */
 export interface GroupName {

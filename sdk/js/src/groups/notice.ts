@@ -1,8 +1,8 @@
 // The relay's notice of a changed roster (spec logs.md, "Notices").
 
-import { type Bytes, isZero } from '../bytes.js';
+import { type Bytes, isZero } from '../util/bytes.js';
 import { malformed } from '../errors.js';
-import type { Answer } from '../requests.js';
+import type { Answer } from '../session/requests.js';
 import { bytesIn } from './list.js';
 import type { Noticed } from './machine/events.js';
 

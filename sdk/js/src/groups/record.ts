@@ -1,6 +1,6 @@
-// A group's State as the storage has it. records.ts checks the format.
+// A group's State as the storage has it. store/records.ts checks the format.
 
-import { type Bytes, concat, equal } from '../bytes.js';
+import { type Bytes, concat, equal } from '../util/bytes.js';
 import { GroupKey } from '../crypto/group.js';
 import type { Key } from '../crypto/identity.js';
 import { decodeLogKeys, encodeLogKeys } from '../crypto/logkeys.js';

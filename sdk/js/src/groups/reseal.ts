@@ -1,12 +1,12 @@
 // Has the key blocks of existing groups sealed to lasting cards (spec groups.md, "Lasting cards"). As a member the client asks
 // for that, and as an admin it does it.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { isLasting } from '../crypto/lastingcard.js';
 import { isAdminOf, type SignedRoster } from '../crypto/roster.js';
 import type { LogLink } from '../logport.js';
-import { sleep } from '../pacer.js';
+import { sleep } from '../session/pacer.js';
 import type { LastingCards } from './lasting.js';
 import { nameOf } from './letters.js';
 import type { Done } from './machine/events.js';

@@ -1,6 +1,6 @@
 // Performs the effects that fetch, sign and submit rosters.
 
-import { type Bytes, concat, equal, hex, random, u32, u64 } from '../bytes.js';
+import { type Bytes, concat, equal, hex, random, u32, u64 } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { GroupKey } from '../crypto/group.js';
 import { type Identity, type Key, newID } from '../crypto/identity.js';
@@ -13,7 +13,7 @@ import {
 import { openSealed, seal as sealTo } from '../crypto/seal.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import type { LogLink, LogReply } from '../logport.js';
-import { Turns } from '../turns.js';
+import { Turns } from '../util/turns.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from '../wire/frame.js';
 import { forEachMember } from './each.js';
 import { fetchMove } from './forward.js';

@@ -1,8 +1,8 @@
 // Topics and rooms that are bound to a group, so that no call can forget to seal.
 
-import { checkOptions } from '../check.js';
+import { checkOptions } from '../util/check.js';
 import type { Names } from '../crypto/group.js';
-import type { GroupOption, JoinedRoom, Publication } from '../publications.js';
+import type { GroupOption, JoinedRoom, Publication } from '../subscription/publications.js';
 import type { Group } from './group.js';
 
 type Listener = (p: Publication) => void;

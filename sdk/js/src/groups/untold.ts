@@ -1,7 +1,7 @@
 // A member of a hosted group learns of changes from the relay, so a letter that fails is no failure of the change
 // (spec groups.md, "Telling members").
 
-import { StaleCard } from '../contacts.js';
+import { StaleCard } from '../e2ee/contacts.js';
 import { SottoError } from '../errors.js';
 import type { Failure } from './machine/events.js';
 

@@ -1,9 +1,9 @@
 // Reads a feed from its end (spec logs.md, "Pages").
 
-import { type Bytes, concat, u64 } from '../bytes.js';
+import { type Bytes, concat, u64 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox.js';
+import { untilAborted } from '../outbox/outbox.js';
 import { noAnchor } from './cursor.js';
 import { Mode, readFrame } from './frames.js';
 import { type LogRecord, openRecord } from './record.js';

@@ -1,11 +1,11 @@
 // Finds the entries that are to be deleted, and makes the frames for that (spec logs.md, "Deleting").
 
-import { base64url, type Bytes, concat, equal, hex, isZero, u32, u64, view } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, hex, isZero, u32, u64, view } from '../util/bytes.js';
 import { type Identity, keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox.js';
-import { unsupported } from '../unsupported.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { unsupported } from '../session/unsupported.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { backward, endOfLog } from './backward.js';
 import { entryHeadSize, linkSize, Mode, readFrame, seal, type Trailer } from './frames.js';

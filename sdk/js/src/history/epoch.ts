@@ -1,6 +1,6 @@
 // Sealing again what a relay refuses because the group has a later epoch (spec logs.md, "Entries").
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
 import type { Frame } from '../wire/frame.js';

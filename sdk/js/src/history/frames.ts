@@ -1,6 +1,6 @@
 // The frames of a log, and the bodies of its entries and snapshots (spec logs.md).
 
-import { type Bytes, concat, equal, random, sha256, u32, u64, view } from '../bytes.js';
+import { type Bytes, concat, equal, random, sha256, u32, u64, view } from '../util/bytes.js';
 import { openGCM } from '../crypto/hpke.js';
 import type { Identity } from '../crypto/identity.js';
 import { padme } from '../crypto/padme.js';

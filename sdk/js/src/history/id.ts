@@ -1,6 +1,6 @@
 // The ids of entries (spec logs.md, "Entries").
 
-import { base64url, type Bytes, concat, equal, fromBase64url, hex, sha256, utf8 } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, fromBase64url, hex, sha256, utf8 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 
 export const idSize = 30;

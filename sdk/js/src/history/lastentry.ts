@@ -1,4 +1,4 @@
-import { type Bytes, hex } from '../bytes.js';
+import { type Bytes, hex } from '../util/bytes.js';
 import { asError } from '../errors.js';
 import type { LogPort } from '../logport.js';
 

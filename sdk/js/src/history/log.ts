@@ -1,11 +1,13 @@
-import { base64url, type Bytes, concat, random, u64, utf8, view } from '../bytes.js';
-import { aBoolean, aGroup, aSignal, aString, check, checkOptions, checkSignal, copyBytes, optional, withMethod } from '../check.js';
+import { base64url, type Bytes, concat, random, u64, utf8, view } from '../util/bytes.js';
+import {
+  aBoolean, aGroup, aSignal, aString, check, checkOptions, checkSignal, copyBytes, optional, withMethod,
+} from '../util/check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
 import { malformed } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import type { LogPort, LogReply, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox.js';
+import { untilAborted } from '../outbox/outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';

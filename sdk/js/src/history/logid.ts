@@ -1,6 +1,6 @@
 // The ids of logs (spec logs.md).
 
-import { type Bytes, concat, sha256, utf8 } from '../bytes.js';
+import { type Bytes, concat, sha256, utf8 } from '../util/bytes.js';
 import { groupAddress } from '../crypto/roster.js';
 import type { GroupName } from '../groups/name.js';
 import { Kind } from './source.js';

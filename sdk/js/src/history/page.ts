@@ -1,5 +1,5 @@
-import { type Bytes, equal } from '../bytes.js';
-import { check, checkSignal, type Rule } from '../check.js';
+import { type Bytes, equal } from '../util/bytes.js';
+import { check, checkSignal, type Rule } from '../util/check.js';
 import { backward, endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
 import { burstRuns, type Counter, maxRuns, needs, type Stamp } from './progress.js';

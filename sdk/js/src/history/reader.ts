@@ -1,4 +1,4 @@
-import { type Bytes, equal, view } from '../bytes.js';
+import { type Bytes, equal, view } from '../util/bytes.js';
 import { asError, malformed } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
 import { Type } from '../wire/frame.js';

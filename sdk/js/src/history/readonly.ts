@@ -2,7 +2,7 @@
 
 import { asError, SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
-import { readOnlyReason } from '../reasons.js';
+import { readOnlyReason } from '../wire/reasons.js';
 import { type Source, verifyMove } from './source.js';
 
 export function readOnlyError(): SottoError {

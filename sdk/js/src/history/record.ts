@@ -1,6 +1,6 @@
 // Stored frames that have been opened and checked.
 
-import { base64url, type Bytes, concat, hex, u64, view } from '../bytes.js';
+import { base64url, type Bytes, concat, hex, u64, view } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { namesAdmin } from '../crypto/roster.js';
 import { asError, malformed, type SottoError } from '../errors.js';

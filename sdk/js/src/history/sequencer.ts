@@ -1,4 +1,4 @@
-import { type Bytes, equal, view } from '../bytes.js';
+import { type Bytes, equal, view } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { type Cursor, noAnchor } from './cursor.js';
 import { advance, type Counter, judge, needs, type Stamp, type Verdict } from './progress.js';

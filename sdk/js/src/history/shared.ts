@@ -1,7 +1,7 @@
 // The one writer that a client has for each log. With one for each call of `openLog`, a busy client would have more runs
 // at once than a cursor remembers.
 
-import { hex } from '../bytes.js';
+import { hex } from '../util/bytes.js';
 import type { LogPort } from '../logport.js';
 import type { Source } from './source.js';
 import { Writer } from './writer.js';

@@ -1,5 +1,5 @@
-import { onAbort } from '../abort.js';
-import type { Bytes } from '../bytes.js';
+import { onAbort } from '../util/abort.js';
+import type { Bytes } from '../util/bytes.js';
 import { malformed, type MovedError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { Mode, readFrame } from './frames.js';

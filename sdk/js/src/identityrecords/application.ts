@@ -1,10 +1,10 @@
 // The application's part of an identity's records.
 
-import { type Bytes, utf8 } from '../bytes.js';
-import { aFunction, aSignal, check, checkOptions, copyBytes, type Rule } from '../check.js';
+import { type Bytes, utf8 } from '../util/bytes.js';
+import { aFunction, aSignal, check, checkOptions, copyBytes, type Rule } from '../util/check.js';
 import { isWellFormed } from '../crypto/content.js';
 import { SottoError } from '../errors.js';
-import { Emitter, type Off } from '../events.js';
+import { Emitter, type Off } from '../util/events.js';
 import { maxData } from './seal.js';
 import type { RecordTable } from './table.js';
 

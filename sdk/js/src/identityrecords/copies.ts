@@ -1,7 +1,7 @@
 // A device's copies of its identity's records.
 
-import { type Bytes, equal } from '../bytes.js';
-import type { Storage } from '../storage.js';
+import { type Bytes, equal } from '../util/bytes.js';
+import type { Storage } from '../store/storage.js';
 import type { Copy, RecordSealer } from './seal.js';
 
 /** What the storage has of a copy, under `record/KEY/ID`. */

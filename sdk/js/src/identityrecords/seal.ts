@@ -1,6 +1,6 @@
 // The encryption of an identity's records (spec records.md, "Sealing").
 
-import { type Bytes, concat, fromHex, fromUTF8, hex, random, u32, u64, utf8, view } from '../bytes.js';
+import { type Bytes, concat, fromHex, fromUTF8, hex, random, u32, u64, utf8, view } from '../util/bytes.js';
 import type { Identity } from '../crypto/identity.js';
 import { padme } from '../crypto/padme.js';
 import { SottoError } from '../errors.js';

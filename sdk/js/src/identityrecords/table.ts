@@ -1,17 +1,17 @@
 // The records that the devices of an identity share through their relay (spec records.md). Go's package records has
 // the same design.
 
-import { base64url, type Bytes, equal, fromBase64url } from '../bytes.js';
+import { base64url, type Bytes, equal, fromBase64url } from '../util/bytes.js';
 import type { Identity } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import type { Off } from '../events.js';
-import type { LogLinks } from '../loglinks.js';
+import type { Off } from '../util/events.js';
+import type { LogLinks } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox.js';
-import { sleep } from '../pacer.js';
-import type { Answer, Requests } from '../requests.js';
-import type { Storage } from '../storage.js';
-import { Turns } from '../turns.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { sleep } from '../session/pacer.js';
+import type { Answer, Requests } from '../session/requests.js';
+import type { Storage } from '../store/storage.js';
+import { Turns } from '../util/turns.js';
 import { Copies } from './copies.js';
 import { capacityOf, type Copy, maxData, RecordSealer, timeOf } from './seal.js';
 

@@ -1,23 +1,23 @@
-import { base64, type Bytes, fromUTF8, hex, random, utf8 } from '../bytes.js';
+import { base64, type Bytes, fromUTF8, hex, random, utf8 } from '../util/bytes.js';
 import {
   aFlag, aFunction, aSignal, aString, bytesOf, check, checkClientOptions, checkOptions, checkSignal, oneOf, optional,
-} from '../check.js';
-import { Credentials, type ExtraHeaders, type Token } from '../credentials.js';
+} from '../util/check.js';
+import { Credentials, type ExtraHeaders, type Token } from '../session/credentials.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import type { BoxCipher } from '../crypto/naclbox.js';
 import { asError, HeadersUnsupported, malformed, SottoError } from '../errors.js';
-import { Emitter } from '../events.js';
-import { matches } from '../filters.js';
-import { untilAborted } from '../outbox.js';
-import { Pacer, sleep } from '../pacer.js';
-import type { Gap } from '../publications.js';
-import { Records } from '../records.js';
-import { Retry } from '../retry.js';
-import { readKey, readURL } from '../input.js';
-import type { WebSocketClass } from '../session.js';
-import { MemoryStorage, type Storage } from '../storage.js';
-import { hold, onFreeze, tabsAt } from '../tabs.js';
-import { Turns } from '../turns.js';
+import { Emitter } from '../util/events.js';
+import { matches } from '../subscription/filters.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { Pacer, sleep } from '../session/pacer.js';
+import type { Gap } from '../subscription/publications.js';
+import { Records } from '../store/records.js';
+import { Retry } from '../session/retry.js';
+import { readKey, readURL } from '../util/input.js';
+import type { WebSocketClass } from '../session/session.js';
+import { MemoryStorage, type Storage } from '../store/storage.js';
+import { hold, onFreeze, tabsAt } from '../session/tabs.js';
+import { Turns } from '../util/turns.js';
 import { FinalError, type JsonObject, Link, maxMessage, refused, takenOver } from './link.js';
 import { askAgain, Peers } from './peers.js';
 

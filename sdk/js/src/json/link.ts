@@ -1,16 +1,16 @@
 // One connection of the json dialect, from the registration to its end.
 
-import { base64, type Bytes, concat, equal, fromBase64, hex, utf8 } from '../bytes.js';
+import { base64, type Bytes, concat, equal, fromBase64, hex, utf8 } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { openBox } from '../crypto/naclbox.js';
 import type { X25519Pair } from '../crypto/x25519.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { Heartbeat } from '../heartbeat.js';
-import { temporaryReasons } from '../reasons.js';
-import type { WebSocketClass, WebSocketLike } from '../session.js';
-import { watchDial } from '../sessionend.js';
-import type { Storage } from '../storage.js';
-import { expectedKey, rememberKey } from '../trust.js';
+import { Heartbeat } from '../session/heartbeat.js';
+import { temporaryReasons } from '../wire/reasons.js';
+import type { WebSocketClass, WebSocketLike } from '../session/session.js';
+import { watchDial } from '../session/sessionend.js';
+import type { Storage } from '../store/storage.js';
+import { expectedKey, rememberKey } from '../session/trust.js';
 
 /** A message of the dialect. */
 export type JsonObject = Record<string, unknown>;

@@ -1,13 +1,13 @@
 // The keys of others in the json dialect, and what is sealed to them. The first key
 // that an address is seen with is pinned; another one never replaces it silently.
 
-import { base64, type Bytes, equal, fromBase64, sha256 } from '../bytes.js';
-import { aRawKey, check } from '../check.js';
-import { checkWebCrypto } from '../platform.js';
+import { base64, type Bytes, equal, fromBase64, sha256 } from '../util/bytes.js';
+import { aRawKey, check } from '../util/check.js';
+import { checkWebCrypto } from '../util/platform.js';
 import { type BoxCipher, openBox, sealBox } from '../crypto/naclbox.js';
 import type { X25519Pair } from '../crypto/x25519.js';
 import { malformed, SottoError } from '../errors.js';
-import type { Storage } from '../storage.js';
+import type { Storage } from '../store/storage.js';
 
 /** After that long one may be asked for a key again, and be told ours again. */
 export const askAgain = 10_000; // ms

@@ -1,14 +1,14 @@
 // Holds this identity's links (spec invitations.md, "Several devices"). The storage has what this device has done, and the
 // identity's record what all devices have, as far as there is room. A link is the union of both.
 
-import { type Bytes, equal } from '../bytes.js';
+import { type Bytes, equal } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { SottoError } from '../errors.js';
 import { maxData } from '../identityrecords/seal.js';
 import { NoRecords, NoRoom, type RecordTable } from '../identityrecords/table.js';
-import { sleep } from '../pacer.js';
-import type { Storage } from '../storage.js';
-import { exclusively } from '../tabs.js';
+import { sleep } from '../session/pacer.js';
+import type { Storage } from '../store/storage.js';
+import { exclusively } from '../session/tabs.js';
 import {
   decodeRecord, encodeRecord, idOf, isSameLink, mergeApplicants, mergeOffers, recordName, UnknownRecord,
 } from './record.js';

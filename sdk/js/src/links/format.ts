@@ -1,15 +1,15 @@
 // The formats of invitation links and their letters (spec invitations.md).
 
 import { sha256 } from '@noble/hashes/sha2.js';
-import { base64url, type Bytes, concat, fromHex, fromUTF8, hex, random, u32, utf8, view } from '../bytes.js';
-import { aString, check } from '../check.js';
+import { base64url, type Bytes, concat, fromHex, fromUTF8, hex, random, u32, utf8, view } from '../util/bytes.js';
+import { aString, check } from '../util/check.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key, keyBytes } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { linkContent } from '../groups/letters.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
 import { hasReaders } from '../groups/readers.js';
-import { findLink } from '../pasted.js';
+import { findLink } from '../util/pasted.js';
 
 /** An invitation to a group. Anybody can make one with any fields, so ask the user before joining. */
 export interface Link {

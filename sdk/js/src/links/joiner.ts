@@ -1,6 +1,6 @@
 // Keeps and repeats this identity's requests to join (spec invitations.md, "The newcomer").
 
-import { concat, equal, hex, random } from '../bytes.js';
+import { concat, equal, hex, random } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
@@ -8,8 +8,8 @@ import type { Group } from '../groups/group.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { day, epoch, hasKey, hour, isJoined, minute } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
-import { untilAborted } from '../outbox.js';
-import { exclusively } from '../tabs.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { exclusively } from '../session/tabs.js';
 import { compare } from './desk.js';
 import { encodeLinkLetter, type Link, type LinkLetter, linkOf, type Terms } from './format.js';
 import { isForgotten, type Join, JoinError, joinName, maxDelay, refusalError, termsOf } from './rules.js';

@@ -1,21 +1,21 @@
 // Invitation links, as the application uses them.
 
-import { type Bytes, hex, utf8 } from '../bytes.js';
-import { aBoolean, aGroup, aSignal, aString, check, checkOptions, type Rule, withMethod } from '../check.js';
+import { type Bytes, hex, utf8 } from '../util/bytes.js';
+import { aBoolean, aGroup, aSignal, aString, check, checkOptions, type Rule, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { Emitter } from '../events.js';
+import { Emitter } from '../util/events.js';
 import type { Group } from '../groups/group.js';
 import { groupError } from '../groups/machine/errors.js';
 import { day, epoch, errorOf, has, isAdmin } from '../groups/machine/state.js';
-import type { Delivery } from '../inbox.js';
-import { readKey, readURL } from '../input.js';
-import { sleep } from '../pacer.js';
-import { tabChannel } from '../tabs.js';
-import { Turns } from '../turns.js';
-import { whyUnavailable } from '../unsupported.js';
+import type { Delivery } from '../inbound/inbox.js';
+import { readKey, readURL } from '../util/input.js';
+import { sleep } from '../session/pacer.js';
+import { tabChannel } from '../session/tabs.js';
+import { Turns } from '../util/turns.js';
+import { whyUnavailable } from '../session/unsupported.js';
 import type { Frame } from '../wire/frame.js';
 import { Book } from './book.js';
 import { compareHere, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';

@@ -1,14 +1,14 @@
 // Keeps the passes at a private relay in step with this identity's links (spec guests.md, "The maker").
 
 import { sha256 } from '@noble/hashes/sha2.js';
-import { base64url, concat, hex, utf8 } from '../bytes.js';
-import { aString, check } from '../check.js';
+import { base64url, concat, hex, utf8 } from '../util/bytes.js';
+import { aString, check } from '../util/check.js';
 import type { Client } from '../client.js';
 import { type Key, keyBytes } from '../crypto/identity.js';
 import type { State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
 import type { LogLink } from '../logport.js';
-import { Turns } from '../turns.js';
+import { Turns } from '../util/turns.js';
 import type { Book } from './book.js';
 import { decodeLink, type Link, type Terms } from './format.js';
 import { type Applicant, applicantOf, isKnownToHaveEnded, type Offer, used } from './rules.js';

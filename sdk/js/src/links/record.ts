@@ -1,7 +1,7 @@
 // The record in which an identity's devices share its links (spec invitations.md, "Several devices"). Go's package invite
 // has the same rules.
 
-import { type Bytes, concat, equal, fromUTF8, hex, u16, u32, u64, utf8, view } from '../bytes.js';
+import { type Bytes, concat, equal, fromUTF8, hex, u16, u32, u64, utf8, view } from '../util/bytes.js';
 import { keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import { decodeTerms, demoPage, encodeTerms, linkID } from './format.js';

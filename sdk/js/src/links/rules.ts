@@ -1,11 +1,11 @@
 // What is stored about links, and the decision on a request (spec invitations.md, "The maker").
 
-import { type Bytes, equal } from '../bytes.js';
+import { type Bytes, equal } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { maxMembers } from '../crypto/roster.js';
 import { SottoError } from '../errors.js';
 import { day, epoch, has, hour, isAdmin, isHosted, isJoined, needsRepair, type State } from '../groups/machine/state.js';
-import type { Storage } from '../storage.js';
+import type { Storage } from '../store/storage.js';
 import { linkID, type refusals, type Terms } from './format.js';
 
 /** Why a request to join has failed. A link counts as `revoked` also after a removal, or its maker's demotion. */

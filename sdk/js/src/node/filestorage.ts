@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { malformed, SottoError } from '../errors.js';
-import { fromText, type Storage, toText } from '../storage.js';
-import { Turns } from '../turns.js';
+import { fromText, type Storage, toText } from '../store/storage.js';
+import { Turns } from '../util/turns.js';
 import { lock, type Unlock } from './lock.js';
 import { decodeRecord, encodeRecord, fileNameOf, recordFile } from './recordfile.js';
 

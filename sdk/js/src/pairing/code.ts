@@ -1,10 +1,10 @@
 // Codes, such as 4821-harbor-corn@relay.example.org, as they are made, written and read.
 
-import { type Bytes, hex, random, utf8, view } from '../bytes.js';
-import { aString, check } from '../check.js';
+import { type Bytes, hex, random, utf8, view } from '../util/bytes.js';
+import { aString, check } from '../util/check.js';
 import { words } from '../crypto/words.js';
 import { malformed } from '../errors.js';
-import { isLoopback, readURL, unwrap } from '../input.js';
+import { isLoopback, readURL, unwrap } from '../util/input.js';
 
 const shortNumbers = { min: 1000, max: 9999 };
 const passNumbers = { min: 100_000_000, max: 999_999_999 }; // too many to try out

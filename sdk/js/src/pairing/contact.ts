@@ -1,11 +1,11 @@
 // What two parties tell each other after pairing with the purpose 'contact'.
 
-import { type Bytes, concat, fromUTF8, u16, utf8, view } from '../bytes.js';
+import { type Bytes, concat, fromUTF8, u16, utf8, view } from '../util/bytes.js';
 import type { Channel } from '../channel/index.js';
-import { anObject, aString, check, checkSignal, withMethod } from '../check.js';
+import { anObject, aString, check, checkSignal, withMethod } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { formatPairing, type Pairing, parseExact } from '../pairing.js';
+import { formatPairing, type Pairing, parseExact } from '../e2ee/pairing.js';
 import { Deadline } from './deadline.js';
 
 export interface Contact {

@@ -3,7 +3,7 @@
 import { ristretto255, ristretto255_hasher } from '@noble/curves/ed25519.js';
 import { bytesToNumberLE } from '@noble/curves/utils.js';
 import { sha512 } from '@noble/hashes/sha2.js';
-import { type Bytes, concat, utf8 } from '../bytes.js';
+import { type Bytes, concat, utf8 } from '../util/bytes.js';
 
 const { Point } = ristretto255;
 const domain = 'CPaceRistretto255';

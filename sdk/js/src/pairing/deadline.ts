@@ -1,4 +1,4 @@
-import { onAbort } from '../abort.js';
+import { onAbort } from '../util/abort.js';
 import { startTimer, type Timer } from '../channel/waiting.js';
 import { SottoError } from '../errors.js';
 

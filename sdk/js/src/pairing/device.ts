@@ -1,7 +1,7 @@
 // Gives a person's new device the identity of an old one (docs/spec/pairing.md, "Linking a device").
 
-import { fromUTF8 } from '../bytes.js';
-import { aFlag, aFunction, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../check.js';
+import { fromUTF8 } from '../util/bytes.js';
+import { aFlag, aFunction, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { Identity, type Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';

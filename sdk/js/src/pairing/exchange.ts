@@ -3,7 +3,7 @@
 import { equalBytes } from '@noble/curves/utils.js';
 import { hmac } from '@noble/hashes/hmac.js';
 import { sha512 } from '@noble/hashes/sha2.js';
-import { type Bytes, concat, equal, random, u32, utf8 } from '../bytes.js';
+import { type Bytes, concat, equal, random, u32, utf8 } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 import type { Code } from './code.js';
 import { CPace } from './cpace.js';

@@ -1,9 +1,9 @@
 // The messages that link a device, and the question to its user.
 
-import { type Bytes, concat, utf8 } from '../bytes.js';
+import { type Bytes, concat, utf8 } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox.js';
+import { untilAborted } from '../outbox/outbox.js';
 import { Deadline } from './deadline.js';
 import type { Met } from './meeting.js';
 

@@ -1,14 +1,14 @@
 // Finds the other holder of a code at the relay, and runs the exchange with it.
 
-import { hex, utf8 } from '../bytes.js';
+import { hex, utf8 } from '../util/bytes.js';
 import { type Channel, Channels } from '../channel/index.js';
-import { anAmount, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../check.js';
+import { anAmount, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { fingerprint } from '../crypto/fingerprint.js';
 import { type Key, keyBytes } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox.js';
-import { sleep } from '../pacer.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { sleep } from '../session/pacer.js';
 import { Code, newCode, parseCode } from './code.js';
 import { Deadline } from './deadline.js';
 import { Exchange, maxPurpose, type Party, PurposeError, Role, wrongCode } from './exchange.js';

@@ -1,7 +1,7 @@
 // Recognizes raster images by their content. Those cannot hold scripts.
 
-import { hex } from '../bytes.js';
-import { check, withMethod } from '../check.js';
+import { hex } from '../util/bytes.js';
+import { check, withMethod } from '../util/check.js';
 
 /** The formats that every browser shows. */
 const shown = { png: /^89504e470d0a1a0a/, jpeg: /^ffd8ff/, gif: /^474946383[79]61/, webp: /^52494646.{8}57454250/ };

@@ -1,6 +1,6 @@
 // Removes the metadata of an image without decoding it. Only the parts that are known to make up the picture are copied.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Format } from './format.js';
 
 export interface Stripped {

@@ -1,6 +1,6 @@
 // Prepares a photo for sending: without metadata, upright, and no larger than a screen needs.
 
-import { check } from '../check.js';
+import { check } from '../util/check.js';
 import { type Format, formatOf } from './format.js';
 import { type Stripped, withoutMetadata } from './metadata.js';
 

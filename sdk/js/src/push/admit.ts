@@ -1,6 +1,6 @@
 // Lets the service worker add those who ask to join by the user's links (spec invitations.md, "While the page is closed").
 
-import { equal } from '../bytes.js';
+import { equal } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { groupAddress, isSameRoster } from '../crypto/roster.js';
 import { epoch, has, type State } from '../groups/machine/state.js';
@@ -10,9 +10,9 @@ import { compareHere, Desk } from '../links/desk.js';
 import { linkID } from '../links/format.js';
 import { Passes } from '../links/passes.js';
 import { applicantOf, isOpenWithoutApproval, mayAdmitUnattended, type Offer, offerName } from '../links/rules.js';
-import { untilAborted } from '../outbox.js';
-import type { Storage } from '../storage.js';
-import { exclusively } from '../tabs.js';
+import { untilAborted } from '../outbox/outbox.js';
+import type { Storage } from '../store/storage.js';
+import { exclusively } from '../session/tabs.js';
 import { type Admission, type Errand, keyTime, report } from './connect.js';
 import { hintOf, type PushedRequest, type PushMessage } from './open.js';
 import { Schedule } from './schedule.js';

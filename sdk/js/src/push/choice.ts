@@ -1,13 +1,13 @@
 // Checks the options of a subscription, and turns them into its record.
 
-import { hex, utf8 } from '../bytes.js';
-import { aList, aSignal, aString, check, checkOptions } from '../check.js';
+import { hex, utf8 } from '../util/bytes.js';
+import { aList, aSignal, aString, check, checkOptions } from '../util/check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed } from '../errors.js';
 import { checkLog, type Log } from '../history/log.js';
 import { logID } from '../history/logid.js';
-import { readKey } from '../input.js';
+import { readKey } from '../util/input.js';
 import { maxLogs, type PushRecord } from './record.js';
 
 /** A log that need not be open. `group` is as in `group.name`, and the others are as for `openLog`. */

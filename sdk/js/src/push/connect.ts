@@ -1,18 +1,18 @@
 // Lets the service worker connect briefly, so that notifications keep coming while no page is opened
 // (spec push.md, "The service worker").
 
-import { type Bytes, equal, fromBase64url, hex } from '../bytes.js';
-import { aFunction, anObject, aString, check, checkOptions, type Rule, withMethod } from '../check.js';
+import { type Bytes, equal, fromBase64url, hex } from '../util/bytes.js';
+import { aFunction, anObject, aString, check, checkOptions, type Rule, withMethod } from '../util/check.js';
 import { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
-import { loadIdentity } from '../identitystore.js';
+import { loadIdentity } from '../store/identitystore.js';
 import { type Join, joinName } from '../links/rules.js';
 import type { ClientOptions } from '../options.js';
-import { untilAborted } from '../outbox.js';
-import { Records } from '../records.js';
-import type { Storage } from '../storage.js';
-import { exclusively } from '../tabs.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { Records } from '../store/records.js';
+import type { Storage } from '../store/storage.js';
+import { exclusively } from '../session/tabs.js';
 import { decodeFrame, Type } from '../wire/frame.js';
 import { FetchedGroups } from './fetched.js';
 import { hintOf, openEntry, type PushData, type PushEntry, type PushMessage } from './open.js';

@@ -1,14 +1,14 @@
 // What the service worker has fetched of groups. It is kept apart from the page's records of them, so that the page still
 // joins each group, and learns of each change, by itself (spec push.md, "The service worker").
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { decodeLogKeys, encodeLogKeys, type LogKeys, withLogKeys } from '../crypto/logkeys.js';
 import { decodeRoster, type SignedRoster } from '../crypto/roster.js';
 import { accepts, adoptRoster, day, hasEnded, isJoined, mayRejoin, newState, type State } from '../groups/machine/state.js';
 import { formatGroupName, parseGroupName } from '../groups/name.js';
 import { decodeRecord, type GroupRecord } from '../groups/record.js';
-import type { Storage } from '../storage.js';
+import type { Storage } from '../store/storage.js';
 import type { SubscribedLog } from './record.js';
 
 interface FetchedRecord {

@@ -1,11 +1,11 @@
 // Verifies and opens the frame in a push, with the keys that the page has stored (spec push.md, "The push").
 
-import { type Bytes, equal, fromBase64url, fromUTF8, hex } from '../bytes.js';
+import { type Bytes, equal, fromBase64url, fromUTF8, hex } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { decodePart } from '../crypto/filepart.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import { groupAddress } from '../crypto/roster.js';
-import { localName } from '../filename.js';
+import { localName } from '../transfer/filename.js';
 import { deviceCursorPrefix } from '../groups/devicegroup.js';
 import { decodeLetter, isAboutGroup } from '../groups/letters.js';
 import { viewOf } from '../groups/logaccess.js';
@@ -15,12 +15,12 @@ import { formatGroupName, parseGroupName } from '../groups/name.js';
 import { decodeRecord, type GroupRecord } from '../groups/record.js';
 import { logID } from '../history/logid.js';
 import { openRecord } from '../history/record.js';
-import { Keyring } from '../keyring.js';
+import { Keyring } from '../e2ee/keyring.js';
 import { type Letter, letterOf, openFrame } from '../letter.js';
 import { decodeLinkLetter, type LinkLetter } from '../links/format.js';
 import { findOffer, type Join, joinName, type Refusal } from '../links/rules.js';
-import { Patience } from '../patience.js';
-import type { Storage } from '../storage.js';
+import { Patience } from '../util/patience.js';
+import type { Storage } from '../store/storage.js';
 import { decodeFrame, type Frame, isLetter, Type } from '../wire/frame.js';
 import { decodeSealed } from '../wire/payload.js';
 import type { PushRecord, SubscribedLog } from './record.js';

@@ -1,11 +1,11 @@
 // Notifications, as a page turns them on and off.
 
-import { base64url } from '../bytes.js';
-import { aFunction, check, withMethod } from '../check.js';
+import { base64url } from '../util/bytes.js';
+import { aFunction, check, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import type { Off } from '../events.js';
+import type { Off } from '../util/events.js';
 import { type PushLog, type PushOptions, readChoice } from './choice.js';
 import { defaultTitle } from './record.js';
 import { type DeviceRecord, deviceRecordName, noPush, permission, Subscriber } from './subscriber.js';

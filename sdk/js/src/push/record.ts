@@ -1,6 +1,6 @@
 // What the user has asked to be notified of, as the storage has it. The page writes it, and the worker may add logs.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 
 export interface SubscribedLog {

@@ -2,7 +2,7 @@
 // It is stored, since a browser ends the worker between pushes.
 
 import { day, minute } from '../groups/machine/state.js';
-import type { Storage } from '../storage.js';
+import type { Storage } from '../store/storage.js';
 
 /** How many connections each kind of cause gets in a period: in all, and for one subject. No kind can use up another's. */
 type Allowances<Kind extends string> = Record<Kind, { all: number; each: number }>;

@@ -1,7 +1,7 @@
 // Lets a device without a subscription change the lists that the identity's other devices have (spec push.md, "Shared lists").
 
-import { base64url, concat, fromHex, hex } from '../bytes.js';
-import type { Storage } from '../storage.js';
+import { base64url, concat, fromHex, hex } from '../util/bytes.js';
+import type { Storage } from '../store/storage.js';
 import type { PushRecord } from './record.js';
 
 /** The ids of logs, and keys, in hex. */

@@ -1,15 +1,15 @@
 // Keeps the stored choice, the browser's subscription and the relay's in step (spec push.md, "Subscribing").
 
-import { base64url, type Bytes, concat, equal, fromBase64url, random } from '../bytes.js';
+import { base64url, type Bytes, concat, equal, fromBase64url, random } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { keyBytes } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
-import { disconnected } from '../loglinks.js';
+import { disconnected } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox.js';
-import { type Answer, textField } from '../requests.js';
-import { exclusively } from '../tabs.js';
-import { unsupported } from '../unsupported.js';
+import { untilAborted } from '../outbox/outbox.js';
+import { type Answer, textField } from '../session/requests.js';
+import { exclusively } from '../session/tabs.js';
+import { unsupported } from '../session/unsupported.js';
 import { FetchedGroups } from './fetched.js';
 import { defaultTitle, maxLogs, type PushRecord, recordName, type SubscribedLog } from './record.js';
 import { SharedLists } from './sharedlists.js';

@@ -1,7 +1,7 @@
 // What the service worker does about groups while it is connected (spec push.md, "The service worker").
 
-import { base64url, type Bytes, concat, equal, sha256 } from '../bytes.js';
-import { aString, check } from '../check.js';
+import { base64url, type Bytes, concat, equal, sha256 } from '../util/bytes.js';
+import { aString, check } from '../util/check.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { groupAddress, isAdminOf, type SignedRoster } from '../crypto/roster.js';

@@ -1,10 +1,10 @@
 // The service worker's part: one notification for each push, and its click.
 
-import { aFlag, aFunction, aStorage, aString, check, checkOptions, withMethod } from '../check.js';
+import { aFlag, aFunction, aStorage, aString, check, checkOptions, withMethod } from '../util/check.js';
 import type { Identity } from '../crypto/identity.js';
-import { loadIdentity } from '../identitystore.js';
-import { Records } from '../records.js';
-import type { Storage } from '../storage.js';
+import { loadIdentity } from '../store/identitystore.js';
+import { Records } from '../store/records.js';
+import type { Storage } from '../store/storage.js';
 import { hintOf, type Invitation, Opener, type PushData, type PushedRequest, type PushHint, type PushMessage } from './open.js';
 import { defaultTitle, type PushRecord, recordName } from './record.js';
 

@@ -1,4 +1,4 @@
-import { MemoryStorage, type Storage } from '../storage.js';
+import { MemoryStorage, type Storage } from '../store/storage.js';
 
 /** The records that the worker's client shares with the page, and those that it may only read. */
 const shared = /^(push|pushdevice|pushgroup)\//;

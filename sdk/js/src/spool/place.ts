@@ -1,6 +1,6 @@
 // Where a spool keeps its bytes.
 
-import type { Bytes } from '../bytes.js';
+import type { Bytes } from '../util/bytes.js';
 
 /** The temporary copy of one file. */
 export interface Copy {

@@ -1,8 +1,8 @@
 // Collects a download into a Blob. A browser keeps Blobs in memory, so a large one is written to the origin's storage.
 // A Web Lock marks such a copy as in use. Once its page has closed, `removeAbandonedCopies` in another page deletes it.
 
-import type { Bytes } from '../bytes.js';
-import { hold } from '../tabs.js';
+import type { Bytes } from '../util/bytes.js';
+import { hold } from '../session/tabs.js';
 import { inDatabase } from './database.js';
 import { inFileSystem } from './filesystem.js';
 import { type Copy, type Disk, inMemory } from './place.js';

@@ -11,7 +11,7 @@
 //       24    32  sender, an Ed25519 public key
 //       56    64  signature, Ed25519, or zero
 
-import { type Bytes, concat, equal, own, u32, view } from '../bytes.js';
+import { type Bytes, concat, equal, own, u32, view } from '../util/bytes.js';
 import { SottoError, malformed } from '../errors.js';
 
 export const headerSize = 120;

@@ -1,7 +1,7 @@
 // NODE_INFO (spec brep.md): subtype u8 ‖ by subtype. A client asks for servers, is
 // told of them and suggests them; the other subtypes are for relays.
 
-import { type Bytes, concat, fromUTF8, hex, utf8, view } from '../bytes.js';
+import { type Bytes, concat, fromUTF8, hex, utf8, view } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 
 /** A relay that another one knows of. */

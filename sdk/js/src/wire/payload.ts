@@ -2,7 +2,7 @@
 // that are sealed or JSON. What is too long, too short or not UTF-8 is malformed as
 // a whole. Integers are big-endian.
 
-import { type Bytes, concat, fromUTF8, isZero, u16, utf8, view } from '../bytes.js';
+import { type Bytes, concat, fromUTF8, isZero, u16, utf8, view } from '../util/bytes.js';
 import { type RelayCode, malformed, relayCode } from '../errors.js';
 import { Flag } from './frame.js';
 

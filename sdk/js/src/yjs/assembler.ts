@@ -1,4 +1,4 @@
-import { type Bytes, concat } from '../bytes.js';
+import { type Bytes, concat } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { decodePart } from './format.js';
 import { MiB } from './limits.js';

@@ -1,7 +1,7 @@
 import { applyAwarenessUpdate, Awareness, encodeAwarenessUpdate, outdatedTimeout, removeAwarenessStates } from 'y-protocols/awareness';
 import type * as Y from 'yjs';
-import { concat } from '../bytes.js';
-import { check, optional, withMethod } from '../check.js';
+import { concat } from '../util/bytes.js';
+import { check, optional, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { asError, type SottoError } from '../errors.js';
 import type { Group } from '../groups/group.js';

@@ -1,5 +1,5 @@
 import * as Y from 'yjs';
-import { concat } from '../bytes.js';
+import { concat } from '../util/bytes.js';
 import { merge } from './updates.js';
 
 /** A change to the application's document, as its event `update` reports it. */

@@ -1,4 +1,4 @@
-import { untilAborted } from '../outbox.js';
+import { untilAborted } from '../outbox/outbox.js';
 
 /** Lets tasks wait for conditions on a state whose changes are announced. */
 export class Changes {

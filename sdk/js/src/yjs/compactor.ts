@@ -1,7 +1,7 @@
 import * as Y from 'yjs';
-import { onAbort } from '../abort.js';
+import { onAbort } from '../util/abort.js';
 import { asError, type SottoError } from '../errors.js';
-import { Turns } from '../turns.js';
+import { Turns } from '../util/turns.js';
 import { compact } from './compaction.js';
 import { interrupted, lacksRoom, MiB, nearLimit, noRoom, warningSize } from './limits.js';
 import type { Replica } from './replica.js';

@@ -1,13 +1,13 @@
 // The blinded topics over which awareness is shared (spec yjs.md). The documents of a client share its
 // subscriptions and its publication rate, because a relay limits both for each connection.
 
-import { hex, sha256, utf8 } from '../bytes.js';
+import { hex, sha256, utf8 } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { GroupKey } from '../crypto/group.js';
 import { asError, type SottoError } from '../errors.js';
 import type { Group } from '../groups/group.js';
-import type { Publication } from '../publications.js';
-import { Turns } from '../turns.js';
+import type { Publication } from '../subscription/publications.js';
+import { Turns } from '../util/turns.js';
 
 const subscribeDelay = 50; // ms, so that the documents that are opened together are read first
 const maxRetryDelay = 30_000; // ms

@@ -1,4 +1,4 @@
-import { type Bytes, hex } from '../bytes.js';
+import { type Bytes, hex } from '../util/bytes.js';
 import type { Entry } from '../history/index.js';
 import { Assembler } from './assembler.js';
 import { Changes } from './changes.js';

@@ -1,7 +1,7 @@
 // What the logs of a document hold besides the application's updates (spec yjs.md).
 
 import * as Y from 'yjs';
-import { type Bytes, concat, equal, hex, random, u32, view } from '../bytes.js';
+import { type Bytes, concat, equal, hex, random, u32, view } from '../util/bytes.js';
 
 /** A property of a document. It is a deleted struct of a reserved client, which every release keeps in its snapshots. */
 export const Marker = { overflow: 0xffff_ff00, history: 0xffff_ff01 } as const;

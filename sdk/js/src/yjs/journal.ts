@@ -1,7 +1,7 @@
 import * as Y from 'yjs';
-import { hex, random } from '../bytes.js';
+import { hex, random } from '../util/bytes.js';
 import { asError, SottoError } from '../errors.js';
-import type { Storage } from '../storage.js';
+import type { Storage } from '../store/storage.js';
 import { Burst, type Edit } from './burst.js';
 import { MiB } from './limits.js';
 

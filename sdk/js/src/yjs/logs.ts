@@ -1,9 +1,9 @@
-import { hex, random } from '../bytes.js';
+import { hex, random } from '../util/bytes.js';
 import { asError } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import { type Log, openDocument } from '../history/log.js';
 import type { LogPort } from '../logport.js';
-import { Turns } from '../turns.js';
+import { Turns } from '../util/turns.js';
 import { maxPayload } from '../wire/frame.js';
 import { encodePart } from './format.js';
 import { MiB } from './limits.js';

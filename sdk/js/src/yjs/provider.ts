@@ -1,13 +1,13 @@
 import type { Awareness } from 'y-protocols/awareness';
 import * as Y from 'yjs';
-import { fromHex, fromUTF8, hex, utf8 } from '../bytes.js';
-import { aBoolean, check, checkOptions, withMethod } from '../check.js';
+import { fromHex, fromUTF8, hex, utf8 } from '../util/bytes.js';
+import { aBoolean, check, checkOptions, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { Emitter, onEvents } from '../events.js';
+import { Emitter, onEvents } from '../util/events.js';
 import type { Group } from '../groups/group.js';
 import { checkLog } from '../history/log.js';
-import { untilAborted } from '../outbox.js';
+import { untilAborted } from '../outbox/outbox.js';
 import { SharedAwareness } from './awareness.js';
 import { Journal } from './journal.js';
 import { Removals } from './removals.js';

@@ -1,6 +1,6 @@
 import * as Y from 'yjs';
-import { onAbort } from '../abort.js';
-import type { Bytes } from '../bytes.js';
+import { onAbort } from '../util/abort.js';
+import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, malformed, type SottoError } from '../errors.js';
 import type { Entry } from '../history/index.js';

@@ -1,14 +1,14 @@
 import * as Y from 'yjs';
-import { onAbort } from '../abort.js';
+import { onAbort } from '../util/abort.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, SottoError } from '../errors.js';
-import { onEvents } from '../events.js';
+import { onEvents } from '../util/events.js';
 import type { Group } from '../groups/group.js';
 import { isJoined } from '../groups/machine/state.js';
 import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
-import { sleep } from '../pacer.js';
+import { sleep } from '../session/pacer.js';
 import type { Edit } from './burst.js';
 import { Changes } from './changes.js';
 import { announce } from './compaction.js';

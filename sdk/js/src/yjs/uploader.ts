@@ -1,8 +1,8 @@
 import * as Y from 'yjs';
-import { onAbort } from '../abort.js';
+import { onAbort } from '../util/abort.js';
 import { asError, MovedError, type SottoError } from '../errors.js';
 import { isReadOnly } from '../history/readonly.js';
-import { sleep } from '../pacer.js';
+import { sleep } from '../session/pacer.js';
 import { Burst, type Edit } from './burst.js';
 import { Changes } from './changes.js';
 import { announce } from './compaction.js';

@@ -1,6 +1,6 @@
 // Changes to the roster, from the call to the relay's answer.
 
-import { type Bytes, equal } from '../../bytes.js';
+import { type Bytes, equal } from '../../util/bytes.js';
 import type { Key } from '../../crypto/identity.js';
 import { isSameRoster, maxMembers, replaces } from '../../crypto/roster.js';
 import { SottoError } from '../../errors.js';

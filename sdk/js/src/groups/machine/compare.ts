@@ -1,6 +1,6 @@
 // Comparing the client's roster with the relay's.
 
-import { equal } from '../../bytes.js';
+import { equal } from '../../util/bytes.js';
 import type { GroupKey } from '../../crypto/group.js';
 import { type LogKeys, withLogKeys } from '../../crypto/logkeys.js';
 import { isAdminOf, isSameRoster, type SignedRoster, withoutBlock } from '../../crypto/roster.js';

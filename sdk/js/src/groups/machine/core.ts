@@ -1,6 +1,6 @@
 // The data of a Machine, on which its rules work. Only the State is stored; the rest is volatile.
 
-import type { Bytes } from '../../bytes.js';
+import type { Bytes } from '../../util/bytes.js';
 import type { Key } from '../../crypto/identity.js';
 import type { SignedRoster } from '../../crypto/roster.js';
 import type { SottoError } from '../../errors.js';

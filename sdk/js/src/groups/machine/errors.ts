@@ -3,7 +3,7 @@
 import type { Key } from '../../crypto/identity.js';
 import { maxMembers } from '../../crypto/roster.js';
 import { SottoError } from '../../errors.js';
-import { unsupported } from '../../unsupported.js';
+import { unsupported } from '../../session/unsupported.js';
 
 const errors = {
   noKey: ['unknown-key', "this client lacks the group's key; ask the owner or an admin for an invitation, and accept it with the option acceptGroup"],

@@ -1,6 +1,6 @@
 // What goes into the state machine, and what comes out.
 
-import type { Bytes } from '../../bytes.js';
+import type { Bytes } from '../../util/bytes.js';
 import type { GroupKey } from '../../crypto/group.js';
 import type { Key } from '../../crypto/identity.js';
 import type { LogKeys } from '../../crypto/logkeys.js';

@@ -1,7 +1,7 @@
 // Who has left and joined a group, so that a roster from another fork neither brings a removed key back nor loses a
 // newcomer. No function modifies a Ledger.
 
-import { equal } from '../../bytes.js';
+import { equal } from '../../util/bytes.js';
 import type { Key } from '../../crypto/identity.js';
 import { compareRosters, isAdminOf, isOn, maxMembers, type Removal, type SignedRoster, withoutBlock } from '../../crypto/roster.js';
 

@@ -1,6 +1,6 @@
 // The relay's notices of changed rosters.
 
-import { equal } from '../../bytes.js';
+import { equal } from '../../util/bytes.js';
 import type { SignedRoster } from '../../crypto/roster.js';
 import { fetch } from './compare.js';
 import type { Core } from './core.js';

@@ -1,6 +1,6 @@
 // What a client stores of a group. Where a function accepts undefined, that stands for an unknown group.
 
-import { equal } from '../../bytes.js';
+import { equal } from '../../util/bytes.js';
 import type { GroupKey } from '../../crypto/group.js';
 import type { Key } from '../../crypto/identity.js';
 import { type LogKeys, withLogKeys } from '../../crypto/logkeys.js';

@@ -1,0 +1,345 @@
+// Our cards, and what opens what is sealed to them (spec native.md, "Sealing").
+//
+// With a storage that lasts, their keys are random and erased in time, so that who
+// comes by the identity later does not open what was sealed before. Without one,
+// random keys would be lost with the page, and the messages in the inbox with them:
+// the keys are derived from the identity and the number of the card, which follows
+// from the time. The Go client has the same, so both can have one identity.
+
+import { base64, type Bytes, equal, fromBase64, hex, view } from '../util/bytes.js';
+import {
+  type Card, type CardSecret, decodeCard, maxCardLife, newCard, newCardSecret, openKeysOf,
+} from '../crypto/card.js';
+import type { Identity } from '../crypto/identity.js';
+import { derivedOpenKey, type OpenKey } from '../crypto/seal.js';
+import { clockSkew, isValid } from './contacts.js';
+import { asError, type SottoError } from '../errors.js';
+import type { FormerCards } from './formercards.js';
+import { sleep } from '../session/pacer.js';
+import { pauseIfBusy } from '../util/pause.js';
+import { type Backoff, mayPass } from '../util/patience.js';
+import { type Requests, textField } from '../session/requests.js';
+import type { Storage } from '../store/storage.js';
+
+/** Cards are valid for as long as any may be, and are renewed at half time. */
+const cardRenew = maxCardLife / 2;
+
+/**
+ * For how long keys open what is sealed to a card that has ended: a message sealed in
+ * its last moment is tried for 7 days and waits in an inbox for 7. The day is for clocks.
+ */
+const keyTime = 15 * 24 * 3600 * 1000;
+
+/** How long before its start older clients accept a card. */
+const earlyUse = 10 * 60 * 1000;
+
+/** How often is looked whether a card has to be renewed: a timer sleeps as long as the machine does. */
+const tendTime = 3600 * 1000;
+
+/** How long a login waits for the relay's answer about the card. */
+const answerTime = 5000;
+
+/** How long a letter waits for a storage that fails. No other frame is read meanwhile. */
+const storagePatience = 8000;
+
+interface OwnCard {
+  card: Card;
+  keys: OpenKey[];
+}
+
+export class Keyring {
+  private readonly derivedKey: OpenKey;
+  private stored: (OwnCard & { secret: CardSecret })[] = []; // with random keys, the newest last
+  private readonly names = new Set<string>(); // of the records that were read or written
+  private derived: OwnCard[] = []; // this period's first
+  private period = NaN; // the number of derived[0]
+  private earlier: { period: number; cards: Promise<OwnCard[]> } | undefined; // see earlierCards
+  private adopted: Card | undefined; // a card with derived keys under another serial
+  private hasTended = false; // as the primary client
+  private setAnswered!: () => void;
+  private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
+  private working: Promise<void> | undefined; // in turn
+  private outage: Backoff | undefined; // of the storage; letters share it, so that their waits do not add up
+  private timer: ReturnType<typeof setInterval> | undefined;
+
+  /** Cards are kept under names that begin with prefix. */
+  constructor(
+    private readonly identity: Identity, private readonly storage: Storage, private readonly prefix: string,
+    private readonly requests: Pick<Requests, 'ask' | 'patience'>, private readonly onError: (err: SottoError) => void,
+    private readonly role: { readonly secondary: boolean } = { secondary: false },
+    readonly former?: FormerCards, // of a shared identity, which publishes only derived cards
+    private readonly fetchesFiles = false,
+  ) {
+    this.derivedKey = derivedOpenKey(identity);
+  }
+
+  private get sharedIdentity(): boolean {
+    return this.former !== undefined;
+  }
+
+  /** Returns the keys to open with what is sealed to the key with this id. `sent` is when the relay accepted it. */
+  async openKeys(id: Bytes, sent = Date.now()): Promise<OpenKey[]> {
+    if (id.every((x) => x === 0)) return [this.derivedKey];
+    const all = () => [...this.stored, ...this.derived];
+    const isKnown = () => all().some(({ card }) => equal(card.id, id));
+    if (!isKnown()) await this.tendPatiently();
+    const secret = isKnown() ? undefined : this.former?.secretOf(id);
+    if (secret !== undefined) return openKeysOf({ id }, secret);
+    const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
+    return [...all(), ...earlier].flatMap((own) => own.keys);
+  }
+
+  /** Waits for a failing storage, since a letter that cannot be opened stays at the relay until the next login. */
+  private async tendPatiently(): Promise<void> {
+    for (;;) {
+      try {
+        await this.tend();
+        this.outage = undefined;
+        return;
+      } catch (err) {
+        this.outage ??= this.requests.patience.backoff(storagePatience);
+        if (!mayPass(asError(err)) || this.outage.isOver) throw err;
+        await this.outage.pause();
+      }
+    }
+  }
+
+  /** Returns the derived cards for the letters of a period that has passed. Letters come in order, so one result is kept. */
+  private async earlierCards(period: number): Promise<OwnCard[]> {
+    if (period >= this.period || period < 2) return [];
+    if (this.earlier?.period !== period) this.earlier = { period, cards: this.deriveAround(period) };
+    return this.earlier.cards;
+  }
+
+  /** Returns the serial of our current card, which may not have reached the relay yet. */
+  async serial(): Promise<bigint> {
+    await this.tend();
+    // The primary session decides which card is current, and may use another storage.
+    const published = this.role.secondary ? await this.fetch() : undefined;
+    return (published ?? this.current).serial;
+  }
+
+  /**
+   * Sees to it that the relay has a card whose keys we hold, after each login. It resolves when the
+   * relay has accepted or refused the card, has taken too long, or the signal is aborted.
+   */
+  async announce(signal?: AbortSignal): Promise<void> {
+    this.timer ??= setInterval(() => void this.tendAndPut(), tendTime);
+    const answered = new AbortController();
+    this.answered = this.tendAndPut();
+    void this.answered.then(() => {
+      this.setAnswered();
+      answered.abort();
+    });
+    await this.working?.catch(() => undefined); // making the card does not count against the relay
+    await sleep(answerTime, AbortSignal.any(signal ? [answered.signal, signal] : [answered.signal])).catch(() => undefined);
+  }
+
+  /** Returns the current card, once the relay has answered about it. */
+  async announced(): Promise<Card> {
+    await this.answered;
+    return this.current;
+  }
+
+  private get current(): Card {
+    const usable = (card?: Card) => (card !== undefined && isValid(card, Date.now()) ? card : undefined);
+    const random = this.sharedIdentity ? undefined : usable(this.stored.at(-1)?.card);
+    const own = random ?? this.derived[0]!.card;
+    const adopted = usable(this.adopted);
+    return adopted !== undefined && adopted.serial >= own.serial ? adopted : own;
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+  }
+
+  private async tendAndPut(backoff?: Backoff): Promise<void> {
+    try {
+      await this.tend();
+      this.shareFormer().catch((err: unknown) => this.report(err));
+      await this.publish();
+    } catch (err) {
+      if (backoff === undefined || !mayPass(asError(err))) this.report(err);
+      backoff ??= this.requests.patience.backoff();
+      if (mayPass(asError(err))) void backoff.pause().then(() => (backoff!.isOver ? undefined : this.tendAndPut(backoff)));
+    }
+  }
+
+  private report(err: unknown): void {
+    const e = asError(err);
+    if (!['closed', 'unknown-verb', 'legacy-session', 'disconnected'].includes(e.code)) this.onError(e);
+  }
+
+  /** Contacts look up a card again once it is due for renewal, so the keys of older ones stay on this device. */
+  private async shareFormer(): Promise<void> {
+    const fresh = this.stored.filter(({ card }) => isFresh(card, Date.now()));
+    await this.former?.share(fresh.map(({ card, secret }) => [hex(card.id), hex(secret), card.notAfter + keyTime]));
+  }
+
+  private async publish(): Promise<void> {
+    const offered = this.role.secondary ? this.renewalOf(await this.fetch()) : this.current;
+    if (offered === undefined) return;
+    try {
+      await this.put(offered);
+    } catch (err) {
+      if (asError(err).code !== 'denied') throw err;
+      const published = await this.fetch();
+      if (published === undefined || published.serial < offered.serial) throw err;
+      if (this.role.secondary) return;
+      await this.inTurn(() => this.supersede(published));
+      await this.put(this.current);
+    }
+  }
+
+  /** Returns the card with which a secondary client replaces the one at the relay, if any. */
+  private renewalOf(published: Card | undefined): Card | undefined {
+    if (published === undefined) return this.current;
+    const { card } = this.derived[0]!;
+    const isOutdated = this.isDerived(published) && published.notBefore < card.notBefore;
+    return isOutdated || published.notAfter < Date.now() ? card : undefined;
+  }
+
+  private isDerived(other: Card): boolean {
+    return this.derived.some(({ card }) => equal(card.xwing, other.xwing) && equal(card.x25519, other.x25519));
+  }
+
+  private async put(card: Card): Promise<void> {
+    const flags = { stored_files: true, ...(this.fetchesFiles && { fetches_files: true }) };
+    await this.requests.ask('put_card', { card: base64(card.encoded), ...flags });
+  }
+
+  /** Returns this identity's card at the relay, verified, or undefined if there is none. */
+  private async fetch(): Promise<Card | undefined> {
+    try {
+      const answer = await this.requests.ask('get_card', { key: this.identity.key });
+      const card = await decodeCard(fromBase64(textField(answer, 'card')) ?? new Uint8Array(0));
+      return equal(card.identity, this.identity.public) ? card : undefined;
+    } catch (err) {
+      if (asError(err).code === 'not-found') return undefined;
+      throw err;
+    }
+  }
+
+  /** Adopts the card of another holder of the identity if its keys are here, and otherwise makes a newer one. */
+  private async supersede(other: Card): Promise<void> {
+    if (this.current.serial > other.serial) return; // done after an earlier login
+    if (this.isDerived(other) && isFresh(other, Date.now())) {
+      this.adopted = other;
+    } else if (this.storage.persistent && !this.sharedIdentity) {
+      await this.renew(other.serial);
+    } else {
+      const { notBefore, notAfter } = this.derived[0]!.card;
+      const secret = await this.identity.cardSecret(BigInt(this.period));
+      this.adopted = await newCard(this.identity, other.serial + 1n, notBefore, notAfter, secret);
+    }
+  }
+
+  /** Reads, makes, renews and erases cards, as it is time to. A secondary client only reads. */
+  private tend(): Promise<void> {
+    return this.inTurn(async () => {
+      await this.derive(Date.now());
+      if (!this.storage.persistent) return;
+      await this.load();
+      if (this.role.secondary) return;
+      const newest = this.stored.at(-1)?.card;
+      const isDue = newest === undefined || !isFresh(newest, Date.now());
+      // A device that has become shared does not publish this card. It marks the return, from which `erase` counts.
+      const hasReturned = !this.hasTended && newest !== undefined && newest.notAfter + keyTime < Date.now();
+      if (this.sharedIdentity ? hasReturned : isDue) await this.renew(newest?.serial ?? 0n);
+      this.hasTended = true;
+      await this.erase(Date.now());
+    });
+  }
+
+  private inTurn(f: () => Promise<void>): Promise<void> {
+    const turn = (this.working ?? Promise.resolve()).catch(() => undefined).then(f);
+    this.working = turn;
+    void turn.catch(() => undefined).then(() => {
+      if (this.working === turn) this.working = undefined;
+    });
+    return turn;
+  }
+
+  /** Reads the cards that are new in the storage, which other tabs may share. */
+  private async load(): Promise<void> {
+    for (const [name, value] of await this.storage.list(this.prefix)) {
+      if (this.names.has(name)) continue;
+      this.names.add(name);
+      try {
+        const { card, secret } = value as { card: Bytes; secret: CardSecret };
+        const decoded = await decodeCard(card);
+        this.stored.push({ card: decoded, secret, keys: await openKeysOf(decoded, secret) });
+      } catch (err) {
+        this.onError(asError(err)); // it is damaged; the others serve
+      }
+    }
+    this.stored.sort((a, b) => (a.card.serial < b.card.serial ? -1 : 1));
+  }
+
+  /** After a long absence, keyTime counts from the return, because a relay may have kept letters until then. */
+  private async erase(now: number): Promise<void> {
+    const obsolete = this.stored.filter(({ card }, i) => {
+      const later = this.stored.slice(i + 1);
+      return card.notAfter + keyTime < now && (later.length === 0 || later.some((next) => next.card.notBefore + keyTime < now));
+    });
+    for (const old of obsolete) {
+      await this.storage.delete(this.name(old.card));
+      this.stored = this.stored.filter((own) => own !== old);
+    }
+  }
+
+  /**
+   * Makes a new card, which is current once it is stored. Serials are times, so that
+   * they increase even if the storage is lost; a clock that was put back does not let
+   * them decrease.
+   */
+  private async renew(last: bigint): Promise<void> {
+    const now = Date.now();
+    const serial = BigInt(now) > last ? BigInt(now) : last + 1n;
+    const secret = newCardSecret();
+    const card = await newCard(this.identity, serial, now - clockSkew, now - clockSkew + maxCardLife, secret);
+    await this.storage.set(this.name(card), { card: card.encoded, secret });
+    this.names.add(this.name(card));
+    this.stored.push({ card, secret, keys: await openKeysOf(card, secret) });
+  }
+
+  private name(card: Card): string {
+    return this.prefix + String(card.serial).padStart(20, '0');
+  }
+
+  /** Period n begins n half lives after 1970, and this much later, so that not everybody's begin at once. */
+  private get shift(): number {
+    return Number(view(this.identity.public).getBigUint64(0) % BigInt(cardRenew));
+  }
+
+  private periodAt(time: number): number {
+    return Math.floor((time - this.shift) / cardRenew);
+  }
+
+  /** Derives the cards for a time. */
+  private async derive(now: number): Promise<void> {
+    const current = this.periodAt(now);
+    if (current === this.period) return;
+    this.derived = await this.deriveAround(current);
+    this.period = current;
+  }
+
+  /** Returns the cards to which a letter of a period may be sealed, its own first. */
+  private async deriveAround(current: number): Promise<OwnCard[]> {
+    const cards: OwnCard[] = [];
+    // Two back until their keyTime is over, and one ahead for a holder whose clock is.
+    for (const number of [current, current - 1, current - 2, current + 1]) {
+      await pauseIfBusy();
+      const from = number * cardRenew + this.shift;
+      const secret = await this.identity.cardSecret(BigInt(number));
+      const card = await newCard(this.identity, BigInt(from), from, from + maxCardLife, secret);
+      cards.push({ card, keys: (await openKeysOf(card, secret)).map((key) => ({ ...key, reused: true })) });
+    }
+    return cards;
+  }
+}
+
+/** Says whether a card need not be renewed: one that was made when the clock was ahead is valid for nobody yet. */
+function isFresh(card: Card, now: number): boolean {
+  return card.notBefore - earlyUse <= now && now < card.notBefore + cardRenew && now <= card.notAfter;
+}

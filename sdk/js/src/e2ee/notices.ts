@@ -1,0 +1,90 @@
+// Sending notices and acting on them (spec native.md, "Unreadable messages").
+
+import { type Bytes, hex } from '../util/bytes.js';
+import type { Contacts } from './contacts.js';
+import { type Key, keyBytes } from '../crypto/identity.js';
+import { encodeNotice, type Notice, noticeID } from '../crypto/notice.js';
+import { deadlineError } from '../util/deadline.js';
+import { asError, SottoError } from '../errors.js';
+import { isDispensable } from '../groups/letters.js';
+import type { Keyring } from './keyring.js';
+import type { Outbox, Pending } from '../outbox/outbox.js';
+import { type Receipt, receiptOf, type Sender } from '../outbox/sender.js';
+import { Turns } from '../util/turns.js';
+
+/** As many as an inbox holds. Messages beyond that get their notice after the next login. */
+const maxWaiting = 10_000;
+
+export interface NoticesOptions {
+  keyring: Keyring;
+  contacts: Contacts;
+  outbox: Outbox;
+  sender: Sender;
+  /** Reports the failure of a message or transfer that is not in the outbox. */
+  onFailure(failure: Receipt & { error: SottoError }): void;
+}
+
+export class Notices {
+  private waiting = 0;
+  private readonly turns = new Turns(); // by peer, so that messages are resealed in order
+
+  constructor(private readonly options: NoticesOptions) {}
+
+  /** Tells a sender, in the background, about its message. With `reply`, its secondary sessions are told too. */
+  send(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean): void {
+    if (this.waiting >= maxWaiting) return;
+    this.waiting++;
+    this.queue(to, id.slice(), reason, reply)
+      .catch(() => undefined) // the client has stopped
+      .finally(() => this.waiting--);
+  }
+
+  private async queue(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean): Promise<void> {
+    const { keyring, sender } = this.options;
+    const notice = reason === 'unreadable' ? { reason, id, card: (await keyring.announced()).encoded } : { reason, id };
+    const content = encodeNotice(notice);
+    // Nothing else is awaited first: the sender reseals in the order of the notices.
+    await Promise.all([
+      reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false }),
+      sender.send(to, content, { until: 'queued' }, { id: noticeID(keyBytes(to), content.data), keep: reason !== 'unreadable' }),
+    ]);
+  }
+
+  /** Acts on a notice, and resolves when it may be acknowledged: after resealing, at the new frame's receipt. */
+  async receive(from: Key, notice: Notice): Promise<void> {
+    this.options.sender.lanes.consumed(from, notice.id);
+    await this.turns.run(from, () => this.resealOrFail(from, notice));
+    const waiting = this.options.outbox.find(notice.id)?.awaitingReceipt;
+    if (waiting !== undefined) await new Promise<void>((resolve) => waiting.push(resolve));
+  }
+
+  /** Reseals the message that an authenticated notice is about, or reports its failure. */
+  private async resealOrFail(from: Key, notice: Notice): Promise<void> {
+    const { contacts, outbox, sender, onFailure } = this.options;
+    const p = outbox.find(notice.id);
+    if (p !== undefined && receiptOf(p).to !== from) return;
+    let error = errorOf(notice);
+    try {
+      if (notice.reason === 'unreadable') {
+        const { offered, newest } = await contacts.update(from, notice.card, p !== undefined);
+        if (p !== undefined && isOutdated(p, offered)) return;
+        if (p !== undefined && newest !== undefined && (await sender.reseal(p, newest))) return;
+      }
+    } catch (err) {
+      error = new SottoError('unknown-key', `the recipient cannot read the message, and sealing it again failed (${asError(err).message})`);
+    }
+    if (p !== undefined) outbox.fail(p, error);
+    else if (!isDispensable(notice.id)) onFailure({ id: hex(notice.id), to: from, status: 'stored', error });
+  }
+}
+
+function errorOf({ reason }: Notice): SottoError {
+  if (reason === 'discarded') return new SottoError('cancelled', 'the recipient discarded the message');
+  if (reason === 'late') return deadlineError('the recipient discarded the message, because its deadline had passed');
+  return new SottoError('unknown-key', 'the recipient no longer has the key that the message was sealed to; send it again');
+}
+
+/** Reports whether a notice is about a copy of the message that has been replaced already. */
+function isOutdated({ sealing }: Pending, offered: bigint): boolean {
+  return sealing !== undefined && sealing.resealed && offered <= sealing.serial;
+}

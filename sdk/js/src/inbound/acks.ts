@@ -1,0 +1,58 @@
+// Acknowledgements, several in a frame.
+
+import { type Bytes, concat, equal, isZero, utf8 } from '../util/bytes.js';
+import type { Identity } from '../crypto/identity.js';
+import type { Session } from '../session/session.js';
+import { Flag, type Frame, newFrame, Type } from '../wire/frame.js';
+import { ackToSign, encodeAck } from '../wire/payload.js';
+
+const together = 64;
+const patience = 5; // ms in which others may come
+
+const sealedMarker = utf8('seal');
+
+/** Returns id with the marker of a sealed message, or without it (spec native.md, "Delivery"). */
+export function markID(id: Bytes, sealed: boolean): Bytes {
+  return concat(id.subarray(0, 12), sealed ? sealedMarker : new Uint8Array(4));
+}
+
+export class Acks {
+  private waiting: Bytes[] = [];
+  private session: Session | undefined;
+  private timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly identity: Identity) {}
+
+  /** Acknowledges a frame that a session brought, if the relay keeps it until then. */
+  async add(f: Frame, session: Session): Promise<void> {
+    if (session.legacy || !isKept(f)) return;
+    // A relay can forge an unsealed message under the id of a sealed one that it withholds.
+    const wanted = (f.flags & Flag.receipt) !== 0 && (f.type === Type.sealed || !equal(f.id.subarray(12), sealedMarker));
+    const signature = wanted ? await this.identity.sign(ackToSign(f.sender, f.id)) : new Uint8Array(64);
+    if (session !== this.session) this.flush();
+    this.session = session;
+    this.waiting.push(encodeAck(f.sender, f.id, signature));
+    if (this.waiting.length >= together) this.flush();
+    else this.timer ??= setTimeout(() => this.flush(), patience);
+  }
+
+  /** Leaves a message in the inbox until the next login, and frees its place in the window. */
+  skip(f: Frame, session: Session): void {
+    if (session.legacy || !isKept(f)) return;
+    this.flush(); // if the ACK of a repeat came after the SKIP, it could delete the skipped message
+    session.send(newFrame(Type.skip, { payload: concat(f.sender, f.id) }));
+  }
+
+  /** Sends what waits. */
+  flush(): void {
+    clearTimeout(this.timer);
+    this.timer = undefined;
+    if (this.waiting.length > 0) this.session!.send(newFrame(Type.ack, { payload: concat(...this.waiting) }));
+    this.waiting = [];
+  }
+}
+
+/** Says whether a relay that has written a frame to an extended session keeps it until it is acknowledged. */
+export function isKept(f: Frame): boolean {
+  return !isZero(f.id) && (f.flags & Flag.ephemeral) === 0;
+}

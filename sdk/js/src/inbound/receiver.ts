@@ -1,0 +1,255 @@
+// Opens incoming messages and passes each to the part of the client that handles its content.
+
+import { isKept } from './acks.js';
+import { type Bytes, equal, fromUTF8, hex } from '../util/bytes.js';
+import type { Capabilities } from '../session/capabilities.js';
+import { check, withMethod } from '../util/check.js';
+import { ContentType, isControl } from '../crypto/content.js';
+import { decodeControl, decodePart } from '../crypto/filepart.js';
+import { GroupKey } from '../crypto/group.js';
+import type { Identity, Key } from '../crypto/identity.js';
+import { decodeNotice } from '../crypto/notice.js';
+import { deadlineError } from '../util/deadline.js';
+import { asError, malformed, SottoError } from '../errors.js';
+import type { FileReceiver } from '../transfer/filereceive.js';
+import type { FileSender } from '../transfer/filesend.js';
+import type { Groups } from '../groups/groups.js';
+import { isAboutGroup, isDispensable } from '../groups/letters.js';
+import { reasonOf } from '../groups/machine/errors.js';
+import type { Delivery, Outcome } from './inbox.js';
+import type { Keyring } from '../e2ee/keyring.js';
+import { type LateReceipts, lateReceiptIn } from './latereceipts.js';
+import { type Letter, letterOf, openFrame, type Opened } from '../letter.js';
+import type { Notices } from '../e2ee/notices.js';
+import type { Patience } from '../util/patience.js';
+import { type Frame, Type, wantsReply } from '../wire/frame.js';
+import { decodeSealed } from '../wire/payload.js';
+
+const maxReply = 4 << 10;
+
+/** The most letters that wait for the application's work at a time. */
+const maxUnfinished = 32;
+
+/** What the listeners of a letter have asked for. */
+interface Handling {
+  choice: Outcome | { retryAfter: number };
+  work: Promise<unknown>[];
+}
+
+/** An authentic message that this client cannot read. */
+export interface Unreadable {
+  from: Key;
+  /** The message id in hex. A copy that the sender seals again has the same id. */
+  id: string;
+  /** The reason and the remedy. */
+  error: SottoError;
+}
+
+export interface ReceiverOptions {
+  identity: Identity;
+  keyring: Keyring;
+  notices: Notices;
+  filesIn: FileReceiver;
+  filesOut: FileSender;
+  groups: Groups;
+  patience: Patience;
+  lateReceipts: LateReceipts | undefined;
+  relay: Capabilities;
+  sealedOnly: boolean;
+  /** Reports whether this client has sent the message with this id. */
+  hasSent(id: Bytes): boolean;
+  /** Calls the listeners, unless the letter is late by the time that they can be called. */
+  onLetter(letter: Letter): Promise<'handled' | 'late'>;
+  onLateReceipt(from: Key, id: string): void;
+  onUnreadable(message: Unreadable): void;
+  onError(err: SottoError): void;
+}
+
+export class Receiver {
+  /** The letters whose listeners or work are running, and what is to become of them. */
+  private readonly handlings = new Map<Letter, Handling>();
+
+  constructor(private readonly options: ReceiverOptions) {}
+
+  /** Opens a frame. It returns undefined for one that must stay at the relay, and throws for an invalid one. */
+  async open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined> {
+    if (secondary) return this.openReply(f).catch(() => undefined);
+    if (this.options.sealedOnly && f.type !== Type.sealed) {
+      const message = `a message that claims to be from ${hex(f.sender)} was discarded, because it is not sealed`;
+      throw new SottoError('denied', message, false, 'not-sealed');
+    }
+    let opened: Opened;
+    try {
+      opened = await this.decrypt(f);
+    } catch (err) {
+      if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
+      if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
+        return this.unreadable(f, 'was encrypted to another X25519 key, and stays at the relay; read it with the identity file that has that key');
+      }
+      if (asError(err).code !== 'unknown-key') throw err;
+      const { suite, keyID } = decodeSealed(f.payload);
+      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite; upgrade this client to read it');
+      if (isDispensable(f.id)) { // the group's key is in its roster too
+        this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+        return 'discard';
+      }
+      void this.lacksKey(f, keyID); // it may wait for an answer of the relay, which comes after this frame
+      return undefined;
+    }
+    if (opened.content.type > ContentType.link) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
+    // Malformed content would be left at the relay if it were found only on delivery.
+    validators[opened.content.type]?.(opened.content.data);
+    return opened;
+  }
+
+  /** Asks the sender to seal a letter again, unless another device has shared its key. */
+  private async lacksKey(f: Frame, keyID: Bytes): Promise<void> {
+    const { keyring: { former }, notices } = this.options;
+    if (former !== undefined && (await former.find(keyID))) return;
+    notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+    const advice = former === undefined ? '; if several devices use this identity, set the option sharedIdentity on each' : '';
+    this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
+      `read it on the device that used this identity before, or wait for the sender, who is asked to send it again${advice}`);
+  }
+
+  /** A secondary session takes only the controls and notices about what it has sent itself. */
+  private async openReply(f: Frame): Promise<Opened | undefined> {
+    if (f.type !== Type.sealed || f.payload.length > maxReply) return undefined;
+    const opened = await this.decrypt(f);
+    const { type, data } = opened.content;
+    if (!isControl(opened.content)) return undefined;
+    const id = type === ContentType.notice ? decodeNotice(data).id : decodeControl(data).transfer;
+    return this.options.hasSent(id) || this.options.filesOut.hasSent(hex(f.sender), id) ? opened : undefined;
+  }
+
+  decrypt(f: Frame): Promise<Opened> {
+    const { identity, keyring } = this.options;
+    if (f.type !== Type.sealed) return openFrame(identity, [], f);
+    return keyring.openKeys(decodeSealed(f.payload).keyID, f.time).then((keys) => openFrame(identity, keys, f));
+  }
+
+  private unreadable(f: Frame, why: string): undefined {
+    const from = hex(f.sender);
+    this.options.onUnreadable({ from, id: hex(f.id), error: new SottoError('unknown-key', `a message from ${from} ${why}`) });
+  }
+
+  async deliver(delivery: Delivery, opened: Opened): Promise<void> {
+    const { filesIn, filesOut, groups, notices, patience } = this.options;
+    const { type, data } = opened.content;
+    const from = hex(delivery.frame.sender);
+    if (isAboutGroup(delivery.frame.id, opened.content)) {
+      const receive = () => groups.receive(from, delivery.frame.id, opened.content, delivery.proceed);
+      return this.deliverToGroups(delivery, patience.repeatLetter(receive));
+    }
+    switch (type) {
+      case ContentType.filePart:
+        return filesIn.part(from, decodePart(data), delivery);
+      case ContentType.fileControl: {
+        const control = decodeControl(data);
+        const taken = lateReceiptIn(control);
+        if (taken !== undefined) return this.options.onLateReceipt(from, taken);
+        filesOut.hear(from, control);
+        if (control.op === 'cancel') filesIn.cancelled(from, control.transfer);
+        if (control.op === 'have') filesIn.hearReason(from, control.transfer, control.have);
+        return;
+      }
+      case ContentType.link:
+        return isKept(delivery.frame) ? groups.receiveForLinks(delivery, data) : undefined;
+      case ContentType.notice: {
+        const notice = decodeNotice(data);
+        if (notice.reason === 'discarded' && filesOut.discarded(from, notice.id)) return;
+        return notices.receive(from, notice);
+      }
+      default:
+        return this.deliverLetter(delivery, letterOf(delivery.frame, opened, delivery.attempt));
+    }
+  }
+
+  /** A letter is acknowledged, unless it has failed for a reason that may pass. The relay then delivers it after the next login. */
+  private deliverToGroups(delivery: Delivery, work: Promise<void>): Promise<void> {
+    return work.catch((err: unknown) => {
+      const error = asError(err);
+      if (error.code === 'closed' || error.code === 'disconnected') return delivery.settle('skip');
+      if (error.code === 'not-here' || reasonOf(error) === 'unsupported') return undefined; // the next call reports that
+      if (!['denied', 'malformed', 'bad-signature', 'quota', 'unknown-key', 'not-in-room'].includes(error.code)) throw err;
+      return this.options.onError(error);
+    });
+  }
+
+  private async deliverLetter(delivery: Delivery, letter: Letter): Promise<void> {
+    const handling: Handling = { choice: 'take', work: [] };
+    this.handlings.set(letter, handling);
+    try {
+      if ((await this.options.onLetter(letter)) === 'late') return await this.discardLate(delivery, letter);
+      if (handling.work.length > 0) {
+        if (this.handlings.size < maxUnfinished) delivery.proceed?.();
+        await Promise.all(handling.work);
+      }
+      const { choice } = handling;
+      if (typeof choice === 'object') {
+        // A timer can fire up to 1 ms early, which would cause another attempt just before the deadline.
+        const untilLate = Math.max(0, Math.ceil(this.options.relay.timeUntil(letter.deadline)) + 1);
+        delivery.retryAfter = Math.min(choice.retryAfter, untilLate);
+        return;
+      }
+      if (choice === 'discard' && letter.protection === 'sealed') {
+        this.options.notices.send(letter.from, delivery.frame.id, 'discarded', wantsReply(delivery.frame));
+      }
+      if (choice === 'take' && letter.protection === 'sealed' && delivery.waited) this.options.lateReceipts?.send(letter.from, delivery.frame.id);
+      await delivery.settle(choice);
+    } finally {
+      this.handlings.delete(letter);
+    }
+  }
+
+  private discardLate(delivery: Delivery, { id, from }: Letter): Promise<void> {
+    this.options.notices.send(from, delivery.frame.id, 'late', wantsReply(delivery.frame));
+    this.options.onError(deadlineError(`the message ${id} from ${from} was discarded, because its deadline has passed`));
+    return delivery.settle('discard');
+  }
+
+  /** Tells the sender of a repeat that its letter was discarded. With an idempotency key, a new call is waiting for that. */
+  async discardAgain(f: Frame): Promise<void> {
+    const opened = await this.decrypt(f).catch(() => undefined);
+    if (opened === undefined || opened.content.type > ContentType.file) return;
+    this.options.notices.send(hex(f.sender), f.id, 'discarded', wantsReply(f));
+  }
+
+  /** Decides what becomes of a letter when its listeners have returned. */
+  choose(letter: Letter, choice: 'skip' | 'discard'): void {
+    this.handlingOf(letter, choice).choice = choice;
+  }
+
+  retryAfter(letter: Letter, delay: number): void {
+    this.handlingOf(letter, 'retryAfter').choice = { retryAfter: delay };
+  }
+
+  acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {
+    check('the work', work, withMethod('catch', 'a promise'));
+    this.handlingOf(letter, 'acknowledgeAfter').work.push(work);
+    work.catch(() => undefined); // it is awaited only when the listeners have returned
+  }
+
+  private handlingOf(letter: Letter, method: string): Handling {
+    const handling = this.handlings.get(letter);
+    if (handling === undefined) throw malformed(`${method} must be called before the message listener returns`);
+    return handling;
+  }
+}
+
+const validators: Record<number, ((data: Bytes) => unknown) | undefined> = {
+  [ContentType.json]: checkJSON,
+  [ContentType.filePart]: decodePart,
+  [ContentType.fileControl]: decodeControl,
+  [ContentType.groupKey]: (data) => new GroupKey(data),
+  [ContentType.notice]: decodeNotice,
+};
+
+/** Rejects invalid JSON, which would make every listener throw after every login. */
+function checkJSON(data: Bytes): void {
+  try {
+    JSON.parse(fromUTF8(data) ?? '');
+  } catch {
+    throw malformed('invalid JSON');
+  }
+}

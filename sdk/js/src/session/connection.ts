@@ -1,0 +1,214 @@
+// One session after the other, until the end.
+
+import { rememberKey, expectedKey } from './trust.js';
+import type { Credentials } from './credentials.js';
+import type { Identity } from '../crypto/identity.js';
+import { Download } from './download.js';
+import { asError, SottoError } from '../errors.js';
+import { untilAborted } from '../outbox/outbox.js';
+import type { Retry } from './retry.js';
+import type { Role } from './role.js';
+import type { Server, Servers } from './servers.js';
+import { Session, type SessionOptions, type WebSocketClass } from './session.js';
+import { isFinal, SessionEnd } from './sessionend.js';
+import type { Storage } from '../store/storage.js';
+import type { Frame } from '../wire/frame.js';
+
+export interface ConnectionOptions {
+  identity: Identity;
+  servers: Servers;
+  storage: Storage;
+  credentials: Credentials;
+  allowLegacy: boolean;
+  retry: Retry;
+  role: Role;
+  /** Whether the client asks for a standby session, unless `role` makes it secondary. */
+  asksStandby: boolean;
+  onFrame(f: Frame, session: Session): Promise<void>;
+  onPace(fast: boolean): void;
+  onRole(session: Session): void;
+  /** A session begins. It ends when the signal is aborted. */
+  onUp(session: Session, signal: AbortSignal): void;
+  /** There is no session, and another attempt is made after so many ms, or none. */
+  onDown(reason: SottoError, retryIn: number | undefined): void;
+}
+
+export class Connection {
+  private readonly life = new AbortController();
+  private session: AbortController | undefined; // ends the present session
+  private readonly download = new Download();
+  private loggedIn: AbortSignal | undefined; // of the latest session
+  private firstAttempt: Promise<void> | undefined;
+  private paused: { over: Promise<void>; end(): void } | undefined;
+  private promoting = false; // see promote
+  private attempted: (() => void) | undefined;
+
+  constructor(private readonly options: ConnectionOptions) {}
+
+  /**
+   * Waits for the outcome of the first login attempt, if the client has been started. It returns
+   * a signal that is aborted when there is no session.
+   */
+  async online(): Promise<AbortSignal> {
+    await this.firstAttempt;
+    return this.loggedIn ?? AbortSignal.abort();
+  }
+
+  /** Waits for `prepared`, then stays connected until it is closed or refused for good; returns why it ended. */
+  async run(prepared: Promise<void>): Promise<SottoError> {
+    this.firstAttempt = new Promise((resolve) => (this.attempted = resolve));
+    try {
+      await prepared;
+      return await this.stayConnected();
+    } finally {
+      this.attempted?.();
+    }
+  }
+
+  private async stayConnected(): Promise<SottoError> {
+    const { retry, role, onDown } = this.options;
+    while (!this.life.signal.aborted) {
+      if (this.paused !== undefined) {
+        const { over } = this.paused;
+        this.attempted?.();
+        onDown(new SottoError('disconnected', 'offline until connect is called'), Infinity);
+        await untilAborted(over, this.life.signal);
+        retry.reset();
+        continue;
+      }
+      const start = Date.now();
+      const promoted = this.promoting;
+      this.promoting = false;
+      const { up, end } = await this.connect(promoted);
+      if (this.life.signal.aborted) break;
+      this.attempted?.();
+      if (end === standingBy) {
+        onDown(end.reason, Infinity);
+        await untilAborted(Promise.resolve(role.promotion), this.life.signal);
+        continue;
+      }
+      const demoted = promoted && end.reason.code === 'replaced';
+      if (!demoted && (await this.mustStop(end.reason, up))) return withRemedy(end.reason);
+      await this.follow(end.elsewhere);
+      if (end === reconnecting) {
+        retry.reset();
+        continue;
+      }
+      if (up && end.retryAfter > 0) retry.reset(); // the relay is shutting down, and has chosen the time
+      const lasted = up ? Date.now() - start : 0;
+      const pause = up && end.reason.code === 'internal' ? retry.nextAfterFailure(lasted) : retry.next(lasted);
+      const wait = Math.max(pause, Math.min(end.retryAfter, retry.max));
+      onDown(end.reason, wait);
+      if (this.paused === undefined) await retry.pause(wait, this.life.signal);
+    }
+    return asError(this.life.signal.reason);
+  }
+
+  private async mustStop(reason: SottoError, wasUp: boolean): Promise<boolean> {
+    // The token has expired, or its permissions have changed. The next login decides.
+    if (wasUp && reason.code === 'not-authenticated' && this.options.credentials.hasToken) return false;
+    if (reason.code === 'replaced') return !(await this.options.role.hasNewTab());
+    // A relay that rejects second logins may not have noticed yet that our last session is dead.
+    if (this.loggedIn !== undefined && reason.detail === 'in-use') return false;
+    return isFinal(reason);
+  }
+
+  /** Ends all. */
+  close(reason: SottoError): void {
+    this.life.abort(reason);
+    this.session?.abort(reason);
+  }
+
+  /** Ends the present session, and connects again at once. */
+  reconnect(): void {
+    this.promoting = false;
+    this.session?.abort(reconnecting);
+    this.options.retry.hurry();
+  }
+
+  /** Logs in again as the primary session of a relay that has no standby sessions. It holds for one attempt. */
+  promote(): void {
+    this.reconnect();
+    this.promoting = true;
+  }
+
+  /** Ends the present session, and begins no other until `resume`. */
+  pause(): void {
+    let end!: () => void;
+    const over = new Promise<void>((resolve) => (end = resolve));
+    this.paused ??= { over, end };
+    this.reconnect();
+  }
+
+  resume(): void {
+    this.paused?.end();
+    this.paused = undefined;
+  }
+
+  /** Has one session. */
+  private async connect(promoted: boolean): Promise<{ up: boolean; end: SessionEnd }> {
+    const { options } = this;
+    const ended = (this.session = new AbortController());
+    let up = false;
+    try {
+      const server = options.servers.selected;
+      // What a relay says of another one's key is no reason to trust it.
+      const expect = await expectedKey(options.storage, server.url, server.discovered ? undefined : server.key);
+      const session = new Session({
+        ...options,
+        url: server.url,
+        WebSocket: await untilAborted(this.socketClassFor(server), ended.signal),
+        ...(expect && { expect }),
+        secondary: options.role.secondary,
+        standby: this.standbyOption(promoted),
+        download: this.download,
+        signal: ended.signal,
+      });
+      await session.ready;
+      const { key, firstContact } = session.relay;
+      if (key !== undefined && firstContact) await rememberKey(options.storage, server.url, key);
+      ended.signal.throwIfAborted();
+      if (options.role.promotion !== undefined && !session.confirmedSecondary) return { up, end: standingBy };
+      up = true;
+      this.loggedIn = ended.signal;
+      this.attempted?.();
+      options.onUp(session, ended.signal);
+      const end = await session.ended;
+      return { up, end: ended.signal.aborted && ended.signal.reason === reconnecting ? reconnecting : end };
+    } catch (err) {
+      if (ended.signal.reason === reconnecting) return { up, end: reconnecting };
+      return { up, end: err instanceof SessionEnd ? err : new SessionEnd(asError(err)) };
+    } finally {
+      ended.abort(new SottoError('disconnected', 'the connection has ended'));
+    }
+  }
+
+  private standbyOption(promoted: boolean): SessionOptions['standby'] {
+    if (!this.options.asksStandby || this.options.role.secondary) return undefined;
+    return promoted ? 'promoted' : 'plain';
+  }
+
+  private async socketClassFor({ url }: Server): Promise<WebSocketClass> {
+    const { credentials, servers } = this.options;
+    return credentials.socketClass(await credentials.token(url), servers.hasFixedOrigin(url));
+  }
+
+  /** A relay that goes away may name another one: a hint, for those who have it configured. */
+  private async follow(address: string): Promise<void> {
+    const there = address === '' ? undefined : this.options.servers.configured(address);
+    if (there !== undefined) await this.options.servers.select(there.url);
+  }
+}
+
+function withRemedy(err: SottoError): SottoError {
+  const hasRemedy = err.detail === 'invitation' || err.detail === 'device-code';
+  if (err.code === 'not-authenticated' && err.byRelay && !hasRemedy) {
+    err.message += '; set the option token to a valid token from the relay\'s operator';
+  }
+  return err;
+}
+
+const reconnecting = new SessionEnd(new SottoError('disconnected', 'reconnecting'));
+const standingBy = new SessionEnd(
+  new SottoError('replaced', 'this relay allows one session per identity; close the other tab, or upgrade the relay'),
+);

@@ -1,0 +1,236 @@
+import { hex, random } from '../util/bytes.js';
+import { asError, SottoError } from '../errors.js';
+import { sleep } from './pacer.js';
+import { hold, isAnyHeld, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
+
+/** The primary tab loses its role if it leaves this many questions in a row unanswered, each for askTime ms. */
+const maxUnanswered = 3;
+const askTime = 1500;
+
+/** For so many ms the browser's word holds that this tab is primary. It takes far longer to lose the role unawares. */
+const confirmTime = 50;
+
+/** How long a tab waits for the primary tab to claim the role at the relay, in ms. */
+const claimTime = 10_000;
+
+/** What tabs tell one another about such a claim. The answer has an error unless it has succeeded. */
+interface ClaimMessage {
+  claim?: string;
+  claimed?: string;
+  error?: Pick<SottoError, 'code' | 'message' | 'byRelay'>;
+}
+
+/**
+ * Decides whether a client is primary or secondary. Unless the application has chosen, the tab
+ * that holds a lock is primary, and the others wait for it in turn.
+ *
+ * A frozen tab keeps its locks. So a tab gives the lock up when it is told that it will be frozen,
+ * and the others take it from one that has stopped answering. Tabs of earlier versions never
+ * lose it, because on waking they would handle the messages in their socket a second time.
+ *
+ * With the option standby, the primary tab is only the one that asks the relay for the role.
+ */
+export class Role {
+  secondary: boolean;
+  /** Set if the client is secondary only because of another tab. It resolves when that is over. */
+  promotion: Promise<void> | undefined;
+  /** Whether another tab may have noted messages in the storage since `start`. */
+  hadRival = false;
+  /** Set when this tab takes the lock from a frozen one, whose session may still have the role at the relay. */
+  hasStolenLock = false;
+  /** Claims the role at the relay on behalf of another tab. */
+  onClaim: (() => Promise<void>) | undefined;
+  private readonly life = new AbortController();
+  private turn = new AbortController(); // ends holding the lock, or waiting for it
+  private tab: string | undefined; // this one's id, if the lock decides the role
+  private knownTabs: (string | undefined)[] = [];
+  private handling = 0; // calls of alone that are running
+  private confirmedAt = 0; // when the browser last said that this tab is primary
+  private promoted: () => void = () => undefined;
+  private prepare!: () => Promise<void>;
+  private onChange!: () => void;
+
+  constructor(private readonly lock: string, private readonly chosen: boolean | undefined, private readonly sharesStorage: boolean) {
+    this.secondary = chosen ?? false;
+  }
+
+  /** Determines the role. Later, prepare is called before each promotion, and onChange after each change. */
+  async start(prepare: () => Promise<void>, onChange: () => void): Promise<void> {
+    if (this.chosen !== undefined || (this.tab = await tabID()) === undefined) return;
+    this.prepare = prepare;
+    this.onChange = () => undefined; // there is no session yet
+    await this.answerOthers();
+    if (!(await this.take({ ifAvailable: true }))) this.stepDown();
+    if (await isAnyHeld(`${this.lock}/message/`)) this.hadRival = true; // a former primary tab has yet to finish one
+    this.onChange = onChange;
+    onFreeze(() => this.freeze(), () => this.turn.signal.aborted && this.stepDown(), this.life.signal);
+  }
+
+  /** Whether another tab may take over, and be given the same messages. */
+  get contested(): boolean {
+    return this.tab !== undefined;
+  }
+
+  /** Reports whether this tab is primary. It asks the browser, since a tab that has just woken may not know yet. */
+  async isPrimary(): Promise<boolean> {
+    if (this.contested && !this.secondary && !(await tabsAt(this.lock, 'held')).includes(this.tab) && !this.secondary) this.stepDown();
+    return !this.secondary;
+  }
+
+  /** Like isPrimary, but asks only once for a run of messages. */
+  async isStillPrimary(): Promise<boolean> {
+    const now = Date.now();
+    if (Math.abs(now - this.confirmedAt) < confirmTime && !this.life.signal.aborted) return !this.secondary; // the clock may be put back
+    const primary = await this.isPrimary();
+    if (primary) this.confirmedAt = now;
+    return primary;
+  }
+
+  /**
+   * Runs f and returns true, unless another tab is handling the message with this key. Waiting for
+   * that tab is of use only if the storage then tells what it has done. A message that may repeat needs no lock.
+   */
+  async alone(key: string, mayRepeat: boolean, f: () => Promise<void>): Promise<boolean> {
+    const done = new AbortController();
+    this.handling++;
+    try {
+      const needsLock = this.sharesStorage && !mayRepeat;
+      if (needsLock && !(await hold(`${this.lock}/message/${key}`, { ifAvailable: true }, done.signal))) return false;
+      await f();
+      return true;
+    } finally {
+      this.handling--;
+      done.abort(null); // the default reason, an exception, is costly to make
+    }
+  }
+
+  /** Waits until no tab is handling the message with this key. */
+  untilFree(key: string): Promise<void> {
+    return untilFree(`${this.lock}/message/${key}`, this.life.signal);
+  }
+
+  /**
+   * Reports whether a tab has opened since the last call, or has taken over. A relay without
+   * secondary sessions lets each new tab replace this one once. Other takeovers are final, or two
+   * devices would replace each other forever.
+   */
+  async hasNewTab(): Promise<boolean> {
+    if (!this.secondary && !(await this.isPrimary())) return true;
+    const before = this.knownTabs;
+    this.knownTabs = await tabsAt(this.lock, 'pending');
+    return this.knownTabs.some((id) => !before.includes(id));
+  }
+
+  /** Has the primary tab claim the role at the relay. */
+  async claimThroughPrimaryTab(): Promise<void> {
+    const [holder] = await tabsAt(this.lock, 'held');
+    const channel = tabChannel(`${this.lock}/tab/${holder}`)!;
+    const claim = hex(random(16));
+    const done = new AbortController();
+    try {
+      const answer = await new Promise<ClaimMessage>((resolve, reject) => {
+        channel.addEventListener('message', ({ data }: MessageEvent<ClaimMessage>) => data.claimed === claim && resolve(data));
+        channel.postMessage({ claim });
+        const silent = new SottoError('timeout', 'the tab that receives messages has not answered; try again, or close that tab');
+        const signal = AbortSignal.any([done.signal, this.life.signal]);
+        sleep(claimTime, signal).then(() => reject(silent), () => reject(new SottoError('closed', 'closed')));
+      });
+      if (answer.error !== undefined) throw new SottoError(answer.error.code, answer.error.message, answer.error.byRelay);
+    } finally {
+      done.abort();
+      channel.close();
+    }
+  }
+
+  private async answerClaim({ claim }: ClaimMessage, channel: BroadcastChannel): Promise<void> {
+    if (claim === undefined || this.secondary || isFrozen()) return;
+    const answer: ClaimMessage = { claimed: claim };
+    try {
+      await this.onClaim?.();
+    } catch (err) {
+      const { code, message, byRelay } = asError(err);
+      answer.error = { code, message, byRelay };
+    }
+    if (!this.life.signal.aborted) channel.postMessage(answer);
+  }
+
+  close(): void {
+    this.life.abort();
+  }
+
+  /** Lets other tabs ask whether this one is running. A lock with the channel's name tells them that they can. */
+  private async answerOthers(): Promise<void> {
+    const name = `${this.lock}/tab/${this.tab}`;
+    const channel = tabChannel(name)!;
+    channel.addEventListener('message', ({ data }) => data === 'ask' && !isFrozen() && channel.postMessage('answer'));
+    channel.addEventListener('message', ({ data }) => void this.answerClaim(data as ClaimMessage, channel));
+    await hold(name, { mode: 'shared' }, this.life.signal);
+    if (this.life.signal.aborted) channel.close();
+    this.life.signal.addEventListener('abort', () => channel.close());
+  }
+
+  /** Begins a new turn with a request for the lock. */
+  private take(options: LockOptions): Promise<boolean> {
+    this.turn.abort();
+    this.turn = new AbortController();
+    return hold(this.lock, options, AbortSignal.any([this.turn.signal, this.life.signal]), () => this.stepDown());
+  }
+
+  private stepDown(): void {
+    this.becomeSecondary();
+    void this.wait({});
+  }
+
+  private becomeSecondary(): void {
+    if (this.secondary) return;
+    this.secondary = this.hadRival = true;
+    this.promotion = new Promise((resolve) => (this.promoted = resolve));
+    this.onChange();
+  }
+
+  private freeze(): void {
+    // A tab of an earlier version would not wait for the message that is being handled here.
+    if (this.handling > 0 && !this.secondary) return;
+    this.turn.abort();
+    this.becomeSecondary();
+  }
+
+  /** Waits for the lock, and then promotes the client. */
+  private async wait(options: LockOptions): Promise<void> {
+    const taken = this.take(options);
+    const signal = AbortSignal.any([this.turn.signal, this.life.signal]);
+    void this.watch(signal).catch(() => undefined); // it ends with the turn
+    if (!(await taken)) return;
+    await this.prepare();
+    if (signal.aborted) return;
+    this.secondary = false;
+    this.hasStolenLock = options.steal === true;
+    this.promotion = undefined;
+    this.knownTabs = [];
+    this.promoted();
+    this.onChange();
+  }
+
+  /** Takes the lock from a tab that has stopped answering. */
+  private async watch(signal: AbortSignal): Promise<void> {
+    for (let asked: string | undefined, unanswered = 0; this.secondary; ) {
+      const [holder] = await tabsAt(this.lock, 'held');
+      signal.throwIfAborted();
+      if (holder !== asked) unanswered = 0;
+      if (unanswered === maxUnanswered) return this.wait({ steal: true });
+      asked = holder;
+      unanswered = (await this.isSilent(holder, signal)) ? unanswered + 1 : 0;
+    }
+  }
+
+  /** Asks a tab whether it is running, and reports after askTime whether it should have answered and has not. */
+  private async isSilent(tab: string | undefined, signal: AbortSignal): Promise<boolean> {
+    const name = `${this.lock}/tab/${tab}`;
+    let silent = (await tabsAt(name, 'held')).length > 0;
+    const channel = tabChannel(name)!;
+    channel.addEventListener('message', ({ data }) => (silent &&= data !== 'answer'));
+    channel.postMessage('ask');
+    await sleep(askTime, signal).finally(() => channel.close());
+    return silent;
+  }
+}
