@@ -162,6 +162,12 @@ export class Client extends Emitter<ClientEvents> {
         else if (isRefusal(p.error)) this.emit('refused', { ...receiptOf(p), error: p.error });
       },
     );
+    this.outbox.onFullOfUnread = () => {
+      const message = 'sending waits until recipients read earlier messages, which the client keeps because the relay ' +
+        'does not store them durably; raise the option pending, or give the relay a data directory';
+      this.logIfUnheard('error', message);
+      onError(new SottoError('overloaded', message));
+    };
     this.sender = new Sender({
       identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer, channels: this.channelPort,
       patience, work: this.work,
@@ -251,6 +257,9 @@ export class Client extends Emitter<ClientEvents> {
       relay: this.relay, sealedOnly: Boolean(options.sealedOnly),
       hasSent: (id) => this.outbox.find(id) !== undefined,
       onLetter: (letter) => this.deliver(letter),
+      onListenerFailure: ({ id, from }, err) => {
+        this.logIfUnheard('error', `a listener has failed to handle the message ${id} from ${from} (${err.message})`);
+      },
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
     });
     this.connection = new Connection({
@@ -349,6 +358,9 @@ export class Client extends Emitter<ClientEvents> {
     this.groupKeys.close(why);
     this.relay.giveUp();
     this.role.close();
+    if (why.code !== 'closed' && this.listenersOf('message').length > 0) {
+      this.logIfUnheard('disconnected', `the client has stopped, and handles no more messages (${why.code}: ${why.message})`);
+    }
     this.emit('disconnected', { error: why, retryIn: undefined });
     await untilAborted(stored, AbortSignal.timeout(1000)).catch(() => undefined); // a storage that hangs must not block `close`
     return why;
@@ -984,6 +996,11 @@ export class Client extends Emitter<ClientEvents> {
   private log(warning: Warning): void {
     if (this.listenersOf('warning').length > 0) this.emit('warning', warning);
     else console.warn(`sotto: ${warning.message}`);
+  }
+
+  /** Writes to the console if the event that tells of some trouble has no listener. */
+  private logIfUnheard(name: keyof ClientEvents, message: string): void {
+    if (this.listenersOf(name).length === 0) console.warn(`sotto: ${message}`);
   }
 
   private async deliver(letter: Letter): Promise<'handled' | 'late'> {

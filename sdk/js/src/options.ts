@@ -127,7 +127,8 @@ export interface ClientEvents {
   /**
    * A connection ended or an attempt failed. The next attempt follows in `retryIn` ms. If that
    * is undefined, the client has stopped permanently. It is Infinity while the client waits for
-   * another tab to close, and after `disconnect`.
+   * another tab to close, and after `disconnect`. If a client that listens for messages stops by itself, and this
+   * event has no listener, the reason goes to `console.warn`.
    */
   disconnected: { error: SottoError; retryIn: number | undefined };
   /** The relay is not on this machine, and the connection is not encrypted. */
@@ -170,7 +171,10 @@ export interface ClientEvents {
   gap: Gap;
   /** The relay is away for long or is back, or queued messages were dropped. Without a listener it goes to `console.warn`. */
   warning: Warning;
-  /** An error that no method call reports. It is ignored if there is no listener. */
+  /**
+   * An error that no method call reports. It is ignored if there is no listener, except that the failure of a `message`
+   * listener, and the first wait because unread messages fill `pending`, then go to `console.warn`.
+   */
   error: Error;
   /** The list of servers or the selected server changed. */
   serversChanged: Server[];

@@ -150,8 +150,8 @@ test('letters that are acknowledged later do not hold up the next, up to a limit
   await until(() => waiting.length >= 32);
   waiting[0]!.reject(new Error('no copy'));
   waiting[1]!.resolve(undefined);
-  await until(() => read.length > 0 && errors.length > 0);
-  assert.deepEqual([read, waiting.length], [[sent[1]!.id], 32]);
+  await until(() => read.length > 0 && errors.length > 0 && waiting.length >= 34);
+  assert.deepEqual([read, waiting.length], [[sent[1]!.id], 34]); // two places have become free
 
   await until(() => {
     for (const { resolve } of waiting) resolve(undefined);

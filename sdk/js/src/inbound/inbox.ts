@@ -127,6 +127,7 @@ export class Inbox {
   private async receiveAgain(a: Arrival, frame: Frame, session: Session): Promise<void> {
     if (!isKept(frame)) return;
     if (!equal(frame.id, a.frame.id)) return this.options.acks.add(unsigned(frame), session);
+    if (frame.waited) a.waited = true;
     if (a.session !== session || a.returned) {
       a.returned = false;
       a.session = session; // acknowledged there, when it is taken
@@ -255,7 +256,7 @@ export class Inbox {
     };
     const attempt = this.attempts.get(key) ?? 1;
     const copies = isKept(frame) ? 1 : 0;
-    const a: Arrival = { key, frame, session, settle, attempt, waited: time !== undefined, copies, mayRepeat: false };
+    const a: Arrival = { key, frame, session, settle, attempt, waited: Boolean(waited), copies, mayRepeat: false };
     return a;
   }
 

@@ -60,6 +60,8 @@ export interface ReceiverOptions {
   hasSent(id: Bytes): boolean;
   /** Calls the listeners, unless the letter is late by the time that they can be called. */
   onLetter(letter: Letter): Promise<'handled' | 'late'>;
+  /** Called before the error is passed on. */
+  onListenerFailure(letter: Letter, err: SottoError): void;
   onLateReceipt(from: Key, id: string): void;
   onUnreadable(message: Unreadable): void;
   onError(err: SottoError): void;
@@ -68,6 +70,8 @@ export interface ReceiverOptions {
 export class Receiver {
   /** The letters whose listeners or work are running, and what is to become of them. */
   private readonly handlings = new Map<Letter, Handling>();
+  /** The letter whose work holds up the later ones, because it has taken the last place. */
+  private last: { letter: Letter; proceed: Delivery['proceed'] } | undefined;
 
   constructor(private readonly options: ReceiverOptions) {}
 
@@ -183,6 +187,7 @@ export class Receiver {
       if ((await this.options.onLetter(letter)) === 'late') return await this.discardLate(delivery, letter);
       if (handling.work.length > 0) {
         if (this.handlings.size < maxUnfinished) delivery.proceed?.();
+        else this.last = { letter, proceed: delivery.proceed };
         await Promise.all(handling.work);
       }
       const { choice } = handling;
@@ -197,8 +202,14 @@ export class Receiver {
       }
       if (choice === 'take' && letter.protection === 'sealed' && delivery.waited) this.options.lateReceipts?.send(letter.from, delivery.frame.id);
       await delivery.settle(choice);
+    } catch (err) {
+      this.options.onListenerFailure(letter, asError(err));
+      throw err;
     } finally {
       this.handlings.delete(letter);
+      // If this is the last letter itself, the Inbox goes on by itself, once it has noted a retry.
+      if (this.last?.letter !== letter) this.last?.proceed?.();
+      this.last = undefined;
     }
   }
 

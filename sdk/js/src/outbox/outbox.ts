@@ -79,6 +79,8 @@ export class Outbox {
   onRestored: ((p: Pending) => void) | undefined;
   /** Gets the messages that are still to be sent at their deadline. */
   onDeadline: ((p: Pending) => void) | undefined;
+  /** Called once, when a message first waits for room behind one that is kept until its recipient reads it. */
+  onFullOfUnread: (() => void) | undefined;
   private readonly store: OutboxStore<Pending>;
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
@@ -153,6 +155,7 @@ export class Outbox {
     const size = frame.payload.length;
     while (this.error === undefined && this.all.size > 0 && !this.isPending(frame.id) &&
       (this.all.size >= this.maxMessages || this.bytes + size > this.maxBytes)) {
+      this.reportUnread();
       await waitForRoom();
     }
     if (this.error !== undefined) throw this.error;
@@ -161,6 +164,13 @@ export class Outbox {
     const p = this.join(frame.id, traits) ?? this.create(frame, keep !== false, traits);
     if (keep === true) await this.save([p]);
     return p;
+  }
+
+  private reportUnread(): void {
+    const report = this.onFullOfUnread;
+    if (report === undefined || this.all.values().next().value?.status !== 'stored') return;
+    this.onFullOfUnread = undefined;
+    report();
   }
 
   /** Returns the pending message that a notice, or a letter with an idempotency key, repeats. */
