@@ -30,23 +30,27 @@ export class Notices {
 
   constructor(private readonly options: NoticesOptions) {}
 
-  /** Tells a sender, in the background, about its message. With `reply`, its secondary sessions are told too. */
-  send(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean): void {
+  /**
+   * Tells a sender, in the background, about its message. With `reply`, its secondary sessions are told too. With `again`, the
+   * notice gets a random id, so that it does not pass for a duplicate of the first, which the sender may have read.
+   */
+  send(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again = false): void {
     if (this.waiting >= maxWaiting) return;
     this.waiting++;
-    this.queue(to, id.slice(), reason, reply)
+    this.queue(to, id.slice(), reason, reply, again)
       .catch(() => undefined) // the client has stopped
       .finally(() => this.waiting--);
   }
 
-  private async queue(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean): Promise<void> {
+  private async queue(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again: boolean): Promise<void> {
     const { keyring, sender } = this.options;
     const notice = reason === 'unreadable' ? { reason, id, card: (await keyring.announced()).encoded } : { reason, id };
     const content = encodeNotice(notice);
+    const ownID = again ? undefined : noticeID(keyBytes(to), content.data);
     // Nothing else is awaited first: the sender reseals in the order of the notices.
     await Promise.all([
       reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false }),
-      sender.send(to, content, { until: 'queued' }, { id: noticeID(keyBytes(to), content.data), keep: reason !== 'unreadable' }),
+      sender.send(to, content, { until: 'queued' }, { id: ownID, keep: reason !== 'unreadable' }),
     ]);
   }
 

@@ -304,7 +304,7 @@ export class Inbox {
   /** Hands over no more letters, and waits briefly until those whose listeners have returned are acknowledged. */
   async finish(): Promise<void> {
     this.close();
-    await new Promise((resolve) => setTimeout(resolve)); // a listener may have returned just now
+    await new Promise((resolve) => setTimeout(resolve, 0)); // a listener may have returned just now
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, finishTime);
       void Promise.allSettled([...this.settling, this.options.seen.flush()]).then(() => resolve(clearTimeout(timer)));

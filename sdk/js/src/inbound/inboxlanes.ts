@@ -55,12 +55,16 @@ export class InboxLanes {
     for (const other of this.lanes.get(job.lane)?.splice(0) ?? []) this.add(other);
     const timer = setTimeout(() => {
       pause.timers.delete(timer);
-      if (pause.timers.size > 0) return;
-      this.pauses.delete(name);
-      pause.jobs.sort((a, b) => a.place - b.place);
-      for (const other of pause.jobs) this.add(other);
+      if (pause.timers.size === 0) this.resume(name, pause);
     }, delay);
     pause.timers.add(timer);
+  }
+
+  private resume(name: string, pause: Pause): void {
+    for (const timer of pause.timers) clearTimeout(timer);
+    this.pauses.delete(name);
+    pause.jobs.sort((a, b) => a.place - b.place);
+    for (const job of pause.jobs) this.add(job);
   }
 
   isPaused(job: Job): boolean {
@@ -75,7 +79,7 @@ export class InboxLanes {
     return alike.length >= quota.messages + margin.messages || bytes >= quota.bytes + margin.bytes;
   }
 
-  /** Drops the waiting letters that the relay keeps. */
+  /** Drops the waiting letters that the relay keeps. The pauses end, since another device may handle what they wait for. */
   dropKept(): void {
     const paused = [...this.pauses.values()].map((pause) => pause.jobs);
     for (const jobs of [...this.lanes.values(), ...paused]) {
@@ -84,6 +88,7 @@ export class InboxLanes {
         else job.drop();
       }
     }
+    for (const [name, pause] of this.pauses) this.resume(name, pause);
   }
 
   close(): void {

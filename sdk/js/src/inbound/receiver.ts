@@ -223,7 +223,8 @@ export class Receiver {
   async discardAgain(f: Frame): Promise<void> {
     const opened = await this.decrypt(f).catch(() => undefined);
     if (opened === undefined || opened.content.type > ContentType.file) return;
-    this.options.notices.send(hex(f.sender), f.id, 'discarded', wantsReply(f));
+    const isLate = opened.deadline !== undefined && this.options.relay.timeUntil(new Date(opened.deadline)) <= 0;
+    this.options.notices.send(hex(f.sender), f.id, isLate ? 'late' : 'discarded', wantsReply(f), true);
   }
 
   /** Decides what becomes of a letter when its listeners have returned. */
