@@ -6,6 +6,9 @@ import { decodeFrame, encodeFrame, type Frame, newFrame, Type } from '../src/wir
 
 type Handler = (event: { data?: ArrayBuffer | string; code?: number; reason?: string }) => void;
 
+/** The feature bits that confirm a secondary and a standby session. */
+const standbyFeatures = 2 | 16;
+
 /** One connection to it. */
 export class FakeConn {
   /** The frames that came, but the handshake. */
@@ -48,6 +51,11 @@ export class FakeConn {
     this.send(Type.receipt, { payload: concat(id, Uint8Array.of(status), ...rest) });
   }
 
+  /** Tells a standby session its role. */
+  role(primary: boolean): void {
+    this.send(Type.response, { payload: utf8(JSON.stringify({ t: 'role', primary })) });
+  }
+
   goAway(ms: number, address = ''): void {
     this.send(Type.goAway, { payload: concat(u32(ms), utf8(address)) });
   }
@@ -78,6 +86,8 @@ export class FakeConn {
 export interface Behaviour {
   version?: 1 | 2;
   durable?: boolean;
+  /** Grants every login a standby session that has the primary role. */
+  standby?: boolean;
   /** Has a say in each frame after the handshake; true: it is done with. */
   onFrame?(f: Frame, conn: FakeConn): boolean | void;
   /** Changes what the handshake says. */
@@ -135,7 +145,7 @@ export class FakeRelay {
       const f = decodeFrame(data);
       if (done) return this.take(f, conn);
       done = true;
-      const features = u32(durable ? 1 : 0);
+      const features = u32((durable ? 1 : 0) | (this.behave.standby ? standbyFeatures : 0));
       const last = version === 1
         ? newFrame(Type.handshake, { payload: Uint8Array.of(1) })
         : newFrame(Type.handshake, {
@@ -146,6 +156,7 @@ export class FakeRelay {
           )),
         });
       conn.raw(encodeFrame(confirm({ ...last, sender: this.identity.public })));
+      if (this.behave.standby) conn.role(true);
       this.conns.push(conn);
       for (const wake of this.waiting.splice(0)) wake();
     };
