@@ -16,7 +16,7 @@ var exceptions = []struct {
 	rules   []rule
 	applies func(*world, breach) bool
 }{
-	{"an expiry or eviction that the sender cannot hear", []rule{notLost}, func(w *world, b breach) bool {
+	{"an expiry or eviction that the sender cannot hear", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
 		isAway := w.since(b.job, b.job.producer(), stops, disconnected)
 		isUnreported := w.since(b.job, b.job.relays(), storeFails) // by a store that has failed after it dropped the letter
 		return w.mayVanish() && (b.job.unsealed || isAway || isUnreported)
@@ -27,6 +27,11 @@ var exceptions = []struct {
 	}},
 	{"a letter that is not sealed gets no notice", []rule{callsEnd}, func(_ *world, b breach) bool {
 		return b.job.unsealed && b.job.ended(discarded)
+	}},
+	{"a secondary session has missed a notice", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost)
+		parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
+		return b.job.stream.producer.config.Secondary && needsNotice && w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
 	}},
 	{"ErrLater", []rule{inOrder}, func(_ *world, b breach) bool {
 		return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })

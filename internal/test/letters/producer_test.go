@@ -32,8 +32,10 @@ func newProducer(w *world, index int) *producer {
 	d := w.dice
 	p := &producer{program: newProgram(w, fmt.Sprint("producer", index), testenv.NumberedIdentity(byte(1+index)), pick(d, w.hosts...))}
 	p.config.PendingMessages = pick(d, 0, 0, 8)
-	p.config.Standby = d.oneIn(6)
-	w.note("%s: store %v, pending %d, standby %v", p.name, p.hasStore, p.config.PendingMessages, p.config.Standby)
+	role := pick(d, "primary", "primary", "primary", "primary", "standby", "secondary")
+	p.config.Standby = role == "standby"
+	p.config.Secondary = role == "secondary"
+	w.note("%s: store %v, pending %d, %s", p.name, p.hasStore, p.config.PendingMessages, role)
 	for _, to := range w.workers {
 		p.streams = append(p.streams, &stream{name: fmt.Sprint("p", index, to.name), producer: p, worker: to, dice: d.split()})
 	}
@@ -92,7 +94,7 @@ type options struct {
 func chooseOptions(d dice) options {
 	o := options{until: pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.oneIn(2), unsealed: d.oneIn(10)}
 	if o.unsealed && !o.noWait && o.until > client.Handed { // if it is discarded, the call could wait for 7 days
-		o.timeout = 10 * time.Minute
+		o.timeout = 30 * time.Second
 	}
 	o.inBatch = o.noWait && d.oneIn(2)
 	o.keyed = !o.unsealed && d.oneIn(3)
