@@ -110,8 +110,12 @@ func TestRepeatOfALetterThatWasJustRead(t *testing.T) {
 		r.store = slowDeleteStore{r.store}
 		r.limit(relay.DialectLimits{})
 		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		r.visit(bob, nil) // so that both letters are sealed to one card
 		send(t, a, bob, "x", IdempotencyKey("x"))
-		handled, _ := handleWith(t, r.client(bob, nil), nil)
+		b := r.client(bob, nil)
+		handled, _ := handleWith(t, b, nil)
+		require.NoError(t, b.Close())
+		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		receipt, err := a.Send(ctx, bob.Public(), Text("x"), IdempotencyKey("x"), Until(Read))

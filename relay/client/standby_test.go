@@ -628,7 +628,11 @@ func TestRoleIsReclaimedFromADeadConnection(t *testing.T) {
 func TestClaimEndsWithItsConnection(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		id := testenv.NumberedIdentity(1)
-		holder := r.client(id, shared)
+		var changes atomic.Int64
+		r.client(id, func(c *Config) {
+			shared(c)
+			c.Trace = &Trace{Primary: func(bool) { changes.Add(1) }}
+		})
 		send(t, r.client(testenv.NumberedIdentity(2), nil), id, "keeps the claim waiting")
 		before := time.Now()
 		time.Sleep(time.Second)
@@ -636,7 +640,7 @@ func TestClaimEndsWithItsConnection(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, 1, r.server.KickFunc(func(s relay.SessionInfo) bool { return s.Opened.After(before) }, nil))
 		time.Sleep(time.Minute)
-		require.True(t, holder.IsPrimary())
+		require.EqualValues(t, 1, changes.Load(), "the holder has kept the role")
 	})
 }
 
