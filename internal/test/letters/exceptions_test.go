@@ -33,6 +33,11 @@ var exceptions = []struct {
 		parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
 		return b.job.stream.producer.config.Secondary && needsNotice && w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
 	}},
+	{"the sender's inbox has no room for a notice", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		isAway := w.since(b.job, b.job.producer(), stops, disconnected)
+		hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeFails) // which the store wrote before it failed
+		return w.hasSmallQuota() && b.job.needsNotice() && (isAway || hasLeftovers)
+	}},
 	{"ErrLater", []rule{inOrder}, func(_ *world, b breach) bool {
 		return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })
 	}},

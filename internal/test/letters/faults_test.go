@@ -22,19 +22,24 @@ type fault struct {
 	cause func()
 }
 
-// causeFaults causes some kinds of faults, which may overlap, and returns when all are over.
+// causeFaults causes some kinds of faults, which may overlap, and returns when all are over. Some come at random times, and
+// others just before a handler returns something other than nil, which few would hit by chance.
 func (w *world) causeFaults() {
-	kinds := []func() fault{
-		w.cutLink, w.cutLink, w.stallLink, w.failRelayStore, w.failClientStore, w.restartProgram, w.restartProgram,
-		w.restartRelay, w.claimRole, w.loseStore,
+	kinds := []func(*program) fault{
+		w.cutLink, w.cutLink, w.stallLink, w.failRelayStore, w.failRelayStore, w.failClientStore,
+		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore,
 	}
-	kinds = slices.DeleteFunc(kinds, func(func() fault) bool { return w.dice.oneIn(2) })
+	kinds = slices.DeleteFunc(kinds, func(func(*program) fault) bool { return w.dice.oneIn(2) })
 	pause := pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)
 	var running sync.WaitGroup
 	for start := time.Now(); time.Since(start) < faultyTime && len(kinds) > 0; {
-		time.Sleep(time.Duration(w.dice.Int64N(int64(2 * pause))))
+		victim := pick(w.dice, w.programs...)
+		select {
+		case <-time.After(time.Duration(w.dice.Int64N(int64(2 * pause)))):
+		case victim = <-w.exposed:
+		}
 		synctest.Wait()
-		f := pick(w.dice, kinds...)()
+		f := pick(w.dice, kinds...)(victim)
 		if f.cause != nil && f.lock.TryLock() {
 			running.Go(func() {
 				defer f.lock.Unlock()
@@ -46,14 +51,16 @@ func (w *world) causeFaults() {
 	w.note("the faults are over")
 }
 
+// hostNear prefers the program's own relay.
+func (w *world) hostNear(p *program) *host { return pick(w.dice, p.home, pick(w.dice, w.hosts...)) }
+
 func (w *world) duration() time.Duration {
 	return pick(w.dice, 0, 100*time.Millisecond, 100*time.Millisecond, 5*time.Second, 5*time.Second, 20*time.Second, 3*time.Minute)
 }
 
-func (w *world) cutLink() fault {
+func (w *world) cutLink(p *program) fault {
 	name, network := "the mesh", w.meshLinks
 	if w.layout != aMesh || !w.dice.oneIn(3) {
-		p := pick(w.dice, w.programs...)
 		name, network = p.name, p.network
 	}
 	return fault{new(sync.Mutex), func() {
@@ -64,8 +71,8 @@ func (w *world) cutLink() fault {
 }
 
 // stallLink loses what is written in the last moments of a connection.
-func (w *world) stallLink() fault {
-	p, d := pick(w.dice, w.programs...), min(w.duration(), 20*time.Second)
+func (w *world) stallLink(p *program) fault {
+	d := min(w.duration(), 20*time.Second)
 	return fault{new(sync.Mutex), func() {
 		w.note("the link of %s stalls for %v", p.name, d)
 		resume := p.network.Suspend()
@@ -75,8 +82,8 @@ func (w *world) stallLink() fault {
 	}}
 }
 
-func (w *world) failRelayStore() fault {
-	h, d, mode := pick(w.dice, w.hosts...), w.duration(), pick(w.dice, faulty.Once, faulty.Once, faulty.AfterEffect)
+func (w *world) failRelayStore(p *program) fault {
+	h, d, mode := w.hostNear(p), w.duration(), pick(w.dice, faulty.Once, faulty.Once, faulty.AfterEffect)
 	if w.layout == inMemory {
 		return fault{}
 	}
@@ -93,8 +100,8 @@ func (w *world) failRelayStore() fault {
 	}}
 }
 
-func (w *world) failClientStore() fault {
-	p, d, mode := pick(w.dice, w.programs...), min(w.duration(), 20*time.Second), pick(w.dice, faulty.Once, faulty.AfterEffect)
+func (w *world) failClientStore(p *program) fault {
+	d, mode := min(w.duration(), 20*time.Second), pick(w.dice, faulty.Once, faulty.AfterEffect)
 	if !p.hasStore {
 		return fault{}
 	}
@@ -105,8 +112,8 @@ func (w *world) failClientStore() fault {
 	}}
 }
 
-func (w *world) restartProgram() fault {
-	p, how, d := pick(w.dice, w.programs...), pick(w.dice, crash, closed, shutDown), w.duration()
+func (w *world) restartProgram(p *program) fault {
+	how, d := pick(w.dice, crash, closed, shutDown), w.duration()
 	return fault{&p.faulting, func() {
 		p.stop(how)
 		time.Sleep(d)
@@ -114,9 +121,9 @@ func (w *world) restartProgram() fault {
 	}}
 }
 
-func (w *world) loseStore() fault {
-	p, d := pick(w.dice, pick(w.dice, w.workers...).devices...), w.duration()
-	if !p.hasStore || !w.dice.oneIn(3) {
+func (w *world) loseStore(p *program) fault {
+	d := w.duration()
+	if p.work == nil || !p.hasStore || !w.dice.oneIn(3) {
 		return fault{}
 	}
 	return fault{&p.faulting, func() {
@@ -129,8 +136,8 @@ func (w *world) loseStore() fault {
 	}}
 }
 
-func (w *world) restartRelay() fault {
-	h, gracefully, d := pick(w.dice, w.hosts...), w.dice.oneIn(2), min(w.duration(), 20*time.Second)
+func (w *world) restartRelay(p *program) fault {
+	h, gracefully, d := w.hostNear(p), w.dice.oneIn(2), min(w.duration(), 20*time.Second)
 	return fault{&h.faulting, func() {
 		w.note("%s stops for %v; gracefully: %v", h.name, d, gracefully)
 		defer w.during(relayDown, h.name)()
@@ -140,7 +147,7 @@ func (w *world) restartRelay() fault {
 	}}
 }
 
-func (w *world) claimRole() fault {
+func (w *world) claimRole(*program) fault {
 	worker := pick(w.dice, w.workers...)
 	p := pick(w.dice, worker.devices...)
 	run := p.current()

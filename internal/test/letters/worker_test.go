@@ -103,6 +103,13 @@ func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if h.result != done {
+		select {
+		case k.world.exposed <- r.program:
+			time.Sleep(time.Millisecond)
+		default:
+		}
+	}
 	if !k.world.endHandling(h) {
 		return errCrashed
 	}

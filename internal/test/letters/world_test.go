@@ -59,12 +59,13 @@ type world struct {
 	workers   []*worker
 	programs  []*program
 
+	exposed    chan *program // a worker whose handler is about to return; see causeFaults
 	background sync.WaitGroup
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
-	w := &world{t: t, dice: d, layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
+	w := &world{t: t, dice: d, exposed: make(chan *program), layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
 	w.history.init(t)
 	if d.oneIn(3) {
 		w.limits.InboxPerSender = pick(d, 4, 20, 300)
