@@ -81,6 +81,26 @@ func TestLease(t *testing.T) {
 	})
 }
 
+// The other relay takes no entries while the client is away, and they must not be given up for that.
+func TestNewAttachmentRenewsAttempts(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		settle()
+		alice, bob := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		alice.text(bob, "one")
+		time.Sleep(time.Minute)
+		r := a.rogue(testenv.NumberedIdentity(152))
+		for range 2 {
+			fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+			r.say(frame.TypeFetch, fetch.Append(nil))
+			for range handoff.MaxAttempts {
+				r.gets(frame.TypeEntry)
+			}
+			r.silent(frame.TypeEntry, 2*time.Minute)
+		}
+	})
+}
+
 // A session that is here gets what was lent elsewhere and not taken.
 func TestLeaseHome(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {

@@ -65,6 +65,7 @@ func (ld *Lender) request(ls *Leases, a *locate.Attachment, credit int, now time
 		ld.holdings.BeginFetch(a.Client)
 		ls.transfers[t] = struct{}{}
 	}
+	t.renewed = t.renewed || a.NotAfter.After(t.until)
 	t.credit, t.until = credit, a.NotAfter
 	t.resume()
 }

@@ -18,7 +18,7 @@ const (
 	// LeaseTimeout is how long the other relay has to answer an entry.
 	LeaseTimeout = 60 * time.Second
 
-	// MaxAttempts is how often a transfer sends an entry. Then it stays here, and others pass it.
+	// MaxAttempts is how often an entry is sent for one attachment. Then it stays here, and others pass it.
 	MaxAttempts = 3
 
 	// MaxLeasedBytes and maxLeases limit the unanswered entries of one client.
@@ -44,6 +44,7 @@ type transfer struct {
 
 	credit     int       // entries that may still be sent
 	until      time.Time // when the attachment ends
+	renewed    bool      // there is a newer attachment than that of attempts
 	running    bool      // there is a goroutine
 	stopped    bool
 	unanswered map[*lease]struct{}
@@ -107,6 +108,10 @@ func (t *transfer) run() {
 		over := t.over(now) || !exec.Running()
 		done := t.done
 		t.done = nil
+		if t.renewed {
+			clear(t.attempts)
+			t.renewed = false
+		}
 		late := t.takeLeases(func(x *lease) bool { return over || t.leases.link.Traffic.Late(x.arrives, LeaseTimeout, now) })
 		count := min(t.credit, maxLeases-len(t.unanswered))
 		bytes := min(MaxLeasedBytes-t.bytes, maxLeasedOnLink-t.leases.bytes)
