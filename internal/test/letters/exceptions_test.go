@@ -79,8 +79,9 @@ var exceptions = []struct {
 		return w.mayVanish() && (hasRestarted || w.since(b.job, []string{"the mesh"}, linkCut))
 	}},
 	{"in a mesh, a letter that was stored on its way is overtaken", []rule{inOrder}, (*world).wasStoredOnItsWay},
-	{"in a mesh, unreadable letters use up the quota for those that wait elsewhere", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		return w.hasSmallQuota() && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
+	{"in a mesh, unreadable letters hold up resealed or fetched ones", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
+		isResealed := w.sealings[b.job.id] > len(b.job.calls)
+		return (isResealed || w.hasSmallQuota()) && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
 	}},
 	{"the store has failed after it wrote a letter, which comes at the next login", []rule{inOrder}, func(w *world, b breach) bool {
 		return slices.ContainsFunc(w.results(b.job), func(r report) bool { return errors.Is(r.err, client.ErrTemporary) })

@@ -52,6 +52,13 @@ func (w *world) isAtRest() bool {
 	return true
 }
 
+// hasEndlessCall reports whether a job of a producer has no result. That is judged by itself, and also holds up Flush.
+func (w *world) hasEndlessCall(p *producer) bool {
+	return slices.ContainsFunc(p.streams, func(s *stream) bool {
+		return slices.ContainsFunc(w.breaches(s), func(b breach) bool { return b.rule == callsEnd })
+	})
+}
+
 // judge fails the test for each breach that has no exception, and counts the others.
 func (w *world) judge(used *tally) {
 	w.mu.Lock()
@@ -59,7 +66,7 @@ func (w *world) judge(used *tally) {
 	used.jobs += len(w.jobs)
 	failures := 0
 	for _, s := range w.streams() {
-		if !s.finished {
+		if !s.finished && !w.hasEndlessCall(s.producer) {
 			w.t.Errorf("%s: %s has not finished", callsEnd, s.name)
 		}
 		for _, b := range slices.Backward(w.breaches(s)) {

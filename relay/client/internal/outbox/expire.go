@@ -32,7 +32,7 @@ func (o *Outbox) makeRoomToKeep(m *Message) (fits, awaitsRead bool) {
 
 // Expire fails expired messages, and releases unsealed ones that have been Handed for QuietTime.
 // Their recipient is presumably a legacy client, which would see a resent message twice.
-// Sealed messages never reach such clients.
+// Sealed messages never reach such clients. While the client is offline, the lack of a receipt means nothing.
 func (o *Outbox) Expire() {
 	o.update(func() {
 		now := time.Now()
@@ -43,7 +43,7 @@ func (o *Outbox) Expire() {
 			switch {
 			case !end.After(now) && m.ready: // otherwise its record could be erased before it is written
 				o.fail(e, why)
-			case m.isQuiet(now) && m.Frame.Type != frame.TypeSealed:
+			case m.isQuiet(now) && m.Frame.Type != frame.TypeSealed && o.isOnline():
 				o.release(e)
 			default:
 				if m.quietAt.After(now) && m.quietAt.Before(end) {

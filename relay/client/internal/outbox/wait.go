@@ -60,10 +60,12 @@ func (o *Outbox) inHandler(ctx context.Context) bool {
 	return o.cfg.InHandler != nil && o.cfg.InHandler(ctx)
 }
 
+func (o *Outbox) isOnline() bool { return o.cfg.Online == nil || o.cfg.Online() }
+
 // handlerWait returns a handler's wait for a recipient, and false if that has no time left. No recipient is
 // to blame while the client is offline.
 func (o *Outbox) handlerWait(to crypto.PublicKey) (wait, bool) {
-	if o.cfg.Online != nil && !o.cfg.Online() {
+	if !o.isOnline() {
 		return wait{changed: o.changed()}, true
 	}
 	if left := o.budget.left(to, time.Now()); left > 0 {
