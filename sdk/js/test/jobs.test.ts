@@ -133,13 +133,14 @@ for (const [clock, ahead] of [["the relay's", 2 * hour], ['its own', -2 * hour]]
   test(`a recipient discards a letter that is late by ${clock} clock`, async (t) => {
     const { client, conn, errors, deliver, answer } = await connected(t);
     const letters = collect(client, 'message');
-    await deliver(encodeDeadline(Date.now() + ahead / 2, text('late')));
+    const id = await deliver(encodeDeadline(Date.now() + ahead / 2, text('late')));
     await deliver(encodeDeadline(Date.now() + 3 * hour, text('in time')));
     await answer({ time: Date.now() + ahead });
     await settled(() => countAcks(conn) === 2);
     assert.deepEqual(letters.map((l) => l.text), ['in time']);
     assert.deepEqual(detailsOf(errors), ['deadline']);
-    assert.deepEqual((await conn.frame(Type.ack)).payload.slice(48, 112), new Uint8Array(64));
+    const acks = framesOf(conn, Type.ack).map((f) => hex(f.payload)).join('');
+    assert.ok(acks.includes(hex(id) + hex(new Uint8Array(64))), 'the late letter gets a zero signature');
   });
 }
 
@@ -175,6 +176,21 @@ test('the first content wins, whether it is pending, stored or read', async () =
   await send('read', {});
   await send('other', { idempotencyKey: 'b', until: 'read' });
   assert.deepEqual(letters.map((l) => l.text), ['first', 'other']);
+});
+
+test('a call hears that its letter was read while the sender was offline', async () => {
+  const producer = await newClient(real);
+  const worker = idleClient(real, { identity: await Identity.generate() });
+  const letters = collect(worker, 'message');
+  const read = producer.send(worker.key, 'job', { until: 'read' });
+  await producer.flush();
+  producer.disconnect();
+  await worker.connect();
+  await until(() => letters.length > 0);
+  await worker.shutdown();
+  await producer.connect();
+  assert.equal((await read).status, 'read');
+  assert.equal(letters.length, 1);
 });
 
 test('aborting a call does not withdraw a letter that another has joined', async (t) => {

@@ -11,9 +11,13 @@ import type { Keyring } from './keyring.js';
 import type { Outbox, Pending } from '../outbox/outbox.js';
 import { type Receipt, receiptOf, type Sender } from '../outbox/sender.js';
 import { Turns } from '../util/turns.js';
+import { within } from '../outbox/waitbudget.js';
 
 /** As many as an inbox holds. Messages beyond that get their notice after the next login. */
 const maxWaiting = 10_000;
+
+/** For so many ms a full outbox may delay the acknowledgement of a discarded letter. */
+const roomTime = 1000;
 
 export interface NoticesOptions {
   keyring: Keyring;
@@ -26,6 +30,7 @@ export interface NoticesOptions {
 
 export class Notices {
   private waiting = 0;
+  private overdue = 0; // those of them that have waited too long for room
   private readonly turns = new Turns(); // by peer, so that messages are resealed in order
 
   constructor(private readonly options: NoticesOptions) {}
@@ -35,28 +40,59 @@ export class Notices {
    * notice gets a random id, so that it does not pass for a duplicate of the first, which the sender may have read.
    */
   send(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again = false): void {
-    if (this.waiting >= maxWaiting) return;
+    void this.trySend(to, id, reason, reply, again);
+  }
+
+  /**
+   * Is like `send`, and resolves with whether the letter may be deleted at the relay, which is when the notice is stored.
+   * If the outbox stays full, it does not wait for that, since unacknowledged letters would soon hold up all others.
+   */
+  async sendBeforeAck(to: Key, id: Bytes, reason: 'discarded' | 'late', reply: boolean, again = false): Promise<boolean> {
+    let isStored: boolean | undefined;
+    const ended = this.trySend(to, id, reason, reply, again).then((result) => {
+      isStored = result;
+    });
+    while (this.overdue === 0) {
+      await within(roomTime, ended);
+      if (isStored !== undefined) return isStored;
+      if (!this.options.outbox.isCrowded) continue; // the storage is slow
+      this.overdue++;
+      void ended.then(() => this.overdue--);
+    }
+    return true;
+  }
+
+  /** Queues a notice, and reports whether that has succeeded. */
+  private async trySend(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again: boolean): Promise<boolean> {
+    if (this.waiting >= maxWaiting) return false;
     this.waiting++;
-    this.queue(to, id.slice(), reason, reply, again)
-      .catch(() => undefined) // the client has stopped
-      .finally(() => this.waiting--);
+    try {
+      await this.queue(to, id.slice(), reason, reply, again);
+      return true;
+    } catch {
+      return false; // the client has stopped, or its storage has failed
+    } finally {
+      this.waiting--;
+    }
   }
 
   private async queue(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again: boolean): Promise<void> {
-    const { keyring, sender } = this.options;
+    const { keyring, outbox, sender } = this.options;
     const notice = reason === 'unreadable' ? { reason, id, card: (await keyring.announced()).encoded } : { reason, id };
     const content = encodeNotice(notice);
     const ownID = again ? undefined : noticeID(keyBytes(to), content.data);
     // Nothing else is awaited first: the sender reseals in the order of the notices.
-    await Promise.all([
+    const [, queued] = await Promise.all([
       reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false }),
-      sender.send(to, content, { until: 'queued' }, { id: ownID, keep: reason !== 'unreadable' }),
+      sender.queue(to, content, { until: 'queued' }, { id: ownID, keep: reason === 'unreadable' ? false : 'later' }),
     ]);
+    await outbox.save([queued]); // after its turn, so that the writes of many notices overlap
   }
 
   /** Acts on a notice, and resolves when it may be acknowledged: after resealing, at the new frame's receipt. */
   async receive(from: Key, notice: Notice): Promise<void> {
     this.options.sender.lanes.consumed(from, notice.id);
+    if (notice.reason !== 'unreadable') this.options.outbox.outcomes.note(from, notice.id, errorOf(notice));
     await this.turns.run(from, () => this.resealOrFail(from, notice));
     const waiting = this.options.outbox.find(notice.id)?.awaitingReceipt;
     if (waiting !== undefined) await new Promise<void>((resolve) => waiting.push(resolve));

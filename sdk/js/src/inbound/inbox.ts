@@ -45,6 +45,8 @@ export interface Delivery {
   attempt?: number;
   /** Set this instead of settling the letter, to have it handed over again after so many ms. */
   retryAfter?: number;
+  /** Set this before discarding the letter. It is acknowledged when this resolves with true, and otherwise skipped. */
+  notice?: Promise<boolean>;
 }
 
 interface Arrival extends Delivery {
@@ -69,7 +71,7 @@ export interface InboxOptions {
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
   deliver(delivery: Delivery, opened: Opened): Promise<void>;
   /** Called for the repeat of a sealed message that was discarded. */
-  discardAgain(f: Frame): Promise<void>;
+  discardAgain(f: Frame): Promise<Pick<Delivery, 'notice'>>;
   /** A message did not become a letter, or was left with the relay. */
   onError(err: SottoError): void;
 }
@@ -100,7 +102,10 @@ export class Inbox {
     const key = await keyOf(frame);
     const { acks } = this.options;
     const repeat = this.ackOfRepeat(key, frame);
-    if (frame.type === Type.sealed && this.options.seen.has(key + discarded)) await this.options.discardAgain(frame);
+    if (frame.type === Type.sealed && this.options.seen.has(key + discarded)) {
+      const { notice } = await this.options.discardAgain(frame);
+      if (notice !== undefined) return this.discardAfter(notice, this.arrival(key, frame, session));
+    }
     if (repeat !== undefined) return acks.add(repeat, session);
     const before = this.unread.get(key);
     if (before !== undefined) return this.receiveAgain(before, frame, session);
@@ -249,11 +254,7 @@ export class Inbox {
     const frame = newFrame(type, {
       flags, id: id.slice(), sender: sender.slice(), signature: signature.slice(), time: time ?? Date.now(), waited,
     });
-    const settle = (outcome: Outcome) => {
-      const done = this.settle(a, outcome).finally(() => this.settling.delete(done));
-      this.settling.add(done);
-      return done;
-    };
+    const settle = (outcome: Outcome) => this.track(this.settle(a, outcome));
     const attempt = this.attempts.get(key) ?? 1;
     const copies = isKept(frame) ? 1 : 0;
     const a: Arrival = { key, frame, session, settle, attempt, waited: Boolean(waited), copies, mayRepeat: false };
@@ -283,7 +284,24 @@ export class Inbox {
     }
     if (this.unread.get(a.key) === a) this.unread.delete(a.key);
     if (outcome === 'skip') this.skip(a);
+    else if (a.notice !== undefined) this.discardAfter(a.notice, a);
     else await this.acknowledge(a, outcome === 'take' ? a.frame : unsigned(a.frame));
+  }
+
+  /**
+   * Answers the relay in the background, once the notice about a discarded letter is stored. If the client stops before that,
+   * the letter comes again after the next login, and gets its notice as a repeat.
+   */
+  private discardAfter(notice: Promise<boolean>, a: Arrival): void {
+    const answered = notice.then((mayDelete) => (mayDelete ? this.acknowledge(a, unsigned(a.frame)) : this.skip(a)));
+    this.track(answered).catch((err: unknown) => this.options.onError(asError(err)));
+  }
+
+  /** Makes `finish` wait for an answer to the relay. */
+  private track(answered: Promise<void>): Promise<void> {
+    const done = answered.finally(() => this.settling.delete(done));
+    this.settling.add(done);
+    return done;
   }
 
   private skip(a: Arrival): void {
@@ -298,7 +316,7 @@ export class Inbox {
 
   /** Whether a letter is being handled, or its key has yet to be written. */
   get busy(): boolean {
-    return this.waiting > 0 || this.options.seen.hasUnwritten;
+    return this.waiting > 0 || this.settling.size > 0 || this.options.seen.hasUnwritten;
   }
 
   /** Hands over no more letters, and waits briefly until those whose listeners have returned are acknowledged. */
@@ -307,8 +325,12 @@ export class Inbox {
     await new Promise((resolve) => setTimeout(resolve, 0)); // a listener may have returned just now
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, finishTime);
-      void Promise.allSettled([...this.settling, this.options.seen.flush()]).then(() => resolve(clearTimeout(timer)));
+      void Promise.allSettled([this.untilSettled(), this.options.seen.flush()]).then(() => resolve(clearTimeout(timer)));
     });
+  }
+
+  private async untilSettled(): Promise<void> {
+    while (this.settling.size > 0) await Promise.allSettled(this.settling); // a discarded letter goes on to wait for its notice
   }
 
   /** Hands nothing more over. What was not taken stays with the relay. */

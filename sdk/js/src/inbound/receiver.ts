@@ -198,7 +198,8 @@ export class Receiver {
         return;
       }
       if (choice === 'discard' && letter.protection === 'sealed') {
-        this.options.notices.send(letter.from, delivery.frame.id, 'discarded', wantsReply(delivery.frame));
+        const { id } = delivery.frame;
+        delivery.notice = this.options.notices.sendBeforeAck(letter.from, id, 'discarded', wantsReply(delivery.frame));
       }
       if (choice === 'take' && letter.protection === 'sealed' && delivery.waited) this.options.lateReceipts?.send(letter.from, delivery.frame.id);
       await delivery.settle(choice);
@@ -214,17 +215,18 @@ export class Receiver {
   }
 
   private discardLate(delivery: Delivery, { id, from }: Letter): Promise<void> {
-    this.options.notices.send(from, delivery.frame.id, 'late', wantsReply(delivery.frame));
+    delivery.notice = this.options.notices.sendBeforeAck(from, delivery.frame.id, 'late', wantsReply(delivery.frame));
     this.options.onError(deadlineError(`the message ${id} from ${from} was discarded, because its deadline has passed`));
     return delivery.settle('discard');
   }
 
   /** Tells the sender of a repeat that its letter was discarded. With an idempotency key, a new call is waiting for that. */
-  async discardAgain(f: Frame): Promise<void> {
+  async discardAgain(f: Frame): Promise<Pick<Delivery, 'notice'>> {
     const opened = await this.decrypt(f).catch(() => undefined);
-    if (opened === undefined || opened.content.type > ContentType.file) return;
+    if (opened === undefined || opened.content.type > ContentType.file) return {};
     const isLate = opened.deadline !== undefined && this.options.relay.timeUntil(new Date(opened.deadline)) <= 0;
-    this.options.notices.send(hex(f.sender), f.id, isLate ? 'late' : 'discarded', wantsReply(f), true);
+    const reason = isLate ? 'late' : 'discarded';
+    return { notice: this.options.notices.sendBeforeAck(hex(f.sender), f.id, reason, wantsReply(f), true) };
   }
 
   /** Decides what becomes of a letter when its listeners have returned. */

@@ -151,12 +151,13 @@ export class Lanes {
     const { outbox } = this;
     const [call, change] = [turn.holdsUp(), () => outbox.nextRoom()];
     if (!isRunning(call)) return untilAborted(change(), signal);
-    const oldest = outbox.oldest((p) => this.letters.has(p) && (p.status !== 'queued' || this.refusalOf(p) !== undefined));
+    const takesRoom = (p: Pending): boolean => this.letters.has(p) && !outbox.isParked(p);
+    const oldest = outbox.oldest((p) => takesRoom(p) && (p.status !== 'queued' || this.refusalOf(p) !== undefined));
     if (oldest === undefined || !this.online) return within(retryInterval, change(), signal);
     if (await this.budget.wait(this.letters.get(oldest)!.lane.to, call, change, signal)) return;
     const refusal = this.refusalOf(oldest);
     if (refusal !== undefined) outbox.fail(oldest, tooSlow(refusal));
-    else if (oldest.status !== 'queued') outbox.settle(oldest);
+    else if (oldest.status !== 'queued') outbox.park(oldest);
   }
 
   /** Fails the held letters that a listener is waiting for, once their recipient has no time left. */

@@ -6,6 +6,7 @@ import { type Bytes, hex } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import { atDeadline } from '../util/deadline.js';
 import { asError, SottoError } from '../errors.js';
+import { Outcomes } from './outcomes.js';
 import { OutboxStore, type StoredMessage } from '../store/outboxstore.js';
 import type { Storage } from '../store/storage.js';
 import { decodeFrame, encodeFrame, type Frame } from '../wire/frame.js';
@@ -55,6 +56,9 @@ export interface Pending {
   number?: number; // its place in the storage, if it is to be kept there
   deadline?: number; // ms since 1970
   cancelDeadline?: () => void;
+  isKeyed?: boolean; // it has an idempotency key, or may have one because it comes from the storage
+  isAnsweredHere?: boolean; // a repeat whose outcome was known, so that it was never queued
+  readWaits?: number; // how many calls wait for it to be read
   isShared?: boolean; // several calls have sent it, with one idempotency key
   reported: boolean; // sent by the application, which gets events for it
   watchers: Set<() => void>; // called when status or error is another
@@ -65,7 +69,7 @@ export interface Pending {
   expendable?: boolean;
 }
 
-type Traits = Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy' | 'deadline'>>;
+type Traits = Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy' | 'deadline' | 'isKeyed'>>;
 
 /** What it takes to seal a message again. The content is never stored. */
 export interface Sealing {
@@ -81,13 +85,16 @@ export class Outbox {
   onDeadline: ((p: Pending) => void) | undefined;
   /** Called once, when a message first waits for room behind one that is kept until its recipient reads it. */
   onFullOfUnread: (() => void) | undefined;
+  readonly outcomes = new Outcomes();
   private readonly store: OutboxStore<Pending>;
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
   private unsent: Pending[] = []; // what was not given to this connection yet
+  private readonly parked = new Set<Pending>(); // those in all that take no room; see park
+  private repeats: Pending[] = []; // the parked ones that were not given to this connection yet
   private readonly resealable = new Set<Sealing>(); // of messages in done, oldest first
   private resealableBytes = 0;
-  private bytes = 0;
+  private bytes = 0; // of the messages that take room
   private places = 0;
   private room: (() => void)[] = []; // called when there is more of it
   private wake: (() => void) | undefined; // called when there is something unsent
@@ -137,6 +144,11 @@ export class Outbox {
     return new Promise((resolve) => this.room.push(resolve));
   }
 
+  /** Whether a message is waiting for room. */
+  get isCrowded(): boolean {
+    return this.room.length > 0;
+  }
+
   /** Returns the oldest message on its way that matches. */
   oldest(matches: (p: Pending) => boolean): Pending | undefined {
     for (const p of this.all.values()) if (matches(p)) return p;
@@ -145,30 +157,50 @@ export class Outbox {
 
   /**
    * Takes a message, and waits for room if there is none. One of any size passes when it is alone. If keep is `later`, the
-   * caller passes the result to `save`.
+   * caller passes the result to `save`. With `awaitsRead`, it passes it to `endReadWait` when it stops waiting.
    */
   async add(
-    frame: Frame, keep: boolean | 'later', signal?: AbortSignal, traits: Traits = {},
+    frame: Frame, keep: boolean | 'later', signal?: AbortSignal,
+    { awaitsRead, ...traits }: Traits & { awaitsRead?: boolean } = {},
     waitForRoom = () => untilAborted(this.nextRoom(), signal),
   ): Promise<Pending> {
     await this.load();
-    const size = frame.payload.length;
-    while (this.error === undefined && this.all.size > 0 && !this.isPending(frame.id) &&
-      (this.all.size >= this.maxMessages || this.bytes + size > this.maxBytes)) {
+    const knownOutcome = () => (traits.isKeyed ? this.outcomes.find(recipientOf(frame), frame.id) : undefined);
+    while (this.error === undefined && !this.hasRoom(frame) && knownOutcome() === undefined) {
       this.reportUnread();
       await waitForRoom();
     }
     if (this.error !== undefined) throw this.error;
     signal?.throwIfAborted();
+    const outcome = knownOutcome();
+    if (outcome !== undefined) return this.answer(frame, traits, outcome);
     this.expireIfLate(frame.id);
     const p = this.join(frame.id, traits) ?? this.create(frame, keep !== false, traits);
+    if (awaitsRead) p.readWaits = (p.readWaits ?? 0) + 1;
     if (keep === true) await this.save([p]);
+    return p;
+  }
+
+  private hasRoom({ id, payload }: Frame): boolean {
+    const count = this.all.size - this.parked.size;
+    if (count === 0 || this.isPending(id)) return true;
+    return count < this.maxMessages && this.bytes + payload.length <= this.maxBytes;
+  }
+
+  /** Ends a repeat with the outcome of the first letter, without sending it. */
+  private answer(frame: Frame, traits: Traits, outcome: SottoError | 'read'): Pending {
+    const p: Pending = {
+      ...traits, frame, made: Date.now(), place: 0, status: 'queued', reported: true, watchers: new Set(), isAnsweredHere: true,
+    };
+    if (outcome === 'read') p.status = 'read';
+    else p.error = outcome;
+    this.onReport(p);
     return p;
   }
 
   private reportUnread(): void {
     const report = this.onFullOfUnread;
-    if (report === undefined || this.all.values().next().value?.status !== 'stored') return;
+    if (report === undefined || this.oldest((p) => !this.isParked(p))?.status !== 'stored') return;
     this.onFullOfUnread = undefined;
     report();
   }
@@ -204,7 +236,7 @@ export class Outbox {
 
   /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do they. */
   async save(messages: Pending[]): Promise<void> {
-    const kept = messages.filter((p) => p.number !== undefined && this.has(p));
+    const kept = messages.filter((p) => p.number !== undefined && this.has(p) && !this.isParked(p));
     const fresh = kept.filter((p) => !this.store.has(p)); // the others were written by the calls that they repeat
     try {
       await this.store.save(kept);
@@ -249,7 +281,8 @@ export class Outbox {
 
   /** Begins a new connection: everything is to be sent, again or for the first time. */
   rewind(): void {
-    this.unsent = [...this.all.values()];
+    this.unsent = [...this.all.values()].filter((p) => !this.isParked(p));
+    this.repeats = [...this.parked];
     this.wake?.();
   }
 
@@ -274,7 +307,7 @@ export class Outbox {
   async take(signal: AbortSignal): Promise<Pending> {
     for (;;) {
       signal.throwIfAborted();
-      const p = this.unsent.shift();
+      const p = this.unsent.shift() ?? this.repeats.shift();
       if (p !== undefined && this.all.get(hex(p.frame.id)) === p) return p;
       if (p === undefined) await untilAborted(new Promise<void>((resolve) => (this.wake = resolve)), signal);
     }
@@ -305,7 +338,30 @@ export class Outbox {
     if (statuses.indexOf(status) <= statuses.indexOf(p.status)) return;
     p.status = status;
     if (status === 'read') this.forget(p);
+    if (status === 'read' && p.isKeyed) this.outcomes.note(recipientOf(p.frame), p.frame.id, 'read');
     for (const watch of [...p.watchers]) watch();
+  }
+
+  /**
+   * Settles a message, unless a call waits for it to be read. The relay keeps no receipt for an absent sender, so such a letter
+   * is parked: it is sent again after each reconnect. It must not hold up other messages, so it goes last, and takes no room.
+   */
+  park(p: Pending): void {
+    if (!p.readWaits) return this.settle(p);
+    if (!this.has(p) || this.isParked(p)) return;
+    this.parked.add(p);
+    this.freeRoom(p);
+  }
+
+  isParked(p: Pending): boolean {
+    return this.parked.has(p);
+  }
+
+  /** Notes that a call no longer waits for a letter to be read. */
+  endReadWait(p: Pending): void {
+    if (!p.readWaits) return;
+    p.readWaits--;
+    if (p.readWaits === 0 && this.isParked(p)) this.settle(p);
   }
 
   /** Says that a message has come far enough. */
@@ -345,10 +401,14 @@ export class Outbox {
     if (!this.has(p)) return false;
     this.all.delete(hex(p.frame.id));
     p.cancelDeadline?.();
+    if (!this.parked.delete(p)) this.freeRoom(p);
+    return true;
+  }
+
+  private freeRoom(p: Pending): void {
     this.bytes -= p.frame.payload.length;
     this.store.remove(p);
     for (const wake of this.room.splice(0)) wake();
-    return true;
   }
 
   /** Ends a pending message whose deadline has passed, without waiting for its timer. */
@@ -384,11 +444,16 @@ function encode({ number, frame, made, reported, sealing, deadline }: Pending): 
 
 function decode({ frame, resealedTo, ...fields }: StoredMessage): Pending {
   const p: Pending = { ...fields, frame: decodeFrame(frame), place: 0, status: 'queued', watchers: new Set() };
+  p.isKeyed = p.reported;
   if (resealedTo !== undefined) {
     p.sealing = { serial: BigInt(resealedTo), resealed: true };
     p.awaitingReceipt = [];
   }
   return p;
+}
+
+function recipientOf(frame: Frame): string {
+  return hex(frame.payload.subarray(0, 32));
 }
 
 function endReceiptWait(p: Pending): void {

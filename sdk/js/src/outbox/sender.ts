@@ -151,7 +151,12 @@ export class Sender {
   async send(to: Key, content: Content, o: SendOptions, how: Handling = {}): Promise<Receipt> {
     this.checkSealed(to, o);
     const p = await this.queue(to, content, o, how);
-    await this.reach(p, o.until ?? 'handed', o.signal, o.deadline?.getTime());
+    if (p.isAnsweredHere && o.until === 'queued') return receiptOf(p); // as for any queued letter, an event has the outcome
+    try {
+      await this.reach(p, o.until ?? 'handed', o.signal, o.deadline?.getTime());
+    } finally {
+      this.endWait(p, o);
+    }
     p.isAwaited = false;
     return receiptOf(p);
   }
@@ -172,7 +177,7 @@ export class Sender {
     await this.options.outbox.save(queued);
     for (const result of results) {
       if (result.status === 'rejected') throw result.reason;
-      if (result.value.error !== undefined) throw result.value.error;
+      if (result.value.error !== undefined && !result.value.isAnsweredHere) throw result.value.error;
     }
     return queued.map(receiptOf);
   }
@@ -186,7 +191,7 @@ export class Sender {
   }
 
   /** Puts a message into the outbox, in its turn. */
-  private queue(to: Key, content: Content, o: SendOptions, how: Handling): Promise<Pending> {
+  queue(to: Key, content: Content, o: SendOptions, how: Handling): Promise<Pending> {
     const deadline = o.deadline?.getTime();
     return beforeDeadline(deadline, o.signal, (signal) => {
       const draft = { to, recipient: checkedKeyBytes(to), content, deadline };
@@ -194,7 +199,11 @@ export class Sender {
       // Controls must not wait behind the letters that they may unblock.
       const queued = this.enqueue(isControl(content) ? `controls ${to}` : to, (turn) => this.add(draft, options, how, turn));
       return untilAborted(queued, signal).catch((err: unknown) => {
-        queued.then((added) => this.giveUp(added), () => undefined); // it may have just been queued
+        // It may have just been queued.
+        queued.then((added) => {
+          this.giveUp(added);
+          this.endWait(added, o);
+        }, () => undefined);
         throw err;
       });
     });
@@ -210,18 +219,24 @@ export class Sender {
     const { frame, sealing } = await this.prepare(to, recipient, wrapped, id, o, how);
     const reported = content.type <= ContentType.file;
     const isAwaited = reported && o.until !== 'queued';
-    if (reported && isLasting(frame) && !outbox.isPending(id)) {
+    const isRepeat = outbox.isPending(id) || outbox.outcomes.find(to, id) !== undefined;
+    if (reported && isLasting(frame) && !isRepeat) {
       const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
       if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
     }
     const added = await outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
       sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
       isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
+      isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read',
     }, () => this.lanes.waitForRoom(turn, o.signal));
     this.lanes.track(added);
     if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
     if (o.signal?.aborted) this.giveUp(added);
     return added;
+  }
+
+  private endWait(p: Pending, o: SendOptions): void {
+    if (o.until === 'read') this.options.outbox.endReadWait(p);
   }
 
   private giveUp(p: Pending): void {
@@ -232,7 +247,8 @@ export class Sender {
   private expire(p: Pending): void {
     const { outbox } = this.options;
     const isUndelivered = p.status === 'queued' || p.requeued || p.awaitingReceipt || this.lanes.isHeld(p);
-    if (isUndelivered || p.isAwaited) return outbox.fail(p, unconfirmed());
+    const hasFailed = !outbox.isParked(p) && (isUndelivered || p.isAwaited);
+    if (hasFailed) return outbox.fail(p, unconfirmed());
     outbox.settle(p);
     this.resender.abandoned(p);
   }
@@ -332,7 +348,7 @@ export class Sender {
       };
       p.watchers.add(watch);
       watch(); // it may have happened already
-      // A letter that the relay has stored is no longer in the outbox, whose timer would end the wait.
+      // A letter that the relay has stored does not fail at its deadline, so the outbox would not end the wait.
       if (deadline !== undefined) cancelDeadline = atDeadline(deadline, () => reject(unconfirmed()));
     });
     try {
@@ -424,7 +440,8 @@ export class Sender {
       case ReceiptStatus.stored:
         outbox.advance(p, 'stored');
         // Without a durable inbox it is kept until it was read: the relay may lose it.
-        if (once || p.expendable || session.relay.durable) outbox.settle(p);
+        if (once || p.expendable) outbox.settle(p);
+        else if (session.relay.durable) outbox.park(p);
         return;
       case ReceiptStatus.acknowledged: {
         const signed = ackToSign(this.options.identity.public, r.id);
@@ -440,7 +457,7 @@ export class Sender {
 
   /** A letter that was handed over counts as queued again if the relay has then failed to store it. */
   private requeue(p: Pending): void {
-    if (p.status === 'queued' || p.requeued !== undefined) return;
+    if (p.status === 'queued' || p.requeued !== undefined || this.options.outbox.isParked(p)) return;
     p.requeued = this.options.work.queue.add();
     this.track(p, p.requeued, p.status);
   }
