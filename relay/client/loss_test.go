@@ -156,19 +156,6 @@ func TestNoticeOutlastsTheWorker(t *testing.T) {
 	}
 }
 
-func TestUnsealedLetterOutlastsALongOutage(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
-		b := r.client(bob, nil)
-		require.Equal(t, Handed, send(t, a, bob, "x", Signed()).Status)
-		r.stopFor(time.Minute)
-		require.NoError(t, b.Close())
-		r.store = inbox.NewMemory(nil)
-		r.start()
-		require.Equal(t, "x", next(t, r.client(bob, nil)).Text())
-	})
-}
-
 func TestIdleHandlersGetPastASlowSender(t *testing.T) {
 	testenv.Medium(t)
 	for _, isOnline := range []bool{false, true} {

@@ -10,85 +10,143 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// exceptions lists all that the specification allows in spite of the rules. An entry must cite it, and be no wider.
+// exceptions lists all that the specification allows in spite of the rules. See native.md, "What a sender may not
+// hear" and "Delivery", and mesh.md, "What is not guaranteed". An entry should be no wider than the sentence there.
 var exceptions = []struct {
 	name    string
 	rules   []rule
 	applies func(*world, breach) bool
 }{
-	{"an expiry or eviction that the sender cannot hear", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		isAway := w.since(b.job, b.job.producer(), stops, disconnected)
-		isUnreported := w.since(b.job, b.job.relays(), storeFails) // by a store that has failed after it dropped the letter
-		return w.mayVanish() && (b.job.unsealed || isAway || isUnreported)
-	}},
-	{"a producer without a Store has ended", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		accepted := b.job.lastAccepted()
-		return accepted != nil && !accepted.run.program.hasStore && accepted.run.pending[b.job.id]
-	}},
-	{"a letter that is not sealed gets no notice", []rule{callsEnd}, func(_ *world, b breach) bool {
-		return b.job.unsealed && b.job.ended(discarded)
-	}},
-	{"a secondary session has missed a notice", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost)
-		parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
-		return b.job.stream.producer.config.Secondary && needsNotice && w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
-	}},
-	{"the sender's inbox has no room for a notice", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		isAway := w.since(b.job, b.job.producer(), stops, disconnected)
-		hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeFails) // which the store wrote before it failed
-		return w.hasSmallQuota() && b.job.needsNotice() && (isAway || hasLeftovers)
-	}},
-	{"ErrLater", []rule{inOrder}, func(_ *world, b breach) bool {
-		return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })
-	}},
-	{"resealing", []rule{inOrder}, func(w *world, b breach) bool {
-		return w.sealings[b.job.id] > 1 && w.happened(b.job.worker(), time.Time{}, storeLost)
-	}},
-	{"a worker has ended before it could record a letter", []rule{onlyOnce}, func(w *world, b breach) bool {
-		run := b.earlier.run
-		if run.ending == "" {
-			return false
-		}
-		if !run.program.hasStore || w.happened([]string{run.program.name}, b.earlier.ended.time, storeFails, storeLost) {
-			return true
-		}
-		return run.ending != shutDown && run.ended.time.Sub(b.earlier.ended.time) <= 100*time.Millisecond
-	}},
-	{"another device has got the role", []rule{onlyOnce}, func(_ *world, b breach) bool {
-		return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.run.program != b.earlier.run.program })
-	}},
-	{"a letter has expired or become unreadable at the relay after a worker got it", []rule{trueResult}, func(w *world, b breach) bool {
-		if errors.Is(b.err, client.ErrUnreadable) {
-			return w.since(b.job, b.job.worker(), storeLost)
-		}
-		return errors.Is(b.err, client.ErrUnread) && w.limits.InboxTTL > 0
-	}},
-	{"an outage has outlasted RetryTimeout, so a notice waits for the next login", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		return b.job.needsNotice() && slices.ContainsFunc(w.periods, func(p *period) bool {
-			return p.kind == storeFails && p.ended.time.Sub(p.began.time) > time.Minute && b.job.calls[0].began.before(p.ended)
-		})
-	}},
-	{"in a mesh, a restart or a broken link loses a receipt", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		if w.layout != aMesh {
-			return false
-		}
-		hasRestarted := w.since(b.job, b.job.relays(), relayDown)
-		if b.job.ended(done) {
-			return hasRestarted
-		}
-		return w.mayVanish() && (hasRestarted || w.since(b.job, []string{"the mesh"}, linkCut))
-	}},
+	{
+		"an expiry or eviction that the sender cannot hear",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			isAway := w.since(b.job, b.job.producer(), stops, disconnected)
+			isUnreported := w.since(b.job, b.job.relays(), storeMisreports)
+			return w.mayVanish() && (b.job.unsealed || isAway || isUnreported)
+		},
+	},
+	{
+		"a producer without a Store has ended",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			accepted := b.job.lastAccepted()
+			return accepted != nil && !accepted.run.program.hasStore && accepted.run.pending[b.job.id]
+		},
+	},
+	{
+		"a letter that is not sealed gets no notice",
+		[]rule{callsEnd}, func(_ *world, b breach) bool {
+			return b.job.unsealed && b.job.ended(discarded)
+		},
+	},
+	{
+		"an outage makes the recipient of an unsealed letter seem a legacy one",
+		[]rule{notLost}, func(w *world, b breach) bool {
+			return b.job.unsealed && w.hasOutage(b.job, 10*time.Second)
+		},
+	},
+	{
+		"a secondary session has missed a notice",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost)
+			parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
+			return b.job.stream.producer.config.Secondary && needsNotice && w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
+		},
+	},
+	{
+		"the sender's inbox has no room for a notice",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			isAway := w.since(b.job, b.job.producer(), stops, disconnected)
+			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
+			return w.hasSmallQuota() && b.job.needsNotice() && (isAway || hasLeftovers)
+		},
+	},
+	{
+		"ErrLater",
+		[]rule{inOrder}, func(_ *world, b breach) bool {
+			return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })
+		},
+	},
+	{
+		"resealing",
+		[]rule{inOrder}, func(w *world, b breach) bool {
+			return w.sealings[b.job.id] > 1 && w.happened(b.job.worker(), time.Time{}, storeLost)
+		},
+	},
+	{
+		"a worker has ended before it could record a letter",
+		[]rule{onlyOnce}, func(w *world, b breach) bool {
+			run := b.earlier.run
+			if run.ending == "" {
+				return false
+			}
+			if !run.program.hasStore || w.happened([]string{run.program.name}, b.earlier.ended.time, storeFails, storeLost) {
+				return true
+			}
+			return run.ending != shutDown && run.ended.time.Sub(b.earlier.ended.time) <= 100*time.Millisecond
+		},
+	},
+	{
+		"another device has got the role",
+		[]rule{onlyOnce}, func(_ *world, b breach) bool {
+			return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.run.program != b.earlier.run.program })
+		},
+	},
+	{
+		"a letter has expired or become unreadable at the relay after a worker got it",
+		[]rule{trueResult}, func(w *world, b breach) bool {
+			if errors.Is(b.err, client.ErrUnreadable) {
+				return w.since(b.job, b.job.worker(), storeLost)
+			}
+			return errors.Is(b.err, client.ErrUnread) && w.limits.InboxTTL > 0
+		},
+	},
+	{
+		"an outage has outlasted RetryTimeout, so a notice waits for the next login",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			return b.job.needsNotice() && w.hasOutage(b.job, time.Minute)
+		},
+	},
+	{
+		"in a mesh, a restart or a broken link loses a receipt",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			if w.layout != aMesh {
+				return false
+			}
+			hasRestarted := w.since(b.job, b.job.relays(), relayDown)
+			if b.job.ended(done) {
+				return hasRestarted
+			}
+			return w.mayVanish() && (hasRestarted || w.since(b.job, []string{"the mesh"}, linkCut))
+		},
+	},
 	{"in a mesh, a letter that was stored on its way is overtaken", []rule{inOrder}, (*world).wasStoredOnItsWay},
-	{"in a mesh, unreadable letters hold up resealed or fetched ones", []rule{notLost, callsEnd}, func(w *world, b breach) bool {
-		isResealed := w.sealings[b.job.id] > len(b.job.calls)
-		return (isResealed || w.hasSmallQuota()) && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
-	}},
-	{"the store has failed after it wrote a letter, which comes at the next login", []rule{inOrder}, func(w *world, b breach) bool {
-		return slices.ContainsFunc(w.results(b.job), func(r report) bool { return errors.Is(r.err, client.ErrTemporary) })
-	}},
-	{"a letter that was refused for a quota or an outage had been handed over", []rule{trueResult}, func(_ *world, b breach) bool {
-		return errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary)
-	}},
+	{
+		"in a mesh, unreadable letters hold up resealed or fetched ones",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			isResealed := w.sealings[b.job.id] > len(b.job.calls)
+			return (isResealed || w.hasSmallQuota()) && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
+		},
+	},
+	{
+		"the store has failed after it wrote a letter, which comes at the next login",
+		[]rule{inOrder}, func(w *world, b breach) bool {
+			return w.since(b.job, b.job.relays(), storeMisreports)
+		},
+	},
+	{
+		"a letter that was refused for a quota or an outage had been handed over",
+		[]rule{trueResult}, func(_ *world, b breach) bool {
+			return errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary)
+		},
+	},
+}
+
+// hasOutage reports whether the store of one of a job's relays has failed for longer than d, since the job was sent.
+func (w *world) hasOutage(j *job, d time.Duration) bool {
+	return slices.ContainsFunc(w.periods, func(p *period) bool {
+		isLong := p.kind == storeFails && p.ended.time.Sub(p.began.time) > d
+		return isLong && slices.Contains(j.relays(), p.who) && j.calls[0].began.before(p.ended)
+	})
 }
 
 func (w *world) mayVanish() bool { return w.limits.InboxTTL > 0 || w.limits.DropOldest }

@@ -90,6 +90,9 @@ func (w *world) failRelayStore(p *program) fault {
 	return fault{&h.faulting, func() {
 		w.note("the store of %s fails for %v (%s)", h.name, d, mode)
 		defer w.during(storeFails, h.name)()
+		if h.member == nil && mode == faulty.AfterEffect {
+			defer w.during(storeMisreports, h.name)()
+		}
 		if h.member == nil {
 			h.outage.last(d, mode)
 			return

@@ -89,7 +89,8 @@ type period struct {
 type periodKind int
 
 const (
-	storeFails periodKind = iota
+	storeFails      periodKind = iota
+	storeMisreports            // a write that fails takes effect
 	storeLost
 	relayDown
 	linkCut

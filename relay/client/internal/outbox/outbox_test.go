@@ -40,6 +40,25 @@ func TestOutboxBounds(t *testing.T) {
 	}
 }
 
+// The silence that marks a legacy recipient counts only while there is a connection.
+func TestUnsealedLetterIsKeptWhileOffline(t *testing.T) {
+	for _, isOnline := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			config := small
+			config.Online = func() bool { return isOnline }
+			o, m := New(config), message(1, 0)
+			defer o.Close(io.EOF)
+			m.Frame.Type = frame.TypeSignedData
+			require.NoError(t, o.Enqueue(t.Context(), m))
+			require.Same(t, m, o.pop())
+			o.Confirm(m.Frame.ID, Handed)
+			time.Sleep(2 * QuietTime)
+			_, isKept := o.Recipient(m.Frame.ID)
+			require.Equal(t, !isOnline, isKept)
+		})
+	}
+}
+
 func TestResentUntilSafe(t *testing.T) {
 	o, m := New(small), message(1, 0)
 	defer o.Close(io.EOF)
