@@ -49,7 +49,8 @@ var exceptions = []struct {
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
 			needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost)
 			parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
-			return b.job.stream.producer.config.Secondary && needsNotice && w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
+			isDisturbed := w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
+			return b.job.stream.producer.config.Secondary && needsNotice && isDisturbed
 		},
 	},
 	{
@@ -124,7 +125,8 @@ var exceptions = []struct {
 		"in a mesh, unreadable letters hold up resealed or fetched ones",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
 			isResealed := w.sealings[b.job.id] > len(b.job.calls)
-			return (isResealed || w.hasSmallQuota()) && w.wasStoredOnItsWay(b) && w.happened(b.job.worker(), time.Time{}, storeLost)
+			hasLostStore := w.happened(b.job.worker(), time.Time{}, storeLost)
+			return hasLostStore && (isResealed || w.hasSmallQuota()) && w.wasStoredOnItsWay(b)
 		},
 	},
 	{
@@ -184,6 +186,7 @@ func (w *world) since(j *job, who []string, kinds ...periodKind) bool {
 
 func (w *world) happened(who []string, since time.Time, kinds ...periodKind) bool {
 	return slices.ContainsFunc(w.periods, func(p *period) bool {
-		return slices.Contains(who, p.who) && slices.Contains(kinds, p.kind) && (p.ended.number == 0 || !p.ended.time.Before(since))
+		isRecent := p.ended.number == 0 || !p.ended.time.Before(since)
+		return isRecent && slices.Contains(who, p.who) && slices.Contains(kinds, p.kind)
 	})
 }

@@ -108,7 +108,8 @@ func (j *job) lastAccepted() *call {
 
 // finals returns the handlings that have consumed or discarded the job.
 func (j *job) finals() []*handling {
-	return slices.DeleteFunc(slices.Clone(j.handlings), func(h *handling) bool { return h.ended.number == 0 || !h.result.isFinal() })
+	isOpen := func(h *handling) bool { return h.ended.number == 0 || !h.result.isFinal() }
+	return slices.DeleteFunc(slices.Clone(j.handlings), isOpen)
 }
 
 func (j *job) ended(with result) bool {

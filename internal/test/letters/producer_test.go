@@ -29,8 +29,8 @@ type stream struct {
 }
 
 func newProducer(w *world, index int) *producer {
-	d := w.dice
-	p := &producer{program: newProgram(w, fmt.Sprint("producer", index), testenv.NumberedIdentity(byte(1+index)), pick(d, w.hosts...))}
+	d, identity := w.dice, testenv.NumberedIdentity(byte(1+index))
+	p := &producer{program: newProgram(w, fmt.Sprint("producer", index), identity, pick(d, w.hosts...))}
 	p.config.PendingMessages = pick(d, 0, 0, 8)
 	role := pick(d, "primary", "primary", "primary", "primary", "standby", "secondary")
 	p.config.Standby = role == "standby"
@@ -92,7 +92,9 @@ type options struct {
 }
 
 func chooseOptions(d dice) options {
-	o := options{until: pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.oneIn(2), unsealed: d.oneIn(10)}
+	o := options{
+		until: pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.oneIn(2), unsealed: d.oneIn(10),
+	}
 	if o.unsealed && !o.noWait && o.until > client.Handed { // if it is discarded, the call could wait for 7 days
 		o.timeout = 30 * time.Second
 	}

@@ -120,7 +120,8 @@ var allowed = []struct {
 		[]string{"relay/client/internal/drain"},
 	},
 	{[]string{"relay/client/internal/inbound"}, []string{
-		"frame", "crypto", "relay/client/brepconn", "relay/client/internal/drain", "relay/client/internal/outbox", "relay/client/internal/store",
+		"frame", "crypto", "relay/client/brepconn", "relay/client/internal/drain", "relay/client/internal/outbox",
+		"relay/client/internal/store",
 	}},
 	{[]string{"relay/client/internal/drain"}, nil},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},

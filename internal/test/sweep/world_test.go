@@ -48,7 +48,9 @@ type world struct {
 }
 
 func newWorld(t *testing.T, in *injector) *world {
-	w := &world{t: t, faults: in, log: slog.New(slog.DiscardHandler), database: faulty.NewDatabase(in), accounts: &accounts{in: in}}
+	w := &world{
+		t: t, faults: in, log: slog.New(slog.DiscardHandler), database: faulty.NewDatabase(in), accounts: &accounts{in: in},
+	}
 	if *only != "" && testing.Verbose() && in.fault.mode != faulty.Works {
 		w.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}

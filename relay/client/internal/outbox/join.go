@@ -7,7 +7,8 @@ import (
 )
 
 // The relay deletes a letter only after its sender has heard that it was read or discarded. Until then, it would drop a repeat
-// as a duplicate, and no second answer would come. So the Outbox remembers these outcomes for a while, and answers repeats itself.
+// as a duplicate, and no second answer would come. So the Outbox remembers these outcomes for a while, and answers
+// repeats itself.
 const (
 	outcomeTime = 2 * time.Minute
 	maxOutcomes = 4096
