@@ -125,6 +125,54 @@ func TestRepeatOfALetterThatWasJustRead(t *testing.T) {
 	})
 }
 
+// The repeat was sealed to the same lost key, so sending it would end nothing.
+func TestWaitingRepeatHearsThatTheFirstIsUnreadable(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		r.visit(bob, func(c *Config) { c.Store = inbox.NewMemoryState(nil) })
+		state := inbox.NewMemoryState(nil)
+		producer := func(c *Config) { c.Store = state }
+		a := r.client(alice, producer)
+		send(t, a, bob, "x", IdempotencyKey("x"), Until(Read), NoWait())
+		require.NoError(t, a.Shutdown(t.Context()))
+
+		a = r.client(alice, producer)
+		time.AfterFunc(time.Second, func() { r.client(bob, nil) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := a.Send(ctx, bob.Public(), Text("x"), IdempotencyKey("x"), Until(Read))
+		require.ErrorIs(t, err, ErrUnreadable)
+		time.Sleep(time.Second)
+	})
+}
+
+func TestRepeatKeepsThePlaceOfAReadableLetter(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		r.dialect.Durable = true
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		send(t, a, bob, "first", IdempotencyKey("x")) // before Bob has a card
+		send(t, a, bob, "second")
+		r.visit(bob, nil)
+		time.Sleep(time.Minute)
+		send(t, a, bob, "repeat", IdempotencyKey("x"))
+		b := r.client(bob, nil)
+		require.Equal(t, "first", next(t, b).Text())
+		require.Equal(t, "second", next(t, b).Text())
+	})
+}
+
+func TestRepeatIsNotBlamedForTheExpiryOfTheFirst(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		r.dialect.Durable = true
+		r.limit(relay.DialectLimits{InboxTTL: 4 * time.Second})
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		send(t, a, bob, "first", IdempotencyKey("x"))
+		time.Sleep(5 * time.Second) // before the purge
+		require.Equal(t, Stored, send(t, a, bob, "repeat", IdempotencyKey("x")).Status)
+		require.Equal(t, "repeat", next(t, r.client(bob, nil)).Text())
+	})
+}
+
 func TestNoticeOutlastsTheWorker(t *testing.T) {
 	for _, want := range []error{ErrDiscarded, ErrDeadline} {
 		bubble(t, func(t *testing.T, r *rig) {

@@ -105,7 +105,7 @@ func Quiet() SendOption { return func(o *sendOptions) { o.quiet = true } }
 //
 // If a letter with that ID is pending, the repeat joins it, and Trace.Settled reports only that one. Otherwise the recipient
 // drops the repeat, for as long as it remembers the ID (see Config.Remembered). So the first content and deadline win, and the
-// repeat succeeds or fails like the first. To try a letter again that was discarded or has missed its deadline, use a new key.
+// repeat succeeds or fails like the first. Once the recipient has discarded it or found it late, only a new key makes it run.
 func IdempotencyKey(key string) SendOption {
 	return func(o *sendOptions) {
 		if key == "" || len(key) > maxKeyBytes {

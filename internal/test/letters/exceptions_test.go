@@ -62,6 +62,13 @@ var exceptions = []struct {
 		},
 	},
 	{
+		"a letter that waits for Read has expired or was evicted, and is sent again after a reconnect",
+		[]rule{inOrder}, func(w *world, b breach) bool {
+			isPending := b.job.until == client.Read || w.layout == inMemory
+			return w.mayVanish() && isPending && w.since(b.job, b.job.producer(), stops, disconnected)
+		},
+	},
+	{
 		"ErrLater",
 		[]rule{inOrder}, func(_ *world, b breach) bool {
 			return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })

@@ -162,12 +162,17 @@ func (r *Router) Purge() {
 	}
 }
 
-// countDisplaced accounts for the entries that a put has removed, and notifies their senders.
-func (r *Router) countDisplaced(result inbox.Result) {
+// countDisplaced accounts for the entries that a put has removed, and notifies their senders. id is that of the
+// message that was put. If it has taken the place of an expired one with that ID, a notice would seem to be about itself.
+func (r *Router) countDisplaced(result inbox.Result, id msg.ID) {
 	r.config.Ledger.Move(ledger.Stored, ledger.DroppedEvicted, len(result.Dropped))
 	r.config.Ledger.Move(ledger.Stored, ledger.Expired, len(result.Expired))
 	r.notifySenders(result.Dropped, msg.NoticeDropped, msg.CodeInboxFull)
-	r.notifySenders(result.Expired, msg.NoticeExpired, msg.CodeNone)
+	expired := result.Expired
+	if result.Err == nil && id != (msg.ID{}) {
+		expired = slices.DeleteFunc(slices.Clone(expired), func(e *inbox.Entry) bool { return e.ID == id })
+	}
+	r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
 }
 
 func (r *Router) notifySenders(entries []*inbox.Entry, kind msg.NoticeKind, code msg.Code) {

@@ -31,7 +31,7 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 	}
 	if !r.hasShare(e.origin.Sender, e.Message) {
 		rc.release()
-		return r.countPut(inbox.Result{Err: inbox.ErrStorageFull}, e.origin.Sender)
+		return r.countPut(inbox.Result{Err: inbox.ErrStorageFull}, e.ID, e.origin.Sender)
 	}
 	p := &put{
 		recipient: rc, sender: e.origin.Sender,
@@ -82,7 +82,7 @@ type put struct {
 func (p *put) done(result inbox.Result) {
 	rc := p.recipient
 	defer rc.release()
-	p.receipt.Outcome = rc.router.countPut(result, p.sender)
+	p.receipt.Outcome = rc.router.countPut(result, p.receipt.ID, p.sender)
 	rc.endPutFrom(p.sender, result.Seq, p.ordered)
 	if p.oneFinished.Swap(true) {
 		p.sender.Settled(p.receipt)
@@ -90,9 +90,9 @@ func (p *put) done(result inbox.Result) {
 }
 
 // countPut accounts for the put of a new message, and returns its outcome.
-func (r *Router) countPut(result inbox.Result, sender Sender) msg.Outcome {
+func (r *Router) countPut(result inbox.Result, id msg.ID, sender Sender) msg.Outcome {
 	r.config.StoreFailed(result.Err)
-	r.countDisplaced(result)
+	r.countDisplaced(result, id)
 	sender.Limited(exceededLimit(result))
 	switch counts := r.config.Ledger; {
 	case result.Err != nil:

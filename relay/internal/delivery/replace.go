@@ -72,7 +72,7 @@ func (s *replacingStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Qu
 		newer := header
 		newer.From.Name = string(saved.Next(len(header.From.Name)))
 		newer.Data = bytes.Clone(saved.Bytes())
-		s.recipient.router.countDisplaced(result)
+		s.recipient.router.countDisplaced(result, newer.ID)
 		s.offer(&newer, result.Seq, quota, done)
 	})
 }

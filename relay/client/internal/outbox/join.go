@@ -38,10 +38,7 @@ func (o *Outbox) join(m *Message) (w wait, handled bool) {
 		if err == nil {
 			m.best = Read
 		}
-		o.track(m) // so that Flush reports a failure
-		o.cfg.Queue.Done(&m.item, err)
-		o.report(m, err)
-		o.erase(m)
+		o.answer(m, err)
 		return wait{}, true
 	}
 	e := o.byID[m.Frame.ID]
@@ -64,9 +61,20 @@ func (o *Outbox) join(m *Message) (w wait, handled bool) {
 		return wait{}, true
 	case e != nil:
 		return wait{changed: o.changed()}, true
+	case first.rejection != nil: // m was sealed before that, so it would fare no better
+		o.answer(m, first.rejection)
+		return wait{}, true
 	}
 	m.joins = nil
 	return wait{}, false
+}
+
+// answer gives a result to a message that is never added.
+func (o *Outbox) answer(m *Message, err error) {
+	o.track(m) // so that Flush reports a failure
+	o.cfg.Queue.Done(&m.item, err)
+	o.report(m, err)
+	o.erase(m)
 }
 
 // wakeJoiners is called when m has made progress.

@@ -67,8 +67,9 @@ type Message struct {
 	deferred    bool // on this connection, which a relay does only once; see Defer
 	lastAttempt bool // it has been held through a whole outage; see lane.backOff
 
-	joins   *Message // the message with the same ID that it waits for, or has joined
-	watched bool     // such a message may be waiting for this one
+	joins     *Message // the message with the same ID that it waits for, or has joined
+	watched   bool     // such a message may be waiting for this one
+	rejection error    // what its recipient has said of it; see FailTo
 }
 
 // Settled returns a channel that is closed when an enqueued message has a result.

@@ -76,9 +76,14 @@ func (o *Outbox) revokeStored(id [16]byte, err error) {
 	}
 }
 
-// FailTo is like Fail for a message to the given recipient, and reports whether there was one.
+// FailTo is like Fail for a message that the given recipient has rejected, and reports whether there was one.
 func (o *Outbox) FailTo(to crypto.PublicKey, id [16]byte, err error) bool {
-	return o.failIf(id, func(m *Message) bool { return m.To == to }, err)
+	return o.failIf(id, func(m *Message) bool {
+		if m.To == to {
+			m.rejection = err
+		}
+		return m.To == to
+	}, err)
 }
 
 // Cancel ends a message with ErrCancelled, and reports whether there was one.
