@@ -14,6 +14,8 @@ type tally struct {
 	uses map[string]int
 }
 
+func newTally() *tally { return &tally{uses: make(map[string]int)} }
+
 func (t *tally) String() string {
 	text := fmt.Sprintf("exceptions among %d jobs:", t.jobs)
 	for _, e := range exceptions {

@@ -27,11 +27,17 @@ func TestLetters(t *testing.T) {
 	} else if count == 0 {
 		count = 300
 	}
-	first, used := testenv.Seed(t), &tally{uses: make(map[string]int)}
+	first, used := testenv.Seed(t), newTally()
 	for i := range count {
 		runSeed(t, first+i, used)
 	}
 	t.Log(used)
+}
+
+// TestKeptSeeds runs seeds whose fault has no test of its own. A change to the simulation gives them other steps.
+func TestKeptSeeds(t *testing.T) {
+	testenv.Long(t)
+	runSeed(t, 950752890, newTally()) // a mesh reported not-here for resealed letters that it was still delivering
 }
 
 func runSeed(t *testing.T, seed uint64, used *tally) {

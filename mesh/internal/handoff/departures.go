@@ -57,6 +57,9 @@ func (ds *departures) accept(l *peering.Link, r *frame.LinkReceipt, now time.Tim
 	if !ok || d.relay != l.Key || r.Status <= d.status {
 		return false
 	}
+	if d.status == frame.ReceiptStored && r.Code == frame.CodeNotHere { // it is about a repeat, which has been rerouted
+		return false
+	}
 	if d.status = r.Status; r.Status > frame.ReceiptStored {
 		ds.sent.Remove(key)
 		ds.finished.Put(deliveryKey{key, d.recipient}, struct{}{}, now.Add(RecentTTL))
