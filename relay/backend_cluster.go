@@ -84,7 +84,7 @@ func (clusterClaims) strengthen(p *Port, strength uint8) error {
 }
 
 func (clusterClaims) claimRole(p *Port) error {
-	return p.checkCluster(p.clustered.Claims.ClaimRole(p.clustered))
+	return p.checkCluster(p.clustered.Claims.ClaimRole(p.ctx, p.clustered))
 }
 
 func (clusterClaims) setUnproven(p *Port, unproven bool) {

@@ -94,9 +94,9 @@ func (cs *Claims) yield(cl *claim) {
 var errRoleTaken = &msg.Refusal{Code: msg.CodeDenied, Reason: "another session has taken the primary role in the meantime"}
 
 // ClaimRole gives the role to a standby session.
-func (cs *Claims) ClaimRole(s *Session) error {
+func (cs *Claims) ClaimRole(ctx context.Context, s *Session) error {
 	cl := s.claim.Load()
-	decided, err := cs.askForRole(cl)
+	decided, err := cs.askForRole(ctx, cl)
 	if err != nil {
 		return err
 	}
@@ -110,8 +110,8 @@ func (cs *Claims) ClaimRole(s *Session) error {
 }
 
 // askForRole changes the logins in favour of a claim. The channel is closed when the session's role is settled.
-func (cs *Claims) askForRole(cl *claim) (decided <-chan struct{}, _ error) {
-	unlock, err := cs.sets.Lock(context.Background(), sessionsOf(cl.address))
+func (cs *Claims) askForRole(ctx context.Context, cl *claim) (decided <-chan struct{}, _ error) {
+	unlock, err := cs.sets.Lock(ctx, sessionsOf(cl.address))
 	if err != nil {
 		return nil, err
 	}
