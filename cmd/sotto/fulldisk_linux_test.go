@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -179,8 +180,13 @@ func TestMemberIsRemovedOnAFullDisk(t *testing.T) {
 			assert.ErrorIs(t, err, client.ErrRemoved)
 
 			if os.Remove(filepath.Join(dir, "other")) == nil {
-				time.Sleep(200 * time.Millisecond)
-				require.NoError(t, chat.Append(ctx, []byte("again")))
+				// The store recovers within seconds, when its pending writes are tried again.
+				err = chat.Append(ctx, []byte("again"))
+				for freed := time.Now(); errors.Is(err, client.ErrQuota) && time.Since(freed) < 10*time.Second; {
+					time.Sleep(100 * time.Millisecond)
+					err = chat.Append(ctx, []byte("again"))
+				}
+				require.NoError(t, err)
 				r.wants(&r.errOut, "no longer full")
 			}
 		})
