@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay, scratch } from './kit.mjs';
 
 const said = (p) => p.page.locator('.said').allTextContents();
@@ -105,6 +106,7 @@ describe('the messenger', { skip: !existsSync(browser) && `there is no ${browser
     await alice.page.reload();
     await alice.sees('tunnel.png', '✓ sent');
     await alice.disconnect(`chats/${bob.key}`);
+    await sleep(1000); // only letters that have waited this long get a late receipt (spec native.md, "Late receipts")
     await bob.page.reload();
     await previews(bob, 1);
     await bob.sees('do you like it?');
