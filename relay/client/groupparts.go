@@ -86,16 +86,16 @@ func isAboutGroups(l *Letter) bool {
 	return l.Type == invite.ContentType || groupdriver.IsAboutGroups(l.ID, crypto.Content{Type: l.Type, Data: l.Data})
 }
 
-func (p *groupParts) receive(a *inbound.Arrival, waited int64) { p.handle(a, waited, 0) }
+func (p *groupParts) receive(a *inbound.Arrival) { p.handle(a, 0) }
 
-// handle passes on a letter whose handling has failed so many times. waited is as in receiver.receive.
-func (p *groupParts) handle(a *inbound.Arrival, waited int64, failures int) {
+// handle passes on a letter whose handling has failed so many times.
+func (p *groupParts) handle(a *inbound.Arrival, failures int) {
 	l := letterOf(a)
 	in := &groupdriver.Incoming{
 		Content: crypto.Content{Type: l.Type, Data: l.Data},
-		From:    l.From, ID: l.ID, Time: l.Time, Waited: waited, Sealed: l.Protection == ProtectionSealed, Kept: a.Kept,
+		From:    l.From, ID: l.ID, Time: l.Time, Waited: a.Waited, Sealed: l.Protection == ProtectionSealed, Kept: a.Kept,
 		Acknowledge: a.Acknowledge, Skip: a.Skip, Discard: a.Discard,
-		Retry: func() { p.retry(a, waited, failures) },
+		Retry: func() { p.retry(a, failures) },
 	}
 	if l.Type == invite.ContentType {
 		p.links.Receive(in)
@@ -108,7 +108,7 @@ func (p *groupParts) handle(a *inbound.Arrival, waited int64, failures int) {
 const maxGroupRetries = 14
 
 // retry handles a skipped letter again after a pause, since the relay would repeat it only after the next login.
-func (p *groupParts) retry(a *inbound.Arrival, waited int64, failures int) {
+func (p *groupParts) retry(a *inbound.Arrival, failures int) {
 	if failures >= maxGroupRetries {
 		return
 	}
@@ -121,7 +121,7 @@ func (p *groupParts) retry(a *inbound.Arrival, waited int64, failures int) {
 		defer p.retryBytes.Add(-cost)
 		link, err := p.cfg.Connections.Link(p.cfg.Life)
 		if err == nil && retry.Sleep(link.Context, groupdriver.Backoff.Delay(failures)) {
-			p.handle(a, waited, failures+1)
+			p.handle(a, failures+1)
 		}
 	})
 }

@@ -97,6 +97,31 @@ func TestDiscardedLetterStaysDiscarded(t *testing.T) {
 	})
 }
 
+// A session without the role gets copies of short letters, about which the device with the role decides.
+func TestSpareDoesNotAnswerForTheWorker(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		a := r.client(alice, nil)
+		submit := func() error {
+			_, err := a.Send(t.Context(), bob.Public(), Text("x"), IdempotencyKey("x"), Until(Read))
+			return err
+		}
+		isShared := func(c *Config) { c.SharedIdentity = true }
+		first, second := r.client(bob, isShared), r.client(bob, isShared)
+		handleWith(t, first, ErrDiscarded)
+		require.ErrorIs(t, submit(), ErrDiscarded)
+		require.NoError(t, second.ClaimPrimary(t.Context()))
+		send(t, first, alice, "so that the relay copies her letters")
+		time.Sleep(time.Hour)
+
+		go second.Handle(t.Context(), func(context.Context, *Letter) error {
+			time.Sleep(time.Second)
+			return nil
+		})
+		require.NoError(t, submit())
+	})
+}
+
 // A slowDeleteStore takes a second to delete.
 type slowDeleteStore struct{ inbox.Store }
 

@@ -169,8 +169,9 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		}
 		answer(err)
 	})
-	if !queued {
-		answer(nil)
+	if !queued { // the notice may not be safe yet
+		a.Skip()
+		close(done)
 	}
 	return done
 }

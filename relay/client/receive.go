@@ -30,8 +30,7 @@ type receiver struct {
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
-// it would come again for ever, but without the signature that says it was read. waited is since when the frame
-// has waited at the relay, in ms by its clock, or zero.
+// it would come again for ever, but without the signature that says it was read.
 func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 	if r.cfg.SealedOnly && f.Type != frame.TypeSealed && r.takesAll() {
 		r.count.drop(f.Sender, ErrNotSealed)
@@ -61,12 +60,13 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 	a.Letter = l
 	a.Size = len(l.Data)
 	a.Deadline = l.Deadline
+	a.Waited = waited
 	if l.Type == noticeType {
 		r.notices.receive(a, !r.takesAll())
 		return
 	}
 	if isAboutGroups(l) {
-		r.groups.receive(a, waited)
+		r.groups.receive(a)
 		return
 	}
 	if isFile(l) {
@@ -94,6 +94,10 @@ func (r *receiver) receiveRepeat(s *brepconn.Client, f *frame.Brep, verdict inbo
 	case inbound.IsSpare:
 		inbound.AckUnread(s, f)
 	case inbound.IsDiscarded:
+		if !r.takesAll() { // the session that reads letters decides, and may have another Store
+			s.Skip(f)
+			return
+		}
 		l, err := openLetter(r.keys, f, time.Now())
 		isLate := err == nil && inbound.IsLate(l.Deadline, r.cfg.Now())
 		r.notices.discardAgain(inbound.NewArrival(s, f, store.LetterKey{}), isLate)

@@ -44,7 +44,7 @@ type transfer struct {
 
 	credit     int       // entries that may still be sent
 	until      time.Time // when the attachment ends
-	renewed    bool      // there is a newer attachment than that of attempts
+	renewed    bool      // the client has attached again, so attempts must be reset
 	running    bool      // there is a goroutine
 	stopped    bool
 	unanswered map[*lease]struct{}

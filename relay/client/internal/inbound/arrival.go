@@ -15,6 +15,7 @@ type Arrival struct {
 	Letter   any // what the application gets
 	Size     int
 	Deadline time.Time // may be zero
+	Waited   int64     // since when it has waited at the relay, in ms by the relay's clock, or zero
 
 	Session *brepconn.Client // that delivered it most recently
 	Frame   frame.Brep       // without the payload

@@ -69,7 +69,7 @@ type Message struct {
 
 	joins     *Message // the message with the same ID that it waits for, or has joined
 	watched   bool     // such a message may be waiting for this one
-	rejection error    // what its recipient has said of it; see FailTo
+	rejection error    // why its recipient has not read it, according to a notice; may be nil
 }
 
 // Settled returns a channel that is closed when an enqueued message has a result.

@@ -79,10 +79,11 @@ func (o *Outbox) revokeStored(id [16]byte, err error) {
 // FailTo is like Fail for a message that the given recipient has rejected, and reports whether there was one.
 func (o *Outbox) FailTo(to crypto.PublicKey, id [16]byte, err error) bool {
 	return o.failIf(id, func(m *Message) bool {
-		if m.To == to {
-			m.rejection = err
+		if m.To != to {
+			return false
 		}
-		return m.To == to
+		m.rejection = err
+		return true
 	}, err)
 }
 

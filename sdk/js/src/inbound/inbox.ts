@@ -103,6 +103,7 @@ export class Inbox {
     const { acks } = this.options;
     const repeat = this.ackOfRepeat(key, frame);
     if (frame.type === Type.sealed && this.options.seen.has(key + discarded)) {
+      if (session.secondary) return acks.skip(frame, session); // the session with the role decides, and may have other storage
       const { notice } = await this.options.discardAgain(frame);
       if (notice !== undefined) return this.discardAfter(notice, this.arrival(key, frame, session));
     }
