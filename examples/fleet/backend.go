@@ -104,7 +104,7 @@ func (b *backend) startClients(ctx context.Context, own crypto.PublicKey, dir st
 		}
 		b.clients[id.Public()] = c
 		b.closers = append(b.closers, c)
-		go handleLetters(ctx, c, b.saveReading)
+		go c.Handle(ctx, b.saveReading) // which logs why it stops
 	}
 	return b.clients[own].ClaimPrimary(ctx) // from the replica that has stood in
 }

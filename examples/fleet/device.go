@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -53,7 +52,7 @@ func startDevice(ctx context.Context, cfg deviceConfig, dir string) (*device, er
 		return nil, errors.Join(err, store.Close())
 	}
 	d := &device{client: c, store: store, backend: cfg.backend}
-	go handleLetters(ctx, c, d.runCommand)
+	go c.Handle(ctx, d.runCommand) // which logs why it stops
 	return d, nil
 }
 
@@ -86,12 +85,4 @@ func (d *device) commandsRun() []string {
 
 func (d *device) shutdown(ctx context.Context) error {
 	return errors.Join(d.client.Shutdown(ctx), d.store.Close())
-}
-
-// handleLetters runs until the client ends.
-func handleLetters(ctx context.Context, c *client.Client, handler func(context.Context, *client.Letter) error) {
-	err := c.Handle(ctx, handler)
-	if !errors.Is(err, client.ErrClosed) {
-		slog.Warn("no longer handling letters", "err", err)
-	}
 }
