@@ -17,7 +17,7 @@ func TestSendWarnsOfUnknownAddress(t *testing.T) {
 	for _, args := range forms {
 		got := succeeds(t, env, append([]string{"send", to}, args...)...)
 		assert.Contains(t, got.errOut, "has never seen "+to, args)
-		assert.NotContains(t, got.out, "never", args)
+		assert.NotContains(t, got.out, "has never seen", args)
 	}
 	_, nobody := person(t)
 	succeeds(t, env, "send", nobody, "-m", "hi", "--clear", "--identity", bob)
