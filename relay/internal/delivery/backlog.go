@@ -233,7 +233,7 @@ func (b *backlogReader) push(m *msg.Message, meta sendq.Meta) sendq.Result {
 
 func (b *backlogReader) deleteDelivered() {
 	if seqs := b.entries.TakeDelivered(); len(seqs) > 0 {
-		b.recipient.router.deleteDelivered(b.recipient.addr, seqs...)
+		b.recipient.deleteDelivered(seqs...)
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 type flow struct {
 	phase      phase
 	rescan     bool   // the inbox must be read from its start again
+	leftovers  bool   // see leftovers.go
 	unread     bool   // an entry may have been stored since the inbox was last read; see Router.Wake
 	cursor     uint64 // where the next reader of a shared inbox continues
 	generation uint64 // increases whenever the consuming session changes

@@ -99,10 +99,14 @@ func (r *Router) Remove(ctx context.Context, a msg.Address, seqs ...uint64) (int
 }
 
 // deleteDelivered is Remove for entries that must go even if the server is closing.
-func (r *Router) deleteDelivered(a msg.Address, seqs ...uint64) {
-	n, err := r.Remove(context.WithoutCancel(r.config.Context), a, seqs...)
+func (rc *recipient) deleteDelivered(seqs ...uint64) {
+	r := rc.router
+	n, err := r.Remove(context.WithoutCancel(r.config.Context), rc.addr, seqs...)
 	if n > 0 && errors.Is(err, inbox.ErrStorageFull) {
 		return // the store logs once that it will record removals when it has room
+	}
+	if err != nil {
+		rc.noteLeftovers()
 	}
 	if isUnexpected(err) {
 		r.config.Log.Error("cannot delete delivered messages from the inbox; they may be delivered again", "err", err)

@@ -84,6 +84,7 @@ func (p *put) done(result inbox.Result) {
 	defer rc.release()
 	p.receipt.Outcome = rc.router.countPut(result, p.receipt.ID, p.sender)
 	rc.endPutFrom(p.sender, result.Seq, p.ordered)
+	rc.watchLeftovers(result)
 	if p.oneFinished.Swap(true) {
 		p.sender.Settled(p.receipt)
 	}

@@ -134,7 +134,7 @@ func (s *Session) Acknowledge(from msg.Address, id msg.ID, proof []byte) {
 	if !found {
 		var seq uint64
 		if seq, found = s.queue.Entries().Unskip(from, id); seq != 0 {
-			s.router.deleteDelivered(rc.addr, seq)
+			rc.deleteDelivered(seq)
 		}
 	}
 	if found && len(proof) > 0 {
