@@ -192,7 +192,7 @@ func (*common) Replaces(ctx context.Context, state relay.State, newer, stored []
 	if !ok || !oldOK || sealed.KeyID == old.KeyID {
 		return false
 	}
-	if old.KeyID == [8]byte{} && f.Flags&frame.FlagStore == 0 { // the identity opens it, so it keeps its place and content
+	if old.KeyID == [8]byte{} { // the identity opens it, so it keeps its place and content
 		return false
 	}
 	value, _, err := state.Get(ctx, cardsBucket, string(sealed.Recipient[:]))

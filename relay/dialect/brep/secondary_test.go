@@ -113,7 +113,7 @@ func TestOnlyAResealedMessageReplaces(t *testing.T) {
 		require.NoError(t, err)
 		key := bob.Public()
 		require.NoError(t, state.Put(t.Context(), cardsBucket, string(key[:]), append(encodeTime(card.NotAfter()), card.Bytes()...)))
-		f := frame.Brep{Type: frame.TypeSealed, Sender: alice.Public(), ID: [16]byte{1}}
+		f := frame.Brep{Type: frame.TypeSealed, Flags: frame.FlagStore, Sender: alice.Public(), ID: [16]byte{1}}
 		f.Payload, f.Signature, err = crypto.Seal(alice, card.SealKey(crypto.SuiteXWing), f.ID, crypto.Content{})
 		require.NoError(t, err)
 		return f.Append(nil)
@@ -122,6 +122,12 @@ func TestOnlyAResealedMessageReplaces(t *testing.T) {
 	require.True(t, c.Replaces(t.Context(), state, current, old))
 	require.False(t, c.Replaces(t.Context(), state, old, current), "a replay")
 	require.False(t, c.Replaces(t.Context(), state, current, current), "a duplicate")
+	withoutCard := frame.Brep{Type: frame.TypeSealed, Sender: alice.Public(), ID: [16]byte{1}}
+	derived, err := bob.Public().SealKey()
+	require.NoError(t, err)
+	withoutCard.Payload, withoutCard.Signature, err = crypto.Seal(alice, derived, withoutCard.ID, crypto.Content{})
+	require.NoError(t, err)
+	require.False(t, c.Replaces(t.Context(), state, current, withoutCard.Append(nil)), "one that the identity opens")
 	current[len(current)-1]++
 	require.False(t, c.Replaces(t.Context(), state, current, old), "a forgery")
 }
