@@ -64,10 +64,13 @@ export function checkConfiguration(options: ClientOptions): void {
     secondary: aFlag, standby: aFlag, sharedIdentity: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
     fetchesFiles: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction), retryTimeout: anAmount,
-    sealedOnly: aFlag, mayRepeat: aRepeatLimit,
+    sealedOnly: aFlag, durable: aFlag, mayRepeat: aRepeatLimit,
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');
   if (options.secondary && options.standby) throw malformed('set either the option secondary or standby, not both');
+  if (options.durable && !options.storage) {
+    throw malformed('the option durable requires the option storage, which keeps messages until the relay has them');
+  }
 }
 
 export function checkSend(options: SendOptions): void {

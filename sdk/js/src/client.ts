@@ -117,6 +117,7 @@ export class Client extends Emitter<ClientEvents> {
   private sessionSignal: AbortSignal | undefined;
   private login: Promise<void> | undefined; // pending until the session's card is published
   private warned = false;
+  private warnedOfMemory = false;
   private readonly standby: boolean;
   private lacksRole = false; // as a standby client, in its latest session
   private heldRoleAt = -Infinity; // when the latest session ended, if it was the primary one
@@ -165,19 +166,21 @@ export class Client extends Emitter<ClientEvents> {
     this.outbox.onFullOfUnread = () => {
       const message = 'sending waits until recipients read earlier messages, which the client keeps because the relay ' +
         'does not store them durably; raise the option pending, or give the relay a data directory';
-      this.logIfUnheard('error', message);
-      onError(new SottoError('overloaded', message));
+      this.advise(new SottoError('overloaded', message));
     };
     this.sender = new Sender({
       identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer, channels: this.channelPort,
-      patience, work: this.work,
+      patience, work: this.work, durable: Boolean(options.durable),
+      onWaiting: (to, { code, message }) => {
+        this.advise(new SottoError(code, `messages to ${to} wait in the storage until the relay accepts them (${message})`, true));
+      },
       isRestoring: (room) => this.publications.isRestoring(room),
       x25519: (contact) => options.x25519?.(contact),
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
       seen: new Seen({ storage, prefix: of('seen'), batchPrefix: of('seenbatch'), mayRepeat: options.mayRepeat ?? 0, onError }),
-      acks: this.acks, role: this.role, onError,
+      acks: this.acks, role: this.role, onError, stopsListeners: Boolean(options.durable) && this.standby,
       looksAhead: () => options.acceptFile !== undefined || this.groupKeys.consent.isPossible || this.groups.length > 0,
       senderQuota: () => this.relay.senderQuota,
       open: (f, secondary) => this.receiver.open(f, secondary),
@@ -864,8 +867,14 @@ export class Client extends Emitter<ClientEvents> {
       this.warned = true;
       this.emit('insecure', { url });
     }
+    if (this.#options.durable && !session.relay.durable && !this.warnedOfMemory) {
+      this.warnedOfMemory = true;
+      const message = "the option durable is set, but the relay's inbox is in memory, so messages stay in the storage until " +
+        'they are read; start the relay with --data';
+      this.advise(new SottoError('unsupported-version', message));
+    }
     this.requests.connect(session, [
-      this.relay.request(this.requests.patience.isEnabled),
+      this.relay.request(this.requests.patience.isEnabled || Boolean(this.#options.durable)),
       ...this.visibility.restore(), ...this.publications.rejoin(), ...this.watches.restore(),
       ...this.matches.again(),
     ]);
@@ -998,6 +1007,12 @@ export class Client extends Emitter<ClientEvents> {
     else console.warn(`sotto: ${warning.message}`);
   }
 
+  /** Emits an `error` that whoever runs the client should see, even without a listener. */
+  private advise(err: SottoError): void {
+    this.logIfUnheard('error', err.message);
+    this.emit('error', err);
+  }
+
   /** Writes to the console if the event that tells of some trouble has no listener. */
   private logIfUnheard(name: keyof ClientEvents, message: string): void {
     if (this.listenersOf(name).length === 0) console.warn(`sotto: ${message}`);
@@ -1010,6 +1025,7 @@ export class Client extends Emitter<ClientEvents> {
     while (this.listenersOf('message').length === 0 || handlers.closed.aborted || lacksTime()) {
       await new Promise<void>((resolve) => this.listening.push(resolve));
     }
+    letter.signal.throwIfAborted();
     if (this.relay.timeUntil(letter.deadline) <= 0) return 'late';
     const callListeners = () => Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
     await handlers.run(() => this.sender.queues.listen(letter.from, callListeners));

@@ -71,6 +71,7 @@ export class Letter {
    * later than the arrival. The relay's time is its unverified word, and an older relay does not tell it.
    */
   readonly time: Date;
+  #signal: AbortSignal | undefined;
 
   constructor(
     /** The sender's key. `protection` tells whether it is authenticated. */
@@ -86,8 +87,20 @@ export class Letter {
     readonly deadline?: Date,
     /** Starts at 1, and grows with each `retryAfter`. A new Client starts again. */
     readonly attempt = 1,
+    signal?: AbortSignal,
   ) {
     this.time = time;
+    this.#signal = signal;
+  }
+
+  /**
+   * With the option `durable` and `standby` or `sharedIdentity`, it is aborted when the client loses the primary role or its
+   * connection, since another client may then get the message. A listener that fails after that leaves the message to the
+   * relay, and one that returns has still handled it. A link that goes silent is noticed only by its heartbeat.
+   */
+  get signal(): AbortSignal {
+    this.#signal ??= new AbortController().signal;
+    return this.#signal;
   }
 
   /** The type of the content. */
@@ -146,8 +159,8 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
 }
 
 /** Returns the letter in what a frame said. */
-export function letterOf(f: Frame, opened: Opened, attempt = 1): Letter {
+export function letterOf(f: Frame, opened: Opened, attempt = 1, signal?: AbortSignal): Letter {
   const time = new Date(f.time ?? Date.now());
   const deadline = opened.deadline === undefined ? undefined : new Date(opened.deadline);
-  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite, time, deadline, attempt);
+  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite, time, deadline, attempt, signal);
 }

@@ -33,6 +33,13 @@ export interface ClientOptions {
    */
   storage?: Storage;
   /**
+   * Makes messages a durable queue, and requires `storage`. The relay stores each message before it delivers it, and `flush`,
+   * `shutdown` and a `send` that waits for a receipt wait for `stored` at least. A queued message is sent again while the relay
+   * fails or has no room, until its deadline or for 7 days. With `standby` or `sharedIdentity`, see also `Letter.signal`.
+   * Default: false.
+   */
+  durable?: boolean;
+  /**
    * A secondary client sends, publishes and subscribes, but receives no direct messages and does
    * not replace the identity's primary session. By default a client is secondary only while
    * another running browser tab uses the same identity and relay. With false it takes over.
@@ -173,7 +180,7 @@ export interface ClientEvents {
   warning: Warning;
   /**
    * An error that no method call reports. It is ignored if there is no listener, except that the failure of a `message`
-   * listener, and the first wait because unread messages fill `pending`, then go to `console.warn`.
+   * listener, the first wait because unread messages fill `pending`, and the warnings of the option `durable` then go to `console.warn`.
    */
   error: Error;
   /** The list of servers or the selected server changed. */

@@ -43,6 +43,8 @@ export interface Delivery {
   proceed?(): void;
   /** Starts at 1, and grows with each retry. */
   attempt?: number;
+  /** Aborted when the relay may give the letter to another session; see `InboxOptions.stopsListeners`. */
+  stop?: AbortController;
   /** Set this instead of settling the letter, to have it handed over again after so many ms. */
   retryAfter?: number;
   /** Set this before discarding the letter. It is acknowledged when this resolves with true, and otherwise skipped. */
@@ -62,6 +64,8 @@ export interface InboxOptions {
   seen: Seen;
   acks: Acks;
   role: Role;
+  /** Whether listeners are told of `surrender`. */
+  stopsListeners?: boolean;
   /** Reports whether a group key or a file may be behind the unread letters. */
   looksAhead(): boolean;
   /** Returns what the relay stores from one sender. */
@@ -171,6 +175,7 @@ export class Inbox {
       release();
     };
     const handle = async (): Promise<void> => {
+      if (this.options.stopsListeners && isKept(frame)) a.stop = new AbortController();
       if (!contested) await this.hand(a, opened);
       else if (!(await role.alone(key, a.mayRepeat, () => this.handUnlessTaken(a, opened)))) {
         // A frozen tab is in the middle of it. Later letters go ahead.
@@ -221,7 +226,11 @@ export class Inbox {
   /** Drops the letters that have not been handed over, because the relay may now give them to another session. */
   surrender(): void {
     this.lanes.dropKept();
-    for (const a of this.unread.values()) a.returned = true;
+    const reason = new SottoError('disconnected', 'the primary role or the connection was lost, so another client may have this message');
+    for (const a of this.unread.values()) {
+      a.returned = true;
+      a.stop?.abort(reason);
+    }
   }
 
   private get isFull(): boolean {

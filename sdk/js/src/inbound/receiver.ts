@@ -165,7 +165,7 @@ export class Receiver {
         return notices.receive(from, notice);
       }
       default:
-        return this.deliverLetter(delivery, letterOf(delivery.frame, opened, delivery.attempt));
+        return this.deliverLetter(delivery, letterOf(delivery.frame, opened, delivery.attempt, delivery.stop?.signal));
     }
   }
 
@@ -204,6 +204,10 @@ export class Receiver {
       if (choice === 'take' && letter.protection === 'sealed' && delivery.waited) this.options.lateReceipts?.send(letter.from, delivery.frame.id);
       await delivery.settle(choice);
     } catch (err) {
+      if (letter.signal.aborted) {
+        delivery.retryAfter = 0; // the Inbox drops it, unless the relay has delivered it again
+        return;
+      }
       this.options.onListenerFailure(letter, asError(err));
       throw err;
     } finally {

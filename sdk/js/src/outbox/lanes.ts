@@ -3,6 +3,7 @@
 
 import { type Bytes, hex } from '../util/bytes.js';
 import { limitOf } from '../session/capabilities.js';
+import { DurableLane, isLackOfRoom, isOutage, type Load, qualify } from './durable.js';
 import { SottoError } from '../errors.js';
 import { type Outbox, type Pending, untilAborted } from './outbox.js';
 import type { Answer } from '../session/requests.js';
@@ -15,11 +16,6 @@ const probeInterval = 3000; // the silence after which one letter is let through
 const retryInterval = 1000;
 const minSweep = 1024; // lanes
 
-interface Load {
-  messages: number;
-  bytes: number;
-}
-
 const defaultQuota: Load = { messages: 1000, bytes: 32 << 20 };
 const readerWindow: Load = { messages: 256, bytes: 8 << 20 };
 const backlogWindow: Load = { messages: 16, bytes: 256 << 10 }; // so that hundreds of senders fit an inbox
@@ -31,6 +27,7 @@ interface Unread {
   size: number;
   place: number;
   refusal?: SottoError;
+  enqueued: number; // Pending.place when it was counted
 }
 
 /** The letters to one recipient. */
@@ -55,14 +52,18 @@ class Lane {
   readonly waiters: (() => void)[] = [];
   timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(readonly to: string) {}
+  constructor(readonly to: string, readonly durable?: DurableLane) {}
+
+  get load(): Load {
+    return { messages: this.unread.length, bytes: this.bytes };
+  }
 
   get isWorthWaiting(): boolean {
     return this.present && Date.now() - this.progress < patience;
   }
 
   get isIdle(): boolean {
-    return this.held.length === 0 && Date.now() - Math.max(this.admitted, this.progress) > patience;
+    return this.held.length === 0 && !this.durable?.unaccepted.size && Date.now() - Math.max(this.admitted, this.progress) > patience;
   }
 
   /** Only answers may use the end of the quota, so two listeners that answer each other never both wait. */
@@ -70,10 +71,14 @@ class Lane {
     let { messages, bytes } = quota;
     if (!isAnswer) {
       const window = this.backlog ? backlogWindow : readerWindow;
-      messages = Math.min(messages - 1 - Math.floor(messages / 64), this.reading ? window.messages : Infinity);
-      bytes = Math.min(bytes - bytes / 8, this.reading ? window.bytes : Infinity);
+      const hasWindow = this.reading && this.durable === undefined;
+      messages = Math.min(messages - 1 - Math.floor(messages / 64), hasWindow ? window.messages : Infinity);
+      bytes = Math.min(bytes - bytes / 8, hasWindow ? window.bytes : Infinity);
     }
+    const isBlocked = this.durable?.blocks(this.unread.length < quota.messages && this.bytes + size <= quota.bytes, online);
+    if (isBlocked !== undefined) return !isBlocked;
     if (this.held.length > 0) return false;
+    if (this.durable !== undefined && !this.reading) return true;
     if (this.unread.length === 0 || (this.unread.length < messages && this.bytes + size <= bytes)) return true;
     if (!this.answered) return !online;
     return !this.isWorthWaiting || Date.now() >= this.probeAt;
@@ -85,6 +90,21 @@ class Lane {
     this.reading = true;
     this.readAt = this.progress = Date.now();
     this.probeAt = Date.now() + probeInterval;
+  }
+
+  /** Adds a durable letter to those that are held, in order. */
+  hold(p: Pending): void {
+    if (this.held.includes(p)) return;
+    const later = this.held.findIndex((other) => other.place > p.place);
+    this.held.splice(later < 0 ? this.held.length : later, 0, p);
+  }
+
+  /** Notes that a letter is no longer to be sent in this lane. */
+  withdraw(p: Pending): void {
+    this.inFlight.delete(p);
+    this.held = this.held.filter((other) => other !== p);
+    if (this.released === p) this.released = undefined;
+    this.durable?.ended(p);
   }
 
   drop(start: number, count: number): void {
@@ -101,8 +121,10 @@ export class Lanes {
   private budget = new WaitBudget();
   private sweepAt = minSweep;
   private connection: AbortSignal | undefined;
+  private deferred = new WeakSet<Pending>(); // on this connection, which a relay does only once
 
-  constructor(private readonly outbox: Outbox) {}
+  /** `onWaiting` is called when the durable letters to a recipient begin to wait because of a refusal. */
+  constructor(private readonly outbox: Outbox, private readonly onWaiting?: (to: string, refusal: SottoError) => void) {}
 
   /** Takes the quota from an answer to `capabilities`. */
   adopt(answer: Answer): void {
@@ -121,6 +143,11 @@ export class Lanes {
     return lane !== undefined && (lane.released === p || lane.held.includes(p));
   }
 
+  /** Returns the error for a letter about a group, which does not wait in `admit`, if it may not be queued. */
+  refusalOfOwn(to: string): SottoError | undefined {
+    return this.lanes.get(to)?.durable?.refusalOfOwn();
+  }
+
   private get online(): boolean {
     return this.connection?.aborted === false;
   }
@@ -134,7 +161,8 @@ export class Lanes {
       if (lane.hasRoom(size, this.quota, turn.isAnswer(), this.online)) break;
       this.hasBlocked = true;
       const [call, refusal, change] = [turn.holdsUp(), this.refusalIn(lane), this.nextChange.bind(this, lane)];
-      const waitsForRelay = !this.online || (lane.held.length > 0 && refusal === undefined);
+      const isBehindRelay = lane.held.length > 0 || Boolean(lane.durable?.unaccepted.size);
+      const waitsForRelay = !this.online || (isBehindRelay && refusal === undefined);
       if (!isRunning(call) || waitsForRelay) await untilAborted(change(), signal);
       else if (!(await this.budget.wait(to, call, change, signal))) {
         return tooSlow(refusal ?? new SottoError('quota', 'it has as many unread messages from you as the relay stores'));
@@ -145,7 +173,8 @@ export class Lanes {
 
   /**
    * Waits until a full outbox may have room. A listener waits at the expense of the recipient of the oldest
-   * letter there. If that has no time left, its letter is no longer kept for sending again.
+   * letter there. If that has no time left, its letter is no longer kept for sending again. If that is a durable one
+   * which the relay lacks, the new letter fails instead.
    */
   async waitForRoom(turn: Turn, signal?: AbortSignal): Promise<void> {
     const { outbox } = this;
@@ -156,6 +185,7 @@ export class Lanes {
     if (oldest === undefined || !this.online) return within(retryInterval, change(), signal);
     if (await this.budget.wait(this.letters.get(oldest)!.lane.to, call, change, signal)) return;
     const refusal = this.refusalOf(oldest);
+    if (refusal !== undefined && oldest.durable) throw tooSlow(refusal);
     if (refusal !== undefined) outbox.fail(oldest, tooSlow(refusal));
     else if (oldest.status !== 'queued') outbox.park(oldest);
   }
@@ -174,6 +204,7 @@ export class Lanes {
 
   /** Returns why the oldest held letter was refused, unless it is held only for the order. */
   private refusalIn(lane: Lane): SottoError | undefined {
+    if (lane.durable !== undefined) return lane.durable.wantsRoom;
     return lane.held[0] && this.letters.get(lane.held[0])!.refusal;
   }
 
@@ -188,14 +219,21 @@ export class Lanes {
     return new Promise((resolve) => lane.waiters.push(resolve));
   }
 
-  /** Counts a message as unread if it is one of the application's letters, and returns its record. */
+  /** Counts a message as unread if it is durable or one of the application's letters, and returns its record. */
   track(p: Pending): Unread | undefined {
-    if (!p.reported || (p.frame.flags & Flag.ephemeral) !== 0 || p.sealing?.resealed) return undefined;
-    if (this.letters.has(p) || !this.outbox.has(p)) return this.letters.get(p);
-    const lane = this.laneTo(hex(p.frame.payload.subarray(0, 32)));
+    if (!p.durable && (!p.reported || (p.frame.flags & Flag.ephemeral) !== 0 || p.sealing?.resealed)) return undefined;
+    const known = this.letters.get(p);
+    const isQueuedAnew = p.durable && known?.enqueued !== p.place; // it was sealed again, or is a repeat with its key
+    if ((known !== undefined && !isQueuedAnew) || !this.outbox.has(p)) return known;
+    if (known !== undefined) {
+      known.lane.withdraw(p);
+      this.update(known.lane);
+    }
+    const lane = this.laneOf(p);
     if (lane.isIdle) Object.assign(lane, { present: false, reading: false, crowded: false, progress: Date.now() });
     if (lane.unread.length > 2 * this.quota.messages) lane.drop(0, 1); // a legacy recipient never acknowledges
-    const letter: Unread = { lane, id: hex(p.frame.id), size: p.frame.payload.length + 120, place: lane.count++ };
+    const letter: Unread = { lane, id: hex(p.frame.id), size: p.frame.payload.length + 120, place: lane.count++, enqueued: p.place };
+    lane.durable?.unaccepted.add(p);
     lane.unread.push(letter);
     lane.bytes += letter.size;
     lane.admitted = Date.now();
@@ -205,23 +243,27 @@ export class Lanes {
     return letter;
   }
 
-  private laneTo(to: string): Lane {
+  /** Resealed letters have a lane of their own, because the letters that wait for room may depend on them. */
+  private laneOf(p: Pending): Lane {
+    const to = hex(p.frame.payload.subarray(0, 32));
+    const name = p.sealing?.resealed ? `resealed ${to}` : to;
     if (this.lanes.size >= this.sweepAt) {
       for (const [key, lane] of this.lanes) if (lane.isIdle && lane.waiters.length === 0) this.lanes.delete(key);
       this.sweepAt = Math.max(2 * this.lanes.size, minSweep);
     }
-    if (!this.lanes.has(to)) this.lanes.set(to, new Lane(to));
-    return this.lanes.get(to)!;
+    if (!this.lanes.has(name)) this.lanes.set(name, new Lane(to, p.durable ? new DurableLane() : undefined));
+    return this.lanes.get(name)!;
   }
 
   private changed(p: Pending, letter: Unread): void {
     const { lane } = letter;
     lane.answered ||= p.status === 'written'; // a legacy relay gives no receipts
     if (p.error !== undefined) {
-      lane.inFlight.delete(p);
-      lane.held = lane.held.filter((other) => other !== p);
-      if (lane.released === p) lane.released = undefined;
+      lane.withdraw(p);
       if (lane.unread.includes(letter)) lane.drop(lane.unread.indexOf(letter), 1);
+    } else if (p.durable && p.status === 'written') {
+      lane.durable!.accepted();
+      lane.withdraw(p);
     }
     this.update(lane);
   }
@@ -230,8 +272,10 @@ export class Lanes {
   reconnected(connection: AbortSignal): void {
     this.connection = connection;
     this.budget = new WaitBudget();
+    this.deferred = new WeakSet();
     for (const lane of this.lanes.values()) {
       lane.inFlight.clear();
+      if (lane.durable?.unaccepted.size) lane.durable.untried = true;
       Object.assign(lane, { held: [], released: undefined, progress: Date.now(), probeAt: 0 }); // read receipts may have been lost
       this.update(lane);
     }
@@ -240,6 +284,7 @@ export class Lanes {
   /** Reports whether a message may be written now. If not, it returns to the outbox when its turn has come. */
   maySend(p: Pending): boolean {
     const lane = this.track(p)?.lane;
+    if (lane?.durable !== undefined) return this.maySendDurable(p, lane, lane.durable);
     if (lane === undefined || lane.inFlight.has(p)) return true; // a letter stays in flight while the Resender has it
     if (lane.released === p) {
       lane.released = undefined;
@@ -251,6 +296,57 @@ export class Lanes {
     }
     lane.inFlight.add(p);
     return true;
+  }
+
+  private maySendDurable(p: Pending, lane: Lane, durable: DurableLane): boolean {
+    durable.watchQuota(lane.load, this.quota, lane.reading);
+    const isBehind = lane.held.length > 0 || lane.released !== undefined || (lane.inFlight.size > 0 && durable.awaitsReceipts(p));
+    if (lane.released === p) {
+      lane.released = undefined;
+    } else if (isBehind && !this.outbox.isParked(p)) {
+      lane.hold(p);
+      this.update(lane);
+      return false;
+    }
+    lane.inFlight.add(p);
+    p.transmissions = (p.transmissions ?? 0) + 1;
+    return true;
+  }
+
+  /** Takes a receipt for a durable letter in the outbox. A refused one is held, or else fails. */
+  durableReceipt(p: Pending, flags: number, refusal: SottoError | undefined): void {
+    const letter = this.track(p)!;
+    const { lane } = letter;
+    const wasInFlight = lane.inFlight.delete(p);
+    lane.answered = true;
+    if ((flags & Flag.recipientConnected) !== 0) lane.heard((flags & Flag.recipientReading) !== 0);
+    lane.reading &&= Date.now() - lane.readAt < probeInterval;
+    if (refusal === undefined) {
+      if (wasInFlight) lane.durable!.accepted();
+      if (wasInFlight && p.sealing?.resealed) lane.drop(0, 1); // no read receipt comes to that lane
+      if (wasInFlight || lane.durable!.unaccepted.has(p)) lane.withdraw(p);
+    } else if (wasInFlight && (flags & Flag.outOfTurn) !== 0 && !this.deferred.has(p)) {
+      this.deferred.add(p);
+      lane.durable!.requeued(p);
+      lane.hold(p);
+    } else {
+      const wasEvicted = !wasInFlight && p.status === 'stored' && isLackOfRoom(refusal); // a repeat would evict another
+      const mayPass = isLackOfRoom(refusal) || isOutage(refusal);
+      if (isLackOfRoom(refusal) && !wasEvicted) lane.durable!.oneByOne = true;
+      if (p.isAwaited || wasEvicted || !mayPass) this.outbox.fail(p, qualify(p, refusal));
+      else this.holdRefused(p, lane, refusal);
+    }
+    this.update(lane);
+  }
+
+  private holdRefused(p: Pending, lane: Lane, refusal: SottoError): void {
+    const durable = lane.durable!;
+    durable.requeued(p);
+    lane.hold(p);
+    const isSameFailure = durable.hasOutage && isOutage(refusal) && Date.now() < lane.retryAt; // they were on their way together
+    if (!isSameFailure) lane.retryAt = Date.now() + durable.pauseAfter(refusal, Date.now() - lane.progress);
+    if (durable.beginWait()) this.onWaiting?.(lane.to, refusal);
+    if (lane.held[0] === p) this.outbox.removeOld();
   }
 
   /** Takes a receipt. A refusal for lack of room is in `full`, and the result says whether the letter will be sent again. */
@@ -280,15 +376,24 @@ export class Lanes {
     return retry;
   }
 
+  /** Notes that a durable letter has left the outbox, although it may lack a receipt on this connection. */
+  abandoned(p: Pending): void {
+    const lane = this.letters.get(p)?.lane;
+    if (lane?.durable === undefined) return;
+    lane.withdraw(p);
+    this.update(lane);
+  }
+
   /** Notes that a recipient has read or discarded a letter, and so has passed the earlier ones too. */
   consumed(to: string, id: Bytes): void {
     const lane = this.lanes.get(to);
     if (lane === undefined) return;
     const name = hex(id);
     lane.heard(true);
-    lane.retryAt = 0;
+    if (!lane.durable?.hasOutage) lane.retryAt = 0;
     const [count, before] = [lane.unread.findIndex((letter) => letter.id === name) + 1, lane.bytes];
     lane.drop(0, count);
+    if (count > 0) lane.durable?.watchCatchUp(lane.load, this.quota);
     this.budget.credit(to, count, before - lane.bytes);
     if (lane.unread.length === 0) Object.assign(lane, { crowded: false, reading: false });
     this.update(lane);
@@ -297,6 +402,9 @@ export class Lanes {
   /** Lets waiting senders look again, and releases the next held letter if that is due. */
   private update(lane: Lane): void {
     for (const wake of lane.waiters.splice(0)) wake();
+    if (lane.durable?.isOpen && lane.released === undefined) {
+      for (const p of lane.held.splice(0)) this.outbox.resend(p);
+    }
     if (lane.held.length > 0 && lane.released === undefined && lane.inFlight.size === 0 && Date.now() >= lane.retryAt) {
       this.outbox.resend((lane.released = lane.held.shift()!));
     }

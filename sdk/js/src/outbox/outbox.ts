@@ -59,6 +59,8 @@ export interface Pending {
   isKeyed?: boolean; // it has an idempotency key, or may have one because it comes from the storage
   isAnsweredHere?: boolean; // a repeat whose outcome was known, so that it was never queued
   readWaits?: number; // how many calls wait for it to be read
+  durable?: boolean; // see durable.ts
+  transmissions?: number; // of a durable letter: how often it may have been sent, also by an earlier client
   isShared?: boolean; // several calls have sent it, with one idempotency key
   reported: boolean; // sent by the application, which gets events for it
   watchers: Set<() => void>; // called when status or error is another
@@ -69,7 +71,9 @@ export interface Pending {
   expendable?: boolean;
 }
 
-type Traits = Partial<Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy' | 'deadline' | 'isKeyed'>>;
+type Traits = Partial<
+  Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy' | 'deadline' | 'isKeyed' | 'durable'>
+>;
 
 /** What it takes to seal a message again. The content is never stored. */
 export interface Sealing {

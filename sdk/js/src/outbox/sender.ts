@@ -119,6 +119,9 @@ export interface SenderOptions {
   pacer: Pacer;
   patience: Patience;
   work: Work;
+  /** The option `durable`. `onWaiting` is called when the letters to a recipient begin to wait because of a refusal. */
+  durable?: boolean;
+  onWaiting?(to: Key, refusal: SottoError): void;
   /** Reports whether a room has yet to be joined again after a login. */
   isRestoring(room: string): boolean;
   channels: Pick<ChannelPort, 'user' | 'letters'>;
@@ -136,12 +139,21 @@ export class Sender {
   private askLimit = false; // a relay has closed a connection with too-large
 
   constructor(private readonly options: SenderOptions) {
-    this.lanes = new Lanes(options.outbox);
+    this.lanes = new Lanes(options.outbox, options.onWaiting);
     this.queues = new SendQueues(this.lanes);
     this.resender = new Resender(options.outbox, options.patience, options.isRestoring);
-    options.outbox.onRestored = (p) => this.track(p, options.work.queue.add());
+    options.outbox.onRestored = (p) => this.restore(p);
     options.outbox.onDeadline = (p) => this.expire(p);
     this.ids = new LetterIDs(options.identity);
+  }
+
+  private restore(p: Pending): void {
+    if (this.options.durable) {
+      p.durable = true;
+      p.transmissions = 1;
+      this.lanes.track(p);
+    }
+    this.track(p, this.options.work.queue.add());
   }
 
   /**
@@ -153,7 +165,8 @@ export class Sender {
     const p = await this.queue(to, content, o, how);
     if (p.isAnsweredHere && o.until === 'queued') return receiptOf(p); // as for any queued letter, an event has the outcome
     try {
-      await this.reach(p, o.until ?? 'handed', o.signal, o.deadline?.getTime());
+      const until = o.until ?? 'handed';
+      await this.reach(p, p.durable && until !== 'queued' && until !== 'read' ? 'stored' : until, o.signal, o.deadline?.getTime());
     } finally {
       this.endWait(p, o);
     }
@@ -170,7 +183,7 @@ export class Sender {
       orders.set(to, order);
       const keep = options.ephemeral ? false : 'later';
       const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, { keep });
-      order.add(p);
+      if (!p.durable) order.add(p);
       return p;
     }));
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
@@ -224,8 +237,13 @@ export class Sender {
       const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
       if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
     }
-    const added = await outbox.add(frame, how.keep ?? isLasting(frame), o.signal, {
-      sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
+    const keep = how.keep ?? isLasting(frame);
+    // Notices are left out, or strangers with full inboxes could fill the outbox for days.
+    const durable = this.options.durable && keep !== false && !isControl(content);
+    const noRoom = durable && !reported ? this.lanes.refusalOfOwn(to) : undefined;
+    if (noRoom !== undefined) throw noRoom;
+    const added = await outbox.add(frame, keep, o.signal, {
+      durable, sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
       isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
       isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read',
     }, () => this.lanes.waitForRoom(turn, o.signal));
@@ -236,7 +254,9 @@ export class Sender {
   }
 
   private endWait(p: Pending, o: SendOptions): void {
-    if (o.until === 'read') this.options.outbox.endReadWait(p);
+    if (o.until !== 'read') return;
+    this.options.outbox.endReadWait(p);
+    if (!this.options.outbox.has(p)) this.lanes.abandoned(p);
   }
 
   private giveUp(p: Pending): void {
@@ -251,6 +271,7 @@ export class Sender {
     if (hasFailed) return outbox.fail(p, unconfirmed());
     outbox.settle(p);
     this.resender.abandoned(p);
+    this.lanes.abandoned(p);
   }
 
   /** Calls add in its turn. The message that it puts into the outbox counts as queued from now on. */
@@ -272,7 +293,7 @@ export class Sender {
     item.unattended = p.reported && !p.isAwaited;
     item.isOwn = !p.reported && isLetter(p.frame.type);
     const watch = () => {
-      if (p.error === undefined && p.status === status) return;
+      if (p.error === undefined && (p.status === status || (p.durable && p.status === 'handed'))) return;
       p.watchers.delete(watch);
       this.options.work.queue.end(item, p.error);
     };
@@ -390,14 +411,15 @@ export class Sender {
         continue;
       }
       if (p.deadline !== undefined) outbox.expireIfLate(p.frame.id);
-      if (!outbox.has(p) || !this.lanes.maySend(p) || !this.resender.maySend(p)) continue;
+      if (!outbox.has(p) || !this.lanes.maySend(p) || (!p.durable && !this.resender.maySend(p))) continue;
       const marked = session.confirmedSecondary && isLasting(p.frame);
-      session.send(marked ? { ...p.frame, flags: p.frame.flags | Flag.secondary } : p.frame);
+      const flags = p.frame.flags | (marked ? Flag.secondary : 0) | (p.durable && !session.legacy ? Flag.storeFirst : 0);
+      session.send(flags === p.frame.flags ? p.frame : { ...p.frame, flags });
       if (session.legacy || (p.frame.flags & Flag.receipt) === 0) {
         outbox.advance(p, 'written');
         outbox.settle(p);
       } else {
-        this.resender.sent(p);
+        if (!p.durable) this.resender.sent(p);
         if (channels.user !== undefined) channels.letters.sent(p, performance.now());
       }
     }
@@ -425,12 +447,12 @@ export class Sender {
     if (p === undefined) return;
     this.options.channels.letters.confirmed(p, performance.now());
     const error = r.code && refusal(r.code, r.reason ?? '');
-    const full = r.code === 'quota' || r.code === 'inbox-full' ? error : undefined;
-    const isDeferred = error !== undefined && (f.flags & Flag.outOfTurn) !== 0 && this.resender.defer(p, error);
-    if (isDeferred || this.resender.receipt(p, error)) return this.requeue(p);
-    this.options.work.queue.end(p.requeued, error);
-    delete p.requeued;
-    if (this.lanes.receipt(p, f.flags, r.status, full)) return;
+    if (p.durable && outbox.has(p)) {
+      this.lanes.durableReceipt(p, f.flags, error);
+      if (error !== undefined) return;
+    } else if (this.isSentAgain(p, f.flags, r.status, error)) {
+      return;
+    }
     const once = !isLasting(p.frame); // such a message is handed over or not at all
     switch (r.status) {
       case ReceiptStatus.handed:
@@ -453,6 +475,19 @@ export class Sender {
       }
     }
     outbox.fail(p, error!);
+  }
+
+  /** Takes a receipt for a message that is not durable, and reports whether it is a refusal after which that is sent again. */
+  private isSentAgain(p: Pending, flags: number, status: number, error: SottoError | undefined): boolean {
+    const full = error?.code === 'quota' || error?.code === 'inbox-full' ? error : undefined;
+    const isDeferred = error !== undefined && (flags & Flag.outOfTurn) !== 0 && this.resender.defer(p, error);
+    if (isDeferred || this.resender.receipt(p, error)) {
+      this.requeue(p);
+      return true;
+    }
+    this.options.work.queue.end(p.requeued, error);
+    delete p.requeued;
+    return this.lanes.receipt(p, flags, status, full);
   }
 
   /** A letter that was handed over counts as queued again if the relay has then failed to store it. */
