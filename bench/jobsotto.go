@@ -10,11 +10,13 @@ import (
 // repeatableJobs is how many jobs may repeat after a crash of sotto's worker. JetStream's default is 1,000.
 const repeatableJobs = 256
 
-// sottoJobs selects how letters carry jobs. By default the relay has --data, and all clients have a Store.
+// sottoJobs selects how letters carry jobs. By default the relay has --data, and all clients have a Store and
+// Config.Durable.
 type sottoJobs struct {
 	submit     func(*sottoProducer, []message) error
 	noData     bool
 	noStores   bool
+	notDurable bool
 	recordEach bool // the worker does without MayRepeat
 }
 
@@ -29,6 +31,9 @@ func (o sottoJobs) open(t *trial) (workQueue, error) {
 	q := &sottoQueue{sottoJobs: o, t: t}
 	if !o.noStores {
 		q.clients.openStore = stateStore
+	}
+	if !o.noData && !o.notDurable {
+		q.clients.configure = func(c *client.Config) { c.Durable = true }
 	}
 	flags := []string{"--limits", "off"}
 	if !o.noData {
@@ -71,10 +76,7 @@ func sendAll(p *sottoProducer, jobs []message) error {
 	return err
 }
 
-var (
-	sendNoWait      = sendEach(client.NoWait())
-	sendUntilStored = sendEach(client.Until(client.Stored))
-)
+var sendNoWait = sendEach(client.NoWait())
 
 func sendEach(options ...client.SendOption) func(*sottoProducer, []message) error {
 	return func(p *sottoProducer, jobs []message) error {

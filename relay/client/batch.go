@@ -24,6 +24,7 @@ type Outgoing struct {
 // SendBatch is like a call of [Client.Send] with [NoWait] for each letter, but up to 256 letters or 1 MiB share one write
 // to the Store. It returns when all are queued. Their results go to Trace.Settled, and [Client.Flush] waits for the relay.
 // Once a letter has failed because its recipient's inbox is full, so do those for that recipient that have not been sent yet.
+// With Config.Durable they all wait instead, and so does SendBatch.
 //
 // A batch is not a transaction. At the first letter that cannot be queued, SendBatch returns the error, and the receipts of those
 // before it. If the Client has ended or the Store has failed, the next Client may still send some of the others. With

@@ -222,6 +222,10 @@ func (c *Client) run() {
 		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
 		device:  extension.PartsOf(c).Device,
 		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs},
+		warnOfMemory: sync.OnceFunc(func() {
+			c.cfg.Logger.Warn("client: Config.Durable is set, but the relay's inbox is in memory, so letters stay in the Store " +
+				"until they are read; start the relay with --data, or give it a durable store")
+		}),
 	}))
 }
 

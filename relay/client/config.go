@@ -177,7 +177,7 @@ type Config struct {
 	// or frame.CodeOverloaded, as it does when its database is down. It applies to letters, publications and log
 	// entries for which no call is waiting, to SendFile, and to subscriptions, rooms, watches and the readers of logs. After that,
 	// a reader ends, and each queued message gets one more attempt. Only the pauses between attempts count.
-	// The default is 2 minutes. If it is negative, the first such refusal is final.
+	// The default is 2 minutes. If it is negative, the first such refusal is final. It does not limit Durable letters.
 	RetryTimeout time.Duration
 
 	// Store persists the Identity's pending messages, the IDs of consumed letters and
@@ -192,6 +192,19 @@ type Config struct {
 	// would send the other's messages. They can share a directory, also across processes, if each
 	// has its own result of state.Open.
 	Store inbox.State
+
+	// Durable makes letters a durable queue. It requires a Store, and applies to all letters there:
+	//
+	//   - The relay stores each letter before it delivers it. Send without NoWait, Flush and Shutdown wait for Stored at least.
+	//   - A queued letter that the relay refuses with [ErrQuota] or [ErrTemporary] is sent again until its deadline or for
+	//     7 days, whatever RetryTimeout says. Only letters that were already on their way can overtake it.
+	//   - A Send that waits for its receipt returns such a refusal instead.
+	//   - While a recipient has a letter that waits for room, queueing another for it waits for the context.
+	//   - With Standby or SharedIdentity, a handler is told when it may have been replaced; see [Client.Handle].
+	//
+	// If the relay's inbox is in memory, the Client logs a warning, and keeps letters until they are read.
+	// docs/services.md is the guide.
+	Durable bool
 
 	// ForgetEntries keeps unconfirmed log entries (package history) out of the Store, so that no
 	// later Client sends them. It suits a program that reports such an entry as failed when it
@@ -330,6 +343,9 @@ func (c *Config) check() error {
 		return errors.New("client: Config.Relay pins only the relay of Config.Dial; set Key in each of Config.Relays")
 	case c.Secondary && c.Standby:
 		return errors.New("client: set either Config.Secondary or Config.Standby, not both")
+	case c.Durable && c.Store == nil:
+		return errors.New("client: Config.Durable requires Config.Store, which keeps letters until the relay has them; " +
+			"use state.Open")
 	case c.Token != "" && c.Credential != nil:
 		return errors.New("client: set either Config.Token or Config.Credential, not both")
 	case c.Token != "" && c.Dial == nil:

@@ -100,6 +100,9 @@
 // pending messages are lost with the Client, and the next Client gets a letter again if its
 // acknowledgement did not reach the relay.
 //
+// By default, a queued letter fails if its recipient's inbox stays full, or if the relay's store fails for minutes.
+// Config.Durable keeps it instead.
+//
 // These guarantees do not cover ephemeral messages, messages without an ID, or legacy
 // sessions. The relay forgets such a message once it has written it, so those in transit or
 // unconsumed are lost with the connection or the program. Legacy sessions have no receipts

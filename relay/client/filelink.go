@@ -36,7 +36,7 @@ func (l fileLink) SendControl(ctx context.Context, to transfer.Peer, control cry
 }
 
 func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
-	l.s.sendNotice(to, notice{id: id})
+	_, _ = l.s.sendNotice(to, notice{id: id})
 }
 
 func (l fileLink) IsSecondary() bool { return l.s.cfg.Secondary }

@@ -411,7 +411,7 @@ func TestAllocs(t *testing.T) {
 		n++
 		f.ID = [16]byte{byte(n), byte(n >> 8)}
 		c.receiver.receive(s, f, 0)
-		require.NoError(t, c.consumer.next(t.Context(), nil, func(*Letter) error { return nil }))
+		require.NoError(t, c.consumer.next(t.Context(), nil, func(*Letter, context.Context) error { return nil }))
 	})
 	require.LessOrEqual(t, got, 6.0, "the letter, the handler's copy, its data, its arrival, the queue, what is remembered")
 	f.ID = [16]byte{1}

@@ -26,7 +26,7 @@ import (
 func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 	return func(yield func(*Letter, error) bool) {
 		for more := true; more; {
-			err := c.consumer.next(ctx, nil, func(l *Letter) error {
+			err := c.consumer.next(ctx, nil, func(l *Letter, _ context.Context) error {
 				more = yield(l, nil)
 				return nil
 			})
@@ -46,6 +46,10 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 // panics, the letter is the next one that Handle or Messages delivers, on this Client or the
 // next with this identity. The exceptions are [RetryAfter], [ErrLater] and [ErrDiscarded], after which Handle
 // continues with another letter.
+//
+// With Config.Durable and Standby or SharedIdentity, the context of f is cancelled when the Client loses the primary role or its
+// connection, since another Client may then get the letter. An error of f then leaves the letter to the relay, and Handle goes on.
+// If f returns nil, the letter still counts as consumed. A link that goes silent is noticed only by its heartbeat.
 //
 // Since Handle often runs on a goroutine of its own, it also logs its error, unless ctx is done or the Client was closed.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
@@ -69,11 +73,24 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 	if consumer.unwritten > 0 {
 		defer c.seen.Flush()
 	}
-	handle := func(l *Letter) error {
+	if c.cfg.Durable && c.cfg.Standby {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel() // which releases the contexts of tenures
+	}
+	tenures := &tenureContexts{parent: ctx}
+	handle := func(l *Letter, tenure context.Context) error {
 		var running atomic.Int32
 		running.Add(1)
 		defer running.Add(-1)
-		return f(withHandlers(ctx, &running), l)
+		if !c.cfg.Durable || !c.cfg.Standby || tenure == nil {
+			return f(withHandlers(ctx, &running), l)
+		}
+		err := f(withHandlers(tenures.get(tenure), &running), l)
+		if endsHandle(err) && tenure.Err() != nil {
+			return errTakenBack
+		}
+		return err
 	}
 	if o.workers <= 1 {
 		return consumer.loop(ctx, nil, handle)
@@ -115,6 +132,15 @@ func (e retryError) Error() string {
 	return fmt.Sprintf("client: the handler wants this letter again in %v", time.Duration(e))
 }
 
+// endsHandle reports whether the result of a handler makes Handle return.
+func endsHandle(err error) bool {
+	_, isRetry := errors.AsType[retryError](err)
+	return err != nil && err != errTakenBack && !isRetry && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded)
+}
+
+// A letterFunc handles a letter. tenure is that of its inbound.Arrival.
+type letterFunc func(l *Letter, tenure context.Context) error
+
 // A consumer passes queued letters to the application, and acts on the results.
 type consumer struct {
 	in      *inbound.Queue
@@ -125,7 +151,7 @@ type consumer struct {
 }
 
 // runPool calls f from several goroutines until one of them fails.
-func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) error) error {
+func (c *consumer) runPool(ctx context.Context, workers int, f letterFunc) error {
 	pool := new(inbound.Pool)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -133,10 +159,9 @@ func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) err
 	var running sync.WaitGroup
 	for range workers {
 		running.Go(func() {
-			errs <- c.loop(ctx, pool, func(l *Letter) error {
-				err := f(l)
-				_, isRetry := errors.AsType[retryError](err)
-				if err != nil && !isRetry && !errors.Is(err, ErrLater) && !errors.Is(err, ErrDiscarded) {
+			errs <- c.loop(ctx, pool, func(l *Letter, tenure context.Context) error {
+				err := f(l, tenure)
+				if endsHandle(err) {
 					errs <- err
 					stop() // before the letter is requeued
 				}
@@ -149,7 +174,7 @@ func (c *consumer) runPool(ctx context.Context, workers int, f func(*Letter) err
 }
 
 // loop calls next until it fails.
-func (c *consumer) loop(ctx context.Context, pool *inbound.Pool, f func(*Letter) error) error {
+func (c *consumer) loop(ctx context.Context, pool *inbound.Pool, f letterFunc) error {
 	for {
 		if err := c.next(ctx, pool, f); err != nil {
 			return err
@@ -159,7 +184,7 @@ func (c *consumer) loop(ctx context.Context, pool *inbound.Pool, f func(*Letter)
 
 // next calls f with the next letter, and acknowledges, skips or requeues it depending on the
 // result. pool may be nil.
-func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter) error) error {
+func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) error {
 	a, err := c.in.Take(ctx, pool)
 	if err != nil {
 		return err
@@ -179,11 +204,12 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f func(*Letter)
 	}
 	letter := *letterOf(a) // which the application may keep and modify
 	letter.Attempt = a.Attempt
-	err = f(&letter)
+	err = f(&letter, a.Tenure)
 	delay, isRetry := errors.AsType[retryError](err)
 	switch {
 	case err == nil:
 		finish = func(a *inbound.Arrival) { c.in.Consume(a, c.unwritten) }
+	case err == errTakenBack: // PutBack leaves it to the relay, unless that has delivered it again
 	case isRetry:
 		finish = func(a *inbound.Arrival) { c.in.Postpone(a, time.Duration(delay)) }
 	case errors.Is(err, ErrLater):

@@ -137,7 +137,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 			w.published = true
 		}
 		if card, _ := w.cards.keys.Current(); card != nil {
-			w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card})
+			_, _ = w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card})
 		}
 		if discards && w.life.Reason() == nil {
 			a.Discard()
@@ -161,8 +161,8 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		answer(nil)
 		return done
 	}
-	sent := w.sender.sendNotice(senderOf(&a.Frame), n)
-	queued := w.post(func(ctx context.Context) {
+	sent, err := w.sender.sendNotice(senderOf(&a.Frame), n)
+	queued := !isFull(err) && w.post(func(ctx context.Context) {
 		var err error
 		if sent != nil { // otherwise an earlier job has waited for the same notice
 			_, err = w.out.Await(ctx, sent)

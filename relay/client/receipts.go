@@ -30,6 +30,10 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 		InHandler:  inHandler,
 		Online:     online,
 		Retry:      cfg.retryPolicy(),
+		Durable:    cfg.Durable,
+		Waiting: func(to crypto.PublicKey, refusal error) {
+			cfg.Logger.Warn("client: letters wait in the Store until the relay accepts them", "to", to, "err", refusal)
+		},
 		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
 		IsHarmless: isHarmless,
 		KeptFull: sync.OnceFunc(func() {
@@ -114,7 +118,7 @@ func (h *receiptHandler) handleRefusal(id [16]byte, flags uint8, err *RefusedErr
 	switch {
 	case flags&frame.FlagOutOfTurn != 0:
 		h.out.Defer(id, err)
-	case err.Code == frame.CodeQuota, err.Code == frame.CodeInboxFull:
+	case err.Code == frame.CodeQuota, err.Code == frame.CodeInboxFull, err.Code == frame.CodeStorageFull && h.cfg.Durable:
 		h.out.Refuse(id, err)
 	case err.Code == frame.CodeNotInRoom && h.subs.IsRejoining():
 		h.out.Reject(id, &RefusedError{frame.CodeInternal, "the relay has not let the client rejoin the room yet; try again later"})

@@ -61,6 +61,8 @@ type sendOptions struct {
 	deadline  time.Time
 	key       string
 	err       error // an option is invalid
+
+	aboutGroup bool
 }
 
 // needsSealing reports whether there are options that only a sealed letter can have.
@@ -157,6 +159,8 @@ const maxPayload = store.MaxPayload
 // *RefusedError. A service should log it and continue. Until a handler returns, the limit also applies to other
 // goroutines that send with its context. To wait without a limit, send from another goroutine with another context.
 // The wait for Until(Read) is limited only by ctx.
+//
+// Config.Durable changes what Send waits for, and when it gives up.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
 	if !c.work.Sends.Enter() {
 		return Receipt{}, ErrClosed

@@ -45,7 +45,7 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content,
 	if err != nil {
 		return Receipt{}, err
 	}
-	if m.Until != outbox.Stored || !m.Awaited {
+	if m.Until != outbox.Stored || !m.Awaited || s.out.IsDurable(m) {
 		return s.post(ctx, m)
 	}
 	first := *m
@@ -105,6 +105,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	m := &outbox.Message{To: to, Frame: f, Made: time.Now(), Until: outbox.Status(min(max(o.until, Handed), Read)), Awaited: !o.noWait}
 	m.Deadline = o.deadline
 	m.Keyed = o.key != ""
+	m.AboutGroup = o.aboutGroup
 	if err := s.protect(ctx, m, content.Content); err != nil {
 		return nil, err
 	}
@@ -251,12 +252,12 @@ func (s *sender) sendToIdentity(ctx context.Context, to crypto.PublicKey, id [16
 	if err := s.sealer.SealToIdentity(&f, to, content); err != nil {
 		return nil, err
 	}
-	m := &outbox.Message{To: to, Frame: f, Made: time.Now(), Until: outbox.Handed}
+	m := &outbox.Message{To: to, Frame: f, Made: time.Now(), Until: outbox.Handed, AboutGroup: true}
 	return m, s.out.Enqueue(ctx, m)
 }
 
-// sendNotice queues a notice. It returns nil if the same one is pending or the Client has ended.
-func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
+// sendNotice queues a notice. It fails if the same one is pending, if the outbox has no room or the Client has ended.
+func (s *sender) sendNotice(to transfer.Peer, n notice) (*outbox.Message, error) {
 	content := crypto.Content{Type: noticeType, Data: n.encode()}
 	if to.Secondary {
 		_, _ = s.sendControl(s.life, to, randomID(), content)
@@ -266,8 +267,7 @@ func (s *sender) sendNotice(to transfer.Peer, n notice) *outbox.Message {
 	if n.again {
 		id = randomID()
 	}
-	m, _ := s.sendControl(s.life, transfer.Peer{Key: to.Key}, id, content)
-	return m
+	return s.sendControl(s.life, transfer.Peer{Key: to.Key}, id, content)
 }
 
 // flush waits up to a second for the relay to have a control, since the program may exit next. sent is closed then.

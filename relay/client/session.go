@@ -56,6 +56,8 @@ type session struct {
 	relays   *relayList
 	role     *roleState
 
+	warnOfMemory func() // logs once that the relay is not durable
+
 	transport transport.Conn // beneath conn
 	conn      *brepconn.Client
 	link      *exchange.Link
@@ -72,6 +74,9 @@ func (s *session) run(ctx context.Context, started func()) error {
 	relay := s.conn.Relay()
 	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
 	s.cfg.Logger.Debug("client: connected", "relay", relay.Key, "handshake", relay.Version)
+	if s.cfg.Durable && relay.Features&handshake.FeatureDurable == 0 {
+		s.warnOfMemory()
+	}
 	s.cfg.Trace.Connected(relay)
 	s.receiver.groups.driver.Login().Connecting()
 	defer s.receiver.groups.driver.Login().Disconnected()
@@ -132,7 +137,7 @@ func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.Fe
 // session holds back (spec push.md, "Devices").
 func (s *session) firstRequest() []byte {
 	request := []byte(`{"t":"capabilities","notices":true`)
-	if s.cfg.RetryTimeout > 0 { // spec native.md, "Temporary failures"
+	if s.cfg.RetryTimeout > 0 || s.cfg.Durable { // spec native.md, "Temporary failures"
 		request = append(request, `,"ordered":true`...)
 	}
 	if id := s.device.Sender().Device; id != nil && s.cfg.readsLetters() {
@@ -269,6 +274,9 @@ func (s *session) writeMessages(ctx context.Context) {
 		}
 		current, _ := s.role.get()
 		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
+		if s.out.IsDurable(m) && !legacy { // not in the journal, where the flag marks a resealed letter
+			f.Flags |= frame.FlagStore
+		}
 		if s.conn.Send(ctx, &f) != nil {
 			return
 		}

@@ -15,7 +15,8 @@ var errShutdownInHandler = errors.New("client: Shutdown would wait for the handl
 // ctx.Err(), and the messages stay queued.
 //
 // For a letter, Flush waits for the first receipt, unless it was sent with Until(Stored). Only that option or a Store
-// makes a letter safe while its recipient is online but has not read it.
+// makes a letter safe while its recipient is online but has not read it. With Config.Durable, Flush always waits for
+// Stored, also for letters that wait for room.
 //
 // If messages for which no call was waiting have failed instead, since the previous Flush, the error wraps that of
 // the latest. Trace.Settled reports each letter and publication. Flush may be called in a handler.

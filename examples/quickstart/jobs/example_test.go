@@ -8,11 +8,17 @@ import (
 	"log/slog"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/node"
 )
+
+var n *node.Node
 
 // TestMain runs the examples in an empty directory, with a relay.
 func TestMain(m *testing.M) {
@@ -23,7 +29,10 @@ func TestMain(m *testing.M) {
 	check(os.Chdir(dir))
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
-	n, err := node.New(node.Config{Identity: id, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
+	db, err := disk.Open("relay-data", nil)
+	check(err)
+	defer db.Close()
+	n, err = node.New(node.Config{Identity: id, Store: db, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
 	check(err)
 	defer n.Close()
 	relayURL = n.URLs()[0]
@@ -31,36 +40,52 @@ func TestMain(m *testing.M) {
 }
 
 func Example() {
-	main()
-	// Output: read
+	shop, warehouse := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	check(produce(ctx, shop, warehouse.Public(), []string{"order-1", "order-2"}))
+	check(produce(ctx, shop, warehouse.Public(), []string{"order-2", "order-3"}))
+
+	realShip, hasPanicked := ship, false
+	ship = func(ctx context.Context, order string) error {
+		if !hasPanicked {
+			hasPanicked = true
+			panic("out of boxes")
+		}
+		if order == "order-3" {
+			stop()
+		}
+		return realShip(ctx, order)
+	}
+	check(work(ctx, warehouse, shop.Public()))
+	// Output:
+	// shipped "order-1"
+	// shipped "order-2"
+	// shipped "order-3"
 }
 
 func Example_batch() {
 	ctx := context.Background()
-	producer, stopProducer := start(ctx, "shop")
-	defer stopProducer()
-	worker, stopWorker := start(ctx, "warehouse")
-	defer stopWorker()
-	done := make(chan string, 100)
-	go worker.Handle(ctx, func(_ context.Context, job *client.Letter) error {
-		done <- job.Text()
-		return nil
-	}, client.MayRepeat(100))
+	c, shutdown := connect(ctx, testenv.NumberedIdentity(3), "batch-state")
+	worker, orders := testenv.NumberedIdentity(4).Public(), []string{"order-1", "order-2"}
 
-	var err error
 	var jobs []client.Outgoing
-	for i := range 100 {
-		order := fmt.Sprint("order-", i)
-		options := []client.SendOption{client.IdempotencyKey(order), client.Until(client.Stored)}
-		jobs = append(jobs, client.Outgoing{To: worker.Key(), Content: client.Text(order), Options: options})
+	for _, order := range orders {
+		options := []client.SendOption{client.IdempotencyKey(order)}
+		jobs = append(jobs, client.Outgoing{To: worker, Content: client.Text(order), Options: options})
 	}
-	_, err = producer.SendBatch(ctx, jobs)
-	check(err)
-	check(producer.Flush(ctx))
+	accepted, err := c.SendBatch(ctx, jobs)
+	if err != nil {
+		fmt.Println("send these again later:", orders[len(accepted):], err)
+	}
 
-	for range 99 {
-		<-done
+	check(shutdown())
+	list, err := n.Admin().Inboxes(ctx, 100)
+	check(err)
+	for _, queue := range list.Inboxes {
+		if queue.Address == relay.KeyAddress(worker) {
+			fmt.Println(queue.Messages, "jobs wait, the oldest for", time.Since(queue.Oldest).Truncate(time.Minute))
+		}
 	}
-	fmt.Println(<-done)
-	// Output: order-99
+	// Output: 2 jobs wait, the oldest for 0s
 }

@@ -3,8 +3,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -16,45 +20,87 @@ import (
 var relayURL = "ws://127.0.0.1:8080"
 
 func main() {
-	ctx := context.Background()
-	producer, stopProducer := start(ctx, "producer")
-	defer stopProducer()
-	worker, stopWorker := start(ctx, "worker")
-	defer stopWorker()
-
-	go worker.Handle(ctx, func(ctx context.Context, job *client.Letter) error {
-		if job.From != producer.Key() {
-			return client.ErrDiscarded
-		}
-		if job.Text() == "unlock" && job.Attempt < 2 { // as if the lock were busy
-			return client.RetryAfter(100 * time.Millisecond)
-		}
-		return nil // the job is done, and is acknowledged
-	})
-
-	receipt, err := producer.Send(ctx, worker.Key(), client.Text("unlock"),
-		client.Deadline(time.Now().Add(time.Minute)),
-		client.IdempotencyKey("visit-17"),
-		client.Until(client.Read))
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	// On separate machines, each has only its own key file, and the other's public key.
+	shop, err := crypto.LoadOrCreateIdentity("shop.key")
 	check(err)
-	fmt.Println(receipt.Status) // read
+	warehouse, err := crypto.LoadOrCreateIdentity("warehouse.key")
+	check(err)
+	if len(os.Args) == 1 {
+		check(work(ctx, warehouse, shop.Public()))
+	} else {
+		check(produce(ctx, shop, warehouse.Public(), os.Args[1:]))
+	}
 }
 
-func start(ctx context.Context, name string) (c *client.Client, stop func()) {
-	id, err := crypto.LoadOrCreateIdentity(name + ".key")
-	check(err)
-	store, err := state.Open(name + "-state")
+func produce(ctx context.Context, id *crypto.Identity, worker crypto.PublicKey, orders []string) error {
+	c, shutdown := connect(ctx, id, "shop-state")
+	for _, order := range orders {
+		_, err := c.Send(ctx, worker, client.Text(order), client.IdempotencyKey(order))
+		if err != nil {
+			return errors.Join(fmt.Errorf("send %s again later: %w", order, err), shutdown())
+		}
+	}
+	return shutdown()
+}
+
+func work(ctx context.Context, id *crypto.Identity, producer crypto.PublicKey) error {
+	c, shutdown := connect(ctx, id, "warehouse-state")
+	stopped := make(chan error, 1)
+	go func() {
+		// This context outlasts a signal, so that Shutdown can let the running job finish.
+		stopped <- c.Handle(context.Background(), func(ctx context.Context, job *client.Letter) error {
+			if job.From != producer {
+				return client.ErrDiscarded
+			}
+			return attempt(ctx, job)
+		})
+	}()
+	select {
+	case err := <-stopped: // exit, so that a supervisor starts the worker again
+		return errors.Join(err, shutdown())
+	case <-ctx.Done():
+		return shutdown()
+	}
+}
+
+// attempt retries a job that fails or panics, and gives it up after ten attempts.
+func attempt(ctx context.Context, job *client.Letter) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+		if err == nil || ctx.Err() != nil { // after a cancellation, the relay still has the job
+			return
+		}
+		log.Printf("attempt %d at %q: %v", job.Attempt, job.Text(), err)
+		err = client.RetryAfter(time.Duration(job.Attempt) * time.Second)
+		if job.Attempt >= 10 {
+			err = client.ErrDiscarded
+		}
+	}()
+	return ship(ctx, job.Text())
+}
+
+var ship = func(_ context.Context, order string) error {
+	_, err := fmt.Printf("shipped %q\n", order)
+	return err
+}
+
+func connect(ctx context.Context, id *crypto.Identity, dir string) (c *client.Client, shutdown func() error) {
+	store, err := state.Open(dir)
 	check(err)
 	c, err = dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(config *client.Config) {
 		config.Store = store
+		config.Durable = true
 		config.SealedOnly = true
 	}})
 	check(err)
-	return c, func() {
+	return c, func() error {
 		stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
-		check(c.Shutdown(stopping))
-		check(store.Close())
+		return errors.Join(c.Shutdown(stopping), store.Close())
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox/disk"
@@ -39,7 +38,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, jobsMain(description))
 		os.Exit(1)
 	}
-	goleak.VerifyTestMain(m)
+	runTests(m)
 }
 
 // TestChaos has people write to one another over WebSocket and TCP, while their

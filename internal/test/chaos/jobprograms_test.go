@@ -31,6 +31,7 @@ var producerID, workerID = testenv.NumberedIdentity(1), testenv.NumberedIdentity
 // A jobProgram is a producer or a worker in a process of its own. A job is a number.
 type jobProgram struct {
 	URL, Dir   string
+	Durable    bool
 	IsWorker   bool
 	First, End int // of the producer's jobs
 }
@@ -63,7 +64,7 @@ func (p jobProgram) connect(id *crypto.Identity) (*client.Client, error) {
 		}
 	}
 	return client.New(context.Background(), &client.Config{
-		Identity: id, Dial: ws.Dialer(p.URL, nil), Store: store, SealedOnly: true, StartOffline: true,
+		Identity: id, Dial: ws.Dialer(p.URL, nil), Store: store, SealedOnly: true, StartOffline: true, Durable: p.Durable,
 		BackoffMin: 5 * time.Millisecond, BackoffMax: 50 * time.Millisecond,
 		Logger: slog.New(slog.DiscardHandler),
 		Trace: &client.Trace{

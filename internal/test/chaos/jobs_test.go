@@ -22,22 +22,31 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
-// TestJobsSurviveKills kills the processes of a producer, a worker and their relay, with -long 200 times each.
 func TestJobsSurviveKills(t *testing.T) {
 	testenv.Long(t)
+	for name, durable := range map[string]bool{"default": false, "durable": true} {
+		t.Run(name, func(t *testing.T) {
+			relay := newVictim(t)
+			survive(t, jobProgram{URL: "ws://" + relay.ws, Durable: durable}, func() {
+				relay.kill()
+				relay.start()
+			})
+		})
+	}
+}
+
+// survive kills the processes of a producer, a worker and their relay, with -long 200 times each.
+func survive(t *testing.T, settings jobProgram, restartRelay func()) {
 	rounds := 200
 	if testenv.Quick() {
 		rounds = 5
 	}
 	random := testenv.Rand(t)
-	q := &jobQueue{t: t, relay: newVictim(t), producerDir: t.TempDir(), workerDir: t.TempDir()}
+	q := &jobQueue{t: t, settings: settings, producerDir: t.TempDir(), workerDir: t.TempDir()}
 	q.startWorker()
 	q.startProducer(0, math.MaxInt)
 	restarts := []func(){
-		func() {
-			q.relay.kill()
-			q.relay.start()
-		},
+		restartRelay,
 		func() {
 			q.killWorker()
 			q.startWorker()
@@ -71,7 +80,7 @@ func TestJobsSurviveKills(t *testing.T) {
 // A jobQueue runs the programs, and checks what they print.
 type jobQueue struct {
 	t                        *testing.T
-	relay                    *victim
+	settings                 jobProgram // that both programs share
 	producerDir, workerDir   string
 	killProducer, killWorker func()
 	done                     atomic.Int64 // the length of doneIn
@@ -120,7 +129,8 @@ func (q *jobQueue) awaitDone(jobs int) {
 
 // start runs a program, and passes on the numbers that it prints. kill returns after the last of them.
 func (q *jobQueue) start(program jobProgram, printed func(int)) (kill func()) {
-	program.URL = "ws://" + q.relay.ws
+	program.URL = q.settings.URL
+	program.Durable = q.settings.Durable
 	description, err := json.Marshal(program)
 	require.NoError(q.t, err)
 	cmd := exec.Command(os.Args[0])

@@ -39,9 +39,10 @@ var exceptions = []struct {
 		},
 	},
 	{
-		"an outage makes the recipient of an unsealed letter seem a legacy one",
+		"an outage or a silent link makes the recipient of an unsealed letter seem a legacy one",
 		[]rule{notLost}, func(w *world, b breach) bool {
-			return b.job.unsealed && w.hasOutage(b.job, 10*time.Second)
+			isUnanswered := w.hasOutage(b.job, 10*time.Second) || w.since(b.job, b.job.producer(), longSilence)
+			return !w.durable && b.job.unsealed && isUnanswered
 		},
 	},
 	{
@@ -144,8 +145,34 @@ var exceptions = []struct {
 	},
 	{
 		"a letter that was refused for a quota or an outage had been handed over",
-		[]rule{trueResult}, func(_ *world, b breach) bool {
-			return errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary)
+		[]rule{trueResult}, func(w *world, b breach) bool {
+			return !w.durable && (errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary))
+		},
+	},
+	{
+		"a letter was reported as evicted after one device had got it, and another device went on",
+		[]rule{inOrder}, func(w *world, b breach) bool {
+			isEvicted := slices.ContainsFunc(w.reports[b.job.id], func(r report) bool { return errors.Is(r.err, client.ErrQuota) })
+			return w.limits.DropOldest && isEvicted && b.job.finals()[0].run != b.earlier.run
+		},
+	},
+	{
+		"unreadable letters leave no room for durable ones",
+		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
+			return w.durable && w.hasSmallQuota() && w.happened(b.job.worker(), time.Time{}, storeLost) && !w.wasStored(b.job)
+		},
+	},
+	{
+		"a stored letter was evicted",
+		[]rule{notDropped, trueResult}, func(w *world, b breach) bool {
+			return w.limits.DropOldest && errors.Is(b.err, client.ErrQuota) && w.wasStored(b.job)
+		},
+	},
+	{
+		"a durable letter was refused, and overtaken by one that was on its way",
+		[]rule{inOrder}, func(w *world, b breach) bool {
+			mayBeRefused := w.hasSmallQuota() || w.since(b.job, b.job.relays(), storeFails, relayDown)
+			return w.durable && mayBeRefused && w.wasOnItsWay(b.earlier.job, b.job)
 		},
 	},
 }

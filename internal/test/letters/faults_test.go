@@ -75,6 +75,9 @@ func (w *world) stallLink(p *program) fault {
 	d := min(w.duration(), 20*time.Second)
 	return fault{new(sync.Mutex), func() {
 		w.note("the link of %s stalls for %v", p.name, d)
+		if d > 10*time.Second {
+			defer w.during(longSilence, p.name)()
+		}
 		resume := p.network.Suspend()
 		time.Sleep(d)
 		p.network.Cut()

@@ -29,6 +29,8 @@ type history struct {
 	reports  map[[16]byte][]report
 	sealings map[[16]byte]int
 	periods  []*period
+
+	transmissions map[[16]byte][]*transmission
 }
 
 // A moment is when something has happened. Its number orders the events of one instant.
@@ -94,6 +96,7 @@ const (
 	storeLost
 	relayDown
 	linkCut
+	longSilence
 	stops
 	disconnected
 	roleChanges
@@ -104,6 +107,7 @@ func (h *history) init(t *testing.T) {
 	h.began = time.Now()
 	h.jobs = make(map[string]*job)
 	h.reports = make(map[[16]byte][]report)
+	h.transmissions = make(map[[16]byte][]*transmission)
 	h.sealings = make(map[[16]byte]int)
 }
 
@@ -262,6 +266,12 @@ func (h *history) story(j *job) string {
 	}
 	for _, r := range h.reports[j.id] {
 		lines = append(lines, line{r.at, fmt.Sprintf("%s: %v, %v", r.hook, r.status, r.err)})
+	}
+	for _, t := range h.transmissions[j.id][:min(len(h.transmissions[j.id]), 10)] {
+		lines = append(lines, line{t.sent, "is transmitted"})
+		if t.answered.number > 0 {
+			lines = append(lines, line{t.answered, fmt.Sprint("the relay answers; refused: ", t.refused)})
+		}
 	}
 	for _, handling := range j.handlings {
 		lines = append(lines, line{handling.began, handling.run.program.name + " begins"})

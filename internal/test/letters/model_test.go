@@ -5,6 +5,7 @@ package letters
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/client"
@@ -19,6 +20,10 @@ const (
 	onlyOnce   rule = "a letter is handled to its end only once"
 	trueResult rule = "every result is true, or says that the outcome is unknown"
 	callsEnd   rule = "every call ends once the faults have stopped"
+
+	// These apply with Config.Durable.
+	notDropped rule = "an accepted letter is not dropped for a quota or an outage"
+	neverRuns  rule = "a letter that was refused for lack of room never runs, unless the error says so"
 )
 
 // A breach is a case that a rule forbids, unless there is an exception.
@@ -26,7 +31,7 @@ type breach struct {
 	rule    rule
 	job     *job
 	earlier *handling // for onlyOnce; for inOrder, that of a later job, which has overtaken this one
-	err     error     // for trueResult, if the result is an error
+	err     error     // for trueResult, and notDropped, if the result is an error
 }
 
 // breaches applies the rules to a stream. It requires mu.
@@ -60,6 +65,24 @@ func (h *history) breaches(s *stream) (all []breach) {
 		}
 		if slices.ContainsFunc(j.calls, func(c *call) bool { return c.ended.number == 0 }) {
 			all = append(all, breach{rule: callsEnd, job: j})
+		}
+		if s.producer.config.Durable {
+			all = append(all, durableBreaches(j, results)...)
+		}
+	}
+	return all
+}
+
+func durableBreaches(j *job, results []report) (all []breach) {
+	for _, r := range results {
+		isFull := errors.Is(r.err, client.ErrQuota)
+		switch {
+		case r.hook != "" && (isFull || errors.Is(r.err, client.ErrTemporary)):
+			all = append(all, breach{rule: notDropped, job: j, err: r.err})
+		case isFull && len(j.handlings) > 0 && len(j.calls) == 1 && !strings.Contains(r.err.Error(), "outcome is unknown"):
+			all = append(all, breach{rule: neverRuns, job: j})
+		case r.err == nil && r.status == client.Handed:
+			all = append(all, breach{rule: trueResult, job: j})
 		}
 	}
 	return all

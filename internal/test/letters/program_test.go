@@ -56,9 +56,11 @@ const (
 
 func newProgram(w *world, name string, identity *crypto.Identity, home *host) *program {
 	p := &program{world: w, name: name, home: home, network: w.newNetwork(), hasStore: !w.dice.oneIn(3), outage: new(outage)}
+	p.hasStore = p.hasStore || w.durable
 	p.store = faulty.NewState(p.outage, name)
 	p.config = client.Config{
-		Identity: identity, Dial: p.network.Dialer(w.dialer(home)), StartOffline: true, Logger: w.logger(name),
+		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(home))), StartOffline: true, Logger: w.logger(name),
+		Durable: w.durable,
 	}
 	w.programs = append(w.programs, p)
 	return p

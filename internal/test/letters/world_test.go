@@ -51,6 +51,7 @@ type world struct {
 	t    *testing.T
 	dice dice // of the test's goroutine
 
+	durable   bool // the clients have a Store and Config.Durable
 	layout    layout
 	limits    relay.DialectLimits
 	hosts     []*host
@@ -66,6 +67,7 @@ type world struct {
 func newWorld(t *testing.T, seed uint64) *world {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	w := &world{t: t, dice: d, exposed: make(chan *program), layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
+	w.durable = seed%2 == 1
 	w.history.init(t)
 	if d.oneIn(3) {
 		w.limits.InboxPerSender = pick(d, 4, 20, 300)
@@ -77,8 +79,8 @@ func newWorld(t *testing.T, seed uint64) *world {
 	if d.oneIn(6) {
 		w.limits.InboxTTL = time.Minute
 	}
-	w.note("%s; per sender %d, per inbox %d, evicts %v, lifetime %v",
-		w.layout, w.limits.InboxPerSender, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL)
+	w.note("%s; per sender %d, per inbox %d, evicts %v, lifetime %v; durable clients: %v",
+		w.layout, w.limits.InboxPerSender, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL, w.durable)
 	w.addHosts()
 	for i := range 1 + d.IntN(2) {
 		w.workers = append(w.workers, newWorker(w, i))

@@ -1,6 +1,7 @@
 package inbound
 
 import (
+	"context"
 	"crypto/sha256"
 	"time"
 
@@ -25,6 +26,9 @@ type Arrival struct {
 	// These are set by Take.
 	Attempt int  // how often it has been taken
 	Late    bool // its deadline has passed
+
+	// Tenure is done once the relay has taken the letter back. It is shared by all letters until then, and nil unless Kept.
+	Tenure context.Context
 
 	line     *line // nil unless it is in a Queue
 	turn     int64 // of all senders' next letters, the one with the lowest is taken first

@@ -55,6 +55,9 @@ type Queue struct {
 	clock    clock
 	closed   error
 	more     chan struct{} // closed when Take may have something; nil if nobody waits
+
+	tenure    context.Context // see Arrival.Tenure
+	endTenure context.CancelFunc
 }
 
 // A Pool is a set of goroutines that take at most one letter of a sender at a time. Its zero value is ready.
@@ -64,12 +67,14 @@ type Pool struct {
 
 // New returns an empty Queue.
 func New(cfg Config) *Queue {
-	return &Queue{
+	q := &Queue{
 		cfg: cfg, room: make(chan struct{}, 1), clock: clock{local: cfg.Now},
 		lines:    lines{of: make(map[crypto.PublicKey]*line)},
 		unread:   make(map[store.LetterKey]*Arrival),
 		attempts: ttlcache.New[store.LetterKey, int](maxPassedLetters + WindowLetters),
 	}
+	q.tenure, q.endTenure = context.WithCancel(context.Background())
+	return q
 }
 
 // AwaitRelay holds back letters with a deadline until LearnRelay is called.
@@ -179,6 +184,9 @@ func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-cha
 	}
 	a.Attempt++
 	a.Late = !a.Deadline.IsZero() && IsLate(a.Deadline, q.clock.now())
+	if a.Kept {
+		a.Tenure = q.tenure
+	}
 	q.lines.setTaken(a, true)
 	if pool != nil {
 		pool.busy = append(pool.busy, a.Frame.Sender)
@@ -337,6 +345,8 @@ func (q *Queue) Surrender() {
 }
 
 func (q *Queue) surrender() {
+	q.endTenure()
+	q.tenure, q.endTenure = context.WithCancel(context.Background())
 	for _, l := range q.lines.of {
 		for _, a := range slices.Clone(l.letters) {
 			if a.taken {

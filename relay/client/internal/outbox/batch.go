@@ -19,6 +19,9 @@ func (o *Outbox) MaySend(m *Message) (ok bool) {
 			o.fail(e, ErrDeadline)
 		case m.Batch[m.To] != nil && m.best == Queued:
 			o.fail(e, m.Batch[m.To])
+		case m.durable && m.stage == inFlight && m.followsHeld(): // that one was refused in the meantime
+			m.transmissions--
+			o.hold(m)
 		default:
 			ok = true
 		}

@@ -20,7 +20,7 @@ func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 	for _, e := range entries {
 		o.restore(&Message{
 			To: e.To, Frame: e.Frame, Made: e.Made, Deadline: e.Deadline, Until: Status(e.Until),
-			settled: make(chan struct{}), number: e.Number, ready: true,
+			settled: make(chan struct{}), number: e.Number, ready: true, transmissions: 1,
 		})
 	}
 	return nil
@@ -28,6 +28,7 @@ func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 
 // restore appends a message from the journal. Of two with one ID, the first wins, unless it has ended or was sealed again.
 func (o *Outbox) restore(m *Message) {
+	o.applyDurable(m)
 	if e := o.byID[m.Frame.ID]; e != nil {
 		first := e.Value.(*Message)
 		if end, _ := first.end(); end.After(time.Now()) && !m.isResealed() {

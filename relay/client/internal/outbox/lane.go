@@ -40,6 +40,8 @@ type laneKey struct {
 	to      crypto.PublicKey
 	topic   string
 	unpaced bool // they are not flow controlled, so the lane matters only in an outage
+
+	resealed bool // durable ones can be held for days, which must not stop controls
 }
 
 // A lane tracks the letters that one recipient has not read, so that their senders wait before the
@@ -64,6 +66,13 @@ type lane struct {
 	held     []*Message // oldest first
 	retryAt  time.Time
 
+	// See durable.go.
+	durable   bool
+	wantsRoom error // why a letter was refused that has not been accepted since, or nil
+	oneByOne  bool  // the recipient's inbox may be full
+	untried   bool  // no letter was accepted on this connection, so the relay may repeat a refusal that it remembers
+	isWaiting bool  // Config.Waiting has been told
+
 	// See outage.go.
 	outage retry.Outage
 	streak int // messages accepted since the last failure
@@ -87,7 +96,7 @@ func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) tim
 	limit := quota
 	if !fromHandler {
 		limit = Load{quota.Messages - 1 - quota.Messages/64, quota.Bytes - quota.Bytes/8}
-		if l.reading {
+		if l.reading && !m.durable {
 			window := readerWindow
 			if l.backlog {
 				window = backlogWindow
@@ -96,11 +105,13 @@ func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) tim
 		}
 	}
 	switch {
+	case l.wantsRoom != nil:
+		return patience
 	case l.outage.Ongoing() && l.load.fits(m, quota): // senders go on, as if the client were offline
 		return 0
 	case len(l.held) > 0:
 		return patience
-	case !m.isFlowControlled():
+	case !m.isFlowControlled(), m.durable && !l.reading:
 		return 0
 	case l.load.fits(m, limit), !l.isWorthWaiting(now):
 		return 0
@@ -124,6 +135,9 @@ func (l *lane) accepted(m *Message, s Status, now time.Time) {
 	l.reading = l.reading && now.Sub(l.readAt) < probeInterval
 	l.lastAccepted = max(l.lastAccepted, m.place)
 	l.streak++
+	l.untried = false
+	l.wantsRoom = nil
+	l.isWaiting = l.isWaiting && l.oneByOne
 	l.endOutage()
 	m.refusal = nil
 	m.lastAttempt = false
@@ -161,7 +175,7 @@ func (ls *lanes) add(m *Message, now time.Time) {
 	l := ls.to[key]
 	if l == nil {
 		ls.sweep(now)
-		l = new(lane)
+		l = &lane{durable: m.durable}
 		ls.to[key] = l
 	}
 	if l.isIdle(now) {
@@ -207,7 +221,10 @@ func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
 	if !l.outage.Ongoing() {
 		l.retryAt = now
 	}
-	l.drop(0, l.index(id)+1)
+	if i := l.index(id); i >= 0 {
+		l.drop(0, i+1)
+		l.watchCatchUp(ls.quota)
+	}
 	ls.removeIfEmpty(key, l)
 	return Load{before.Messages - l.load.Messages, before.Bytes - l.load.Bytes}
 }
@@ -219,11 +236,16 @@ func (ls *lanes) leave(m *Message) {
 		return
 	}
 	l.users--
+	if m.refusal != nil {
+		l.wantsRoom = nil
+	}
 	if l.users == 0 {
 		l.endOutage()
 	}
 	if !m.isFlowControlled() {
 		ls.withdraw(m)
+	} else if l.durable {
+		ls.removeIfEmpty(laneKey{to: m.To}, l)
 	}
 }
 
@@ -238,8 +260,9 @@ func (ls *lanes) withdraw(m *Message) {
 	}
 }
 
+// removeIfEmpty spares a lane with a durable message. One that was overtaken may seem to have been read, and is still sent.
 func (ls *lanes) removeIfEmpty(to laneKey, l *lane) {
-	if len(l.unread) == 0 && ls.to[to] == l {
+	if len(l.unread) == 0 && ls.to[to] == l && (!l.durable || l.users == 0) {
 		delete(ls.to, to)
 	}
 }

@@ -42,8 +42,10 @@ type Message struct {
 	Transient  bool      // not for the journal, because its sender does not outlive the client
 	StoreFirst bool      // sent with frame.FlagStore
 	NotStored  error     // why an earlier attempt with StoreFirst was refused, or nil
+	AboutGroup bool      // the client sends it by itself, and must not wait for one member
 	Original   *Original // nil if it cannot be sealed again
 
+	durable bool          // see durable.go
 	first   *Message      // if it was sealed again: the message that gets the result
 	settled chan struct{} // closed once receipt and err are set
 	wasHeld chan struct{} // with a capacity of one, or nil; signaled by hold
@@ -63,6 +65,8 @@ type Message struct {
 	lane     *lane     // nil if it is never held
 	place    uint64    // in the order of its lane
 	refusal  error     // why it is held, unless that is only for the order
+
+	transmissions int // how often it may have been sent, also by an earlier client
 
 	deferred    bool // on this connection, which a relay does only once; see Defer
 	lastAttempt bool // it has been held through a whole outage; see lane.backOff
@@ -91,8 +95,13 @@ func (m *Message) isFlowControlled() bool { return !m.IsEphemeral() && !m.Transi
 // laneKey returns the key of the lane for m, and false if m is never held. A late ephemeral letter is of no use.
 func (m *Message) laneKey() (key laneKey, ok bool) {
 	key = laneKey{to: m.To, topic: m.Topic, unpaced: !m.isFlowControlled()}
+	key.resealed = m.durable && m.isResealed()
 	return key, m.Frame.Flags&frame.FlagEphemeral == 0
 }
+
+// hasCaller reports whether the application is waiting for the result, and can decide what to do about a refusal. It does not
+// see single parts of a file.
+func (m *Message) hasCaller() bool { return m.Awaited && !m.reported && !m.Transient }
 
 // isFinal reports whether there is no better receipt to wait for.
 func (m *Message) isFinal() bool {

@@ -18,7 +18,7 @@ func (o *Outbox) Reject(id [16]byte, err error) {
 		if e == nil {
 			return
 		}
-		if !o.cfg.Retry.Covers(err) {
+		if !o.retryPolicy(e.Value.(*Message)).Covers(err) {
 			o.fail(e, err)
 			return
 		}
@@ -31,12 +31,12 @@ func (o *Outbox) retryOrFail(e *list.Element, err error) {
 	if m.stage == queued || m.stage == held { // the refusal is about an earlier attempt
 		return
 	}
-	hasCaller := m.Awaited && !m.reported && !m.Transient // the application does not see single parts of a file
-	if m.lane == nil || hasCaller || m.lastAttempt || m.isOvertaken() || !m.lane.backOff(o.cfg.Retry, err) {
+	if m.lane == nil || m.hasCaller() || m.lastAttempt || m.isOvertaken() || !m.lane.backOff(o.retryPolicy(m), err) {
 		o.fail(e, err)
 		return
 	}
 	o.holdRefused(m, err)
+	o.noteWait(m, err)
 }
 
 // Defer handles the refusal of a message that would have overtaken a failed one. That does not count as an attempt.
@@ -68,8 +68,11 @@ func (o *Outbox) holdRefused(m *Message, err error) {
 }
 
 // isOvertaken reports whether the relay has accepted a later message of the lane. If m had been handed over,
-// later ones that have got no further than that are about to be refused too.
+// later ones that have got no further than that are about to be refused too. A durable message is sent again regardless.
 func (m *Message) isOvertaken() bool {
+	if m.durable {
+		return false
+	}
 	if m.stage == kept {
 		return m.place < m.lane.lastStored
 	}
@@ -118,5 +121,5 @@ func (l *lane) mayResend() bool {
 	if l.inFlight == 0 {
 		return true
 	}
-	return !l.crowded && l.inFlight <= l.streak && l.lastSent < l.held[0].place
+	return !l.crowded && !l.oneByOne && !l.untried && l.inFlight <= l.streak && l.lastSent < l.held[0].place
 }

@@ -51,6 +51,11 @@ type Config struct {
 	// Retry says after which refusals a message is sent again, and for how long.
 	Retry retry.Policy
 
+	// Durable applies the rules of durable.go to the messages in the journal. Waiting, if not nil, is called without the
+	// lock when a recipient's letters begin to wait because of a refusal.
+	Durable bool
+	Waiting func(to crypto.PublicKey, refusal error)
+
 	// ErrQuota stands for the relay's refusal when a handler's letter would exceed the sender's quota.
 	ErrQuota error
 
@@ -92,6 +97,7 @@ type Outbox struct {
 	timer    *time.Timer                      // runs Expire
 	due      time.Time                        // when the timer fires, or zero
 	results  []result                         // to be reported after unlocking
+	notes    []func()                         // to be called then
 }
 
 // A result is the outcome of a message. Any but the first revokes a success.
@@ -116,9 +122,12 @@ func New(cfg Config) *Outbox {
 func (o *Outbox) update(f func()) {
 	o.mu.Lock()
 	f()
-	results := o.results
-	o.results = nil
+	results, notes := o.results, o.notes
+	o.results, o.notes = nil, nil
 	o.mu.Unlock()
+	for _, note := range notes {
+		note()
+	}
 	for _, r := range results {
 		if !r.first {
 			o.cfg.Revoked(r.m.To, r.receipt, r.err)
@@ -134,6 +143,7 @@ func (o *Outbox) update(f func()) {
 // Enqueue waits for room, adds a message, and waits until it is in the journal if it belongs there.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 	m.settled = make(chan struct{})
+	o.applyDurable(m)
 	if m.Awaited && m.isFlowControlled() {
 		m.wasHeld = make(chan struct{}, 1)
 	}
@@ -253,7 +263,11 @@ func (o *Outbox) pop() *Message {
 	now := time.Now()
 	m := o.nextRetry(now)
 	for m == nil && o.unsent != nil {
-		if m = o.unsent.Value.(*Message); m.ready && m.mustHold(now) {
+		m = o.unsent.Value.(*Message)
+		if m.durable {
+			m.lane.watchQuota(o.lanes.quota)
+		}
+		if m.ready && m.mustHold(now) {
 			o.hold(m)
 			m, o.unsent = o.nextRetry(now), o.unsent.Next()
 		}
@@ -273,6 +287,7 @@ func (o *Outbox) pop() *Message {
 	}
 	o.setStage(m, inFlight)
 	m.sentAt = now
+	m.transmissions++
 	if m.lane != nil {
 		m.lane.sent(m)
 	}
@@ -290,6 +305,7 @@ func (o *Outbox) Rewind(durable bool) {
 		if m.lane != nil {
 			m.lane.lastAccepted = 0
 			m.lane.lastStored = 0
+			m.lane.untried = m.durable
 		}
 		m.quietAt = time.Time{}
 		m.deferred = false

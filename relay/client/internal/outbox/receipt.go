@@ -16,7 +16,7 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 			return
 		}
 		m := e.Value.(*Message)
-		if s != Handed || m.Until != Stored {
+		if s != Handed || m.Until != Stored && !m.durable {
 			o.cfg.Queue.Done(&m.item, nil)
 		}
 		m.best = max(m.best, s)
@@ -106,6 +106,7 @@ func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (fail
 
 func (o *Outbox) fail(e *list.Element, err error) {
 	m := e.Value.(*Message)
+	err = m.qualify(err)
 	isHarmless := o.cfg.IsHarmless != nil && o.cfg.IsHarmless(m.Frame.ID, err)
 	if err != ErrCancelled && !isHarmless {
 		o.cfg.Queue.Done(&m.item, err)

@@ -72,13 +72,15 @@ func (o *Outbox) IsResealedTo(id [16]byte, card *crypto.Card) bool {
 	return m.isResealed() && err == nil && sealed.KeyID == card.KeyID()
 }
 
-// Unconfirmed returns nil unless a resealed message has no receipt yet. The channel is closed when
+// Unconfirmed returns nil unless a resealed message has no receipt yet, and may still be lost. The channel is closed when
 // that may have changed.
 func (o *Outbox) Unconfirmed(id [16]byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if e := o.byID[id]; e != nil {
-		if m := e.Value.(*Message); m.isResealed() && m.stage != kept {
+		m := e.Value.(*Message)
+		waitsInJournal := m.durable && m.stage == held
+		if m.isResealed() && m.stage != kept && !waitsInJournal {
 			return o.changed()
 		}
 	}
@@ -134,6 +136,7 @@ func (o *Outbox) swap(m *Message) bool {
 	default:
 		return false
 	}
+	o.applyDurable(m)
 	o.admit(m)
 	return true
 }

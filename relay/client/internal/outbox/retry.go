@@ -53,6 +53,9 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 		}
 		m := e.Value.(*Message)
 		switch l := m.lane; {
+		case m.durable:
+			o.awaitRoom(e, err)
+			return
 		case !m.isFlowControlled(), m.stage != inFlight, m.StoreFirst: // the last may still be delivered live
 			o.fail(e, err)
 		case l.isWorthWaiting(now):
@@ -79,6 +82,8 @@ func (m *Message) mustHold(now time.Time) bool {
 	switch {
 	case l == nil:
 		return false
+	case m.durable:
+		return m.mustHoldDurable()
 	case l.crowded: // a message that the relay has had before needs no more room
 		return m.best == Queued && (len(l.held) > 0 || l.inFlight > 0 && l.isWorthWaiting(now))
 	}
@@ -100,6 +105,9 @@ func (o *Outbox) hold(m *Message) {
 // refusal returns why the relay had no room for the lane's oldest held letter. It is nil if none is held, or only
 // for the order or because of an outage, for which the recipient is not to blame.
 func (l *lane) refusal() error {
+	if l.durable {
+		return l.wantsRoom
+	}
 	if len(l.held) == 0 || !l.crowded {
 		return nil
 	}
@@ -128,8 +136,11 @@ func (o *Outbox) scheduleRetries(now time.Time) {
 }
 
 // failOvertaken fails the refused messages that come before m, which the relay has accepted. Sending
-// them again would break the order.
+// them again would break the order. For durable ones, that is the lesser harm.
 func (o *Outbox) failOvertaken(m *Message) {
+	if m.durable {
+		return
+	}
 	for l := m.lane; len(l.held) > 0 && l.held[0].place < m.place && l.held[0].refusal != nil; {
 		o.fail(o.byID[l.held[0].Frame.ID], l.held[0].refusal)
 	}

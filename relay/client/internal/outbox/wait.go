@@ -88,7 +88,7 @@ func (o *Outbox) waitToAdd(ctx context.Context, m *Message) (wait, error) {
 	if !o.pending.fits(m, o.cfg.MaxPending) {
 		return wait{changed: o.changed()}, nil
 	}
-	return o.waitForRoomToKeep(ctx, m), nil
+	return o.waitForRoomToKeep(ctx, m)
 }
 
 // waitForRecipient returns the wait until the recipient of m has read more, and makes sure that it ends.
@@ -99,6 +99,9 @@ func (o *Outbox) waitForRecipient(ctx context.Context, m *Message) (wait, error)
 	l, now := o.lanes.to[key], time.Now()
 	if l == nil || !hasLane {
 		return wait{}, nil
+	}
+	if m.durable && m.AboutGroup && l.refusal() != nil {
+		return wait{}, l.admitAboutGroup()
 	}
 	d := l.wait(m, o.lanes.quota, false, now)
 	inHandler := d > 0 && o.inHandler(ctx)
@@ -121,34 +124,37 @@ func (o *Outbox) waitForRecipient(ctx context.Context, m *Message) (wait, error)
 }
 
 // waitForRoomToKeep returns the wait until m fits within MaxKept. A handler waits for the recipient of the
-// oldest message there. If that has no time left, its message is given up. One that is still waiting for
-// Until(Read) is spared, since it would seem to have succeeded.
-func (o *Outbox) waitForRoomToKeep(ctx context.Context, m *Message) wait {
+// oldest message there. If that has no time left, its message is given up, or m if that one is durable.
+// One that is still waiting for Until(Read) is spared, since it would seem to have succeeded.
+func (o *Outbox) waitForRoomToKeep(ctx context.Context, m *Message) (wait, error) {
 	fits, awaitsRead := o.makeRoomToKeep(m)
 	if fits {
-		return wait{}
+		return wait{}, nil
 	}
 	if !o.inHandler(ctx) {
-		return wait{changed: o.changed(), keptFull: awaitsRead}
+		return wait{changed: o.changed(), keptFull: awaitsRead}, nil
 	}
 	for e := o.all.Front(); e != nil; {
 		old, after := e.Value.(*Message), e.Next()
 		if old.stage == kept && old.reported || old.stage == held && old.lane.refusal() != nil {
 			if w, ok := o.handlerWait(old.To); ok {
-				return w
+				return w, nil
 			}
-			if old.stage == kept {
+			switch {
+			case old.stage == kept:
 				o.release(e)
-			} else {
+			case old.durable:
+				return wait{}, tooSlow(old.lane.refusal())
+			default:
 				o.fail(e, tooSlow(old.lane.refusal()))
 			}
 			if o.kept.fits(m, o.cfg.MaxKept) {
-				return wait{}
+				return wait{}, nil
 			}
 		}
 		e = after
 	}
-	return wait{changed: o.changed(), keptFull: awaitsRead}
+	return wait{changed: o.changed(), keptFull: awaitsRead}, nil
 }
 
 // awaitInHandler waits for the result of a message that the relay had no room for, while a handler is waiting

@@ -1,0 +1,11 @@
+//go:build (long || medium) && !unix
+
+package chaos
+
+import (
+	"testing"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+)
+
+func runTests(m *testing.M) { testenv.Main(m) }
