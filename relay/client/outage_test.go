@@ -367,3 +367,23 @@ func TestPublicationsOutlastOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestOrderSurvivesFailedCopiesOfUnreadLetters(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		var db database
+		r.store = databaseStore{r.store, &db}
+		r.limit(relay.DialectLimits{})
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		stalled := r.client(bob, nil)
+		send(t, a, bob, "first")
+		db.failFor(12 * time.Second) // the relay stores a copy after 10 s
+		time.Sleep(5 * time.Second)
+		send(t, a, bob, "second")
+		time.Sleep(time.Minute)
+		require.NoError(t, stalled.Close())
+
+		b := r.client(bob, nil)
+		require.Equal(t, "first", next(t, b).Text())
+		require.Equal(t, "second", next(t, b).Text())
+	})
+}

@@ -2,6 +2,7 @@ package sendq
 
 import (
 	"hash/crc32"
+	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -22,6 +23,9 @@ type Entries struct {
 	copies   int    // whose put or slot has not ended yet
 	storing  int    // copies whose put has not ended yet
 	lastCopy uint64 // the newest entry that is a copy
+
+	hasRefused bool // see Queue.forgetRefusedCopies
+	recopiedAt time.Time
 
 	skipped map[messageKey]*inboxCopy // nil until a message is skipped
 	resume  uint64                    // see ResumePoint
@@ -65,6 +69,7 @@ func (e *Entries) Stored(l *Leftover, seq uint64) Original {
 	c.putDone, c.seq = true, seq
 	if c.refused() {
 		c.checksum = crc32.ChecksumIEEE(l.Data)
+		e.hasRefused = true
 	}
 	e.storing--
 	if !c.unordered {

@@ -106,6 +106,7 @@ func (q *Queue) spill(dropEntries bool) (left []Leftover) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.tally.post(q.config.Ledger) // before the caller moves the leftovers on
+	q.forgetRefusedCopies()
 	for _, b := range q.window.batches {
 		left = q.entries.copyBatch(left, b)
 	}
@@ -135,6 +136,7 @@ func (q *Queue) spill(dropEntries bool) (left []Leftover) {
 func (q *Queue) CopyUnacked(before time.Time) (left []Leftover, next time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.forgetRefusedCopies()
 	for _, b := range q.window.batches {
 		if b.writtenAt.After(before) {
 			return left, b.writtenAt
@@ -146,4 +148,26 @@ func (q *Queue) CopyUnacked(before time.Time) (left []Leftover, next time.Time) 
 		return left, time.Time{}
 	}
 	return left, time.Now()
+}
+
+// recopyInterval keeps a store that is full or failing from being offered the whole window for each new message.
+const recopyInterval = time.Second
+
+// forgetRefusedCopies lets the messages whose copies the inbox has refused be copied again, ahead of later ones. Otherwise they
+// would be stored behind those if the session ended.
+func (q *Queue) forgetRefusedCopies() {
+	e := &q.entries
+	if !e.hasRefused || time.Since(e.recopiedAt) < recopyInterval {
+		return
+	}
+	e.hasRefused = false
+	e.recopiedAt = time.Now()
+	for _, b := range q.window.batches {
+		for i := range b.slots {
+			if s := &b.slots[i]; s.isOnlyCopy() && s.copy != nil {
+				e.slotEnded(s.copy, TakenBack)
+				s.copy = nil
+			}
+		}
+	}
 }
