@@ -2,31 +2,26 @@ package curve
 
 import "sync"
 
-const (
-	cacheSlots = 16
-
-	// usesPerTable is how often a key must be used before it gets a table. Building one costs as
-	// much as about twenty uses, so keys that are chosen to waste tables add an eighth at most.
-	usesPerTable = 160
-)
-
 // A cache holds the tables of the keys that are used most. It finds them as the algorithm of Misra and
 // Gries does: a key without a slot takes a free one, or else lowers the counts of all that have one.
 type cache struct {
 	build func(key *[32]byte) *table // returns nil if the key cannot have a table
+	uses  int                        // how often a key must be used before it gets one
 
 	mu    sync.Mutex
-	slots [cacheSlots]slot
+	slots []slot
 }
 
 type slot struct {
 	key   [32]byte
-	count int  // at most usesPerTable; zero in a free slot
+	count int  // at most cache.uses; zero in a free slot
 	built bool // build has been called
 	table *table
 }
 
-func newCache(build func(key *[32]byte) *table) *cache { return &cache{build: build} }
+func newCache(slots, uses int, build func(key *[32]byte) *table) *cache {
+	return &cache{build: build, uses: uses, slots: make([]slot, slots)}
+}
 
 // get returns the table of key, or nil.
 func (c *cache) get(key *[32]byte) *table {
@@ -56,8 +51,8 @@ func (c *cache) record(key *[32]byte) (due bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.find(key); s != nil {
-		s.count = min(s.count+1, usesPerTable)
-		due = s.count == usesPerTable && !s.built
+		s.count = min(s.count+1, c.uses)
+		due = s.count == c.uses && !s.built
 		s.built = s.built || due
 		return due
 	}

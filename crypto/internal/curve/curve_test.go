@@ -52,11 +52,11 @@ func torsion(t testing.TB) []*edwards25519.Point {
 
 func TestTableMultiplies(t *testing.T) {
 	r := newSource()
-	small := func(n byte) *edwards25519.Scalar {
+	of := func(n byte) *edwards25519.Scalar {
 		s, _ := edwards25519.NewScalar().SetCanonicalBytes((&[32]byte{n})[:])
 		return s
 	}
-	scalars := []*edwards25519.Scalar{small(0), small(1), small(8), small(32), edwards25519.NewScalar().Negate(small(1))}
+	scalars := []*edwards25519.Scalar{of(0), of(1), of(8), of(32), edwards25519.NewScalar().Negate(of(1))}
 	for _, fill := range []string{"\xff", "\x88", "\x77", "\x20\x08\x82", "\xdf\xf7\x7d", "\x80", "\x7f", "\x80\x7f"} { // digits at which a carry begins
 		b := bytes.Repeat([]byte(fill), 32)[:32]
 		b[31] &= 0x0f
@@ -70,28 +70,32 @@ func TestTableMultiplies(t *testing.T) {
 	for _, low := range torsion(t)[:3] {
 		p := new(edwards25519.Point).ScalarBaseMult(r.scalar())
 		p.Add(p, low)
-		table := newTable(p)
-		for _, s := range scalars {
-			got := edwards25519.NewIdentityPoint()
-			table.addProduct(got, s)
-			require.Equal(t, new(edwards25519.Point).ScalarMult(s, p).Bytes(), got.Bytes(), "scalar %x", s.Bytes())
+		for _, table := range []*table{newTable(p, large), newTable(p, small)} {
+			for _, s := range scalars {
+				got := edwards25519.NewIdentityPoint()
+				table.addProduct(got, s)
+				require.Equal(t, new(edwards25519.Point).ScalarMult(s, p).Bytes(), got.Bytes(), "scalar %x", s.Bytes())
+			}
 		}
 	}
 }
 
 type signed struct{ msg, sig []byte }
 
-// verifyAll compares Verify with crypto/ed25519, without and with a table for key. It returns how
+// verifyAll compares Verify with crypto/ed25519, without and with each table for key. It returns how
 // many of the signatures are valid.
 func verifyAll(t *testing.T, key *[32]byte, all ...signed) (valid int) {
 	t.Helper()
-	defer func(c *cache) { signers = c }(signers)
-	cold, warm := newCache(func(*[32]byte) *table { return nil }), newCache(signers.build)
-	for range usesPerTable {
-		warm.count(key)
-	}
+	defer useFreshCaches()()
+	caches := []*cache{newCache(1, 1, func(*[32]byte) *table { return nil })}
 	var p edwards25519.Point
-	require.Equal(t, SetPoint(&p, key), warm.get(key) != nil)
+	for _, width := range []int{small, large} {
+		warm := newCache(1, 2, func(key *[32]byte) *table { return signerTable(key, width) })
+		warm.count(key)
+		warm.count(key)
+		require.Equal(t, SetPoint(&p, key), warm.get(key) != nil)
+		caches = append(caches, warm)
+	}
 	for _, c := range all {
 		var want error
 		switch {
@@ -102,7 +106,8 @@ func verifyAll(t *testing.T, key *[32]byte, all ...signed) (valid int) {
 		default:
 			valid++
 		}
-		for _, signers = range []*cache{cold, warm} {
+		for _, both := range caches {
+			busiestSigners, otherSigners = both, both
 			half := len(c.msg) / 2
 			require.Equal(t, want, Verify(key, c.msg[:half], c.msg[half:], (*[64]byte)(c.sig)), "key %x, signature %x", key, c.sig)
 			require.Equal(t, want != ErrKey, IsValid(key))
@@ -196,25 +201,62 @@ func TestExchangeAgreesWithECDH(t *testing.T) {
 	assert.InDelta(t, len(others)/2, declined, 10)
 }
 
+func useFreshCaches() (restore func()) {
+	busiest, others := busiestSigners, otherSigners
+	busiestSigners = newCache(len(busiest.slots), busiest.uses, busiest.build)
+	otherSigners = newCache(len(others.slots), others.uses, others.build)
+	return func() { busiestSigners, otherSigners = busiest, others }
+}
+
+func newSigner(seed []byte) (key *[32]byte, sig *[64]byte) {
+	private := ed25519.NewKeyFromSeed(seed)
+	return (*[32]byte)(private[32:]), (*[64]byte)(ed25519.Sign(private, nil))
+}
+
 func TestOnlyValidSignaturesCount(t *testing.T) {
-	defer func(c *cache) { signers = c }(signers)
-	signers = newCache(signers.build)
-	private := ed25519.NewKeyFromSeed(newSource().bytes(32))
-	key, sig := (*[32]byte)(private[32:]), (*[64]byte)(ed25519.Sign(private, nil))
-	for range usesPerTable {
+	defer useFreshCaches()()
+	key, sig := newSigner(newSource().bytes(32))
+	for range usesPerLargeTable {
 		require.Error(t, Verify(key, nil, []byte("forged"), sig))
 	}
-	for range usesPerTable {
-		require.Nil(t, signers.get(key))
+	for n := range usesPerLargeTable {
+		if n < usesPerSmallTable {
+			require.Nil(t, findSigner(key))
+		} else {
+			require.Equal(t, small, findSigner(key).width)
+		}
 		require.NoError(t, Verify(key, nil, nil, sig))
 	}
-	assert.NotNil(t, signers.get(key))
+	assert.Equal(t, large, findSigner(key).width)
 }
+
+func TestManySignersGetSmallTables(t *testing.T) {
+	defer useFreshCaches()()
+	r := newSource()
+	sigs := make(map[*[32]byte]*[64]byte)
+	for range 64 {
+		key, sig := newSigner(r.bytes(32))
+		sigs[key] = sig
+	}
+	for range usesPerSmallTable {
+		for key, sig := range sigs {
+			require.NoError(t, Verify(key, nil, nil, sig))
+		}
+	}
+	for key := range sigs {
+		assert.NotNil(t, findSigner(key))
+	}
+}
+
+const (
+	cacheSlots   = 16
+	usesPerTable = usesPerLargeTable
+)
 
 func TestCacheBoundsBuilding(t *testing.T) {
 	built := 0
 	empty := new(table)
-	c := newCache(func(*[32]byte) *table { built++; return empty })
+	c := newCache(cacheSlots, usesPerTable, func(*[32]byte) *table { built++; return empty })
 	r := newSource()
 	frequent := (*[32]byte)(r.bytes(32))
 	const rounds = 100 * usesPerTable
@@ -239,7 +281,7 @@ func TestCacheBoundsBuilding(t *testing.T) {
 
 func TestPeersDoNotDisplaceEachOther(t *testing.T) {
 	empty := new(table)
-	c := newCache(func(*[32]byte) *table { return empty })
+	c := newCache(cacheSlots, usesPerTable, func(*[32]byte) *table { return empty })
 	for range usesPerTable {
 		for i := range cacheSlots {
 			c.count(&[32]byte{byte(i + 1)})

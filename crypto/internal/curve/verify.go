@@ -18,22 +18,42 @@ var (
 	ErrSignature = errors.New("curve: invalid signature")
 )
 
-// signers has the tables of Ed25519 keys. Only valid signatures count as uses.
-var signers = newCache(func(key *[32]byte) *table {
+// A key gets a table after so many valid signatures. Building a small table takes as long as verifying about 2.5 signatures without
+// one, and a large one about twenty. So keys that are chosen to waste tables add an eighth at most.
+const (
+	usesPerSmallTable = 24
+	usesPerLargeTable = 184
+)
+
+// The busiest signers have large tables, and the next ones small tables. Each cache takes up to 10 MiB.
+var (
+	busiestSigners = newCache(16, usesPerLargeTable, func(key *[32]byte) *table { return signerTable(key, large) })
+	otherSigners   = newCache(128, usesPerSmallTable, func(key *[32]byte) *table { return signerTable(key, small) })
+)
+
+// signerTable returns the table of the negative of an Ed25519 key.
+func signerTable(key *[32]byte, width int) *table {
 	var p edwards25519.Point
 	if !SetPoint(&p, key) {
 		return nil
 	}
-	return newTable(p.Negate(&p))
-})
+	return newTable(p.Negate(&p), width)
+}
 
-var baseTable = sync.OnceValue(func() *table { return newTable(edwards25519.NewGeneratorPoint()) })
+func findSigner(key *[32]byte) *table {
+	if t := busiestSigners.get(key); t != nil {
+		return t
+	}
+	return otherSigners.get(key)
+}
+
+var baseTable = sync.OnceValue(func() *table { return newTable(edwards25519.NewGeneratorPoint(), large) })
 
 // Verify checks an Ed25519 signature over the concatenation of prefix and msg. It accepts what
 // crypto/ed25519 accepts, provided that SetPoint accepts both the key and the signature's R.
 func Verify(key *[32]byte, prefix, msg []byte, sig *[64]byte) error {
 	var a, r edwards25519.Point
-	minusA := signers.get(key)
+	minusA := findSigner(key)
 	if minusA == nil && !SetPoint(&a, key) {
 		return ErrKey
 	}
@@ -67,13 +87,16 @@ func Verify(key *[32]byte, prefix, msg []byte, sig *[64]byte) error {
 	if !bytes.Equal(r.Bytes(), sig[:32]) || hasSmallOrder(&r) {
 		return ErrSignature
 	}
-	signers.count(key)
+	busiestSigners.count(key)
+	if minusA == nil || minusA.width == small {
+		otherSigners.count(key)
+	}
 	return nil
 }
 
 // IsValid reports whether SetPoint accepts key.
 func IsValid(key *[32]byte) bool {
-	return signers.get(key) != nil || SetPoint(new(edwards25519.Point), key)
+	return findSigner(key) != nil || SetPoint(new(edwards25519.Point), key)
 }
 
 // SetPoint decodes b into p and reports whether b is the canonical encoding of a
