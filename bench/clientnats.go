@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 )
 
 const subject = "bench"
@@ -26,6 +27,73 @@ type natsPair struct {
 }
 
 func openNATS(t *trial) (pair, error) { return connectNATS(t, "") }
+
+// An xkeysPair is a natsPair whose messages and calls are encrypted between two keys, with Seal of nkeys' xkeys.
+type xkeysPair struct {
+	*natsPair
+	near, far xkey // of the sender and of the receiver
+}
+
+// An xkey is a key pair, and the public key of its peer.
+type xkey struct {
+	nkeys.KeyPair
+	peer string
+}
+
+func (k xkey) seal(plaintext []byte) ([]byte, error) { return k.Seal(plaintext, k.peer) }
+func (k xkey) open(data []byte) ([]byte, error)      { return k.Open(data, k.peer) }
+
+func openXKeys(t *trial) (pair, error) {
+	connected, err := connectNATS(t, "")
+	if err != nil {
+		return nil, err
+	}
+	p := &xkeysPair{natsPair: connected}
+	for own, other := range map[*xkey]*xkey{&p.near: &p.far, &p.far: &p.near} {
+		if own.KeyPair, err = nkeys.CreateCurveKeys(); err != nil {
+			return nil, err
+		}
+		if other.peer, err = own.PublicKey(); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+func (p *xkeysPair) messages(received func([]byte)) (func([]byte) error, error) {
+	send := func(b []byte) error {
+		sealed, err := p.near.seal(b)
+		if err != nil {
+			return err
+		}
+		return p.sender.Publish(subject, sealed)
+	}
+	return send, p.subscribe(p.far.open, func(_ *nats.Msg, plaintext []byte) error {
+		received(plaintext)
+		return nil
+	})
+}
+
+func (p *xkeysPair) calls() (func([]byte) ([]byte, error), error) {
+	call := func(request []byte) ([]byte, error) {
+		sealed, err := p.near.seal(request)
+		if err != nil {
+			return nil, err
+		}
+		m, err := p.sender.Request(subject, sealed, 10*time.Second)
+		if err != nil {
+			return nil, err
+		}
+		return p.near.open(m.Data)
+	}
+	return call, p.subscribe(p.far.open, func(m *nats.Msg, request []byte) error {
+		sealed, err := p.far.seal(request)
+		if err != nil {
+			return err
+		}
+		return m.Respond(sealed)
+	})
+}
 
 // connectNATS starts a server with additional lines of configuration, and connects a pair to it.
 func connectNATS(t *trial, config string) (*natsPair, error) {
@@ -64,9 +132,9 @@ func (p *natsPair) open(data []byte) ([]byte, error) {
 	return p.aead.Open(data[:0], nil, data, nil)
 }
 
-func (p *natsPair) subscribe(handle func(m *nats.Msg, plaintext []byte) error) error {
+func (p *natsPair) subscribe(open func([]byte) ([]byte, error), handle func(m *nats.Msg, plaintext []byte) error) error {
 	_, err := p.receiver.Subscribe(subject, func(m *nats.Msg) {
-		plaintext, err := p.open(m.Data)
+		plaintext, err := open(m.Data)
 		if err == nil {
 			err = handle(m, plaintext)
 		}
@@ -81,7 +149,7 @@ func (p *natsPair) subscribe(handle func(m *nats.Msg, plaintext []byte) error) e
 func (p *natsPair) messages(received func([]byte)) (func([]byte) error, error) {
 	seal := p.sealer()
 	send := func(b []byte) error { return p.sender.Publish(subject, seal(b)) }
-	return send, p.subscribe(func(_ *nats.Msg, plaintext []byte) error {
+	return send, p.subscribe(p.open, func(_ *nats.Msg, plaintext []byte) error {
 		received(plaintext)
 		return nil
 	})
@@ -100,7 +168,7 @@ func (p *natsPair) calls() (func([]byte) ([]byte, error), error) {
 		}
 		return p.open(m.Data)
 	}
-	return call, p.subscribe(func(m *nats.Msg, request []byte) error { return m.Respond(sealResponse(request)) })
+	return call, p.subscribe(p.open, func(m *nats.Msg, request []byte) error { return m.Respond(sealResponse(request)) })
 }
 
 func (p *natsPair) files() (func(string, []byte) error, error) {

@@ -138,6 +138,28 @@ func (p letterPair) messages(received func([]byte)) (func([]byte) error, error) 
 	}, nil
 }
 
+// calls answers each letter with a letter.
+func (p letterPair) calls() (func([]byte) ([]byte, error), error) {
+	ctx, replies := p.t.ctx, make(chan []byte, 1)
+	handleLetters(p.t, p.sender, func(reply []byte) { replies <- reply })
+	handleLetters(p.t, p.receiver, func(request []byte) {
+		_, err := p.receiver.Send(ctx, p.sender.Key(), client.Raw(request), client.NoWait())
+		p.t.check(err)
+	})
+	return func(request []byte) ([]byte, error) {
+		_, err := p.sender.Send(ctx, p.to, client.Raw(request), client.NoWait())
+		if err != nil {
+			return nil, err
+		}
+		select {
+		case reply := <-replies:
+			return reply, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}, nil
+}
+
 func (p topicPair) messages(received func([]byte)) (func([]byte) error, error) {
 	ctx := p.t.ctx
 	group, err := p.sender.NewGroup(ctx)

@@ -96,6 +96,12 @@ var comparisons = []comparison{
 		{"publications", messages(sottoClients{}.openTopic)},
 		{"publications, default limits", messages(sottoClients{defaultLimits: true}.openTopic)},
 	}},
+	{clientTable, "messages/s", messages(openXKeys), []row{
+		{"letters, against xkeys", messages(sottoClients{}.openLetters)},
+	}},
+	{clientTable, "calls/s", calls(openXKeys), []row{
+		{"letters with replies, against xkeys", calls(sottoClients{}.openLetters)},
+	}},
 	{clientTable, "calls/s", calls(openNATS), []row{
 		{"channel calls", calls(sottoClients{}.open)},
 	}},
@@ -118,6 +124,7 @@ var comparisons = []comparison{
 	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAsync)), []row{
 		{"jobs, batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
 		{"jobs, one by one", singleJobs.through(sottoJobs{submit: sendNoWait, recordEach: true}.open)},
+		{"jobs, one by one with keys", singleJobs.through(sottoJobs{submit: sendWithKeys, recordEach: true}.open)},
 	}},
 	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAtomic)), []row{
 		{"jobs, against atomic batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},

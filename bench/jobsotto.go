@@ -67,10 +67,23 @@ type sottoProducer struct {
 	worker crypto.PublicKey
 }
 
+// keyOf returns the idempotency key of a job, which begins with its number.
+func keyOf(job message) client.SendOption { return client.IdempotencyKey(string(job[:8])) }
+
+func sendWithKeys(p *sottoProducer, jobs []message) error {
+	for _, job := range jobs {
+		_, err := p.client.Send(p.ctx, p.worker, client.Raw(job), client.NoWait(), keyOf(job))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func sendAll(p *sottoProducer, jobs []message) error {
 	batch := make([]client.Outgoing, len(jobs))
 	for i, job := range jobs {
-		batch[i] = client.Outgoing{To: p.worker, Content: client.Raw(job)}
+		batch[i] = client.Outgoing{To: p.worker, Content: client.Raw(job), Options: []client.SendOption{keyOf(job)}}
 	}
 	_, err := p.client.SendBatch(p.ctx, batch)
 	return err

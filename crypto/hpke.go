@@ -3,22 +3,22 @@ package crypto
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/ecdh"
 	"crypto/hkdf"
 	"crypto/hpke"
 	"crypto/sha256"
-	"crypto/sha3"
 	"encoding/binary"
 	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/internal/encapsulation"
 )
 
-// This file has the sender's half of HPKE's base mode (RFC 9180) with the exchange of package
-// curve, which cannot be plugged into crypto/hpke. That seals to the keys that package curve declines,
-// and opens all messages.
+// This file has HPKE's base mode (RFC 9180) with the exchange of package curve and the secrets of xwing.go, which cannot be
+// plugged into crypto/hpke. That seals to the keys that package curve declines, and opens what is not sealed to a card's X-Wing
+// key. In FIPS 140 mode it does everything.
 
-const (
-	tagSize    = 16
-	xwingLabel = `\.//^\`
-)
+const tagSize = 16
 
 // encapsulatedSize returns the length of HPKE's encapsulated key.
 func (s Suite) encapsulatedSize() int {
@@ -30,7 +30,7 @@ func (s Suite) encapsulatedSize() int {
 
 // sealInPlace turns b into the result of hpke.Seal. b consists of room for the encapsulated key,
 // the plaintext, and room for the tag.
-func (k *SealKey) sealInPlace(b, info []byte) error {
+func (k *SealKey) sealInPlace(b, info []byte, id [16]byte) error {
 	plaintext := b[k.suite.encapsulatedSize() : len(b)-tagSize]
 	if k.peer == nil {
 		encapsulated, sender, err := hpke.NewSender(k.key, hpke.HKDFSHA256(), hpke.AES256GCM(), info)
@@ -41,36 +41,62 @@ func (k *SealKey) sealInPlace(b, info []byte) error {
 		copy(b[copy(b, encapsulated):], ciphertext)
 		return err
 	}
-	secret, encapsulated := k.encapsulate()
-	copy(b, encapsulated)
-
-	// The key schedule of section 5.1, without a pre-shared key.
-	suite := suiteID("HPKE", k.key.KEM().ID(), hpke.HKDFSHA256().ID(), hpke.AES256GCM().ID())
-	context := slices.Concat([]byte{0}, suite.extract(nil, "psk_id_hash", nil), suite.extract(nil, "info_hash", info))
-	secret = suite.extract(secret, "secret", nil)
-	block, err := aes.NewCipher(suite.expand(secret, "key", context, 32))
+	e, schedule := k.encapsulate(id), x25519Schedule
+	if k.suite == SuiteXWing {
+		schedule = xwingSchedule
+	}
+	copy(b, e.Bytes)
+	aead, nonce, err := schedule().derive(e.Secret[:], info)
 	if err != nil {
 		return err
 	}
-	aead, err := cipher.NewGCM(block)
-	if err != nil {
-		return err
-	}
-	aead.Seal(plaintext[:0], suite.expand(secret, "base_nonce", context, aead.NonceSize()), plaintext, nil)
+	aead.Seal(plaintext[:0], nonce, plaintext, nil)
 	return nil
 }
 
-// encapsulate is Encap of DHKEM (section 4.1) or of X-Wing.
-func (k *SealKey) encapsulate() (secret, encapsulated []byte) {
-	ephemeral, shared := k.peer.Exchange()
-	if k.suite == SuiteXWing {
-		secret, encapsulated = k.mlkem.Encapsulate()
-		sum := sha3.Sum256(slices.Concat(secret, shared, ephemeral, k.x25519[:], []byte(xwingLabel)))
-		return sum[:], append(encapsulated, ephemeral...)
+// encapsulate is Encap of DHKEM (section 4.1) or of X-Wing, for the letter with an id.
+func (k *SealKey) encapsulate(id [16]byte) encapsulation.Encapsulation {
+	switch {
+	case k.suite == SuiteXWing && k.shared != nil:
+		return k.shared.For(encapsulation.Key{Owner: k.owner, ID: k.id}, id, k.encapsulateXWing)
+	case k.suite == SuiteXWing:
+		return k.encapsulateXWing()
 	}
+	ephemeral, shared := k.peer.Exchange()
 	kem := suiteID("KEM", k.key.KEM().ID())
-	secret = kem.expand(kem.extract(nil, "eae_prk", shared), "shared_secret", slices.Concat(ephemeral, k.x25519[:]), 32)
-	return secret, ephemeral
+	secret := kem.expand(kem.extract(nil, "eae_prk", shared), "shared_secret", slices.Concat(ephemeral, k.x25519[:]), 32)
+	return encapsulation.Encapsulation{Secret: [32]byte(secret), Bytes: ephemeral}
+}
+
+// A keySchedule is that of section 5.1 for one suite, without a pre-shared key.
+type keySchedule struct {
+	kdf     labeledKDF
+	pskHash []byte
+}
+
+var (
+	x25519Schedule = sync.OnceValue(func() *keySchedule { return newKeySchedule(hpke.DHKEM(ecdh.X25519())) })
+	xwingSchedule  = sync.OnceValue(func() *keySchedule { return newKeySchedule(hpke.MLKEM768X25519()) })
+)
+
+func newKeySchedule(kem hpke.KEM) *keySchedule {
+	kdf := suiteID("HPKE", kem.ID(), hpke.HKDFSHA256().ID(), hpke.AES256GCM().ID())
+	return &keySchedule{kdf: kdf, pskHash: kdf.extract(nil, "psk_id_hash", nil)}
+}
+
+// derive returns the cipher and the nonce for the first message of a context.
+func (s *keySchedule) derive(sharedSecret, info []byte) (aead cipher.AEAD, nonce []byte, err error) {
+	context := slices.Concat([]byte{0}, s.pskHash, s.kdf.extract(nil, "info_hash", info))
+	secret := s.kdf.extract(sharedSecret, "secret", nil)
+	block, err := aes.NewCipher(s.kdf.expand(secret, "key", context, 32))
+	if err != nil {
+		return nil, nil, err
+	}
+	aead, err = cipher.NewGCM(block)
+	if err != nil {
+		return nil, nil, err
+	}
+	return aead, s.kdf.expand(secret, "base_nonce", context, aead.NonceSize()), nil
 }
 
 // A labeledKDF is HKDF-SHA256 with the labels of section 4. Its value is their common prefix.

@@ -11,7 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// OpenSealed uses crypto/hpke, so this checks our own encapsulation and key schedule against it.
+// withHPKE returns the private key of sealPair, for which OpenSealed uses only crypto/hpke.
+func withHPKE(t testing.TB, to *SealKey) *OpenKey {
+	key, err := to.suite.privateKey(bytes.Repeat([]byte{to.id[0]}, 32))
+	require.NoError(t, err)
+	return newOpenKey(to.keyName, key)
+}
+
 func TestSealAgreesWithHPKE(t *testing.T) {
 	const letters = 20
 	from, to := generate(t), generate(t)
@@ -22,9 +28,11 @@ func TestSealAgreesWithHPKE(t *testing.T) {
 			id, want := [16]byte{byte(i)}, Content{Data: bytes.Repeat([]byte{byte(i)}, i)}
 			payload, sig, err := Seal(from, seal, id, want)
 			require.NoError(t, err)
-			got, err := OpenSealed(from.Public(), id, &sig, payload, open)
-			require.NoError(t, err)
-			requireContent(t, want, got)
+			for _, key := range []*OpenKey{open, withHPKE(t, seal)} {
+				got, err := OpenSealed(from.Public(), id, &sig, payload, key)
+				require.NoError(t, err)
+				requireContent(t, want, got)
+			}
 			ephemeral[string(payload[sealedHead+suite.encapsulatedSize()-32:][:32])] = true
 		}
 		assert.Len(t, ephemeral, letters)
@@ -35,7 +43,7 @@ func TestSealAgreesWithHPKE(t *testing.T) {
 func TestSealInFIPSMode(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
-	cmd := exec.Command(self, "-test.run=^(TestSealAgreesWithHPKE|TestVerifyEdges|TestSealedVectors)$")
+	cmd := exec.Command(self, "-test.run=^(TestSealAgreesWithHPKE|TestVerifyEdges|TestSealedVectors|TestSharedEncapsulation)$")
 	cmd.Env = append(os.Environ(), "GODEBUG=fips140=on")
 	out, err := cmd.CombinedOutput()
 	assert.NoError(t, err, "%s", out)

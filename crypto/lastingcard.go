@@ -34,7 +34,7 @@ func (id *Identity) LastingCard() (*LastingCard, *OpenKey, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return card, &OpenKey{card.key.keyName, hide(private)}, nil
+	return card, newOpenKey(card.key.keyName, private), nil
 }
 
 // ParseLastingCard reads a lasting card and verifies it. The errors are those of [ParseCard].

@@ -1,7 +1,6 @@
 package crypto
 
 import (
-	"crypto/hpke"
 	"encoding/binary"
 	"math"
 
@@ -36,7 +35,7 @@ func Seal(from *Identity, to *SealKey, id [16]byte, c Content) (payload []byte, 
 	head = append(head, to.owner[:]...)
 	head = append(head, byte(to.suite))
 	copy(b[len(head):], to.id[:])
-	if to.sealInPlace(b[start:], sealInfo(to.suite, from.public, to.owner, id)) != nil {
+	if to.sealInPlace(b[start:], sealInfo(to.suite, from.public, to.owner, id), id) != nil {
 		return nil, sig, ErrWeakKey // only the exchange with a low-order key can fail
 	}
 	return b[framePrefixSize:], from.Sign(b), nil
@@ -60,7 +59,7 @@ func OpenSealed(sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, ke
 		return Content{}, ErrUnknownKey
 	}
 	info := sealInfo(key.suite, sender, key.owner, id)
-	plaintext, err := hpke.Open(key.key(), hpke.HKDFSHA256(), hpke.AES256GCM(), info, payload[sealedHead:])
+	plaintext, err := key.open(sender, info, payload[sealedHead:])
 	if err != nil {
 		return Content{}, ErrOpen
 	}

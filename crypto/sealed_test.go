@@ -57,7 +57,7 @@ func TestSealedVectors(t *testing.T) {
 
 		// Sealed by us, it has the same head and length, and opens too.
 		open := c.openKey(t)
-		to, err := newSealKey(open.keyName, open.key().PublicKey().Bytes())
+		to, err := newSealKey(open.keyName, publicHalf(t, c.Suite, c.Private))
 		require.NoError(t, err)
 		payload, sig, err := Seal(identity(t, c.SenderSeed), to, f.id, want)
 		require.NoError(t, err)
@@ -72,12 +72,18 @@ func TestSealedVectors(t *testing.T) {
 	}
 }
 
+func publicHalf(t testing.TB, suite Suite, private []byte) []byte {
+	key, err := suite.privateKey(private)
+	require.NoError(t, err)
+	return key.PublicKey().Bytes()
+}
+
 // sealPair is a recipient's key of one suite, both halves.
 func sealPair(t testing.TB, owner PublicKey, suite Suite, id KeyID) (*SealKey, *OpenKey) {
 	private := bytes.Repeat([]byte{id[0]}, 32)
 	open, err := NewOpenKey(owner, suite, id, private)
 	require.NoError(t, err)
-	seal, err := NewSealKey(owner, suite, id, open.key().PublicKey().Bytes())
+	seal, err := NewSealKey(owner, suite, id, publicHalf(t, suite, private))
 	require.NoError(t, err)
 	return seal, open
 }
@@ -170,14 +176,14 @@ func TestSealedBindsItsContext(t *testing.T) {
 		}
 		assert.ErrorIs(t, try(stranger, id, payload, open), ErrOpen, "sender")
 		assert.ErrorIs(t, try(from, [16]byte{8}, payload, open), ErrOpen, "id")
-		stolen := &OpenKey{keyName{stranger.Public(), suite, KeyID{1}}, open.key}
+		stolen := &OpenKey{keyName{stranger.Public(), suite, KeyID{1}}, open.open}
 		assert.ErrorIs(t, try(from, id, with(0, stranger.Public().bytes()...), stolen), ErrOpen, "recipient")
 		assert.ErrorIs(t, try(from, id, with(0, stranger.Public().bytes()...), open), ErrUnknownKey, "recipient")
 		assert.ErrorIs(t, try(from, id, with(targetSize+1, 2), open, second), ErrOpen, "key id")
 		assert.ErrorIs(t, try(from, id, with(targetSize, byte(suite^1)), open), ErrUnknownKey, "suite")
 		_, wrongSuite := sealPair(t, self.Public(), suite^1, KeyID{1})
 		assert.ErrorIs(t, try(from, id, with(targetSize, byte(suite^1)), open, wrongSuite), ErrOpen, "suite")
-		relabelled := &OpenKey{keyName{self.Public(), suite ^ 1, KeyID{1}}, open.key}
+		relabelled := &OpenKey{keyName{self.Public(), suite ^ 1, KeyID{1}}, open.open}
 		assert.ErrorIs(t, try(from, id, with(targetSize, byte(suite^1)), relabelled), ErrOpen, "suite")
 		assert.ErrorIs(t, try(from, id, with(targetSize, 0), open), ErrUnknownKey, "unknown suite")
 		assert.ErrorIs(t, try(from, id, with(sealedHead, other[sealedHead:sealedHead+32]...), open), ErrOpen, "enc")
@@ -254,8 +260,7 @@ func TestSealedPlaintext(t *testing.T) {
 func TestSealKeysRefused(t *testing.T) {
 	id := generate(t)
 	x := id.X25519().Public()
-	_, wing := sealPair(t, id.Public(), SuiteXWing, KeyID{1})
-	wingPublic := wing.key().PublicKey().Bytes()
+	wingPublic := publicHalf(t, SuiteXWing, bytes.Repeat([]byte{1}, 32))
 	require.Len(t, wingPublic, 1216)
 	for name, c := range map[string]struct {
 		suite  Suite

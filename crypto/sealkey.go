@@ -7,6 +7,7 @@ import (
 	"crypto/mlkem"
 
 	"github.com/sotto-relay/sotto/crypto/internal/curve"
+	"github.com/sotto-relay/sotto/internal/encapsulation"
 )
 
 // A Suite says with which key encapsulation a message is sealed. Both suites go
@@ -60,6 +61,8 @@ type SealKey struct {
 	x25519 [32]byte
 	peer   *curve.Peer                // x25519 again, or nil
 	mlkem  *mlkem.EncapsulationKey768 // nil with SuiteX25519
+
+	shared *encapsulation.Cache // nil, except in the result of encapsulation.Bind
 }
 
 // NewSealKey returns the public key of that suite in a card of owner: 32 bytes
@@ -128,10 +131,16 @@ func (k *SealKey) setXWing(mlkemKey, x25519Key []byte) (err error) {
 	return err
 }
 
-// An OpenKey is the private half of a [SealKey]. Printing one shows no secret.
+// An OpenKey is the private half of a [SealKey]. Printing one shows no secret. It is safe for concurrent use.
 type OpenKey struct {
 	keyName
-	key hidden[hpke.PrivateKey]
+	open func(sender PublicKey, info, sealed []byte) ([]byte, error) // hides the key like a hidden value
+}
+
+func newOpenKey(name keyName, key hpke.PrivateKey) *OpenKey {
+	return &OpenKey{name, func(_ PublicKey, info, sealed []byte) ([]byte, error) {
+		return hpke.Open(key, hpke.HKDFSHA256(), hpke.AES256GCM(), info, sealed)
+	}}
 }
 
 // NewOpenKey returns the private key that belongs to a key in a card of owner:
@@ -141,11 +150,19 @@ func NewOpenKey(owner PublicKey, suite Suite, id KeyID, private []byte) (*OpenKe
 	if id == (KeyID{}) {
 		return nil, ErrMalformed
 	}
+	name := keyName{owner, suite, id}
+	if suite == SuiteXWing && !fips140.Enabled() {
+		key, err := newXWingKey(private)
+		if err != nil {
+			return nil, err
+		}
+		return &OpenKey{name, key.open}, nil
+	}
 	key, err := suite.privateKey(private)
 	if err != nil {
 		return nil, err
 	}
-	return &OpenKey{keyName{owner, suite, id}, hide(key)}, nil
+	return newOpenKey(name, key), nil
 }
 
 // OpenKey returns the private half of [PublicKey.SealKey].
@@ -154,5 +171,5 @@ func (id *Identity) OpenKey() (*OpenKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &OpenKey{keyName{owner: id.public, suite: SuiteX25519}, hide(key)}, nil
+	return newOpenKey(keyName{owner: id.public, suite: SuiteX25519}, key), nil
 }

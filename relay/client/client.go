@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -165,7 +166,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
-		requests: c.requests, attempted: c.link.attempted,
+		requests: c.requests, attempted: c.link.attempted, shared: encapsulation.NewCache(cfg.Now),
 	}
 	c.link.promotion.sender = c.sender
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
@@ -212,6 +213,7 @@ func (c *Client) run() {
 	defer func() {
 		c.life.cancel()              // already done, unless run panics
 		c.receiver.in.Close(c.Err()) // after everything that was read is in it
+		c.sender.shared.Close()
 		background.Wait()
 		c.seen.Flush()
 		c.out.CloseJournal()

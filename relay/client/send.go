@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -63,6 +64,7 @@ type sendOptions struct {
 	err       error // an option is invalid
 
 	aboutGroup bool
+	shared     *encapsulation.Cache // nil if the letter has an encapsulation of its own
 }
 
 // needsSealing reports whether there are options that only a sealed letter can have.
@@ -167,6 +169,9 @@ func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content,
 	}
 	defer c.work.Sends.Leave()
 	o := sendOptionsOf(options)
+	if o.key == "" { // a copy of this process could send another content with the same key
+		o.shared = c.sender.shared
+	}
 	if !o.noWait {
 		return c.sender.send(ctx, to, content, o)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
@@ -34,6 +35,7 @@ type sender struct {
 	out    *outbox.Outbox
 	sealer *e2ee.Sealer
 	skew   *skew
+	shared *encapsulation.Cache // for the application's letters with random IDs
 
 	requests  *request.Table
 	attempted <-chan struct{} // closed when the first login has succeeded or failed
@@ -106,7 +108,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	m.Deadline = o.deadline
 	m.Keyed = o.key != ""
 	m.AboutGroup = o.aboutGroup
-	if err := s.protect(ctx, m, content.Content); err != nil {
+	if err := s.protect(ctx, m, content.Content, o.shared); err != nil {
 		return nil, err
 	}
 	if err := s.checkSize(ctx, to, o, len(m.Frame.Payload)); err != nil {
@@ -163,14 +165,14 @@ func (s *sender) awaitFirstLogin(ctx context.Context) {
 
 // protect fills in the frame's payload and signature, and its type if that was left open. It
 // keeps the content of a sealed message, in case it has to be sealed again.
-func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content) (err error) {
+func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content, shared *encapsulation.Cache) (err error) {
 	if !m.Deadline.IsZero() {
 		content, err = wrapDeadline(content, m.Deadline)
 		if err != nil {
 			return err
 		}
 	}
-	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content)
+	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content, shared)
 	if err != nil {
 		return cardError(m.To, err, s.skew)
 	}

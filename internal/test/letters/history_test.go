@@ -31,6 +31,7 @@ type history struct {
 	periods  []*period
 
 	transmissions map[[16]byte][]*transmission
+	ciphertexts   map[string]string // by ID and encapsulation
 }
 
 // A moment is when something has happened. Its number orders the events of one instant.
@@ -108,6 +109,7 @@ func (h *history) init(t *testing.T) {
 	h.jobs = make(map[string]*job)
 	h.reports = make(map[[16]byte][]report)
 	h.transmissions = make(map[[16]byte][]*transmission)
+	h.ciphertexts = make(map[string]string)
 	h.sealings = make(map[[16]byte]int)
 }
 
@@ -214,7 +216,8 @@ func (h *history) beginHandling(r *run, l *client.Letter) *handling {
 	if r.ending == crash {
 		return nil
 	}
-	j := h.jobs[l.Text()]
+	name, _, _ := strings.Cut(l.Text(), " ")
+	j := h.jobs[name]
 	j.id = l.ID
 	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, began: h.now()}
 	j.handlings = append(j.handlings, started)

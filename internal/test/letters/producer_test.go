@@ -123,7 +123,8 @@ func (j *job) outgoing() client.Outgoing {
 	if j.lifetime > 0 {
 		options = append(options, client.Deadline(j.deadline))
 	}
-	return client.Outgoing{To: j.stream.worker.key, Content: client.Text(j.name), Options: options}
+	text := fmt.Sprint(j.name, " ", time.Now().UnixMilli()) // so that a later repeat has another content
+	return client.Outgoing{To: j.stream.worker.key, Content: client.Text(text), Options: options}
 }
 
 // begin waits until the producer runs, and returns that run with the context for a call. The run is nil when the test ends.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -40,10 +41,25 @@ func (c *tap) Write(kind transport.Kind, messages [][]byte) (int, error) {
 		f, err := frame.DecodeBrep(message)
 		if err == nil && (f.Type == frame.TypeSealed || f.Type == frame.TypeSignedData) {
 			h.transmissions[f.ID] = append(h.transmissions[f.ID], &transmission{conn: c, sent: h.now()})
+			h.checkEncapsulation(&f)
 		}
 	}
 	h.mu.Unlock()
 	return c.Conn.Write(kind, messages)
+}
+
+// checkEncapsulation fails the test if one encapsulation has sealed two plaintexts under one ID. It requires mu.
+func (h *history) checkEncapsulation(f *frame.Brep) {
+	sealed, err := frame.DecodeSealed(f.Payload)
+	if f.Type != frame.TypeSealed || err != nil || crypto.Suite(sealed.Suite) != crypto.SuiteXWing {
+		return
+	}
+	const size = 1120
+	key, ciphertext := string(f.ID[:])+string(sealed.Sealed[:size]), string(sealed.Sealed[size:])
+	if earlier, ok := h.ciphertexts[key]; ok && earlier != ciphertext {
+		h.test.Errorf("the letter %x has one encapsulation and two ciphertexts", f.ID[:4])
+	}
+	h.ciphertexts[key] = ciphertext
 }
 
 func (c *tap) Read() (transport.Kind, []byte, error) {

@@ -354,6 +354,7 @@ export class Client extends Emitter<ClientEvents> {
     this.publications.close();
     this.matches.close(why);
     const stored = this.outbox.close(why);
+    this.sender.encapsulations.close();
     this.inbox.close();
     this.filesOut.close(why);
     this.filesIn.close();
@@ -439,7 +440,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
     checkSend(options);
-    return this.work.sends.enter(() => this.sender.send(readKey(to), contentOf(body), options));
+    return this.work.sends.enter(() => this.sender.send(readKey(to), contentOf(body), options, { shares: true }));
   }
 
   /**

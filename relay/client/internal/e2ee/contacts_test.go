@@ -77,7 +77,7 @@ func TestProtectAndOpen(t *testing.T) {
 			ManualKey: func(crypto.PublicKey) (crypto.X25519Key, bool) { return bob.X25519().Public(), c.manual },
 		}
 		f := frame.Brep{Type: c.typ, ID: [16]byte{1}, Sender: s.Identity.Public()}
-		serial, err := s.Protect(t.Context(), &f, bob.Public(), crypto.Content{Data: []byte("hello")})
+		serial, err := s.Protect(t.Context(), &f, bob.Public(), crypto.Content{Data: []byte("hello")}, nil)
 		require.NoError(t, err, name)
 		require.Equal(t, c.serial, serial, name)
 		content, protection, err := ring.Open(&f)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/encapsulation"
 )
 
 // ErrClearFile is returned for a file in a DATA frame, which has no room for its name.
@@ -27,7 +28,12 @@ type Sealer struct {
 // Protect puts content into a frame of type DATA or SIGNED_DATA. For any other type, it chooses
 // the strongest encryption that the recipient supports and sets the type, which may need a lookup
 // in the Directory. It returns the serial of the card that it sealed to, or zero.
-func (s *Sealer) Protect(ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content) (serial uint64, err error) {
+//
+// Unless shared is nil, the frame may have the encapsulation of others. The caller must be sure that no copy of the process seals
+// another content under the frame's ID with that cache.
+func (s *Sealer) Protect(
+	ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content, shared *encapsulation.Cache,
+) (serial uint64, err error) {
 	switch f.Type {
 	case frame.TypeData:
 		if content.Type == crypto.File {
@@ -53,7 +59,8 @@ func (s *Sealer) Protect(ctx context.Context, f *frame.Brep, to crypto.PublicKey
 	case card == nil:
 		return 0, s.report(f, to, crypto.SuiteX25519, s.SealToIdentity(f, to, content))
 	default:
-		return card.Serial(), s.SealToCard(f, card, content)
+		key := encapsulation.Bind(card.SealKey(crypto.SuiteXWing), shared).(*crypto.SealKey)
+		return card.Serial(), s.report(f, to, crypto.SuiteXWing, s.seal(f, key, content))
 	}
 }
 

@@ -296,7 +296,7 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 		if cards[to] != nil {
 			err = s.cfg.Sealer.SealToLastingCard(&f, cards[to], roster.Content(key, nil))
 		} else {
-			_, err = s.cfg.Sealer.Protect(e2ee.Quietly(ctx), &f, to, roster.Content(key, nil))
+			_, err = s.cfg.Sealer.Protect(e2ee.Quietly(ctx), &f, to, roster.Content(key, nil), nil)
 		}
 		if err != nil {
 			s.cfg.Client.NotTold(to, err)

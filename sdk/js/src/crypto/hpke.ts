@@ -77,7 +77,7 @@ function schedule(kem: number, secret: Bytes, info: Bytes): { key: Bytes; nonce:
   return { key: labeled.expand(prk, 'key', context, keySize), nonce: labeled.expand(prk, 'base_nonce', context, nonceSize) };
 }
 
-/** Encrypts one message under a secret that was encapsulated for it alone. */
+/** Encrypts one message under a secret, with which no other message may use the same info. */
 export async function sealWith(kem: number, secret: Bytes, info: Bytes, plaintext: Bytes): Promise<Bytes> {
   const { key, nonce } = schedule(kem, secret, info);
   return symmetric.encrypt(key, nonce, plaintext);

@@ -6,6 +6,7 @@ import { Recent } from '../util/recent.js';
 import { frameToSign, decodeSealed } from '../wire/payload.js';
 import { Type } from '../wire/frame.js';
 import { type Content, decodeContent, encodeContent } from './content.js';
+import type { Encapsulations } from './encapsulations.js';
 import { decapsulateX25519, encapsulateX25519, kemX25519, kemXWing, openWith, sealWith } from './hpke.js';
 import { toMontgomery } from './curve.js';
 import type { Identity } from './identity.js';
@@ -32,6 +33,8 @@ export interface OpenKey {
   pair?: X25519Pair; // suite 2
   seed?: Bytes; // suite 3
   expanded?: xwing.PrivateKey; // from the seed, at its first use
+  /** The secrets that it has decapsulated last, in suite 3. They reveal no more than the key does, and go with it. */
+  secrets?: Recent<string, { enc: Bytes; secret: Bytes }>;
   /** Whether the key may also be in cards with other ids, and so is tried on an unknown id. */
   reused?: boolean;
 }
@@ -48,13 +51,16 @@ export function derivedOpenKey(self: Identity): OpenKey {
   return { suite: 2, id: new Uint8Array(8), pair: self.derived };
 }
 
-/** Returns the payload of a SEALED frame with that message id, and the signature for its header. */
+/**
+ * Returns the payload of a SEALED frame with that message id, and the signature for its header. With `shared`, the caller must be
+ * sure that no copy of the process seals another content under that id with that cache.
+ */
 export async function seal(
-  from: Identity, to: SealKey, id: Bytes, content: Content,
+  from: Identity, to: SealKey, id: Bytes, content: Content, shared?: Encapsulations,
 ): Promise<{ payload: Bytes; signature: Bytes }> {
   const info = sealInfo(to.suite, from.public, to.owner, id);
   const plaintext = pad(content);
-  const { secret, enc } = await encapsulate(to);
+  const { secret, enc } = await (shared !== undefined && to.suite === 3 ? shared.get(to, id, () => encapsulate(to)) : encapsulate(to));
   const ciphertext = await sealWith(kemOf(to.suite), secret, info, plaintext);
   const payload = concat(to.owner, Uint8Array.of(to.suite), to.id, enc, ciphertext);
   return { payload, signature: await from.sign(frameToSign(Type.sealed, id, payload)) };
@@ -69,8 +75,7 @@ export async function openSealed(
 ): Promise<Content> {
   const sealed = decodeSealed(payload);
   await verify(sender, frameToSign(Type.sealed, id, payload), signature);
-  const open = async (key: OpenKey) =>
-    openWith(kemOf(key.suite), await decapsulate(key, sealed.enc), sealInfo(key.suite, sender, self, id), sealed.ciphertext);
+  const open = (key: OpenKey) => openWithKey(key, sender, sealInfo(key.suite, sender, self, id), sealed);
   const candidates = equal(self, sealed.recipient) ? keys.filter((k) => k.suite === sealed.suite) : [];
   const named = candidates.find((k) => equal(k.id, sealed.keyID));
   if (named !== undefined) return unpad(await open(named));
@@ -82,6 +87,22 @@ export async function openSealed(
     }
   }
   throw new SottoError('unknown-key', 'the message is sealed to a key that this client does not have; ask the sender to send it again');
+}
+
+/** How many secrets a private key remembers. */
+const maxSecrets = 1024;
+
+async function openWithKey(key: OpenKey, sender: Bytes, info: Bytes, { enc, ciphertext }: { enc: Bytes; ciphertext: Bytes }): Promise<Bytes> {
+  const name = hex(sender) + hex(enc.subarray(-16));
+  const similar = key.secrets?.peek(name);
+  const known = similar !== undefined && equal(similar.enc, enc) ? similar : undefined;
+  const secret = known?.secret ?? (await decapsulate(key, enc));
+  const plaintext = await openWith(kemOf(key.suite), secret, info, ciphertext);
+  if (key.suite === 3) { // only now, since a wrong key decapsulates too
+    key.secrets ??= new Recent(maxSecrets);
+    key.secrets.set(name, known ?? { enc: enc.slice(), secret });
+  }
+  return plaintext;
 }
 
 const kemOf = (suite: Suite) => (suite === 3 ? kemXWing : kemX25519);

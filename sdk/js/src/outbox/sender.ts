@@ -2,12 +2,13 @@
 
 import { BatchOrder } from './batchorder.js';
 import { markID } from '../inbound/acks.js';
-import { type Bytes, concat, equal, hex } from '../util/bytes.js';
+import { type Bytes, concat, equal, hex, utf8 } from '../util/bytes.js';
 import type { ChannelPort } from '../channelport.js';
 import type { Contacts } from '../e2ee/contacts.js';
 import { type Card, sealKeyOf } from '../crypto/card.js';
 import { type Content, ContentType, isControl } from '../crypto/content.js';
 import { encodeDeadline } from '../crypto/deadline.js';
+import { Encapsulations } from '../crypto/encapsulations.js';
 import { encrypt } from '../crypto/encrypted.js';
 import { checkedKeyBytes, type Identity, type Key, newID } from '../crypto/identity.js';
 import { LetterIDs } from '../crypto/letterid.js';
@@ -97,6 +98,10 @@ export interface Handling {
   toIdentity?: boolean;
   /** Trusts even a relay without a disk with it. Default: only for a notice. */
   expendable?: boolean;
+  /** Lets it share an encapsulation with other letters, if its id is random. */
+  shares?: boolean;
+  /** The encapsulations that it may share although it has an idempotency key. See `sendBatch`. */
+  keyed?: Encapsulations;
   /** Default: random. */
   id?: Promise<Bytes>;
   /** Called when the status or the error changes, also after `send` has resolved. */
@@ -134,6 +139,8 @@ export const maxBuffered = 1 << 20; // in the socket
 export class Sender {
   readonly lanes: Lanes;
   readonly queues: SendQueues;
+  /** For the application's letters with random ids. */
+  readonly encapsulations = new Encapsulations();
   private readonly resender: Resender;
   private readonly ids: LetterIDs;
   private askLimit = false; // a relay has closed a connection with too-large
@@ -178,14 +185,25 @@ export class Sender {
   async sendBatch(letters: { to: Key; content: Content; options: SendOptions }[], signal?: AbortSignal): Promise<Receipt[]> {
     for (const { to, options } of letters) this.checkSealed(to, options);
     const orders = new Map<Key, BatchOrder>();
+    // A letter with a key shares only within its batch, and only if no other has that key. Every copy of this process then seals
+    // the same content under its id.
+    const keyed = new Encapsulations();
+    const nameOf = (to: Key, key = ''): string => to + hex(utf8(key));
+    const uses = new Map<string, number>();
+    for (const { to, options } of letters) {
+      const name = nameOf(to, options.idempotencyKey);
+      uses.set(name, (uses.get(name) ?? 0) + 1);
+    }
     const results = await Promise.allSettled(letters.map(async ({ to, content, options }) => {
       const order = orders.get(to) ?? new BatchOrder(this.options.outbox, signal);
       orders.set(to, order);
       const keep = options.ephemeral ? false : 'later';
-      const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, { keep });
+      const how = { keep, shares: true, keyed: uses.get(nameOf(to, options.idempotencyKey)) === 1 ? keyed : undefined } as const;
+      const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, how);
       if (!p.durable) order.add(p);
       return p;
     }));
+    keyed.close();
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     await this.options.outbox.save(queued);
     for (const result of results) {
@@ -346,7 +364,9 @@ export class Sender {
     const card = await contacts.cardOf(to, o.signal, isDispensable(id));
     const key = card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3);
     const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, resealed: false };
-    return { ...frame(Type.sealed, await seal(identity, key, id, content)), sealing };
+    // A copy of this process could send another content with the same idempotency key.
+    const own = how.shares ? this.encapsulations : undefined;
+    return { ...frame(Type.sealed, await seal(identity, key, id, content, o.idempotencyKey ? how.keyed : own)), sealing };
   }
 
   /** Seals a message again under the same id, if its content is still here and the card is newer. Returns whether it did. */

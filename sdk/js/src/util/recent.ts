@@ -6,7 +6,15 @@ export class Recent<K, V> {
 
   /** Returns the value of a key, from `make` if it is not remembered. If `make` throws, nothing is. */
   get(key: K, make: () => V): V {
-    const value = this.values.get(key) ?? make();
+    return this.set(key, this.values.get(key) ?? make());
+  }
+
+  /** Returns the value of a key if it is remembered, without counting that as a use. */
+  peek(key: K): V | undefined {
+    return this.values.get(key);
+  }
+
+  set(key: K, value: V): V {
     this.values.delete(key);
     this.values.set(key, value);
     if (this.values.size > this.max) this.values.delete(this.values.keys().next().value!);
