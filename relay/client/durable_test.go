@@ -494,3 +494,34 @@ func (s undeletableStore) Delete(ctx context.Context, to inbox.Address, seqs ...
 	}
 	return s.Store.Delete(ctx, to, seqs...)
 }
+
+// A client that restarts cannot count what it has left in the inbox.
+func TestDurableOrderSurvivesARestartAtAFullQueue(t *testing.T) {
+	for name, restored := range map[string]int{"with pending letters": 10, "without": 0} {
+		t.Run(name, func(t *testing.T) {
+			withJobQueue(t, func(q *jobQueue) {
+				q.queue(0, durableQuota)
+				q.stop()
+				q.queue(durableQuota, durableQuota+restored)
+				require.NoError(q, q.producer.Close())
+				q.store = slowPutStore{q.store}
+				q.start()
+				q.startWorker(taking(25 * time.Millisecond))
+				time.Sleep(30 * time.Millisecond)
+				q.startProducer()
+				time.Sleep(30 * time.Millisecond)
+				_, err := q.producer.SendBatch(q.Context(), batchTo(q.worker, durableQuota+10)[durableQuota+restored:])
+				require.NoError(q, err)
+				q.requireHandled(numbers(durableQuota + 10)...)
+			})
+		})
+	}
+}
+
+// A slowPutStore gives a recipient the time to make room between two letters that were sent together.
+type slowPutStore struct{ inbox.Store }
+
+func (s slowPutStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Quota, done func(inbox.Result)) {
+	time.Sleep(10 * time.Millisecond)
+	s.Store.Put(ctx, e, quota, done)
+}

@@ -32,7 +32,10 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 		Retry:      cfg.retryPolicy(),
 		Durable:    cfg.Durable,
 		Waiting: func(to crypto.PublicKey, refusal error) {
-			cfg.Logger.Warn("client: letters wait in the Store until the relay accepts them", "to", to, "err", refusal)
+			if refused, ok := errors.AsType[*RefusedError](refusal); ok { // whose text would advise sending them again
+				cfg.Logger.Warn("client: letters wait in the Store until the relay accepts them; they are sent again automatically",
+					"to", to, "code", refused.Code.String())
+			}
 		},
 		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
 		IsHarmless: isHarmless,

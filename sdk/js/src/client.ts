@@ -171,8 +171,9 @@ export class Client extends Emitter<ClientEvents> {
     this.sender = new Sender({
       identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer, channels: this.channelPort,
       patience, work: this.work, durable: Boolean(options.durable),
-      onWaiting: (to, { code, message }) => {
-        this.advise(new SottoError(code, `messages to ${to} wait in the storage until the relay accepts them (${message})`, true));
+      onWaiting: (to, { code }) => {
+        const message = `messages to ${to} wait in the storage until the relay accepts them (${code}); they are sent again automatically`;
+        this.advise(new SottoError(code, message, true, 'waiting'));
       },
       isRestoring: (room) => this.publications.isRestoring(room),
       x25519: (contact) => options.x25519?.(contact),

@@ -182,6 +182,25 @@ test('a letter that was overtaken is still sent', async (t) => {
   assert.deepEqual([inbox.accepted, refused], [ids.toReversed(), []]);
 });
 
+test('letters go one at a time while those of an earlier run are being read', async (t) => {
+  const { inbox, client, restart } = await producer(t);
+  await queue(client, 2);
+  await client.shutdown();
+  const next = await restart();
+  const [older] = inbox.stored;
+  inbox.conn.receipt(older!.id, ReceiptStatus.acknowledged, worker.public, await worker.sign(ackToSign(older!.sender, older!.id)));
+  await inbox.conn.seen();
+  const arrived: Frame[] = [];
+  const { onFrame } = inbox;
+  inbox.onFrame = (f, conn) => (f.type === Type.sealed ? void arrived.push(f) : onFrame.call(inbox, f, conn));
+  await queue(next, 2);
+  await settled(() => arrived.length > 0);
+  await inbox.conn.seen();
+  assert.equal(arrived.length, 1);
+  inbox.conn.receipt(arrived[0]!.id, ReceiptStatus.stored);
+  await settled(() => arrived.length === 2);
+});
+
 test('a held letter ends at its deadline', async (t) => {
   const { inbox, client } = await producer(t);
   inbox.refusal = () => codes.quota;

@@ -96,10 +96,13 @@ func (l *lane) watchCatchUp(quota Load) {
 	}
 }
 
+// sendsSingly reports whether the lane waits for each receipt. A refused letter is overtaken only if its recipient makes room.
+func (l *lane) sendsSingly() bool { return l.oneByOne || l.hasOlder && l.reading }
+
 // mustHoldDurable is mustHold for a durable message. One that the relay has had before needs no more room.
 func (m *Message) mustHoldDurable() bool {
 	l := m.lane
-	return len(l.held) > 0 || l.outage.Ongoing() || l.inFlight > 0 && (l.untried || l.oneByOne && m.best == Queued)
+	return len(l.held) > 0 || l.outage.Ongoing() || l.inFlight > 0 && (l.untried || l.sendsSingly() && m.best == Queued)
 }
 
 func (m *Message) followsHeld() bool { return len(m.lane.held) > 0 && m.lane.held[0].place < m.place }

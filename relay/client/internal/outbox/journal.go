@@ -39,6 +39,9 @@ func (o *Outbox) restore(m *Message) {
 		o.lanes.withdraw(first)
 	}
 	o.append(m)
+	if m.durable {
+		m.lane.hasOlder = m.isFlowControlled()
+	}
 }
 
 func (o *Outbox) belongsInJournal(m *Message) bool {

@@ -70,6 +70,7 @@ type lane struct {
 	durable   bool
 	wantsRoom error // why a letter was refused that has not been accepted since, or nil
 	oneByOne  bool  // the recipient's inbox may be full
+	hasOlder  bool  // the inbox may have letters of this sender that the lane has not counted
 	untried   bool  // no letter was accepted on this connection, so the relay may repeat a refusal that it remembers
 	isWaiting bool  // Config.Waiting has been told
 
@@ -161,6 +162,7 @@ func (l *lane) index(id [16]byte) int {
 
 // lanes holds a lane for each recipient with unread letters. It is guarded by Outbox.mu.
 type lanes struct {
+	durable bool // Config.Durable
 	quota   Load
 	to      map[laneKey]*lane
 	sweepAt int // the number of lanes at which idle ones are forgotten
@@ -213,6 +215,10 @@ func (ls *lanes) sweep(now time.Time) {
 func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
 	key := laneKey{to: to}
 	l := ls.to[key]
+	if l == nil && ls.durable && len(ls.to) < minSweep {
+		l = &lane{durable: true} // to remember that the letter was another run's
+		ls.to[key] = l
+	}
 	if l == nil {
 		return Load{}
 	}
@@ -221,7 +227,9 @@ func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
 	if !l.outage.Ongoing() {
 		l.retryAt = now
 	}
-	if i := l.index(id); i >= 0 {
+	i := l.index(id)
+	l.hasOlder = l.durable && i < 0
+	if i >= 0 {
 		l.drop(0, i+1)
 		l.watchCatchUp(ls.quota)
 	}
@@ -262,7 +270,7 @@ func (ls *lanes) withdraw(m *Message) {
 
 // removeIfEmpty spares a lane with a durable message. One that was overtaken may seem to have been read, and is still sent.
 func (ls *lanes) removeIfEmpty(to laneKey, l *lane) {
-	if len(l.unread) == 0 && ls.to[to] == l && (!l.durable || l.users == 0) {
+	if len(l.unread) == 0 && ls.to[to] == l && (!l.durable || l.users == 0 && !l.hasOlder) {
 		delete(ls.to, to)
 	}
 }

@@ -121,5 +121,5 @@ func (l *lane) mayResend() bool {
 	if l.inFlight == 0 {
 		return true
 	}
-	return !l.crowded && !l.oneByOne && !l.untried && l.inFlight <= l.streak && l.lastSent < l.held[0].place
+	return !l.crowded && !l.sendsSingly() && !l.untried && l.inFlight <= l.streak && l.lastSent < l.held[0].place
 }

@@ -112,7 +112,7 @@ type result struct {
 func New(cfg Config) *Outbox {
 	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
 	o := &Outbox{cfg: cfg, work: make(chan struct{}, 1), byID: make(map[[16]byte]*list.Element), budget: newWaitBudget()}
-	o.lanes = lanes{quota: defaultQuota, to: make(map[laneKey]*lane)}
+	o.lanes = lanes{durable: cfg.Durable, quota: defaultQuota, to: make(map[laneKey]*lane)}
 	o.outcomes = ttlcache.New[letterID, error](maxOutcomes)
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o

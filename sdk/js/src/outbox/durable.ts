@@ -47,6 +47,8 @@ export class DurableLane {
   wantsRoom: SottoError | undefined;
   /** The recipient's inbox may be full. */
   oneByOne = false;
+  /** The inbox may have letters of this sender that the lane has not counted. */
+  hasOlder = false;
   /** No letter was accepted on this connection, so the relay may repeat a refusal that it remembers. */
   untried = false;
   private readonly refused = new Set<Pending>(); // those of unaccepted that have been refused
@@ -57,9 +59,14 @@ export class DurableLane {
     return this.outagePause > 0;
   }
 
-  /** Whether the held letters may all be sent at once. */
-  get isOpen(): boolean {
-    return !this.oneByOne && !this.untried && this.refused.size === 0;
+  /** A refused letter is overtaken only if its recipient makes room. */
+  private sendsSingly(isReading: boolean): boolean {
+    return this.oneByOne || (this.hasOlder && isReading);
+  }
+
+  /** Reports whether the held letters may all be sent at once. */
+  isOpen(isReading: boolean): boolean {
+    return !this.sendsSingly(isReading) && !this.untried && this.refused.size === 0;
   }
 
   /** Reports whether a new letter has to wait, or undefined if that depends on the recipient's pace. */
@@ -76,8 +83,8 @@ export class DurableLane {
   }
 
   /** Reports whether a letter has to wait for the receipts of earlier ones. One that the relay has had needs no more room. */
-  awaitsReceipts(p: Pending): boolean {
-    return this.untried || this.hasOutage || (this.oneByOne && p.status === 'queued');
+  awaitsReceipts(p: Pending, isReading: boolean): boolean {
+    return this.untried || this.hasOutage || (this.sendsSingly(isReading) && p.status === 'queued');
   }
 
   /** Begins to send one letter at a time if the relay might refuse the next. */

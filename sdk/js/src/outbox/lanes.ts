@@ -124,7 +124,10 @@ export class Lanes {
   private deferred = new WeakSet<Pending>(); // on this connection, which a relay does only once
 
   /** `onWaiting` is called when the durable letters to a recipient begin to wait because of a refusal. */
-  constructor(private readonly outbox: Outbox, private readonly onWaiting?: (to: string, refusal: SottoError) => void) {}
+  constructor(
+    private readonly outbox: Outbox, private readonly isDurable = false,
+    private readonly onWaiting?: (to: string, refusal: SottoError) => void,
+  ) {}
 
   /** Takes the quota from an answer to `capabilities`. */
   adopt(answer: Answer): void {
@@ -243,6 +246,12 @@ export class Lanes {
     return letter;
   }
 
+  /** Counts a durable letter that an earlier client has left. */
+  restored(p: Pending): void {
+    const durable = this.track(p)?.lane.durable;
+    if (durable !== undefined) durable.hasOlder = !p.sealing?.resealed;
+  }
+
   /** Resealed letters have a lane of their own, because the letters that wait for room may depend on them. */
   private laneOf(p: Pending): Lane {
     const to = hex(p.frame.payload.subarray(0, 32));
@@ -300,7 +309,8 @@ export class Lanes {
 
   private maySendDurable(p: Pending, lane: Lane, durable: DurableLane): boolean {
     durable.watchQuota(lane.load, this.quota, lane.reading);
-    const isBehind = lane.held.length > 0 || lane.released !== undefined || (lane.inFlight.size > 0 && durable.awaitsReceipts(p));
+    const awaitsReceipts = lane.inFlight.size > 0 && durable.awaitsReceipts(p, lane.reading);
+    const isBehind = lane.held.length > 0 || lane.released !== undefined || awaitsReceipts;
     if (lane.released === p) {
       lane.released = undefined;
     } else if (isBehind && !this.outbox.isParked(p)) {
@@ -386,6 +396,8 @@ export class Lanes {
 
   /** Notes that a recipient has read or discarded a letter, and so has passed the earlier ones too. */
   consumed(to: string, id: Bytes): void {
+    const mayBeOlder = this.isDurable && !this.lanes.has(to) && this.lanes.size < minSweep;
+    if (mayBeOlder) this.lanes.set(to, new Lane(to, new DurableLane()));
     const lane = this.lanes.get(to);
     if (lane === undefined) return;
     const name = hex(id);
@@ -393,16 +405,17 @@ export class Lanes {
     if (!lane.durable?.hasOutage) lane.retryAt = 0;
     const [count, before] = [lane.unread.findIndex((letter) => letter.id === name) + 1, lane.bytes];
     lane.drop(0, count);
+    if (lane.durable !== undefined) lane.durable.hasOlder = count === 0;
     if (count > 0) lane.durable?.watchCatchUp(lane.load, this.quota);
     this.budget.credit(to, count, before - lane.bytes);
-    if (lane.unread.length === 0) Object.assign(lane, { crowded: false, reading: false });
+    if (lane.unread.length === 0 && !lane.durable?.hasOlder) Object.assign(lane, { crowded: false, reading: false });
     this.update(lane);
   }
 
   /** Lets waiting senders look again, and releases the next held letter if that is due. */
   private update(lane: Lane): void {
     for (const wake of lane.waiters.splice(0)) wake();
-    if (lane.durable?.isOpen && lane.released === undefined) {
+    if (lane.durable?.isOpen(lane.reading) && lane.released === undefined) {
       for (const p of lane.held.splice(0)) this.outbox.resend(p);
     }
     if (lane.held.length > 0 && lane.released === undefined && lane.inFlight.size === 0 && Date.now() >= lane.retryAt) {

@@ -146,7 +146,7 @@ export class Sender {
   private askLimit = false; // a relay has closed a connection with too-large
 
   constructor(private readonly options: SenderOptions) {
-    this.lanes = new Lanes(options.outbox, options.onWaiting);
+    this.lanes = new Lanes(options.outbox, options.durable, options.onWaiting);
     this.queues = new SendQueues(this.lanes);
     this.resender = new Resender(options.outbox, options.patience, options.isRestoring);
     options.outbox.onRestored = (p) => this.restore(p);
@@ -158,7 +158,7 @@ export class Sender {
     if (this.options.durable) {
       p.durable = true;
       p.transmissions = 1;
-      this.lanes.track(p);
+      this.lanes.restored(p);
     }
     this.track(p, this.options.work.queue.add());
   }

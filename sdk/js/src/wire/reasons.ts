@@ -20,7 +20,7 @@
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
-  | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed';
+  | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting';
 
 export const readOnlyReason = 'only the owner and the admins can write in this group';
 
