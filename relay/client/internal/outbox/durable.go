@@ -55,11 +55,11 @@ func (o *Outbox) awaitRoom(e *list.Element, err error) {
 	case m.stage == kept && m.best == Stored: // it was evicted, and sending it again would evict another
 		o.fail(e, err)
 	case m.hasCaller():
-		l.oneByOne = true
+		l.wasFull = true
 		o.fail(e, err)
 	default:
 		l.endOutage()
-		l.oneByOne = true
+		l.wasFull = true
 		l.wantsRoom = err
 		l.retryAt = now.Add(min(max(now.Sub(l.progress)/10, retryInterval), maxRoomPause))
 		o.holdRefused(m, err)
@@ -76,28 +76,26 @@ func (o *Outbox) noteWait(m *Message, err error) {
 	}
 }
 
-// watchQuota makes a lane send one letter at a time if the relay might refuse the next. The relay reports a letter as read
+// watchQuota notes whether the relay might refuse the lane's next letter. The relay reports a letter as read
 // before it has deleted it, so a lane keeps some distance from the quota while its recipient is reading.
 func (l *lane) watchQuota(quota Load) {
 	if l.reading {
 		quota.Messages -= min(quota.Messages/4, readerWindow.Messages)
 		quota.Bytes -= min(quota.Bytes/4, readerWindow.Bytes)
 	}
-	if l.load.Messages > quota.Messages || l.load.Bytes > quota.Bytes {
-		l.oneByOne = true
-	}
+	l.nearQuota = l.load.Messages > quota.Messages || l.load.Bytes > quota.Bytes
 }
 
-// watchCatchUp ends that, once the recipient has read nearly all letters of the lane.
+// watchCatchUp forgets a refusal once the recipient has read nearly all letters of the lane.
 func (l *lane) watchCatchUp(quota Load) {
-	if l.oneByOne && l.refusal() == nil && l.load.Messages <= min(backlogWindow.Messages, quota.Messages/4) {
-		l.oneByOne = false
+	if l.wasFull && l.refusal() == nil && l.load.Messages <= min(backlogWindow.Messages, quota.Messages/4) {
+		l.wasFull = false
 		l.isWaiting = false
 	}
 }
 
 // sendsSingly reports whether the lane waits for each receipt. A refused letter is overtaken only if its recipient makes room.
-func (l *lane) sendsSingly() bool { return l.oneByOne || l.hasOlder && l.reading }
+func (l *lane) sendsSingly() bool { return l.wasFull || l.nearQuota || l.hasOlder && l.reading }
 
 // mustHoldDurable is mustHold for a durable message. One that the relay has had before needs no more room.
 func (m *Message) mustHoldDurable() bool {

@@ -69,10 +69,11 @@ type lane struct {
 	// See durable.go.
 	durable   bool
 	wantsRoom error // why a letter was refused that has not been accepted since, or nil
-	oneByOne  bool  // the recipient's inbox may be full
-	hasOlder  bool  // the inbox may have letters of this sender that the lane has not counted
-	untried   bool  // no letter was accepted on this connection, so the relay may repeat a refusal that it remembers
-	isWaiting bool  // Config.Waiting has been told
+	wasFull   bool  // the recipient's inbox was full, and it has not caught up
+	nearQuota bool
+	hasOlder  bool // the inbox may have letters of this sender that the lane has not counted
+	untried   bool // no letter was accepted on this connection, so the relay may repeat a refusal that it remembers
+	isWaiting bool // Config.Waiting has been told
 
 	// See outage.go.
 	outage retry.Outage
@@ -138,7 +139,7 @@ func (l *lane) accepted(m *Message, s Status, now time.Time) {
 	l.streak++
 	l.untried = false
 	l.wantsRoom = nil
-	l.isWaiting = l.isWaiting && l.oneByOne
+	l.isWaiting = l.isWaiting && l.wasFull
 	l.endOutage()
 	m.refusal = nil
 	m.lastAttempt = false
@@ -233,6 +234,7 @@ func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
 		l.drop(0, i+1)
 		l.watchCatchUp(ls.quota)
 	}
+	l.watchQuota(ls.quota)
 	ls.removeIfEmpty(key, l)
 	return Load{before.Messages - l.load.Messages, before.Bytes - l.load.Bytes}
 }

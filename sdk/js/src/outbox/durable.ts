@@ -45,13 +45,14 @@ export class DurableLane {
   readonly unaccepted = new Set<Pending>();
   /** Why a letter was refused that has not been accepted since. */
   wantsRoom: SottoError | undefined;
-  /** The recipient's inbox may be full. */
-  oneByOne = false;
+  /** The recipient's inbox was full, and it has not caught up. */
+  wasFull = false;
   /** The inbox may have letters of this sender that the lane has not counted. */
   hasOlder = false;
   /** No letter was accepted on this connection, so the relay may repeat a refusal that it remembers. */
   untried = false;
   private readonly refused = new Set<Pending>(); // those of unaccepted that have been refused
+  private nearQuota = false;
   private outagePause = 0; // 0 unless the relay is failing
   private isWaiting = false; // that has been reported
 
@@ -61,7 +62,7 @@ export class DurableLane {
 
   /** A refused letter is overtaken only if its recipient makes room. */
   private sendsSingly(isReading: boolean): boolean {
-    return this.oneByOne || (this.hasOlder && isReading);
+    return this.wasFull || this.nearQuota || (this.hasOlder && isReading);
   }
 
   /** Reports whether the held letters may all be sent at once. */
@@ -87,16 +88,16 @@ export class DurableLane {
     return this.untried || this.hasOutage || (this.sendsSingly(isReading) && p.status === 'queued');
   }
 
-  /** Begins to send one letter at a time if the relay might refuse the next. */
+  /** Notes whether the relay might refuse the next letter. */
   watchQuota(unread: Load, quota: Load, isReading: boolean): void {
     const limit = (name: keyof Load): number => quota[name] - (isReading ? Math.min(quota[name] / 4, undeleted[name]) : 0);
-    if (unread.messages > limit('messages') || unread.bytes > limit('bytes')) this.oneByOne = true;
+    this.nearQuota = unread.messages > limit('messages') || unread.bytes > limit('bytes');
   }
 
-  /** Ends that, once the recipient has read nearly all letters. */
+  /** Forgets a refusal once the recipient has read nearly all letters. */
   watchCatchUp(unread: Load, quota: Load): void {
-    if (!this.oneByOne || this.wantsRoom !== undefined || unread.messages > Math.min(fewLetters, quota.messages / 4)) return;
-    this.oneByOne = false;
+    if (!this.wasFull || this.wantsRoom !== undefined || unread.messages > Math.min(fewLetters, quota.messages / 4)) return;
+    this.wasFull = false;
     this.isWaiting = false;
   }
 
@@ -104,7 +105,7 @@ export class DurableLane {
     this.untried = false;
     this.wantsRoom = undefined;
     this.outagePause = 0;
-    this.isWaiting &&= this.oneByOne;
+    this.isWaiting &&= this.wasFull;
   }
 
   /** Notes that a letter needs no further attempt. */

@@ -342,7 +342,7 @@ export class Lanes {
     } else {
       const wasEvicted = !wasInFlight && p.status === 'stored' && isLackOfRoom(refusal); // a repeat would evict another
       const mayPass = isLackOfRoom(refusal) || isOutage(refusal);
-      if (isLackOfRoom(refusal) && !wasEvicted) lane.durable!.oneByOne = true;
+      if (isLackOfRoom(refusal) && !wasEvicted) lane.durable!.wasFull = true;
       if (p.isAwaited || wasEvicted || !mayPass) this.outbox.fail(p, qualify(p, refusal));
       else this.holdRefused(p, lane, refusal);
     }
@@ -407,6 +407,7 @@ export class Lanes {
     lane.drop(0, count);
     if (lane.durable !== undefined) lane.durable.hasOlder = count === 0;
     if (count > 0) lane.durable?.watchCatchUp(lane.load, this.quota);
+    lane.durable?.watchQuota(lane.load, this.quota, lane.reading);
     this.budget.credit(to, count, before - lane.bytes);
     if (lane.unread.length === 0 && !lane.durable?.hasOlder) Object.assign(lane, { crowded: false, reading: false });
     this.update(lane);

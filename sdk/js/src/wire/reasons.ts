@@ -17,6 +17,7 @@
  * - `card-expired`: the contact has probably been away for so long that its card has expired
  * - `deadline`: the deadline of a message has passed
  * - `not-sealed`: a message was discarded because of the option `sealedOnly`
+ * - `waiting`: messages wait for the relay because of the option `durable`, and none has failed
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
