@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [lint, test, race, browser, released, install, engines, ntfy]
+        stage: [lint, test, race, browser, released, install, messenger, engines, ntfy]
     runs-on: ubuntu-latest
     timeout-minutes: 25
     container:
