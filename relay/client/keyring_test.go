@@ -59,11 +59,17 @@ func TestKeysErasedOnceTaken(t *testing.T) {
 			return n
 		}
 		require.Equal(t, 1, stored())
+		card, _ := b.cards.keys.Current()
+		letter := sealTo(t, testenv.NumberedIdentity(3), card)
+		_, _, err := b.cards.keys.Open(letter) // so that its secret is remembered
+		require.NoError(t, err)
 		r.stopFor(cardLife + e2ee.KeyRetention + day)
 		require.Equal(t, 3, stored())
 		r.start()
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, 2, stored())
+		_, _, err = b.cards.keys.Open(letter)
+		require.ErrorIs(t, err, crypto.ErrUnknownKey)
 	})
 }
 

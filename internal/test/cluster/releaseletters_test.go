@@ -19,6 +19,33 @@ import (
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
+func TestReleasedRecipientOpensSharedEncapsulations(t *testing.T) {
+	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
+		relay := servetest.ServeWith(t, released, "--data", t.TempDir())
+		recipient := newPerson(t, released)
+		key, err := crypto.ParsePublicKey(recipient.address)
+		require.NoError(t, err)
+		next := recipient.follow(relay)
+		var suite crypto.Suite
+		sender, err := client.New(t.Context(), &client.Config{
+			Identity: testenv.Identity(t), Dial: ws.Dialer(relay.URL(), nil), Logger: servetest.Quiet,
+			Trace: &client.Trace{Sealed: func(_ crypto.PublicKey, _ [16]byte, s crypto.Suite) { suite = s }},
+		})
+		require.NoError(t, err)
+		defer sender.Close()
+		shared := 0
+		servetest.Eventually(t, "three letters are sealed to the recipient's card", func() bool {
+			_, err := sender.Send(t.Context(), key, client.Text("letter"), client.Until(client.Read))
+			require.NoError(t, err)
+			require.True(t, strings.HasSuffix(next(), "letter"))
+			if suite == crypto.SuiteXWing {
+				shared++
+			}
+			return shared == 3
+		})
+	})
+}
+
 func TestReleasedRelayAndWorkerServeADurableProducer(t *testing.T) {
 	const quota = 5
 	compat.Each(t, compat.WithMoves, func(t *testing.T, released string) {
