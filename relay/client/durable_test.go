@@ -525,3 +525,43 @@ func (s slowPutStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Quota
 	time.Sleep(10 * time.Millisecond)
 	s.Store.Put(ctx, e, quota, done)
 }
+
+// The relay deletes an unreadable letter before it stores its replacement, so another letter can take the room in between.
+func TestDurableResealedLettersDoNotWaitForOneAnother(t *testing.T) {
+	withJobQueue(t, func(q *jobQueue) {
+		var refused atomic.Pointer[relay.ID]
+		q.store = refusingStore{q.store, &refused}
+		q.limit(relay.DialectLimits{})
+		q.visit(q.worker, emptyStore)
+		time.Sleep(time.Minute)
+		first := send(q, q.producer, q.worker, "first")
+		send(q, q.producer, q.worker, "second")
+		refused.Store(new(relay.ID(first.ID)))
+		filter := filterIncoming(func(f *frame.Brep) bool {
+			if f.Type == frame.TypeSealed {
+				time.Sleep(time.Second) // so that the first is refused before the second is resealed
+			}
+			return true
+		})
+		q.startWorker(taking(0), emptyStore, filter)
+		q.requireHandled("second")
+		send(q, q.producer, q.worker, "third")
+		require.Len(q, q.producer.Pending(), 1)
+		refused.Store(nil)
+		q.requireHandled("second", "third", "first")
+	})
+}
+
+// A refusingStore has no room for the letter with one ID.
+type refusingStore struct {
+	inbox.Store
+	id *atomic.Pointer[relay.ID]
+}
+
+func (s refusingStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Quota, done func(inbox.Result)) {
+	if id := s.id.Load(); id != nil && *id == e.ID {
+		done(inbox.Result{Err: inbox.ErrSenderQuota})
+		return
+	}
+	s.Store.Put(ctx, e, quota, done)
+}

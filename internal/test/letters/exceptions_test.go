@@ -50,7 +50,7 @@ var exceptions = []struct {
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
 			needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost)
 			parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
-			isDisturbed := w.since(b.job, parties, stops, disconnected, linkCut, relayDown)
+			isDisturbed := w.since(b.job, parties, stops, disconnected, linkCut, relayDown, storeFails)
 			return b.job.stream.producer.config.Secondary && needsNotice && isDisturbed
 		},
 	},

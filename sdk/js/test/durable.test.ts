@@ -253,6 +253,23 @@ test('with a real relay, a slow worker holds up no producer, and what was refuse
   assert.deepEqual(handled.slice(0, 21), jobs.slice(0, 21).map((job) => job.body));
 });
 
+test('with a real relay, a listener fails only its new letter to a recipient without room', async (t) => {
+  const relay = await startRelay(['--data', scratch(), '--limit', 'brep-inbox-per-sender=2']);
+  t.after(() => closeClients().then(() => relay.stop()));
+  const [service, caller] = [await newClient(relay, { storage: new Disk(), durable: true }), await newClient(relay)];
+  const errors = collect(service, 'error');
+  for (const until of ['stored', 'stored', 'queued'] as const) await service.send(worker.key, 'reply', { until });
+  await settled(() => errors.length > 0);
+  let result: unknown;
+  service.on('message', async () => {
+    await turn(); // after which the client cannot tell that the listener is sending
+    result = await service.send(worker.key, 'reply').catch((err: { code: string }) => err.code);
+  });
+  await caller.send(service.key, 'request');
+  await settled(() => result !== undefined);
+  assert.deepEqual([result, errors.map((err) => (err as { detail?: string }).detail)], ['quota', ['waiting']]);
+});
+
 test('with a real relay, a worker stops when it may have been replaced', async (t) => {
   const relay = await startRelay(['--data', scratch()]);
   t.after(() => closeClients().then(() => relay.stop()));

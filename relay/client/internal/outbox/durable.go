@@ -64,7 +64,6 @@ func (o *Outbox) awaitRoom(e *list.Element, err error) {
 		l.retryAt = now.Add(min(max(now.Sub(l.progress)/10, retryInterval), maxRoomPause))
 		o.holdRefused(m, err)
 		o.noteWait(m, err)
-		o.expireAt(l.retryAt)
 	}
 }
 
@@ -100,10 +99,15 @@ func (l *lane) sendsSingly() bool { return l.wasFull || l.nearQuota || l.hasOlde
 // mustHoldDurable is mustHold for a durable message. One that the relay has had before needs no more room.
 func (m *Message) mustHoldDurable() bool {
 	l := m.lane
+	if m.isResealed() { // it replaces its unreadable copy, and so may make the room that a held one waits for
+		return l.outage.Ongoing()
+	}
 	return len(l.held) > 0 || l.outage.Ongoing() || l.inFlight > 0 && (l.untried || l.sendsSingly() && m.best == Queued)
 }
 
-func (m *Message) followsHeld() bool { return len(m.lane.held) > 0 && m.lane.held[0].place < m.place }
+func (m *Message) followsHeld() bool {
+	return !m.isResealed() && len(m.lane.held) > 0 && m.lane.held[0].place < m.place
+}
 
 // admitAboutGroup decides about a letter about a group whose recipient has no room. Waiting would hold up the other members.
 func (l *lane) admitAboutGroup() error {

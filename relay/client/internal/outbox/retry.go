@@ -93,7 +93,7 @@ func (m *Message) mustHold(now time.Time) bool {
 // hold makes a message wait in its lane.
 func (o *Outbox) hold(m *Message) {
 	o.setStage(m, held)
-	if l := m.lane; l.outage.Ongoing() {
+	if l := m.lane; l.outage.Ongoing() || m.durable && l.retryAt.After(time.Now()) {
 		o.expireAt(l.retryAt)
 	}
 	select {

@@ -125,7 +125,7 @@ export class Lanes {
 
   /** `onWaiting` is called when the durable letters to a recipient begin to wait because of a refusal. */
   constructor(
-    private readonly outbox: Outbox, private readonly isDurable = false,
+    private readonly outbox: Outbox, readonly isDurable = false,
     private readonly onWaiting?: (to: string, refusal: SottoError) => void,
   ) {}
 
@@ -310,7 +310,8 @@ export class Lanes {
   private maySendDurable(p: Pending, lane: Lane, durable: DurableLane): boolean {
     durable.watchQuota(lane.load, this.quota, lane.reading);
     const awaitsReceipts = lane.inFlight.size > 0 && durable.awaitsReceipts(p, lane.reading);
-    const isBehind = lane.held.length > 0 || lane.released !== undefined || awaitsReceipts;
+    // A resealed letter replaces its unreadable copy, and so may make the room that a held one waits for.
+    const isBehind = p.sealing?.resealed ? durable.hasOutage : lane.held.length > 0 || lane.released !== undefined || awaitsReceipts;
     if (lane.released === p) {
       lane.released = undefined;
     } else if (isBehind && !this.outbox.isParked(p)) {

@@ -56,7 +56,9 @@ export class SendQueues {
 
   /** See `Turn.caller`. */
   private callerOf(to: string): ListenerCall | undefined {
-    return this.inListener || (!this.followed && this.listener?.from === to) ? this.listener : undefined;
+    // A durable letter can wait for days, which a listener must not do unnoticed.
+    const mayBeCaller = !this.followed && (this.listener?.from === to || this.lanes.isDurable);
+    return this.inListener || mayBeCaller ? this.listener : undefined;
   }
 
   /**

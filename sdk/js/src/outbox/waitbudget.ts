@@ -18,7 +18,7 @@ const readBytesPerSecond = 4 << 20;
 
 /** What a send knows about the listeners when its turn has come. */
 export interface Turn {
-  /** The call that has made this send. Where that cannot be known, one whose letter is from the recipient. */
+  /** The call that has made this send. Where that cannot be known, one whose letter is from the recipient, or with `durable` any. */
   caller: ListenerCall | undefined;
   /** Reports whether an answer depends on this send. */
   isAnswer(): boolean;
