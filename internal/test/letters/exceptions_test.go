@@ -59,7 +59,9 @@ var exceptions = []struct {
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
 			isAway := w.since(b.job, b.job.producer(), stops, disconnected)
 			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
-			return w.hasSmallQuota() && b.job.needsNotice() && (isAway || hasLeftovers)
+			isCutOff := w.layout == aMesh && w.since(b.job, append(b.job.relays(), "the mesh"), relayDown, linkCut)
+			needsNotice := b.job.needsNotice() || w.since(b.job, b.job.worker(), storeLost)
+			return w.hasSmallQuota() && needsNotice && (isAway || isCutOff || hasLeftovers)
 		},
 	},
 	{

@@ -258,7 +258,7 @@ test('with a real relay, a listener fails only its new letter to a recipient wit
   t.after(() => closeClients().then(() => relay.stop()));
   const [service, caller] = [await newClient(relay, { storage: new Disk(), durable: true }), await newClient(relay)];
   const errors = collect(service, 'error');
-  for (const until of ['stored', 'stored', 'queued'] as const) await service.send(worker.key, 'reply', { until });
+  for (const status of ['stored', 'stored', 'queued'] as const) await service.send(worker.key, 'reply', { until: status });
   await settled(() => errors.length > 0);
   let result: unknown;
   service.on('message', async () => {

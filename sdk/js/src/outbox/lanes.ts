@@ -341,17 +341,17 @@ export class Lanes {
       lane.durable!.requeued(p);
       lane.hold(p);
     } else {
-      const wasEvicted = !wasInFlight && p.status === 'stored' && isLackOfRoom(refusal); // a repeat would evict another
-      const mayPass = isLackOfRoom(refusal) || isOutage(refusal);
-      if (isLackOfRoom(refusal) && !wasEvicted) lane.durable!.wasFull = true;
-      if (p.isAwaited || wasEvicted || !mayPass) this.outbox.fail(p, qualify(p, refusal));
-      else this.holdRefused(p, lane, refusal);
+      this.holdOrFail(p, lane, refusal, wasInFlight);
     }
     this.update(lane);
   }
 
-  private holdRefused(p: Pending, lane: Lane, refusal: SottoError): void {
+  private holdOrFail(p: Pending, lane: Lane, refusal: SottoError, wasInFlight: boolean): void {
     const durable = lane.durable!;
+    const wasEvicted = !wasInFlight && p.status === 'stored' && isLackOfRoom(refusal); // a repeat would evict another
+    const mayPass = isLackOfRoom(refusal) || isOutage(refusal);
+    if (isLackOfRoom(refusal) && !wasEvicted) durable.wasFull = true;
+    if (p.isAwaited || wasEvicted || !mayPass) return this.outbox.fail(p, qualify(p, refusal));
     durable.requeued(p);
     lane.hold(p);
     const isSameFailure = durable.hasOutage && isOutage(refusal) && Date.now() < lane.retryAt; // they were on their way together
