@@ -92,7 +92,9 @@ export async function openSealed(
 /** How many secrets a private key remembers. */
 const maxSecrets = 1024;
 
-async function openWithKey(key: OpenKey, sender: Bytes, info: Bytes, { enc, ciphertext }: { enc: Bytes; ciphertext: Bytes }): Promise<Bytes> {
+async function openWithKey(
+  key: OpenKey, sender: Bytes, info: Bytes, { enc, ciphertext }: { enc: Bytes; ciphertext: Bytes },
+): Promise<Bytes> {
   const name = hex(sender) + hex(enc.subarray(-16));
   const similar = key.secrets?.peek(name);
   const known = similar !== undefined && equal(similar.enc, enc) ? similar : undefined;
