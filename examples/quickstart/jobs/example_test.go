@@ -12,7 +12,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox/disk"
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/node"
@@ -39,8 +38,14 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+func identity(name string) *crypto.Identity {
+	id, err := crypto.LoadOrCreateIdentity(name + ".key")
+	check(err)
+	return id
+}
+
 func Example() {
-	shop, warehouse := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+	shop, warehouse := identity("shop"), identity("warehouse")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	check(produce(ctx, shop, warehouse.Public(), []string{"order-1", "order-2"}))
@@ -66,8 +71,8 @@ func Example() {
 
 func Example_batch() {
 	ctx := context.Background()
-	c, shutdown := connect(ctx, testenv.NumberedIdentity(3), "batch-state")
-	worker, orders := testenv.NumberedIdentity(4).Public(), []string{"order-1", "order-2"}
+	c, shutdown := connect(ctx, identity("importer"), "batch-state")
+	worker, orders := identity("archive").Public(), []string{"order-1", "order-2"}
 
 	var jobs []client.Outgoing
 	for _, order := range orders {
