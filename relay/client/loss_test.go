@@ -210,6 +210,7 @@ func TestNoticeOutlastsTheWorker(t *testing.T) {
 			a := r.client(alice, nil)
 			send(t, a, bob, "x", Deadline(time.Now().Add(time.Minute)))
 			require.NoError(t, a.Close())
+			synctest.Wait() // until the relay knows that she is away, so that the notice has to be stored
 			if want == ErrDeadline {
 				time.Sleep(time.Minute)
 			}
