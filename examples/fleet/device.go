@@ -45,7 +45,7 @@ func startDevice(ctx context.Context, cfg deviceConfig, dir string) (*device, er
 	}
 	options := &dial.Options{Token: cfg.token, Configure: func(c *client.Config) {
 		c.Store = store
-		c.Durable = true // a reading waits on the disk for as long as the relay cannot take it
+		c.Durable = true    // a reading waits on the disk for as long as the relay cannot take it
 		c.SealedOnly = true // or the relay could make up a command from the backend
 	}}
 	c, err := dial.Connect(ctx, cfg.url, cfg.identity, options)
