@@ -1,4 +1,4 @@
-package ttlcache
+package ttlcache_test
 
 import (
 	"math/rand/v2"
@@ -10,12 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
 var start = time.Unix(1e9, 0)
 
 func TestExpiry(t *testing.T) {
-	c := New[int, string](3)
+	c := ttlcache.New[int, string](3)
 	c.Put(1, "a", start.Add(time.Second))
 	c.Put(2, "b", time.Time{})
 	assert.True(t, c.Has(1, start.Add(time.Second-1)))
@@ -27,7 +28,7 @@ func TestExpiry(t *testing.T) {
 
 func TestEviction(t *testing.T) {
 	var removed []int
-	c := New[int, string](2)
+	c := ttlcache.New[int, string](2)
 	c.OnRemove = func(key int, _ string) { removed = append(removed, key) }
 	c.Put(1, "a", time.Time{})
 	c.Put(2, "b", time.Time{})
@@ -35,7 +36,7 @@ func TestEviction(t *testing.T) {
 	c.Get(2, start)
 	c.Put(3, "c", time.Time{})
 	assert.Equal(t, []int{2}, removed, "Use protects an entry and Get does not")
-	assert.Panics(t, func() { New[int, int](0) })
+	assert.Panics(t, func() { ttlcache.New[int, int](0) })
 }
 
 // TestAgainstSlice compares the cache with a slice that is ordered from oldest to newest.
@@ -55,7 +56,7 @@ func TestAgainstSlice(t *testing.T) {
 		want = append(want, model[i].value)
 		model = slices.Delete(model, i, i+1)
 	}
-	c := New[int, int](capacity)
+	c := ttlcache.New[int, int](capacity)
 	c.OnRemove = func(_, value int) { got = append(got, value) }
 	for step := range 5000 {
 		now = now.Add(time.Second)
