@@ -210,7 +210,6 @@ func TestNoticeOutlastsTheWorker(t *testing.T) {
 			a := r.client(alice, nil)
 			send(t, a, bob, "x", Deadline(time.Now().Add(time.Minute)))
 			require.NoError(t, a.Close())
-			synctest.Wait() // until the relay knows that she is away, so that the notice has to be stored
 			if want == ErrDeadline {
 				time.Sleep(time.Minute)
 			}
@@ -228,6 +227,30 @@ func TestNoticeOutlastsTheWorker(t *testing.T) {
 			require.Zero(t, r.inboxLen(bob))
 		})
 	}
+}
+
+func TestNoticeOutlastsTheSessionThatItWasHandedTo(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		db := new(database)
+		r.stop()
+		r.store = databaseStore{r.store, db}
+		r.dialect.Durable = true
+		r.start()
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		a := r.client(alice, filterIncoming(func(f *frame.Brep) bool { return f.Type != frame.TypeSealed }))
+		send(t, a, bob, "x")
+		b := r.client(bob, nil)
+		handleWith(t, b, ErrDiscarded)
+		time.Sleep(time.Second)
+		require.NoError(t, b.Close())
+		db.failFor(time.Minute)
+		require.NoError(t, a.Close())
+		time.Sleep(2 * time.Minute)
+
+		var failed failedMessages
+		r.client(alice, failed.watch)
+		require.Equal(t, []error{ErrDiscarded}, failed.all())
+	})
 }
 
 func TestIdleHandlersGetPastASlowSender(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 func TestOnlySealedIDsAreMarked(t *testing.T) {
@@ -29,7 +30,7 @@ func TestOnlySealedIDsAreMarked(t *testing.T) {
 		})
 		require.NoError(t, err)
 		send(t, c, bob, "sealed", NoWait())
-		c.sender.sendNotice(senderOf(&frame.Brep{Sender: bob.Public()}), notice{id: [16]byte{1}})
+		c.sender.sendNotice(senderOf(&frame.Brep{Sender: bob.Public()}), notice{id: [16]byte{1}}, outbox.Handed)
 		send(t, c, bob, "signed", NoWait(), Signed())
 		send(t, c, bob, "clear", NoWait(), Clear())
 		send(t, c, carol, "encrypted", NoWait())

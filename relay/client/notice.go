@@ -137,7 +137,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 			w.published = true
 		}
 		if card, _ := w.cards.keys.Current(); card != nil {
-			_, _ = w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card})
+			_, _ = w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card}, outbox.Handed)
 		}
 		if discards && w.life.Reason() == nil {
 			a.Discard()
@@ -145,35 +145,43 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	})
 }
 
-// discard deletes a letter at the relay, and closes done then. It first waits until the relay has the notice for the letter's
-// sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
+// discard deletes a letter at the relay, and closes done then. It first waits until the relay has stored the notice for the
+// letter's sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
 func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}) {
 	done = make(chan struct{})
-	answer := func(err error) {
-		if isTemporary(err) || w.life.Reason() != nil {
-			a.Skip()
-		} else {
+	answer := func(mayDelete bool) {
+		if mayDelete && w.life.Reason() == nil {
 			a.Discard()
+		} else {
+			a.Skip()
 		}
 		close(done)
 	}
-	if a.Frame.Type != frame.TypeSealed {
-		answer(nil)
-		return done
+	if a.Frame.Type == frame.TypeSealed {
+		w.deliver(senderOf(&a.Frame), n, outbox.Stored, answer)
+	} else {
+		answer(true)
 	}
-	sent, err := w.sender.sendNotice(senderOf(&a.Frame), n)
+	return done
+}
+
+// deliver sends a notice, and tells answer whether it has got its receipt or has been refused for good.
+func (w *noticeWorker) deliver(to transfer.Peer, n notice, until outbox.Status, answer func(isFinal bool)) {
+	sent, err := w.sender.sendNotice(to, n, until)
 	queued := !isFull(err) && w.post(func(ctx context.Context) {
 		var err error
 		if sent != nil { // otherwise an earlier job has waited for the same notice
 			_, err = w.out.Await(ctx, sent)
 		}
-		answer(err)
+		if isFull(err) && until == outbox.Stored { // but the sender may be online to read it
+			w.deliver(transfer.Peer{Key: to.Key}, n, outbox.Handed, answer)
+			return
+		}
+		answer(!isTemporary(err))
 	})
-	if !queued { // the notice may not be safe yet
-		a.Skip()
-		close(done)
+	if !queued {
+		answer(false)
 	}
-	return done
 }
 
 // discardAgain answers the repeat of a letter that was discarded.
