@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
@@ -33,13 +34,36 @@ type reloadAnswer struct {
 type reloader struct {
 	server *Server
 
-	// These locks are never held together, so two nodes can ask each other.
-	reloading chan struct{}
-	asking    chan struct{} // a node answers only a few questions at once
+	// Neither waits for the other, so two nodes can ask each other.
+	reloading *sharedPass
+	asking    *sharedPass // a node answers only a few questions at once
 }
 
 func newReloader(s *Server) *reloader {
-	return &reloader{server: s, reloading: make(chan struct{}, 1), asking: make(chan struct{}, 1)}
+	return &reloader{server: s, reloading: newSharedPass(), asking: newSharedPass()}
+}
+
+// A sharedPass runs a task for one caller at a time. Those who wait share the result of a pass that begins after they arrived.
+type sharedPass struct {
+	begun atomic.Uint64
+
+	turn     chan struct{} // guards the rest
+	finished uint64        // the number of the pass that has returned errs
+	errs     []error
+}
+
+func newSharedPass() *sharedPass { return &sharedPass{turn: make(chan struct{}, 1)} }
+
+func (p *sharedPass) do(task func() []error) []error {
+	begunBefore := p.begun.Load()
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
+	if p.finished <= begunBefore {
+		number := p.begun.Add(1)
+		p.errs = task()
+		p.finished = number
+	}
+	return slices.Clone(p.errs)
 }
 
 // everywhere implements host.Server.Reload.
@@ -47,17 +71,15 @@ func (r *reloader) everywhere() error {
 	var others sync.WaitGroup
 	var otherErrs []error
 	if r.server.Cluster != nil {
-		others.Go(func() { otherErrs = r.elsewhere() })
+		others.Go(func() { otherErrs = r.asking.do(r.elsewhere) })
 	}
-	errs := r.here()
+	errs := r.reloading.do(r.here)
 	others.Wait()
 	return errors.Join(append(errs, otherErrs...)...)
 }
 
 // here returns the result of each step.
 func (r *reloader) here() (errs []error) {
-	r.reloading <- struct{}{}
-	defer func() { <-r.reloading }()
 	s := r.server
 	if steps := s.host.Reloaders.Load(); steps != nil {
 		for _, step := range *steps {
@@ -77,8 +99,6 @@ func (r *reloader) here() (errs []error) {
 
 // elsewhere returns an error for each other node that has not reloaded.
 func (r *reloader) elsewhere() (errs []error) {
-	r.asking <- struct{}{}
-	defer func() { <-r.asking }()
 	ctx, cancel := context.WithTimeout(r.server.ctx, reloadTimeout)
 	defer cancel()
 	self := r.server.ClusterStats().Node
@@ -103,7 +123,7 @@ func (r *reloader) elsewhere() (errs []error) {
 
 // Reload implements clustered.Server.
 func (e *clusterEvents) Reload() error {
-	err := errors.Join(e.reloader.here()...)
+	err := errors.Join(e.reloader.reloading.do(e.reloader.here)...)
 	if err != nil {
 		e.log.Error("cannot reload together with the cluster", "err", err)
 	}

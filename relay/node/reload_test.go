@@ -85,6 +85,36 @@ func TestReloadReportsTheFailureOfAnotherNode(t *testing.T) {
 	})
 }
 
+func TestWaitingReloadsShareOnePass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, id := clustertest.New(), testenv.Identity(t)
+		var setting atomic.Int32
+		var loaded [3]atomic.Int32
+		var nodes []*Node
+		for i := range loaded {
+			slow := func() error {
+				value := setting.Load()
+				time.Sleep(12 * time.Second)
+				loaded[i].Store(value)
+				return nil
+			}
+			nodes = append(nodes, start(t, Config{Identity: id, Cluster: db.Node(), Reloaders: []func() error{slow}}))
+		}
+		var callers sync.WaitGroup
+		for _, n := range nodes {
+			time.Sleep(time.Second)
+			callers.Go(func() {
+				value := setting.Add(1)
+				assert.NoError(t, n.Reload())
+				for i := range loaded {
+					assert.GreaterOrEqual(t, loaded[i].Load(), value)
+				}
+			})
+		}
+		callers.Wait()
+	})
+}
+
 func TestReloadReportsASilentNode(t *testing.T) {
 	slow := func() error {
 		time.Sleep(time.Minute)
