@@ -1,9 +1,9 @@
 // Shared documents in groups in which only admins write (spec yjs.md, "Readers").
 
 import assert from 'node:assert/strict';
-import { after, afterEach, test } from 'node:test';
+import { after, afterEach, test, type TestContext } from 'node:test';
 import * as Y from 'yjs';
-import type { SottoError } from '../src/index.js';
+import { MemoryStorage, type SottoError } from '../src/index.js';
 import { SottoProvider } from '../src/yjs/index.js';
 import { withoutLetters } from './groupsetup.js';
 import type { Person } from './historykit.js';
@@ -22,6 +22,20 @@ function changesOf(provider: SottoProvider): boolean[] {
   const changes: boolean[] = [];
   provider.on('readOnly', (value) => changes.push(value));
   return changes;
+}
+
+/** Returns an editor with a change that a writer has made, and could not send before it became a reader. */
+async function editBeforeDemotion(t: TestContext, ann: Person, writer: Person, change: (text: Y.Text) => void) {
+  await setWriters(ann, writer);
+  const editor = edit(t, writer);
+  await until(() => editor.provider.synced && !editor.provider.readOnly);
+  editor.provider.disconnect();
+  change(editor.text);
+  await setWriters(ann);
+  await until(() => editor.provider.readOnly);
+  editor.provider.connect();
+  await assert.rejects(editor.provider.flush(), readOnly);
+  return editor;
 }
 
 test('a reader can open a document first or from a copy, shows its cursor, and writes nothing', async (t) => {
@@ -43,7 +57,7 @@ test('a reader can open a document first or from a copy, shows its cursor, and w
   assert.deepEqual([bob.writes(), bob.errors], [0, []]);
 });
 
-test("a reader's edits stay unsaved, with one error, until it is promoted", async (t) => {
+test("a reader's edits cause one error, and their document stays read-only after a promotion", async (t) => {
   const ann = await owner(relay);
   const bob = await reader(relay, ann);
   const editor = edit(t, ann);
@@ -60,11 +74,59 @@ test("a reader's edits stay unsaved, with one error, until it is promoted", asyn
   assert.deepEqual([viewer.provider.unsaved, bob.writes()], [true, 0]);
 
   await setWriters(ann, bob);
-  await editor.shows('oat milk and eggs');
-  await until(() => !viewer.provider.unsaved);
+  await until(() => bob.group.canWrite);
+  await assert.rejects(viewer.type('!'), readOnly);
+  assert.deepEqual([changes, detailsOf(bob)], [[], ['read-only']]);
+  viewer.provider.destroy();
+  const sameDoc = edit(t, bob, viewer.doc);
+  await assert.rejects(sameDoc.provider.flush(), readOnly);
+  await assert.rejects(sameDoc.provider.acceptLoss(), readOnly);
+  sameDoc.provider.destroy();
+  assert.deepEqual([sameDoc.provider.readOnly, bob.writes()], [true, 0]);
+  await bob.client.flush();
+
+  const fresh = edit(t, bob);
+  await fresh.shows('oat milk');
+  await fresh.type('!');
+  await editor.shows('oat milk!');
+});
+
+test("a reader's deletion is gone after a reload, and its provider follows a promotion", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const editor = edit(t, ann);
+  const viewer = edit(t, bob);
+  await editor.type('milk');
+  await viewer.shows('milk');
+  viewer.text.delete(0, 4);
+  await assert.rejects(bob.client.flush(), readOnly);
+  await bob.client.close();
+
+  const again = await person(relay, bob.options);
+  assert.deepEqual(await SottoProvider.listUnsaved(again.client, again.group), []);
+  const reloaded = edit(t, again);
+  const changes = changesOf(reloaded.provider);
+  await reloaded.shows('milk');
+  await setWriters(ann, again);
+  await until(() => changes.length === 1);
+  await reloaded.type('!');
+  await editor.shows('milk!');
   await setWriters(ann);
   await until(() => changes.length === 2);
-  assert.deepEqual([changes, detailsOf(bob)], [[false, true], ['read-only']]);
+  assert.deepEqual(changes, [false, true]);
+});
+
+test("a writer's unsent edits are kept apart from those that it makes as a reader", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann, { storage: new MemoryStorage() }); // which is written to late
+  const viewer = await editBeforeDemotion(t, ann, bob, (text) => {
+    for (let i = 0; i < 20; i++) text.insert(0, 'x');
+  });
+  await assert.rejects(viewer.type('refused'), readOnly);
+  viewer.provider.destroy();
+  await setWriters(ann, bob);
+  await edit(t, bob).shows('x'.repeat(20));
+  await edit(t, ann).shows('x'.repeat(20));
 });
 
 test('a reader that edits offline gets its one error at once', async (t) => {
@@ -81,11 +143,10 @@ test('a reader that edits offline gets its one error at once', async (t) => {
   assert.deepEqual(detailsOf(bob), ['read-only']);
 });
 
-test("a reader's edit outlasts destroy and shutdown, which do not wait for a promotion", async (t) => {
+test("a demoted writer's edit outlasts destroy and shutdown, which do not wait for a promotion", async (t) => {
   const ann = await owner(relay);
   const bob = await reader(relay, ann);
-  const viewer = edit(t, bob);
-  await assert.rejects(viewer.type('eggs'), readOnly);
+  const viewer = await editBeforeDemotion(t, ann, bob, (text) => text.insert(0, 'eggs'));
   await assert.rejects(bob.client.flush(), readOnly);
   viewer.provider.destroy();
   await assert.rejects(bob.client.flush(), readOnly);
@@ -98,11 +159,10 @@ test("a reader's edit outlasts destroy and shutdown, which do not wait for a pro
   await edit(t, ann).shows('eggs');
 });
 
-test("the client's flush succeeds once a later provider has sent a reader's edit", async (t) => {
+test("the client's flush succeeds once a later provider has sent a demoted writer's edit", async (t) => {
   const ann = await owner(relay);
   const bob = await reader(relay, ann);
-  const viewer = edit(t, bob);
-  await assert.rejects(viewer.type('eggs'), readOnly);
+  const viewer = await editBeforeDemotion(t, ann, bob, (text) => text.insert(0, 'eggs'));
   viewer.provider.destroy();
   await assert.rejects(bob.client.flush(), readOnly);
   await setWriters(ann, bob);
@@ -111,16 +171,13 @@ test("the client's flush succeeds once a later provider has sent a reader's edit
   await edit(t, ann).shows('eggs');
 });
 
-test("a reader's discarded deletion is not sent at its promotion", async (t) => {
+test("a demoted writer's discarded deletion is not sent at its promotion", async (t) => {
   const ann = await owner(relay);
   const bob = await reader(relay, ann);
   const editor = edit(t, ann);
   await editor.type('milk');
   for (const isReopened of [false, true]) {
-    let viewer = edit(t, bob);
-    await viewer.shows('milk');
-    viewer.text.delete(0, 4);
-    await assert.rejects(viewer.provider.flush(), readOnly);
+    let viewer = await editBeforeDemotion(t, ann, bob, (text) => text.delete(0, 4));
     if (isReopened) {
       viewer.provider.destroy();
       viewer = edit(t, bob);
@@ -132,6 +189,7 @@ test("a reader's discarded deletion is not sent at its promotion", async (t) => 
   await setWriters(ann, bob);
   const promoted = edit(t, bob);
   await promoted.shows('milk');
+  await until(() => !promoted.provider.readOnly);
   await promoted.type('!');
   await editor.shows('milk!');
 });
@@ -160,8 +218,9 @@ test("a newcomer gets all of a demoted writer's confirmed edits, and the writer 
   const writer = edit(t, bob);
   await witness.shows('');
   await writer.shows('');
-  news.start();
   await setWriters(ann, bob);
+  await until(() => !writer.provider.readOnly);
+  news.start();
   await writer.type('promoted');
   let confirmed = 'promoted';
   const typing = assert.rejects(async () => {

@@ -9,6 +9,9 @@ import { MiB } from './limits.js';
 const recordWeight = 128 << 10;
 const maxWeight = 32 * MiB;
 
+/** The prefixes of the journals that have refused an edit of a document. Yjs cannot take an edit out again. */
+const refusals = new WeakMap<Y.Doc, Set<string>>();
+
 export interface StoredEdits {
   name: string;
   update: Uint8Array;
@@ -54,6 +57,15 @@ export class Journal {
     return this.saved < this.position;
   }
 
+  /** Whether the document has an edit that must never be stored or sent. All later ones may depend on it. */
+  get hasRefused(): boolean {
+    return refusals.get(this.doc)?.has(this.prefix) === true;
+  }
+
+  refuse(): void {
+    refusals.set(this.doc, (refusals.get(this.doc) ?? new Set<string>()).add(this.prefix));
+  }
+
   /** Reports whether there are edits that would be lost with the program. Another provider may have sent them. */
   async isAtRisk(): Promise<boolean> {
     return this.unsaved && (this.failed || (!this.storage.persistent && (await this.storage.list(this.prefix)).length > 0));
@@ -63,7 +75,7 @@ export class Journal {
   add(edit: Edit): void {
     this.position++;
     const wasDue = this.isDue;
-    this.unwritten.add(edit);
+    if (!this.hasRefused) this.unwritten.add(edit);
     if (this.isDue && !wasDue) queueMicrotask(() => this.writes.size === 0 && this.write());
     this.onChange();
   }
@@ -128,7 +140,7 @@ export class Journal {
   }
 
   private write(): void {
-    if (this.unwritten.isEmpty && !this.needsState) return;
+    if (this.hasRefused || (this.unwritten.isEmpty && !this.needsState)) return;
     const isState = this.needsState || this.records.reduce((sum, { weight }) => sum + weight, 0) > maxWeight + 2 * this.stateWeight;
     const update = isState ? Y.encodeStateAsUpdate(this.doc) : this.unwritten.encode();
     const record = { name: this.ownPrefix + String(this.count++), position: this.position, weight: recordWeight + update.length };

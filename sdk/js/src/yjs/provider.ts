@@ -6,7 +6,9 @@ import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Emitter, onEvents } from '../util/events.js';
 import type { Group } from '../groups/group.js';
+import { isJoined } from '../groups/machine/state.js';
 import { checkLog } from '../history/log.js';
+import { readOnlyError } from '../history/readonly.js';
 import { untilAborted } from '../outbox/outbox.js';
 import { SharedAwareness } from './awareness.js';
 import { Journal } from './journal.js';
@@ -116,11 +118,11 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   /**
-   * Whether this client is a reader of a read-only group, or has yet to load that group. A reader's edits stay `unsaved` until it
-   * is made an admin, or `discard` is called.
+   * Whether this client is a reader of a read-only group, or has yet to load that group. A reader's edit is neither stored
+   * nor sent. With a Y.Doc that has one, this stays true after a promotion, so open the document with a new Y.Doc.
    */
   get readOnly(): boolean {
-    return this.group.readOnly && !this.client.group(this.group).canWrite;
+    return this.#journal.hasRefused || (this.group.readOnly && !this.client.group(this.group).canWrite);
   }
 
   get status(): ProviderEvents['status']['status'] {
@@ -185,6 +187,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   destroy(): void {
     if (!this.#observing) return;
     this.#observing = false;
+    this.doc.off('beforeTransaction', this.#beforeTransaction);
     this.doc.off('update', this.#onUpdate);
     this.doc.off('afterAllTransactions', this.#afterTransactions);
     this.doc.off('destroy', this.#onDestroy);
@@ -194,12 +197,13 @@ export class SottoProvider extends Emitter<ProviderEvents> {
       this.#session!.finish(disconnected());
       this.#detach(disconnected());
     }
+    if (this.#journal.hasRefused) this.#stopGuarding?.(); // nothing is left to send
     this.#shared.destroy();
   }
 
   /**
-   * Is like `destroy`, but deletes the document's unsent edits from the client's storage, such as a reader's. The Y.Doc and any
-   * local copy still contain them, so drop both, and open the document anew.
+   * Is like `destroy`, but deletes the document's unsent edits from the client's storage, such as a demoted writer's. The Y.Doc
+   * and any local copy still contain them, so drop both, and open the document anew.
    */
   async discard(): Promise<void> {
     this.#session?.stop(disconnected());
@@ -212,6 +216,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   #observe(): void {
     if (this.#observing) return;
     this.#observing = true;
+    this.doc.on('beforeTransaction', this.#beforeTransaction);
     this.doc.on('update', this.#onUpdate);
     this.#isReacting = false;
     this.doc.on('afterAllTransactions', this.#afterTransactions);
@@ -222,15 +227,30 @@ export class SottoProvider extends Emitter<ProviderEvents> {
 
   readonly #onDestroy = (): void => this.destroy();
 
+  /** Stores what the client has written before a demotion, while the document is still free of a reader's edits. */
+  readonly #beforeTransaction = (transaction: Y.Transaction): void => {
+    if (this.unsaved && this.#isByReader(transaction)) void this.#journal.flush();
+  };
+
+  #isByReader({ local, origin }: Y.Transaction): boolean {
+    return local && origin !== this && this.readOnly && isJoined(this.client.group(this.group).state);
+  }
+
+  #refuseEdit(): void {
+    this.#journal.refuse();
+    if (this.#connection === undefined) queueMicrotask(() => this.#report(readOnlyError())); // otherwise the session does
+  }
+
   readonly #afterTransactions = (): void => {
     this.#isReacting = false;
   };
 
   readonly #onUpdate = (update: Uint8Array, origin: unknown, _doc: Y.Doc, transaction: Y.Transaction): void => {
-    this.#isReacting ||= origin === this;
+    this.#isReacting ||= origin === this || !transaction.local;
     if (origin === this) return;
     // Yjs deletes formatting that a received update has made redundant. That is not the reader's edit, and the writers save it.
-    if (this.#isReacting && this.readOnly && Y.parseUpdateMeta(update).to.size === 0) return;
+    if (this.#isReacting && transaction.local && this.readOnly && Y.parseUpdateMeta(update).to.size === 0) return;
+    if (!this.#journal.hasRefused && this.#isByReader(transaction)) this.#refuseEdit();
     this.#journal.add({ update, transaction });
     if (this.#connection !== undefined) this.#session!.add({ update, transaction });
   };

@@ -4,7 +4,6 @@ import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, SottoError } from '../errors.js';
 import { onEvents } from '../util/events.js';
 import type { Group } from '../groups/group.js';
-import { isJoined } from '../groups/machine/state.js';
 import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
@@ -115,6 +114,10 @@ export class Session {
     return this.options.journal.unsaved;
   }
 
+  get hasRefused(): boolean {
+    return this.options.journal.hasRefused;
+  }
+
   /** Starts the writing that a reader has left undone. */
   promoted(): void {
     if (this.replica === undefined || this.signal.aborted) return;
@@ -127,9 +130,7 @@ export class Session {
     this.hasWritten = true;
     if (!this.isWhole) this.onChange(); // a copy may have been loaded
     this.uploader.add(edit);
-    // Otherwise a promotion before the next connection would send the edit without any error.
-    const { port, group } = this.options;
-    if (port.isOffline() && edit.transaction.local && isJoined(group.state) && this.isReader) {
+    if (this.hasRefused) { // the application must hear of that before a reload, to clear its local copy
       queueMicrotask(() => this.uploader.reportOnce(readOnlyError())); // after Yjs has ended the transaction
     }
   }
@@ -151,6 +152,7 @@ export class Session {
   /** Leaves the application's document alone from now on, and stops when the edits so far are saved, or cannot be. */
   finish(reason: SottoError): void {
     const { port, journal } = this.options;
+    if (this.hasRefused) return this.stop(readOnlyError());
     const needsSending = journal.unsaved || (this.isWhole && this.replica!.lacksBeginning);
     if (!needsSending && !(this.hasWritten && this.isReady)) return this.stop(reason);
     [this.doc, this.lastPosition] = [needsSending ? newDoc(Y.encodeStateAsUpdate(this.doc)) : new Y.Doc(), journal.position];
@@ -171,6 +173,7 @@ export class Session {
   async acceptLoss(): Promise<void> {
     await this.changes.until(() => this.isReady, this.signal);
     await this.replica!.main.appender.log.checkWriter(this.signal);
+    if (this.hasRefused) throw readOnlyError();
     for (;;) {
       await this.changes.until(() => this.isReady && !this.replica!.isOutdated, this.signal);
       const replica = this.replica!;

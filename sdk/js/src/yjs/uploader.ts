@@ -1,7 +1,7 @@
 import * as Y from 'yjs';
 import { onAbort } from '../util/abort.js';
 import { asError, MovedError, type SottoError } from '../errors.js';
-import { isReadOnly } from '../history/readonly.js';
+import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { sleep } from '../session/pacer.js';
 import { Burst, type Edit } from './burst.js';
 import { Changes } from './changes.js';
@@ -27,6 +27,8 @@ export interface UploaderHost {
   readonly replica: Replica | undefined;
   readonly isWhole: boolean;
   readonly isReader: boolean;
+  /** See Journal. */
+  readonly hasRefused: boolean;
   /** Whether the application has made or loaded edits that the relay may lack. */
   readonly unsaved: boolean;
   /** The number of the last edit that `doc` has. */
@@ -192,7 +194,8 @@ export class Uploader {
 
   /** Rejects if a reader has edits that the logs lack. What the relay has lost is left for the writers to repair. */
   private async compareAsReader(replica: Replica): Promise<void> {
-    const { doc, unsaved } = this.host;
+    const { doc, unsaved, hasRefused } = this.host;
+    if (hasRefused) throw readOnlyError();
     const lacksBasis = this.inherited.length > 0 && hasPending(doc);
     if (unsaved && (lacksBasis || difference(doc, replica.content()) !== undefined)) {
       await replica.main.appender.log.checkWriter(this.signal);
@@ -213,7 +216,7 @@ export class Uploader {
     if (difference(host.doc, replica.content()) === undefined) return undefined;
     host.onMissing();
     for (const follower of replica.followers) await follower.settle();
-    if (replica !== host.replica || !replica.caughtUp) throw interrupted();
+    if (replica !== host.replica || !replica.caughtUp || host.hasRefused) throw interrupted();
     const update = difference(host.doc, replica.content());
     this.take();
     const isSmall = update === undefined || (update.length <= largeUpdate && this.compactor.estimate(replica) + update.length <= warningSize);
