@@ -187,6 +187,31 @@ func TestLeftGroupsAndInvitationsAreNotRenewed(t *testing.T) {
 	})
 }
 
+func TestSoleOwnerEndsItsGroup(t *testing.T) {
+	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
+		owner := a.host()
+		last := owner.change(firstRoster, func(r *roster.Roster) {
+			r.Admins = roster.SignAdmins(groupOwner, r.Admins.Group, 2, nil)
+			r.Members = nil
+			r.Epoch++
+		})
+		b.logPeer(groupOwner).requireGroup(last, true)
+		for range 2 {
+			a.logPeer(groupOwner).leave(last.Epoch)
+			assert.Empty(t, b.logPeer(groupOwner).groups())
+		}
+		owner = a.logPeer(groupOwner)
+		owner.must(owner.compare(last))
+		assert.Empty(t, owner.groups(), "a device that has not heard of the end does not undo it")
+
+		member := b.logPeer(groupMember)
+		member.refused(frame.CodeExpired, member.rosterFrame(firstRoster, true))
+
+		next := owner.change(last, func(r *roster.Roster) { r.Epoch++ })
+		owner.requireGroup(next, true)
+	})
+}
+
 func TestInvalidLeaving(t *testing.T) {
 	group, key := firstRoster.Address(), groupMember.Public()
 	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {

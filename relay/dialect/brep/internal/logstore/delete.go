@@ -23,7 +23,9 @@ const (
 const kindDeletion = 0x80 | logs.KindFeed
 
 var (
-	errNotAuthor       = &relay.Refusal{Code: relay.CodeDenied, Reason: "only its author, the group's owner or an admin may delete an entry"}
+	errNotAuthor = &relay.Refusal{
+		Code: relay.CodeDenied, Reason: "only its author, the group's owner or an admin may delete an entry, and no admin after a move",
+	}
 	errReplacementSize = &relay.Refusal{Code: relay.CodeTooLarge, Reason: "a replacement may have 512 bytes, or 9 KiB if it is an admin's"}
 	errNoDeletions     = &relay.Refusal{Code: relay.CodeDenied, Reason: ReasonNoDeletions}
 	errBypassed        = &relay.Refusal{
@@ -125,7 +127,8 @@ func (s *Session) admitDeletion(f *frame.Brep) (*deletion, *group, error) {
 		return nil, g, err
 	}
 	flags, limit := uint8(logs.FlagDeletion), maxReplacement
-	if current.IsAdmin(s.key) {
+	// After a move, this relay does not hear of an admin's dismissal.
+	if current.Admins.Owner == s.key || current.IsAdmin(s.key) && current.move == nil {
 		flags, limit = flags|logs.FlagAdmin, maxAdminReplacement
 	}
 	d := &deletion{log: h.Log, notice: newEntry(h.Log, s.key, withFlags(q.Notice, flags), time.Now().Add(s.keeper.TTL))}

@@ -48,6 +48,8 @@ type storedRoster struct {
 	expires time.Time
 	since   time.Time   // see keeper.groupStart
 	move    *storedMove // nil unless the group has moved
+
+	hasEnded bool // see flagEnded
 }
 
 func newGroup(k *keeper, address logs.Group) *group {
@@ -140,6 +142,7 @@ func (g *group) load(ctx context.Context) error {
 		}
 		r.Encoded, r.KeyBlock = nil, nil
 		stored := &storedRoster{Roster: *r, seq: e.Seq, size: len(e.Data), expires: e.Expires, since: e.Stored}
+		stored.hasEnded = e.Flags&flagEnded != 0
 		if e.Flags&flagNoMove == 0 {
 			if err := g.loadMove(ctx, stored); err != nil {
 				return err

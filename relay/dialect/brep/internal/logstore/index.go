@@ -33,13 +33,14 @@ type summary struct {
 	expires       time.Time
 	source        netip.Prefix // that submitted it to this node, if known
 	hasMembers    bool
+	hasEnded      bool
 	joinedIn      uint32 // depends on the key too; see storedRoster.joinedIn
 }
 
 func summarize(address logs.Group, r *storedRoster) summary {
 	return summary{
 		GroupRow: logs.GroupRow{Owner: r.Admins.Owner, ID: r.Admins.Group, Roster: r.ID},
-		address:  address, seq: r.seq, size: r.size, expires: r.expires, hasMembers: len(r.Members) > 0,
+		address:  address, seq: r.seq, size: r.size, expires: r.expires, hasMembers: len(r.Members) > 0, hasEnded: r.hasEnded,
 	}
 }
 
@@ -110,6 +111,7 @@ func (x *index) put(address logs.Group, r *storedRoster) {
 		x.rosters[address] = v
 		x.cost += summaryCost
 	}
+	v.hasEnded = r.hasEnded
 	if v.seq, v.expires, v.stale = r.seq, r.expires, false; !v.partial {
 		return
 	}
@@ -206,13 +208,17 @@ func (x *index) linkOf(key crypto.PublicKey, address logs.Group) *link {
 	return nil
 }
 
-// summaries drops the void links of a key, and describes the others.
+// summaries drops the void links of a key, and describes the others, except those of ended groups.
 func (x *index) summaries(key crypto.PublicKey, k *keyLinks) []summary {
 	x.dropLinks(k, func(l link) bool { return l.indexedRoster != x.rosters[l.address] })
-	all := make([]summary, len(k.links))
-	for i, l := range k.links {
-		all[i] = l.describe()
-		all[i].Used = l.used || l.Owner == key
+	var all []summary
+	for _, l := range k.links {
+		if l.hasEnded && !l.stale {
+			continue
+		}
+		s := l.describe()
+		s.Used = l.used || l.Owner == key
+		all = append(all, s)
 	}
 	return all
 }

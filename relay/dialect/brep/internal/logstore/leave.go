@@ -6,12 +6,17 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
 // This file implements spec logs.md, "Leaving".
 
+// flagEnded marks the store's entry of a roster whose sole owner has left. Unlike a mark, it takes no room in the State,
+// and expires with the roster. Earlier releases ignore it.
+const flagEnded = 2
+
 var (
-	errOwnerLeaves = &relay.Refusal{Code: relay.CodeDenied, Reason: "the owner cannot leave its group"}
+	errOwnerLeaves = &relay.Refusal{Code: relay.CodeDenied, Reason: "the owner cannot leave a group that has other members"}
 	errNotAdmin    = &relay.Refusal{Code: relay.CodeDenied, Reason: "only the group's owner or an admin may ask who has left"}
 	errHasLeft     = &relay.Refusal{Code: relay.CodeNotInRoom, Reason: "your key has left this group, and has not been added again"}
 )
@@ -40,7 +45,7 @@ func (s *Session) Leave(address logs.Group, epoch uint32) error {
 
 func (s *Session) leave(address logs.Group, r *storedRoster, epoch uint32) error {
 	if r.Admins.Owner == s.key {
-		return errOwnerLeaves
+		return s.end(address)
 	}
 	k, left := s.keeper, mark{leftIn: epoch}
 	if !left.hasLeft(r.joinedIn(s.key)) {
@@ -55,6 +60,33 @@ func (s *Session) leave(address logs.Group, r *storedRoster, epoch uint32) error
 	k.index.unsetUsed(s.key, address)
 	k.departures.Add(1)
 	return err
+}
+
+// end takes a group off its owner's list. The roster stays, or a removed member could present an older one and read the logs.
+func (s *Session) end(address logs.Group) error {
+	g := s.hold(address)
+	defer s.keeper.release(g)
+	return g.change(s.conn.Context(), func(ctx context.Context) error {
+		r, err := g.admit(ctx, s.key)
+		if err != nil || r.hasEnded {
+			return err
+		}
+		if len(r.Members) > 0 {
+			return errOwnerLeaves
+		}
+		e, err := g.latest(ctx, address.Roster())
+		if e == nil {
+			return err
+		}
+		e.Flags |= flagEnded
+		defer s.conn.Announce(e.To) // it may have been stored in spite of an error
+		err = g.replace(ctx, e, logspace.Normal)
+		if err != nil {
+			return err
+		}
+		_, err = g.current(ctx) // which updates the index
+		return err
+	})
 }
 
 // HasLeft tells the owner or an admin whether a key that the roster lists has left. It is called like Leave.

@@ -132,7 +132,7 @@ func (s *Session) candidates(marks map[logs.Group]mark, blocked func(crypto.Publ
 	return append(used, invitations...)
 }
 
-// currentRow returns the row of a group, or the zero row if its roster does not name the peer. It renews
+// currentRow returns the row of a group, or the zero row if it has ended or its roster does not name the peer. It renews
 // the roster of a used group.
 //
 // All changes on a single server pass through its index. In a cluster, the announcement of a change may
@@ -161,6 +161,9 @@ func (s *Session) currentRow(ctx context.Context, address logs.Group, used bool,
 		}
 		g = summarize(address, r)
 		g.joinedIn = r.joinedIn(s.key)
+	}
+	if g.hasEnded {
+		return logs.GroupRow{}, nil
 	}
 	g.Used = used
 	g.Left = m.hasLeft(g.joinedIn)
