@@ -78,3 +78,6 @@ func isNotAuthenticated(text string, target error) bool {
 func IsLostConnection(text string) bool {
 	return text == "idle timeout" || text == "message takes too long" || text == "too many control frames"
 }
+
+// ErrMayBeStored accompanies the refusal of a log entry if an earlier transmission may have succeeded.
+var ErrMayBeStored = errors.New("the outcome is unknown, because the relay may have stored the entry earlier; look for it in the log")

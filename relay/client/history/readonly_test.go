@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -86,7 +87,9 @@ func TestUnawareSessionIsPromotedAndDemoted(t *testing.T) {
 		w.setWriters()
 		_, changed := bob.group().Epoch()
 		require.True(w, bob.group().CanWrite())
-		require.ErrorIs(w, log.Append(w.Context(), []byte("refused")), client.ErrReadOnly)
+		err := log.Append(w.Context(), []byte("refused"))
+		require.ErrorIs(w, err, client.ErrReadOnly)
+		require.NotErrorIs(w, err, cause.ErrMayBeStored)
 		require.False(w, bob.group().CanWrite())
 		<-changed
 		require.ErrorIs(w, log.Delete(w.Context(), id), client.ErrReadOnly)
@@ -303,5 +306,24 @@ func TestAMoveKeepsReadersAndWriters(t *testing.T) {
 		w.write(cat.open(nil), "news")
 		require.ErrorIs(w, w.bob.open(nil).Append(w.Context(), []byte("post")), client.ErrReadOnly)
 		w.expect(w.bob.open(nil), Cursor{}, "news")
+	})
+}
+
+func TestAConfirmationIsLostBeforeADemotion(t *testing.T) {
+	inWorld(t, readOnly, func(w *world) {
+		w.setWriters(w.bob.key())
+		log := w.bob.open(nil)
+		w.write(log, "first")
+		settle()
+		w.bob.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
+		stored := w.postAll(log, []string{"stored"})[0]
+		time.Sleep(time.Second)
+		w.setWriters()
+		w.bob.network.Cut()
+		w.bob.network.Set(relaytest.Faults{}, relaytest.Faults{})
+
+		err := stored.Wait(w.Context())
+		require.ErrorIs(w, err, client.ErrReadOnly)
+		require.ErrorIs(w, err, cause.ErrMayBeStored)
 	})
 }

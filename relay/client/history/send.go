@@ -194,6 +194,9 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
 	}
 	f.Flags |= currentFlag(link)
+	w.mu.Lock()
+	p.inDoubt++
+	w.mu.Unlock()
 	return link.Send(link.Context, f, func(r *logs.Reply) { w.answer(link, p, r) })
 }
 
@@ -217,6 +220,9 @@ func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
 		i := slices.Index(w.queue, p)
 		if i < 0 {
 			return
+		}
+		if r.Code != frame.CodeInternal { // after which the store may have it all the same
+			p.inDoubt--
 		}
 		refused := outdatedBy(link, r, w.epoch)
 		if r.Code != 0 && w.log.parts.Retry.Covers(refusal(r)) && w.mayRetry(p) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -62,6 +63,7 @@ type pending struct {
 	recorded  bool           // it may be sent
 	inherited bool           // from an earlier client
 	sent      bool           // a relay may have it
+	inDoubt   int            // its transmissions without a definite answer
 	link      *exchange.Link // on which it is being sent, or was last
 	outdated  *outdated      // the refusal on that link, if it is to be sealed again
 
@@ -312,6 +314,9 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	i := slices.Index(w.queue, p)
 	if i < 0 {
 		return
+	}
+	if errors.Is(err, client.ErrReadOnly) && (p.inherited || p.inDoubt > 0) {
+		err = fmt.Errorf("%w; %w", err, cause.ErrMayBeStored)
 	}
 	w.queue = slices.Delete(w.queue, i, i+1)
 	w.bytes -= len(p.Body)

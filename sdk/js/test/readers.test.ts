@@ -11,7 +11,7 @@ import { openFile } from '../src/files/index.js';
 import { type Client, saveIdentity, type SottoError } from '../src/index.js';
 import { Links, passOf } from '../src/links/index.js';
 import { enablePush, updatePush } from '../src/push/index.js';
-import { withoutLetters } from './groupsetup.js';
+import { filtered, withoutLetters } from './groupsetup.js';
 import type { Person } from './historykit.js';
 import { expect, follow, open, post } from './logkit.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
@@ -219,4 +219,23 @@ test('a reader that writes at a relay which the group has left learns of the mov
   const former = await person(relay, { identity: ann.options.identity });
   await moved.client.announceMove(moved.group, former.client, nodes[0]!.url);
   await assert.rejects(log.append('hello'), { code: 'not-here', url: nodes[0]!.url });
+});
+
+test('an entry whose confirmation was lost before a demotion has an unknown outcome', async () => {
+  let isDeaf = false;
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann, { WebSocket: filtered((f, pass) => isDeaf || pass(f)) });
+  await setWriters(ann, bob);
+  const log = await open(bob);
+  await log.append('1');
+  await log.append('2');
+  isDeaf = true;
+  const failed = assert.rejects(log.append('3'), { ...readOnly, message: /outcome is unknown/ });
+  for await (const entry of (await open(ann)).read('', AbortSignal.timeout(60_000))) if (entry.texts[0] === '3') break;
+  await setWriters(ann);
+  bob.client.disconnect();
+  isDeaf = false;
+  await bob.client.connect();
+  await failed;
+  await assert.rejects(log.append('4'), { ...readOnly, message: /in this group$/ });
 });

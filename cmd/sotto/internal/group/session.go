@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
@@ -339,6 +340,9 @@ func (s *session) explain(ctx context.Context, err error) error {
 			"ask for a new invitation, or forget the group with sotto group leave")
 	case errors.Is(err, client.ErrGroupElsewhere):
 		return s.explainElsewhere()
+	case errors.Is(err, cause.ErrMayBeStored):
+		return errors.New("you have become a reader of this group, and it is unknown whether the message was posted before that; " +
+			"check with sotto read")
 	case errors.Is(err, client.ErrReadOnly):
 		return errReader
 	case errors.Is(err, client.ErrNotOwner) && s.group != nil && roleOf(s.group, s.client.Key()) == "admin":

@@ -11,7 +11,7 @@ import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead
 import { entryID, frameID, nameRun } from './id.js';
 import { LastEntry } from './lastentry.js';
 import { windowEntries } from './progress.js';
-import { isReader, isReadOnly, writerView } from './readonly.js';
+import { isReader, isReadOnly, unknownOutcomeError, writerView } from './readonly.js';
 import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 
 /** A writer has at most this many bytes in unconfirmed entries. */
@@ -41,6 +41,7 @@ interface Pending {
   inherited?: boolean; // from an earlier client
   saved?: Promise<void>; // the latest write to it
   sealed?: boolean; // it may have been sent, and can no longer be withdrawn
+  inDoubt: number; // its transmissions without a definite answer
   rejection?: unknown; // why it cannot be sent as it was
   overtaken?: boolean; // the relay has stored a later one
   link?: LogLink; // on which it was last sent
@@ -49,7 +50,7 @@ interface Pending {
 }
 
 function newPending(body: Bytes, queue: Queue): Pending {
-  const p = { body, item: queue.add() } as Pending;
+  const p = { body, item: queue.add(), inDoubt: 0 } as Pending;
   p.stored = new Promise((resolve, reject) => Object.assign(p, { resolve, reject }));
   p.stored.then(() => queue.end(p.item), (err: unknown) => queue.end(p.item, asError(err))); // the caller of `post` need not wait
   return p;
@@ -313,6 +314,7 @@ export class Writer {
       const frame = await this.seal(link, roster, p);
       if (this.held === link) return; // an earlier entry has been refused meanwhile
       if (this.follows(link, p)) frame.flags |= flagFollows;
+      p.inDoubt++;
       await link.send(markCurrent(link, frame), (reply) => this.answer(link, p, reply));
       p.link = link;
     } catch (err) {
@@ -344,6 +346,7 @@ export class Writer {
   /** Takes the relay's reply to an entry. */
   private answer(link: LogLink, p: Pending, reply: LogReply): void {
     if (!this.queue.has(p)) return;
+    if (reply.error?.code !== 'internal') p.inDoubt--; // after that, the store may have it all the same
     this.seen = reply.roster;
     p.outdated = outdatedBy(link, reply, this.epoch);
     if (!mayPass(reply.error)) this.backoff = undefined;
@@ -403,7 +406,7 @@ export class Writer {
       p.resolve();
     } else {
       this.number = 0;
-      p.reject(err);
+      p.reject(isReadOnly(err) && (p.inherited || p.inDoubt > 0) ? unknownOutcomeError() : err);
     }
     this.save(p, false);
     this.admit();
