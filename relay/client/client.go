@@ -206,6 +206,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 func (c *Client) run() {
 	var background sync.WaitGroup
 	background.Go(func() { c.cards.keys.Run(c.life) })
+	background.Go(func() { c.sender.sealer.Contacts.Prune(c.life) })
 	background.Go(c.files.Run)
 	background.Go(c.records.Run)
 	background.Go(c.receiver.notices.run)

@@ -42,12 +42,16 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	if err != nil {
 		return nil, err
 	}
+	moves, err := s.Moves()
+	if err != nil {
+		return nil, err
+	}
 	app, life := &c.cfg, c.life
 	cfg := &groupdriver.Config{
 		Life: life, Client: groupSender{c.sender, c.cards, c.link.role},
 		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
 		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted, HasStore: app.Store != nil,
-		Stored: stored, LastingCards: cards, Keys: keys, Sealer: c.sender.sealer,
+		Stored: stored, LastingCards: cards, Moves: moves, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		AcceptsAtOnce: app.Groups, Drop: c.count.drop, IsTemporary: isTemporary,
 	}

@@ -258,7 +258,11 @@ func (g *Group) Share(ctx context.Context) error { return g.change(ctx, groups.S
 //
 // The Client must know the group, so give it the Config.Store that was used at the former relay.
 // If the former relay is still running, call [Group.AnnounceMove] next. At a relay that holds such a move, Move lifts it.
-func (g *Group) Move(ctx context.Context) error { return g.change(ctx, groups.Move) }
+//
+// A private relay does not admit the guests of the former one. Give them a new link, from [Group.NewLink].
+func (g *Group) Move(ctx context.Context) error {
+	return g.parts.driver.Move(ctx, g.name, g.call(groups.Move, nil))
+}
 
 // Leave forgets the group's keys, and asks the owner and the admins to remove the Client. The first of
 // them to be online does so, but only the owner removes an admin. An owner whose client keeps no rosters

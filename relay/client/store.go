@@ -11,14 +11,16 @@ import (
 
 // newStore returns the identity's part of Config.Store, or a store in memory if there is none.
 func newStore(cfg *Config) *store.Store {
-	state := cfg.Store
-	if state == nil {
-		state = inbox.NewMemoryState(nil)
-	}
-	return &store.Store{State: state, Identity: cfg.Identity, Failed: func(bucket string, err error) {
+	s := &store.Store{State: cfg.Store, Identity: cfg.Identity, Failed: func(bucket string, err error) {
 		cfg.Logger.Error("client: store", "bucket", bucket, "err", err)
 		cfg.Trace.StoreFailed(err)
 	}}
+	if cfg.Store == nil {
+		memory := inbox.NewMemoryState(nil)
+		s.State = memory
+		s.Memory = memory
+	}
+	return s
 }
 
 // openKeys loads the Client's own cards and those of its contacts. Without Config.Store, its own

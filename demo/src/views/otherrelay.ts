@@ -83,7 +83,8 @@ export class ElsewhereBanner {
     const { app, chat } = this;
     const others = chat.members.filter((key) => key !== app.key);
     const names = others.map((key) => `${app.book.get(key)?.name || chat.record.names[key] || 'somebody'} (${shortKey(key)})`);
-    return 'You can move the group here, without its history. Unless this page can still reach that relay, removals that were ' +
+    return 'You can move the group here, without its history. Guests of a private relay then need a new link. ' +
+      'Unless this page can still reach that relay, removals that were ' +
       `made there meanwhile are lost, and all these people can read new messages: ${['you', ...names].join(', ')}.`;
   }
 }

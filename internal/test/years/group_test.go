@@ -162,15 +162,18 @@ func (d *device) remove(p *person) {
 	g.recordChange(d, func(r *roster) { r.remove(p) })
 }
 
-// leaveGroup has the owner return at any time after a member has left.
 func (w *world) leaveGroup() {
+	w.leave(w.pickDevice(func(p *person) bool { return w.group.current().has(p) && !w.isOwner(p) }))
+}
+
+// leave has a member read the chat and leave while the owner is offline. The owner returns at any time. d may be nil.
+func (w *world) leave(d *device) {
 	owner := w.pickDevice(w.isOwner)
-	d := w.pickDevice(func(p *person) bool { return w.group.current().has(p) && !w.isOwner(p) })
-	if !d.catchUp() || !owner.catchUp() {
+	w.owner().disconnect()
+	if owner == nil || !d.catchUp() || !w.group.mustWorkFor(owner) || slices.Contains(w.group.current().unsealed, owner.person) {
 		return
 	}
 	w.note("%v leaves", d)
-	owner.person.disconnect()
 	w.must("leave", d.handle().Leave(w.ctx()))
 	settle()
 	w.pause(pick(w, 0, day, 10*day, 100*day))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -14,6 +15,15 @@ import (
 // checkGrowth ends a life. Once all lifetimes have passed, the size of a store may depend on the number of people and groups,
 // but not on how long they have used it.
 func (w *world) checkGrowth() {
+	oldCards := make(map[string]bool)
+	for _, d := range w.devices() {
+		d.store.each(w, func(bucket string, item inbox.Item) error {
+			if strings.HasPrefix(bucket, "client/contacts/") && len(item.Value) > crypto.CardSize {
+				oldCards[string(item.Value)] = true
+			}
+			return nil
+		})
+	}
 	var lastRound time.Time
 	for range 2 {
 		w.pause(100 * day)
@@ -28,7 +38,7 @@ func (w *world) checkGrowth() {
 	}
 	for _, d := range w.devices() {
 		if d.isAdmitted() {
-			d.checkStore()
+			d.checkStore(oldCards)
 		}
 	}
 	w.pause(2 * year)
@@ -37,15 +47,17 @@ func (w *world) checkGrowth() {
 	w.checkWarnings()
 }
 
-func (d *device) checkStore() {
+func (d *device) checkStore(oldCards map[string]bool) {
 	w := d.world
 	counts := make(map[string]int)
 	d.store.each(w, func(bucket string, item inbox.Item) error {
 		kind := strings.Split(bucket, "/")[1]
 		counts[kind]++
+		w.check(!oldCards[string(item.Value)], "%v stores an expired card", d)
 		w.check(len(item.Value) < 64<<10, "%v stores %d bytes in an item of %s", d, len(item.Value), kind)
 		return nil
 	})
+	counts["moves"] /= 2 // one for each relay
 	for kind, count := range counts {
 		w.check(count <= headcount+w.groupCount, "%v stores %d items of %s", d, count, kind)
 	}

@@ -27,6 +27,9 @@ func (w *world) joinByLink() {
 			untilAnswer:  pick(w, 0, 0, 6*day, 10*day, 40*day),
 		})
 	}
+	if w.group.current().has(p) && w.oneIn(4) { // the login repeats the request
+		w.leave(pick(w, p.devices...))
+	}
 }
 
 // invite has a maker that is online give p a link.

@@ -84,6 +84,7 @@ type device struct {
 	isDishonest bool // its warnings do not count
 	setting     int  // the latest that it has seen
 	view        view
+	tickets     []crypto.GroupID // the groups that it has ended
 
 	hasQueuedPost bool // ever
 
@@ -147,6 +148,7 @@ func (d *device) config(h *host) *client.Config {
 
 func (d *device) disconnect() {
 	if d.client != nil {
+		d.checkTickets()
 		d.world.must("close a client", d.client.Close())
 		d.reader.Wait()
 		d.client = nil

@@ -82,6 +82,7 @@ var steps = []struct {
 	{3, (*world).addMember},
 	{3, (*world).removeMember},
 	{1, (*world).leaveGroup},
+	{1, (*world).handleTicket},
 	{2, (*world).changeAdmin},
 	{4, (*world).pry},
 	{1, (*world).moveGroup},

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
+	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -139,5 +140,37 @@ func TestBotAfterARestartAndAMove(t *testing.T) {
 		require.NoError(t, err)
 		startBot(t, botUser.at(next), link)
 		require.Equal(t, []string{"pong, 3"}, pingAs(t, ann, group, "3"))
+	})
+}
+
+func TestAnAdminErasesNoFileAfterAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		former, annUser := newBotRelay(t), newBotUser(t)
+		ann, admin := annUser.at(former), newBotUser(t).at(former)
+		group, err := ann.NewGroup(ctx)
+		require.NoError(t, err)
+		require.NoError(t, group.Add(ctx, admin.Key()))
+		require.NoError(t, group.SetAdmins(ctx, admin.Key()))
+		anns, err := chat.Open(ctx, ann, group, nil)
+		require.NoError(t, err)
+		posted, err := anns.PostFile(ctx, strings.NewReader("content"), nil)
+		require.NoError(t, err)
+		admins, err := chat.Open(ctx, admin, admin.Group(group.Owner(), group.ID()), nil)
+		require.NoError(t, err)
+
+		ann.Close()
+		group = annUser.at(newBotRelay(t)).Group(group.Owner(), group.ID())
+		require.NoError(t, group.Move(ctx))
+		annUser.config.Store = nil
+		_, err = group.AnnounceMove(ctx, annUser.at(former), "wss://next.example")
+		require.NoError(t, err)
+
+		require.ErrorAs(t, admins.Delete(ctx, posted), new(*client.RefusedError))
+		ref, err := files.ParseRef(posted.File.Ref)
+		require.NoError(t, err)
+		file, err := files.Open(ctx, admin, ref)
+		require.NoError(t, err)
+		require.NoError(t, file.Close())
 	})
 }

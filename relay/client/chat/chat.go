@@ -139,6 +139,8 @@ func (c *Chat) Introduce(ctx context.Context) error {
 
 // Post posts a text, and returns its message, without a Time, when the relay has stored it. If ctx is done first, it may
 // still be posted. For a text that does not fit into [MaxSize], the error wraps [client.ErrTooLarge].
+//
+// Unlike [client.Client.Send], it retries a temporary failure, for two minutes or the client's Config.RetryTimeout.
 func (c *Chat) Post(ctx context.Context, text string) (Message, error) {
 	if text == "" {
 		return Message{}, errEmpty

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
 	"github.com/sotto-relay/sotto/relay/client/history"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
 // This file implements spec chat.md, "Deleting".
@@ -33,7 +34,7 @@ type KeptFile struct {
 
 // Delete deletes a message for everybody, with any others of its entry, and erases their files. The author, the owner and the
 // admins may call it, also again after an error; others get a [*client.RefusedError]. If the message is deleted but a file
-// cannot be erased, the error wraps [ErrFileKept].
+// cannot be erased, the error wraps [ErrFileKept]. At a relay from which the group has moved, admins count as ordinary members.
 func (c *Chat) Delete(ctx context.Context, m Message) error {
 	deleted, err := c.deleteAll(ctx, []Message{m})
 	if err == nil && len(deleted[0].Kept) > 0 {
@@ -63,9 +64,8 @@ func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Dele
 		if err != nil {
 			return nil, err
 		}
-		if !c.mayDelete(entry[0].From) {
-			reason := "only its author, the owner and the admins may delete the message " + target.ID
-			return nil, &client.RefusedError{Code: frame.CodeDenied, Reason: reason}
+		if err := c.checkDeleter(ctx, entry[0]); err != nil {
+			return nil, err
 		}
 		entries = append(entries, entry)
 	}
@@ -96,10 +96,26 @@ func (c *Chat) entryOf(ctx context.Context, m Message) ([]Message, error) {
 	return MessagesOf(page.Entries[i]), nil
 }
 
-// mayDelete reports whether the client may delete an author's entry. If the author is unknown, the log decides later.
-func (c *Chat) mayDelete(author crypto.PublicKey) bool {
+// checkDeleter returns an error unless the client may delete a message. If its author is unknown, the log decides later.
+func (c *Chat) checkDeleter(ctx context.Context, m Message) error {
 	self := c.client.Key()
-	return author == crypto.PublicKey{} || author == self || c.isOwner() || slices.Contains(c.group.Admins(), self)
+	if m.From == (crypto.PublicKey{}) || m.From == self || c.isOwner() {
+		return nil
+	}
+	err := extension.PartsOf(c.group).Rosters.Compare(ctx, c.group.Owner(), c.group.ID())
+	if err != nil {
+		return err
+	}
+	var reason string
+	switch {
+	case !slices.Contains(c.group.Admins(), self):
+		reason = "only its author, the owner and the admins may delete the message "
+	case errors.As(c.group.Err(), new(*client.MovedError)):
+		reason = "the group has moved, so only its author and the owner may delete the message "
+	default:
+		return nil
+	}
+	return &client.RefusedError{Code: frame.CodeDenied, Reason: reason + m.ID}
 }
 
 // deleteEntry erases the files of an entry, and then deletes it. In the other order, an interruption would lose their tokens.

@@ -22,11 +22,15 @@ var ErrNotFound = errors.New("history: the log has no entry with this ID")
 var (
 	errNotAuthor    = &client.RefusedError{Code: frame.CodeDenied, Reason: "only an entry's author, the owner and the admins may delete it"}
 	errCannotDelete = unsupported.New("history: the relay cannot delete entries")
+
+	errAdminAfterMove = &client.RefusedError{
+		Code: frame.CodeDenied, Reason: "the group has moved, so only its author and the owner may delete an entry at this relay",
+	}
 )
 
 // Delete deletes entries of a feed for everybody, and returns when the relay has dropped their content. Readers
 // get an Entry with Deleted set for each. The author, the owner and the admins may delete an entry; others get a
-// [*client.RefusedError]. Deleting it again succeeds.
+// [*client.RefusedError]. So do admins at a relay from which the group has moved. Deleting an entry again succeeds.
 //
 // Delete waits while the client is offline, except for an entry that was posted through this client and is still unsent: that
 // is withdrawn at once, its Wait fails with [context.Canceled], and readers get nothing. Call Delete again if it was
@@ -90,12 +94,15 @@ func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletio
 		return nil, errReadOnly
 	case !slices.Contains(link.Features, logs.DeleteFeature):
 		return nil, link.Explain(logs.DeleteFeature, errCannotDelete)
-	case view.Admins.Has(self) || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
+	case self == l.group.Owner() || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
 		return view, nil
 	}
 	view, err = l.latestView(ctx, link)
 	if err == nil && !view.Admins.Has(self) {
 		return nil, errNotAuthor
+	}
+	if err == nil && isMoved(l.group.Err()) {
+		return nil, errAdminAfterMove
 	}
 	return view, err
 }

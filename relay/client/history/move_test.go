@@ -276,3 +276,37 @@ func TestFalseMoveIsNotFollowed(t *testing.T) {
 		})
 	}
 }
+
+func TestLateAnnouncementSparesNewcomers(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		eve := w.member()
+		r := w.relocate()
+		cat := r.to.member()
+		require.NoError(w, w.ann.group().Move(w.Context()), "a repeat takes nobody along")
+		require.NoError(w, r.former.group().Remove(w.Context(), eve.key()))
+		w.ann.goTo(r.to)
+		r.announce(eve.key())
+		require.Equal(w, []crypto.PublicKey{w.bob.key(), cat.key()}, w.ann.group().Members())
+	})
+}
+
+func TestOnlyAuthorsAndTheOwnerDeleteAfterAMove(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
+		anns := w.post(w.ann.open(nil), "one")
+		log := w.bob.open(nil)
+		second, third := w.post(log, "two"), w.post(log, "three")
+		r := w.relocate().announce()
+		require.ErrorIs(w, log.Delete(w.Context(), anns), errAdminAfterMove)
+
+		ignoringMove := w.bob.session(rewriting(func(f *frame.Brep) {
+			if f.Type == frame.TypeLogReply {
+				f.Payload[0] &^= logs.Moved
+			}
+		}))
+		require.ErrorAs(w, ignoringMove.open(nil).Delete(w.Context(), anns), new(*client.RefusedError))
+
+		require.NoError(w, log.Delete(w.Context(), second))
+		require.NoError(w, r.former.open(nil).Delete(w.Context(), third))
+	})
+}

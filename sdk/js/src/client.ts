@@ -16,7 +16,7 @@ import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './util/events.js';
 import { type FileProgress, FileReceiver } from './transfer/filereceive.js';
 import { FileSender } from './transfer/filesend.js';
-import { announceMove } from './groups/announce.js';
+import { announceMove, moveGroup } from './groups/announce.js';
 import { isDeviceGroup } from './groups/devicegroup.js';
 import type { ChangeOptions, Group } from './groups/group.js';
 import { Groups, type LinkUser } from './groups/groups.js';
@@ -152,7 +152,7 @@ export class Client extends Emitter<ClientEvents> {
     const former = options.sharedIdentity ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
     this.contacts = new Contacts({
-      storage, prefix: of('contact'), requests: this.requests, onError,
+      storage, prefix: of('contact'), requests: this.requests, onError, hasStorage: Boolean(options.storage),
       online: () => this.connection.online(),
       wrongClock: () => this.relay.wrongClock,
     });
@@ -360,6 +360,7 @@ export class Client extends Emitter<ClientEvents> {
     this.filesOut.close(why);
     this.filesIn.close();
     this.keyring.close();
+    this.contacts.close();
     this.groupKeys.close(why);
     this.relay.giveUp();
     this.role.close();
@@ -378,6 +379,7 @@ export class Client extends Emitter<ClientEvents> {
     await this.role.start(takeOver, () => this.connection.reconnect());
     await this.recordTable.load();
     await Promise.all([this.known.load(), this.inbox.load(), this.outbox.load(), this.groupKeys.load()]);
+    void this.contacts.prune();
   }
 
   /**
@@ -578,10 +580,11 @@ export class Client extends Emitter<ClientEvents> {
    * the owner has not heard of are lost.
    *
    * If the former relay is still running, call `announceMove` next. At a relay that holds such a move, this call lifts it.
+   * A private relay does not admit the guests of the former one, so give them a new link.
    */
   async moveGroup(group: Group, options: ChangeOptions = {}): Promise<void> {
     const acceptsLoss = checkChange(group, options);
-    return this.groupKeys.change(group, 'move', [], acceptsLoss);
+    return moveGroup(this.groupKeys, group, acceptsLoss);
   }
 
   /**

@@ -187,7 +187,7 @@ async function storeInvitations({ client }: Mate, count: number, victim: Key, me
   };
   for (let i = 0; i < count; i++) {
     const roster = await signRoster(identity, { ...draft, admins: await signAdmins(identity, hex(random(16)), 1, keys) });
-    const { rosters } = client.groupKeys['around'];
+    const { rosters } = client.groupKeys['drivers']['around'];
     const answer = await client.logPort.retry((link) => rosters.submit(link, { type: 'submit', roster, repair: false }));
     assert.deepEqual(answer, { type: 'submitted', err: undefined });
   }
@@ -210,7 +210,7 @@ test("a stranger's rosters cost little at a login, and a new invitation goes bef
       return owner === team.owner.key;
     },
   });
-  await until(() => asked > 0 && carol.client.groupKeys['drivers'].size === 0);
+  await until(() => asked > 0 && carol.client.groupKeys['drivers'].all().length === 0);
   // The rows of the 512 groups that one address can have listed take another 90 KB of the 250.
   assert.ok(bytes < 160_000, `${bytes} bytes`);
 
@@ -234,7 +234,7 @@ test("a friend's stored invitation is fetched before a stranger's many", async (
   for (let login = 0; login < 3; login++) {
     const asked: Key[] = [];
     const carol = await away.again({ acceptGroup: (owner) => asked.push(owner) < 0 });
-    await until(() => asked.length >= 4 && carol.client.groupKeys['drivers'].size === 0);
+    await until(() => asked.length >= 4 && carol.client.groupKeys['drivers'].all().length === 0);
     assert.ok(asked.includes(team.owner.key));
     await carol.client.close();
   }

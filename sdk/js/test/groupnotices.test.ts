@@ -109,7 +109,7 @@ test('sessions that share a storage, as tabs do, follow the changes that each ot
     await other.client.capabilities();
     await say(other, 'news', 'after');
     assert.deepEqual([other.group.epoch, other.group.members], [changer.group.epoch, [admin.key]]);
-    await until(() => eve.client.groupKeys['drivers'].values().next().value!['machine'].state!.keys.length === 0);
+    await until(() => eve.client.groupKeys.table.get(team.owner.group)!.stored.keys.length === 0);
   }
   await until(() => heard.length === 2);
   assert.deepEqual([owner.errors, tab.errors, admin.errors], [[], [], []]);
@@ -199,7 +199,7 @@ test('false and invalid notices change nothing', async () => {
     await until(() => heard.length === i + 1);
   }
   assert.deepEqual(bob.errors.map((err) => /invalid notice/.test(err.message)), [true, true]);
-  assert.deepEqual([removals, bob.client.groupKeys['drivers'].size], [[], 1]);
+  assert.deepEqual([removals, bob.client.groupKeys['drivers'].all().length], [[], 1]);
 });
 
 test('two changes in a row cause no error for a member that appends and reads', async () => {

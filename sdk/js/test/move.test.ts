@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { hex } from '../src/util/bytes.js';
+import { openChat } from '../src/chat/index.js';
+import { openFile } from '../src/files/index.js';
 import { decodeMove, signMove } from '../src/crypto/move.js';
 import type { Log } from '../src/history/index.js';
 import { Identity, MovedError } from '../src/index.js';
@@ -82,6 +84,30 @@ test('announceMove repeats removals and dismissals, and a member follows without
   await goTo(w.bob, to);
   await write(log, '3');
   await expect(log, '', '3');
+});
+
+test('a late announcement spares those who have joined at the new relay', async (t) => {
+  const w = await World.start(t);
+  await open(w.bob);
+  const { to, former, announce } = await relocate(t, w);
+  await w.ann.client.invite(w.ann.group, to.bob.client.key);
+  await w.ann.client.moveGroup(w.ann.group); // a repeat takes nobody along
+  await former.client.expel(former.group, w.bob.client.key);
+  assert.deepEqual(await announce(), [w.bob.client.key]);
+  assert.deepEqual(w.ann.group.members, [to.bob.client.key]);
+});
+
+test('after a move, an admin deletes only its own messages and files', async (t) => {
+  const w = await World.start(t);
+  await w.ann.client.setAdmins(w.ann.group, [w.bob.client.key]);
+  const anns = await (await openChat(w.ann.client, w.ann.group)).postFile(new Blob(['pixels']));
+  const chat = await openChat(w.bob.client, w.bob.group);
+  const own = await chat.postFile(new Blob(['pixels']));
+  await (await relocate(t, w)).announce();
+  await assert.rejects(chat.delete(anns), { code: 'denied' });
+  await (await openFile(w.bob.client, anns.file!.ref)).stream.cancel();
+  await chat.delete(own);
+  await assert.rejects(openFile(w.bob.client, own.file!.ref), { code: 'not-found' });
 });
 
 test('a forged or outdated move is not followed', async (t) => {

@@ -45,7 +45,7 @@ async function forge(from: Client, to: Client, kind: SignalKind, group: Group, e
 
 /** Returns the roster that the relay shows a client. */
 async function rosterAtRelay(client: Client, group: Group) {
-  const [address, { rosters }] = [await groupAddress(group.owner, group.id), client['groupKeys']['around']];
+  const [address, { rosters }] = [await groupAddress(group.owner, group.id), client['groupKeys']['drivers']['around']];
   const fetch = { type: 'fetch' as const, whole: true, joined: true, candidates: [], adding: [], invitation: false };
   return (await client.logPort.retry((link) => rosters.fetch(link, address, fetch))).roster;
 }

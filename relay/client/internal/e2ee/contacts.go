@@ -145,7 +145,7 @@ func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *cry
 		return nil
 	}
 	defer cs.release(c)
-	if c.Card == nil {
+	if !c.needsCard() {
 		return nil
 	}
 	now := cs.now()

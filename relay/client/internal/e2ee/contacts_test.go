@@ -116,3 +116,28 @@ func TestManyContacts(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+type fullMemory struct{}
+
+func (fullMemory) Fill(int) (used, added float64) { return 0.5, 0 }
+
+func TestSerialStandsInForAForgottenCard(t *testing.T) {
+	bob, now := testenv.NumberedIdentity(2), time.Now()
+	s := testStore(t, testenv.NumberedIdentity(1), inbox.NewMemoryState(nil))
+	s.Memory = fullMemory{}
+	stored, err := s.Contacts()
+	require.NoError(t, err)
+	directory := &fakeDirectory{newCard(t, bob, 5, now, day).Bytes()}
+	contacts := NewContacts(stored, directory, time.Now, nil)
+	_, err = contacts.cardFor(t.Context(), bob.Public())
+	require.NoError(t, err)
+	clear(contacts.cache)
+
+	for want, card := range map[error][]byte{ErrCardWithheld: nil, ErrCardRolledBack: newCard(t, bob, 4, now, day).Bytes()} {
+		directory.card = card
+		_, err = contacts.cardFor(t.Context(), bob.Public())
+		require.ErrorIs(t, err, want)
+	}
+	next := newCard(t, bob, 6, now, day)
+	require.Same(t, next, contacts.Refresh(t.Context(), bob.Public(), next), "a letter can be resealed")
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,7 +64,7 @@ func (a *Accepted) includes(n Name) bool {
 }
 
 // isIgnored reports whether the client passes over a group of its own identity that the relay lists: one for device logs,
-// which only the SDK uses, or one that another device has ended. The relay is not told when an owner leaves.
+// which only the SDK uses, or one that another device has ended.
 func (a *Accepted) isIgnored(n Name) bool {
 	if n.Owner != a.driver.Table.Self || a.driver.Table.Get(n).State != nil {
 		return false
@@ -152,7 +153,8 @@ func (a *Accepted) run() {
 // record. It returns the present one.
 func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
 	d, now := a.driver, a.current()
-	for n, g := range now {
+	for _, n := range a.openGroups(now) {
+		g := now[n]
 		if !g.wasJoined() || a.isIgnored(n) {
 			continue
 		}
@@ -165,14 +167,28 @@ func (a *Accepted) follow(before acceptedRecord) acceptedRecord {
 	return now
 }
 
+// openGroups returns the groups that this device has or that a record shows as accepted. Both agree that all others have ended.
+func (a *Accepted) openGroups(r acceptedRecord) []Name {
+	names, _ := a.driver.Table.Names()
+	for n, g := range r {
+		if g.isAccepted() {
+			names = append(names, n)
+		}
+	}
+	slices.SortFunc(names, compareNames)
+	return slices.Compact(names)
+}
+
 // addOwn adds the groups that this device has joined or left to a record. It reports whether there were any.
 func (a *Accepted) addOwn(r acceptedRecord, add func(Name, acceptedGroup)) (found bool) {
-	names, _ := a.driver.Table.Names()
-	for _, n := range names {
+	for _, n := range a.openGroups(r) {
 		old, view := r[n], a.driver.Table.Get(n)
 		g, merged := old, old.Merge(a.own(n))
 		if old.wasJoined() && merged.IsActive() != old.IsActive() || !old.wasJoined() && view.IsHosted() {
 			g.Membership = merged
+			if view.HasEnded() && n.Owner == a.driver.Table.Self { // a full record drops the lowest, and its epoch may be 1
+				g.Ended = max(g.Ended, uint32(a.driver.Clock.Now().Unix()))
+			}
 		}
 		if g.isRequested() && view.IsJoined() && merged.IsActive() {
 			g.requests++
@@ -230,7 +246,7 @@ func (a *Accepted) update(ctx context.Context, change func(acceptedRecord) error
 		}
 		a.addOwn(r, func(n Name, g acceptedGroup) { r[n] = g })
 		err = change(r)
-		return r.encodeWithin(), err
+		return r.encode(), err
 	})
 }
 

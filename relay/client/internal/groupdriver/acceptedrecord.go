@@ -18,7 +18,10 @@ import (
 // acceptedName is the name of the identity's record of its groups (spec groups.md, "Several devices").
 const acceptedName = "groups"
 
-const acceptedVersion = 1
+const (
+	acceptedVersion = 1
+	usualEntrySize  = 64 // bytes
+)
 
 // MaxAlias is the most bytes of the name that a user gives a group.
 const MaxAlias = 255
@@ -69,47 +72,65 @@ func (r acceptedRecord) hasAlias(alias string) bool {
 	return false
 }
 
+func (g acceptedGroup) appendTo(b []byte, n Name) []byte {
+	b = append(append(b, n.Owner[:]...), n.ID[:]...)
+	for _, number := range g.numbers() {
+		b = binary.AppendUvarint(b, uint64(*number))
+	}
+	return append(append(b, byte(len(g.alias))), g.alias...)
+}
+
+// indispensable is the importance of an entry that a full record never drops.
+const indispensable = math.MaxUint64
+
+func (g acceptedGroup) importance() uint64 {
+	switch {
+	case g.isAccepted() && g.alias != "":
+		return indispensable
+	case g.isAccepted() || g.isRequested():
+		return math.MaxUint32 + 1
+	}
+	return uint64(g.Ended)
+}
+
+// encode leaves out entries until the result has room in a record: first those of groups that were left longest ago, and then
+// those without an alias. A client that has had many groups writes a full record at each change.
 func (r acceptedRecord) encode() []byte {
-	b := []byte{acceptedVersion}
-	for _, n := range r.names() {
-		g := r[n]
-		b = append(append(b, n.Owner[:]...), n.ID[:]...)
-		for _, number := range g.numbers() {
-			b = binary.AppendUvarint(b, uint64(*number))
+	type entry struct {
+		encoded    []byte // begins with the name
+		importance uint64
+	}
+	entries := make([]entry, 0, len(r))
+	size := 1
+	for n, g := range r {
+		encoded := g.appendTo(make([]byte, 0, usualEntrySize), n)
+		entries = append(entries, entry{encoded, g.importance()})
+		size += len(encoded)
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.encoded, b.encoded) })
+	for size > records.MaxData {
+		least := 0
+		for i, e := range entries {
+			if e.importance < entries[least].importance {
+				least = i
+			}
 		}
-		b = append(append(b, byte(len(g.alias))), g.alias...)
+		if entries[least].importance == indispensable {
+			break
+		}
+		size -= len(entries[least].encoded)
+		entries = slices.Delete(entries, least, least+1)
+	}
+	b := append(make([]byte, 0, size), acceptedVersion)
+	for _, e := range entries {
+		b = append(b, e.encoded...)
 	}
 	return b
 }
 
-// encodeWithin is encode, but leaves out entries until the result has room in a record: first those of groups that
-// were left longest ago, and then those without an alias.
-func (r acceptedRecord) encodeWithin() []byte {
-	encoded := r.encode()
-	excess := len(encoded) - records.MaxData
-	if excess <= 0 {
-		return encoded
-	}
-	importance := func(n Name) uint64 {
-		if r[n].isAccepted() || r[n].isRequested() {
-			return math.MaxUint32 + 1
-		}
-		return uint64(r[n].Ended)
-	}
-	names, kept := r.names(), maps.Clone(r)
-	slices.SortStableFunc(names, func(a, b Name) int { return cmp.Compare(importance(a), importance(b)) })
-	for _, n := range names {
-		if excess > 0 && (!r[n].isAccepted() || r[n].alias == "") {
-			excess -= len(acceptedRecord{n: r[n]}.encode()) - 1
-			delete(kept, n)
-		}
-	}
-	return kept.encode()
-}
-
 // decodeAccepted returns an empty record for no data.
 func decodeAccepted(b []byte) (acceptedRecord, error) {
-	r := make(acceptedRecord)
+	r := make(acceptedRecord, len(b)/usualEntrySize)
 	if len(b) == 0 {
 		return r, nil
 	}
@@ -153,5 +174,5 @@ func mergeAccepted(own, theirs []byte) ([]byte, error) {
 	for n, g := range ours {
 		merged[n] = g.merge(merged[n])
 	}
-	return merged.encodeWithin(), nil
+	return merged.encode(), nil
 }

@@ -44,7 +44,7 @@ func TestFullAcceptedRecordKeepsAliases(t *testing.T) {
 	for n := 1; n < 1000; n++ {
 		r[nameNumber(n)] = acceptedGroup{Membership: groups.Membership{Since: 1_800_000_000}}
 	}
-	encoded := r.encodeWithin()
+	encoded := r.encode()
 	require.LessOrEqual(t, len(encoded), records.MaxData)
 	kept, err := decodeAccepted(encoded)
 	require.NoError(t, err)

@@ -37,6 +37,7 @@ type Config struct {
 
 	Stored        *store.Groups
 	LastingCards  *store.LastingCards
+	Moves         *store.Moves
 	Keys          *e2ee.Keyring
 	Sealer        *e2ee.Sealer
 	Connections   *exchange.Table

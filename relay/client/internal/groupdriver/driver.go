@@ -41,6 +41,7 @@ type Driver struct {
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping Lock
 	running  map[logs.Group]*runningGroup
+	ended    map[logs.Group]Name // of former groups, which have a machine only while that has work
 	env      groups.Env
 	link     *exchange.Link // while env.Status is Online
 	token    int            // the last one used
@@ -66,6 +67,7 @@ func New(cfg *Config) (*Driver, error) {
 		promoted:    make(chan struct{}, 1),
 		stepping:    NewLock(),
 		running:     make(map[logs.Group]*runningGroup),
+		ended:       make(map[logs.Group]Name),
 	}
 	d.Accepted = newAccepted(d)
 	d.consent.accepted = d.Accepted
@@ -161,6 +163,7 @@ func (d *Driver) locked(ctx context.Context, f func()) error {
 func (d *Driver) group(address logs.Group, n Name) *runningGroup {
 	g := d.running[address]
 	if g == nil {
+		n = cmp.Or(n, d.ended[address])
 		g = &runningGroup{address: address, pending: make(map[int]func(groups.Done))}
 		g.Self, g.Secondary, g.State = d.Table.Self, d.cfg.Secondary, d.Table.Get(n).State
 		d.running[address] = g
@@ -227,6 +230,9 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 		d.wake(g, time.Duration(out.Wake-d.env.Now)*time.Millisecond)
 	} else if g.State == nil && g.IsIdle() {
 		delete(d.running, g.address)
+	} else if g.State.HasEnded() && len(g.State.Untold) == 0 && g.IsIdle() {
+		delete(d.running, g.address)
+		d.ended[g.address] = g.name()
 	}
 }
 
@@ -264,6 +270,9 @@ func (d *Driver) storeSoon(g *runningGroup) {
 func (d *Driver) put(ctx context.Context, n Name, s *groups.State) error {
 	ctx, cancel := context.WithTimeout(ctx, store.Timeout)
 	defer cancel()
+	if s.HasEnded() && !d.cfg.HasStore { // the Table has it, and it would fill the store in memory
+		return d.cfg.Stored.Delete(ctx, n.Owner, n.ID)
+	}
 	return d.cfg.Stored.Put(ctx, n.Owner, n.ID, s)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -22,6 +23,9 @@ const maxListPages = 64
 
 // maxListRepeats ends the repeats after about a quarter of an hour, since a policy may refuse a group with a plain error.
 const maxListRepeats = 9
+
+// maxEndFailures limits the requests at each login to an earlier relay, which refuses to end any group.
+const maxEndFailures = 16
 
 // A Login tells the groups of the client's connections, and of the relay's list of its groups.
 type Login struct {
@@ -174,6 +178,7 @@ func (l Login) noticeAdmission(notice logs.Notice) {
 // list passes the rows of the relay's list to their groups. Invitations come last, in the order of their ranks.
 func (l Login) list(link *exchange.Link) error {
 	var invitations []logs.GroupRow
+	var ended []Name
 	after := ""
 	for page := range maxListPages {
 		answer, err := l.driver.cfg.Requests.Do(link.Context, logs.GroupsRequest(after))
@@ -188,7 +193,9 @@ func (l Login) list(link *exchange.Link) error {
 			l.driver.Accepted.refresh(link.Context)
 		}
 		for _, row := range rows {
-			if row.Used || row.Left {
+			if n := (Name{row.Owner, row.ID}); l.hasEndedOwn(n) {
+				ended = append(ended, n)
+			} else if row.Used || row.Left {
 				l.pass(link, row)
 			} else {
 				invitations = append(invitations, row)
@@ -204,7 +211,29 @@ func (l Login) list(link *exchange.Link) error {
 	for _, row := range invitations {
 		l.pass(link, row)
 	}
+	if len(ended) > 0 {
+		l.driver.Tasks.Start(func() { l.repeatEnds(link, ended) })
+	}
 	return nil
+}
+
+// hasEndedOwn reports whether the identity owns a group, and this device or another has ended it.
+func (l Login) hasEndedOwn(n Name) bool {
+	d := l.driver
+	return n.Owner == d.Table.Self && (d.Table.Get(n).HasEnded() || d.Accepted.hasEnded(n))
+}
+
+// repeatEnds tells the relay of ended groups that it still lists.
+func (l Login) repeatEnds(link *exchange.Link, names []Name) {
+	failures := 0
+	for _, n := range names {
+		if !l.driver.Rosters.leave(link, n.Address(), math.MaxUint32) {
+			failures++
+		}
+		if failures == maxEndFailures {
+			return
+		}
+	}
 }
 
 // pass passes a row to its group, unless it is an invitation that cannot be accepted.

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 var (
@@ -55,6 +56,21 @@ func parseMoveAnswer(body []byte) (*roster.Move, error) {
 	return roster.ParseMove(encoded)
 }
 
+// Move runs a call of groups.Move, and stores whom it has taken along. Without that record, AnnounceMove removes too many
+// members rather than too few.
+func (d *Driver) Move(ctx context.Context, n Name, call groups.Call) error {
+	before := d.Table.Get(n)
+	err := d.Call(ctx, n, call)
+	after := d.Table.Get(n)
+	if before.IsHosted() && after.IsHosted() && after.Roster.Relay != before.Roster.Relay {
+		ctx, cancel := context.WithTimeout(d.life, store.Timeout)
+		defer cancel()
+		taken := &store.Move{Serial: after.Roster.Admins.Serial, Members: after.Members}
+		d.Report(d.cfg.Moves.Put(ctx, n.ID, before.Roster.Relay, taken))
+	}
+	return err
+}
+
 // AnnounceMove stores a signed move at the relay of former. It returns the members that have been removed there but not
 // here, also with an error.
 func (d *Driver) AnnounceMove(ctx context.Context, n Name, former *Driver, url string) ([]crypto.PublicKey, error) {
@@ -79,9 +95,15 @@ type announcement struct {
 	name         Name
 	url          string
 	theirs       *roster.Roster // the latest of the former relay, or nil
+	taken        *store.Move    // from there; may be nil
 }
 
 func (a *announcement) run(ctx context.Context, link *exchange.Link) error {
+	taken, err := a.here.cfg.Moves.Get(ctx, a.name.ID, link.Relay)
+	if err != nil {
+		return err
+	}
+	a.taken = taken
 	for resigned := false; ; resigned = true {
 		v := a.here.Table.Get(a.name)
 		if !v.IsHosted() {
@@ -147,9 +169,15 @@ func (a *announcement) missedRemovals() (keys []crypto.PublicKey) {
 	}
 	for _, m := range v.Roster.Members {
 		joinedBefore := m.Since < a.theirs.Epoch || m.Since > v.Roster.Epoch // the latter counts as zero
-		if joinedBefore && !a.theirs.Has(m.Key) {
+		if joinedBefore && a.mayHaveBeenTaken(m.Key) && !a.theirs.Has(m.Key) {
 			keys = append(keys, m.Key)
 		}
 	}
 	return keys
+}
+
+// mayHaveBeenTaken reports whether a member may have come from the former relay. The record says nothing if the group
+// has been back there since.
+func (a *announcement) mayHaveBeenTaken(key crypto.PublicKey) bool {
+	return a.taken == nil || a.taken.Serial < a.theirs.Admins.Serial || slices.Contains(a.taken.Members, key)
 }

@@ -106,10 +106,12 @@ func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys [
 }
 
 // leave tells the relay that the client has left a group. If that fails, the next login repeats it.
-func (s *RosterService) leave(link *exchange.Link, address logs.Group, epoch uint32) {
-	if _, err := s.cfg.Requests.Do(link.Context, logs.LeaveRequest(address, epoch)); err != nil {
+func (s *RosterService) leave(link *exchange.Link, address logs.Group, epoch uint32) (ok bool) {
+	_, err := s.cfg.Requests.Do(link.Context, logs.LeaveRequest(address, epoch))
+	if err != nil {
 		s.cfg.Logger.Debug("client: the relay has not recorded that a group was left", "err", err) // it may have no roster
 	}
+	return err == nil
 }
 
 // open verifies the reply to a Fetch, and takes the keys from it.

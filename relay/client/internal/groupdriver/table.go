@@ -55,13 +55,14 @@ type Table struct {
 
 	mu      sync.Mutex
 	all     map[Name]*View
+	current map[Name]bool // see Names
 	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal or a move
 }
 
 func newTable(cfg *Config) *Table {
 	return &Table{
 		Self: cfg.Identity.Public(), Now: cfg.Now, subs: cfg.Subscriptions,
-		all: make(map[Name]*View), changed: make(chan struct{}),
+		all: make(map[Name]*View), current: make(map[Name]bool), changed: make(chan struct{}),
 	}
 }
 
@@ -111,6 +112,11 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	}
 	t.mu.Lock()
 	t.all[n] = v
+	if s.HasEnded() && len(s.Retained) == 0 {
+		delete(t.current, n)
+	} else {
+		t.current[n] = true
+	}
 	if s != old.State || removalChanged || (v.Moved == nil) != (old.Moved == nil) {
 		close(t.changed)
 		t.changed = make(chan struct{})
@@ -123,10 +129,11 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	}
 }
 
-// Names returns the names of all groups in order, and a channel that is closed when any group changes.
+// Names returns the names of the groups in order, and a channel that is closed when any group changes. It leaves out those
+// that have ended, unless they have retained values to clear.
 func (t *Table) Names() ([]Name, <-chan struct{}) {
 	t.mu.Lock()
-	all, changed := slices.Collect(maps.Keys(t.all)), t.changed
+	all, changed := slices.Collect(maps.Keys(t.current)), t.changed
 	t.mu.Unlock()
 	slices.SortFunc(all, compareNames)
 	return all, changed

@@ -28,7 +28,8 @@ func (m *Machine) leave(token int) {
 		m.replace(s.ended())
 		if m.owns() {
 			m.State.Untold = s.Untold // former members
-		} else if s.IsHosted() {
+		}
+		if s.IsHosted() {
 			m.tellRelay()
 		}
 		m.tell(append(slices.Clone(s.Admins()), m.Owner), false)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 )
 
 // A Contact is what is known about somebody's cards. Its record has the key public key 32, and
@@ -16,12 +18,15 @@ type Contact struct {
 }
 
 // Contacts holds the contacts that are known to have a card.
-type Contacts struct{ *encryptedBucket }
+type Contacts struct {
+	*encryptedBucket
+	memory inbox.Gauge // see Store.Memory
+}
 
 // Contacts returns the bucket of contacts.
 func (s *Store) Contacts() (*Contacts, error) {
 	b, err := s.encryptedBucket(ContactsBucket)
-	return &Contacts{b}, err
+	return &Contacts{b, s.Memory}, err
 }
 
 // Get returns a contact, or the zero Contact if there is no record. A damaged record is reported
@@ -42,13 +47,34 @@ func (c *Contacts) Get(ctx context.Context, who crypto.PublicKey) (Contact, erro
 	return contact, nil
 }
 
-// Put writes a contact.
+// Put writes a contact. A store in memory that is half full gets only the serial, since the relay can supply the card again.
 func (c *Contacts) Put(ctx context.Context, who crypto.PublicKey, contact Contact) error {
 	value := binary.BigEndian.AppendUint64(nil, contact.MinSerial)
-	if contact.Card != nil {
+	if contact.Card != nil && (contact.MinSerial == 0 || c.hasRoomForCards()) { // a serial of zero would not show that there is a card
 		value = append(value, contact.Card.Bytes()...)
 	}
 	return c.put(ctx, string(who[:]), value)
+}
+
+func (c *Contacts) hasRoomForCards() bool {
+	if c.memory == nil {
+		return true
+	}
+	used, _ := c.memory.Fill(0)
+	return used < 0.5
+}
+
+// Expired returns the contacts whose stored card claims to have expired. It saves the time of verifying the cards.
+func (c *Contacts) Expired(ctx context.Context, now time.Time) (expired []crypto.PublicKey, err error) {
+	const notAfterOffset = 8 + 49 // spec native.md, "Sealing"
+	err = c.load(ctx, func(key string, value []byte) error {
+		hasCard := len(key) == len(crypto.PublicKey{}) && len(value) == 8+crypto.CardSize
+		if hasCard && int64(binary.BigEndian.Uint64(value[notAfterOffset:])) < now.UnixMilli() {
+			expired = append(expired, crypto.PublicKey([]byte(key)))
+		}
+		return nil
+	})
+	return expired, err
 }
 
 // Delete deletes a contact.

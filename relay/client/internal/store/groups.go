@@ -61,6 +61,11 @@ func (s *Groups) Put(ctx context.Context, owner crypto.PublicKey, id crypto.Grou
 	return s.put(ctx, string(owner[:])+string(id[:]), encodeGroup(g))
 }
 
+// Delete deletes a group.
+func (s *Groups) Delete(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID) error {
+	return s.delete(ctx, string(owner[:])+string(id[:]))
+}
+
 func encodeGroup(g *groups.State) []byte {
 	w := &recordWriter{[]byte{0, groupVersion}}
 	w.uint32(g.Ended, g.EndedAdmins, g.SignedAdmins, g.SignedEpoch, g.Ledger.Missed)

@@ -3,7 +3,7 @@
 import { fromHex } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, MovedError } from '../errors.js';
 import { eraseFile, openFile } from '../files/index.js';
 import { decodeRef, FileRef } from '../files/ref.js';
 import type { Group } from '../groups/group.js';
@@ -33,15 +33,13 @@ export class Deleter {
   ) {}
 
   async deleteAll(targets: Target[]): Promise<Deletion[]> {
-    await this.log.checkWriter(this.signal); // a demoted author could still erase its files
+    // A demoted author could still erase its files.
+    await this.log.checkWriter(this.signal).catch((err: unknown) => {
+      if (!(err instanceof MovedError && this.group.canWrite)) throw err;
+    });
     const entries: Target[][] = [];
-    for (const target of targets) {
-      const entry = await this.entryOf(target);
-      if (!this.mayDelete(entry[0]!.from)) {
-        throw new SottoError('denied', `only its author, the owner and the admins may delete the message ${target.id}`);
-      }
-      entries.push(entry);
-    }
+    for (const target of targets) entries.push(await this.entryOf(target));
+    if (entries.some((entry) => this.needsAdmin(entry[0]!.from))) await this.log.checkAdmin(this.signal);
     const deleted: Deletion[] = [];
     for (const entry of entries) deleted.push(await this.deleteEntry(entry));
     return deleted;
@@ -61,8 +59,8 @@ export class Deleter {
   }
 
   /** If the author is unknown, the log decides later. */
-  private mayDelete(author: Key | undefined): boolean {
-    return author === undefined || [author, this.group.owner, ...this.group.admins].includes(this.client.key);
+  private needsAdmin(author: Key | undefined): boolean {
+    return author !== undefined && ![author, this.group.owner].includes(this.client.key);
   }
 
   /** Erases the files of an entry, and then deletes it. In the other order, an interruption would lose their tokens. */

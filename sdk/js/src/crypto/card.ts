@@ -56,6 +56,11 @@ export async function decodeCard(bytes: Bytes): Promise<Card> {
   };
 }
 
+/** Reports whether an encoded card claims to have expired. It saves the time of verifying the card. */
+export function claimsExpiry(encoded: Bytes, now: number): boolean {
+  return encoded.length === cardSize && encoded[0] === 1 && view(encoded).getBigUint64(49) < now;
+}
+
 function cardToSign(card: Bytes): Bytes {
   return concat(utf8('sotto card v1\x00'), card.subarray(0, signedSize));
 }

@@ -4,12 +4,13 @@
 
 import { type Bytes, equal, fromBase64, view } from '../util/bytes.js';
 import type { ClockSkew } from '../session/capabilities.js';
-import { type Card, decodeCard } from '../crypto/card.js';
+import { type Card, claimsExpiry, decodeCard } from '../crypto/card.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import { type Requests, textField } from '../session/requests.js';
 import type { Storage } from '../store/storage.js';
 import { exclusively } from '../session/tabs.js';
+import { Recent } from '../util/recent.js';
 import { Turns } from '../util/turns.js';
 
 /** How far a contact's clock may be ahead of ours, and ours of a contact's. */
@@ -28,6 +29,16 @@ const maxMissTime = 10_000;
 /** A card is valid for at least this long after its owner was last online. */
 const leastAbsence = 44 * 24 * 3600 * 1000;
 
+/** How many contacts are cached, and how many cards a client without storage keeps beside those. */
+const maxCards = 4096;
+
+const pruneInterval = 24 * 3600 * 1000;
+
+interface StoredContact {
+  floor: Bytes;
+  card?: Bytes;
+}
+
 interface Contact {
   floor: bigint; // the highest serial that was seen or promised; 0 for none
   card?: Card; // the one with the highest serial that was seen
@@ -40,6 +51,7 @@ export class StaleCard extends SottoError {}
 
 export interface ContactsOptions {
   storage: Storage;
+  hasStorage: boolean; // otherwise it is the client's own memory
   prefix: string; // of names in the storage
   requests: Requests;
   /** Waits for the first login attempt, and returns a signal that is aborted when there is no session. */
@@ -50,10 +62,35 @@ export interface ContactsOptions {
 }
 
 export class Contacts {
-  private readonly all = new Map<Key, Contact>();
+  private readonly all = new Recent<Key, Contact>(maxCards);
   private readonly turns = new Turns();
+  private writtenCards = 0;
+  private prunedAt = 0;
+  private isClosed = false;
 
   constructor(private readonly options: ContactsOptions) {}
+
+  /** Replaces the expired cards in the storage with their serials, unless it has done so within a day. It never rejects. */
+  async prune(): Promise<void> {
+    const { storage, prefix, onError } = this.options;
+    if (Math.abs(Date.now() - this.prunedAt) < pruneInterval) return;
+    this.prunedAt = Date.now();
+    try {
+      for (const [name, listed] of await storage.list(prefix)) {
+        if (this.isClosed || !hasExpiredCard(listed)) continue;
+        await this.turns.run(name.slice(prefix.length), () => exclusively(name, async () => {
+          const kept = await storage.get(name); // it may have got a newer card meanwhile
+          if (hasExpiredCard(kept)) await storage.set(name, { floor: kept.floor });
+        }));
+      }
+    } catch (err) {
+      if (!this.isClosed) onError(asError(err));
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+  }
 
   /**
    * Returns the card to seal to, or undefined if the contact never had one. Only the relay's
@@ -155,17 +192,15 @@ export class Contacts {
 
   private inTurn<T>(who: Key, f: (k: Contact) => Promise<T>): Promise<T> {
     return this.turns.run(who, async () => {
-      let k = this.all.get(who);
-      if (k === undefined) {
-        await this.load(who, (k = { floor: 0n, asked: 0 }));
-        this.all.set(who, k); // only now: after a failed load the contact would look new
-      }
+      let k = this.all.peek(who);
+      if (k === undefined) await this.load(who, (k = { floor: 0n, asked: 0 }));
+      this.all.set(who, k); // only now: after a failed load the contact would look new
       return f(k);
     });
   }
 
   private async load(who: Key, k: Contact): Promise<void> {
-    const kept = (await this.options.storage.get(this.options.prefix + who)) as { floor: Bytes; card?: Bytes } | undefined;
+    const kept = (await this.options.storage.get(this.options.prefix + who)) as StoredContact | undefined;
     if (kept === undefined) return;
     k.floor = view(kept.floor).getBigUint64(0);
     try {
@@ -181,7 +216,14 @@ export class Contacts {
       if (floor < k.floor) return;
       const b = new Uint8Array(8);
       view(b).setBigUint64(0, floor);
-      await this.options.storage.set(this.options.prefix + who, { floor: b, ...(card && { card: card.encoded }) });
+      const kept: StoredContact = { floor: b };
+      const hasRoom = this.options.hasStorage || this.writtenCards < maxCards;
+      if (card !== undefined && (hasRoom || floor === 0n)) { // a serial of zero would not show that there is a card
+        kept.card = card.encoded;
+        this.writtenCards++;
+      }
+      await this.options.storage.set(this.options.prefix + who, kept);
+      void this.prune();
       k.floor = floor;
       if (card !== undefined) k.card = card;
     });
@@ -211,6 +253,11 @@ export class Contacts {
     }
     return card;
   }
+}
+
+function hasExpiredCard(value: unknown): value is StoredContact {
+  const { floor, card } = (value ?? {}) as Partial<StoredContact>;
+  return card !== undefined && claimsExpiry(card, Date.now()) && floor?.some((byte) => byte > 0) === true;
 }
 
 function meansNoCard({ code }: SottoError): boolean {

@@ -10,7 +10,7 @@ import {
   type AcceptedRecord, decodeAccepted, emptyEntry, encodeAccepted, type Entry, isAccepted, isRequested, mergeAccepted, wasJoined,
 } from './acceptedrecord.js';
 import { membershipOf, mergeMemberships } from './machine/membership.js';
-import { isActive, isHosted, isJoined, type Membership } from './machine/state.js';
+import { hasEnded, isActive, isHosted, isJoined, type Membership } from './machine/state.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import type { GroupTable } from './table.js';
 
@@ -27,6 +27,8 @@ export interface AcceptedOptions {
   records: RecordTable;
   life: AbortSignal;
   isSecondary(): boolean;
+  /** See Login.now. */
+  now(): number;
   /** Passes what the devices have recorded to a group's machine. */
   feed(group: GroupName, membership: Membership): Promise<void>;
   onError(err: unknown): void;
@@ -55,12 +57,10 @@ export class Accepted {
     return wasJoined(entry) && isActive(this.withOwn(group, entry));
   }
 
-  /**
-   * Reports whether another device has ended a group that the identity owns. The relay is not told of that, and still lists it.
-   */
+  /** Reports whether the identity owns a group, and this device or another has ended it. */
   hasEnded(group: GroupName): boolean {
     const { self, table } = this.options;
-    return group.owner === self && table.get(group) === undefined && this.hasLeft(group);
+    return group.owner === self && (hasEnded(table.get(group)?.stored) || this.hasLeft(group));
   }
 
   /** Reports whether the record shows that the identity's membership of a group has ended. */
@@ -187,7 +187,7 @@ export class Accepted {
   /** Tells the machines of the groups that other devices have left, or have joined since an earlier copy of the record. */
   private async follow(before: AcceptedRecord): Promise<void> {
     const { table, isSecondary, feed } = this.options;
-    await Promise.all([...this.current()].filter(([, entry]) => wasJoined(entry)).map(([name, entry]) => {
+    await Promise.all(this.openEntries(this.current()).filter(([, entry]) => wasJoined(entry)).map(([name, entry]) => {
       const [group, old] = [parseGroupName(name), before.get(name)];
       const [isMember, hasJoined] = [isActive(this.withOwn(group, entry)), isJoined(table.get(group)?.stored)];
       const isNew = old === undefined || old.since !== entry.since || old.admins !== entry.admins;
@@ -195,16 +195,27 @@ export class Accepted {
     }));
   }
 
+  /** Returns the entries of the groups that this device has or that a record shows as accepted. Both agree that all others have ended. */
+  private openEntries(record: AcceptedRecord): [name: string, entry: Entry][] {
+    const names = new Set(this.options.table.states().map(([group]) => formatGroupName(group)));
+    for (const [name, entry] of record) if (isAccepted(entry)) names.add(name);
+    return [...names].map((name) => [name, record.get(name) ?? emptyEntry]);
+  }
+
   /** Adds the groups that this device has joined or left to a record, and reports whether there were any. */
   private addOwn(record: AcceptedRecord): boolean {
     let found = false;
-    for (const [group, state] of this.options.table.states()) {
-      const old = record.get(formatGroupName(group)) ?? emptyEntry;
+    const { self, table, now } = this.options;
+    for (const [name, old] of this.openEntries(record)) {
+      const group = parseGroupName(name);
+      const state = table.get(group)?.stored;
       const merged = this.withOwn(group, old);
+      // A full record drops the lowest, and its epoch may be 1.
+      if (hasEnded(state) && group.owner === self) merged.ended = Math.max(merged.ended, Math.floor(now() / 1000) >>> 0);
       let entry = (wasJoined(old) ? isActive(merged) !== isActive(old) : isHosted(state)) ? merged : old;
       if (isRequested(entry) && isJoined(state) && isActive(merged)) entry = { ...entry, requests: entry.requests + 1 };
       if (entry === old) continue;
-      record.set(formatGroupName(group), entry);
+      record.set(name, entry);
       found = true;
     }
     return found;

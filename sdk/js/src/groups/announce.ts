@@ -14,6 +14,26 @@ import type { Fetch } from './machine/events.js';
 
 const wholeRoster: Fetch = { type: 'fetch', whole: true, joined: false, candidates: [], adding: [], invitation: false };
 
+/** Whom the owner took along when it moved a group away from a relay. */
+interface Taken {
+  version: 1;
+  /** That of the list of admins at the new relay. */
+  serial: number;
+  members: Key[];
+}
+
+const placeOfTaken = (group: Group, former: Key): string => `move/${group.name}/${former}`;
+
+/** Moves a group, and stores whom that has taken along. Without that record, announceMove removes too many rather than too few. */
+export async function moveGroup(groups: Groups, group: Group, acceptsLoss: boolean): Promise<void> {
+  const former = group.state?.roster?.relay;
+  await groups.change(group, 'move', [], acceptsLoss);
+  const roster = group.state?.roster;
+  if (former === undefined || roster === undefined || roster.relay === former) return;
+  const taken: Taken = { version: 1, serial: roster.admins.serial, members: [...roster.members.keys()] };
+  await groups.options.storage.set(placeOfTaken(group, former), taken).catch((err: unknown) => groups.report(err));
+}
+
 /** See Client.announceMove. */
 export async function announceMove(
   here: Groups, former: Groups, group: Group, url: string, signal?: AbortSignal,
@@ -31,7 +51,7 @@ export async function announceMove(
     if (err !== undefined) throw err;
     ({ theirs, refusal } = await attempt());
   }
-  const removed = theirs === undefined ? [] : missedRemovals(rosterOf(group), theirs);
+  const removed = theirs === undefined ? [] : await missedRemovals(here, group, theirs);
   if (removed.length > 0) await here.change(group, 'remove', removed);
   if (refusal !== undefined) throw refusal;
   return removed;
@@ -64,7 +84,12 @@ async function store(
 }
 
 /** Returns the members that the former relay's roster lacks, although they joined before its epoch. */
-function missedRemovals(ours: SignedRoster, theirs: SignedRoster): Key[] {
+async function missedRemovals(here: Groups, group: Group, theirs: SignedRoster): Promise<Key[]> {
+  const taken = (await here.options.storage.get(placeOfTaken(group, theirs.relay!))) as Taken | undefined;
+  const ours = rosterOf(group);
   const joinedBefore = (since: number) => since < theirs.epoch || since > ours.epoch; // the latter counts as zero
-  return [...ours.members].filter(([key, since]) => joinedBefore(since) && !isOn(theirs, key)).map(([key]) => key);
+  const missing = [...ours.members].filter(([key, since]) => joinedBefore(since) && !isOn(theirs, key)).map(([key]) => key);
+  // The record says nothing if the group has been back there since.
+  if (taken === undefined || taken.serial < theirs.admins.serial) return missing;
+  return missing.filter((key) => taken.members.includes(key));
 }

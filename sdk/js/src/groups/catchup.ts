@@ -18,7 +18,7 @@ export class CatchUp {
 
   /** Notes that the client is reading the relay's list. One that has groups stored does not wait for it. */
   expectList(): void {
-    if (this.list === undefined && this.table.states().length > 0) this.isDone = true;
+    if (this.list === undefined && !this.table.isEmpty) this.isDone = true;
     this.list = new Promise((resolve) => (this.onListed = resolve));
   }
 

@@ -15,7 +15,7 @@ import type {
 } from './machine/events.js';
 import { Machine } from './machine/machine.js';
 import { moved } from './machine/move.js';
-import { ended, isHosted, isJoined, keyEpoch, type Membership, type State } from './machine/state.js';
+import { ended, hasEnded, isHosted, isJoined, keyEpoch, type Membership, type State } from './machine/state.js';
 import { formatGroupName, type GroupName } from './name.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';
 import type { Rosters } from './rosters.js';
@@ -62,8 +62,8 @@ export interface Surroundings {
   onStored(group: GroupName): void;
   /** It is awaited before the state is shown, and must not reject. */
   onDeparture(group: GroupName, departed: Departed, state: State): Promise<void>;
-  /** The group is unknown and waits for nothing, so the driver can be dropped. */
-  onIdle(address: Bytes): void;
+  /** The group is unknown or has ended, and waits for nothing, so the driver can be dropped. */
+  onIdle(driver: Driver): void;
   /** A group that the client has not joined could not be fetched or stored. No machine will try that again. */
   onMissed(err: SottoError): void;
   onError(err: SottoError): void;
@@ -89,7 +89,7 @@ export class Driver {
   private timer: ReturnType<typeof setTimeout> | undefined;
   private closed: SottoError | undefined;
 
-  constructor(private readonly around: Surroundings, private readonly address: Bytes) {
+  constructor(private readonly around: Surroundings, readonly address: Bytes) {
     this.machine = new Machine(around.self);
   }
 
@@ -165,8 +165,14 @@ export class Driver {
         await (this.name === undefined ? f() : exclusively(this.place, () => this.load().then(f))).catch(onFailure);
       });
     } finally {
-      if (--this.queued === 0 && this.machine.state === undefined && this.machine.isIdle()) this.around.onIdle(this.address);
+      if (--this.queued === 0 && this.isDispensable()) this.around.onIdle(this);
     }
+  }
+
+  private isDispensable(): boolean {
+    const { state } = this.machine;
+    const isOver = hasEnded(state) && state!.untold.length === 0 && this.timer === undefined;
+    return (state === undefined || isOver) && this.machine.isIdle();
   }
 
   private get place(): string {
@@ -338,6 +344,7 @@ export class Driver {
 
   private wakeIn(ms: number | undefined): void {
     clearTimeout(this.timer);
+    this.timer = undefined;
     if (ms !== undefined && !this.closed) this.timer = setTimeout(() => void this.feed({ type: 'tick' }), ms);
   }
 

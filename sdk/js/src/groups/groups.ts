@@ -18,11 +18,12 @@ import { Turns } from '../util/turns.js';
 import { Accepted } from './accepted.js';
 import { CatchUp } from './catchup.js';
 import { type AcceptGroup, Consent } from './consent.js';
-import { Driver, type Surroundings } from './driver.js';
+import type { Driver } from './driver.js';
+import { Drivers } from './drivers.js';
 import type { Group } from './group.js';
 import { type Invitation, Invitations } from './invitations.js';
 import { LastingCards, type LastingCardsOptions } from './lasting.js';
-import { recordLeaving } from './leaving.js';
+import { recordLeaving, repeatEnds } from './leaving.js';
 import { decodeLetter, departureKind, hostedID, isDispensable, linkContent } from './letters.js';
 import { byRank, pagesOfGroups, type Row } from './list.js';
 import { Lister } from './lister.js';
@@ -94,8 +95,7 @@ export class Groups {
   private readonly mailer: Mailer;
   private readonly resealer: Resealer;
   private readonly life = new AbortController();
-  private readonly around: Surroundings;
-  private readonly drivers = new Map<string, Driver>(); // by address
+  private readonly drivers: Drivers;
   private readonly turns = new Turns(); // keeps calls in order while their addresses are computed
   /** The keys that have caused an event since a group's epoch or login changed, because they or this client missed a key. */
   private readonly prompted = new WeakMap<Group, { period: string; keys: Set<Key> }>();
@@ -111,6 +111,7 @@ export class Groups {
     this.accepted = new Accepted({
       self: this.self, table: this.table, records: options.records, life: this.life.signal, isSecondary: () => options.isSecondary(),
       feed: (group, membership) => this.withDriver(group, (driver) => driver.feed({ type: 'recorded', membership })),
+      now: () => this.login.now(),
       onError: (err) => this.report(err),
     });
     const { accept } = options;
@@ -131,7 +132,7 @@ export class Groups {
     this.rosters = new Rosters({
       ...options, cards: this.cards, latestTime: () => this.login.latestTime(), needsFrame: (roster) => this.resealer.ask(roster),
     });
-    this.around = {
+    this.drivers = new Drivers(this.table, {
       self: this.self, storage, prefix, consent: this.consent, invitations: this.invitations, rosters: this.rosters,
       current: () => ({ env: this.login.env(), link: this.login.link, secondary: options.isSecondary() }),
       send: (...args) => this.mailer.send(...args),
@@ -146,10 +147,10 @@ export class Groups {
       },
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),
       onDeparture: (...args) => this.announceDeparture(...args),
-      onIdle: (address) => this.drivers.delete(hex(address)),
+      onIdle: (driver) => this.drivers.drop(driver),
       onMissed: (err) => this.lister?.repeatAfter(err),
       onError: (err) => this.report(err),
-    };
+    });
   }
 
   /** Reads the stored groups. One that is damaged is reported, and the others serve. */
@@ -183,7 +184,7 @@ export class Groups {
     this.invitations.clear();
     this.channel?.close();
     this.channel = undefined;
-    for (const driver of this.drivers.values()) driver.close(err);
+    for (const driver of this.drivers.all()) driver.close(err);
   }
 
   /** A session has begun, and lasts until the signal is aborted. */
@@ -237,12 +238,14 @@ export class Groups {
       this.withDriver({ owner, id }, (driver) => driver.feedListed({ type: 'listed', ...row }, rank, link));
     const invitations: Row[] = [];
     const accepted: Row[] = [];
+    const ended: Row[] = [];
     let isFirstPage = true;
     for await (const rows of pagesOfGroups((after) => this.options.ask('list_groups', { after }, link.signal))) {
-      if (isFirstPage && rows.length + this.table.states().length > 0) await this.accepted.refresh(link.signal);
+      if (isFirstPage && (rows.length > 0 || !this.table.isEmpty)) await this.accepted.refresh(link.signal);
       isFirstPage = false;
       const isKnown = (row: Row) => this.table.get(row) !== undefined || row.owner === this.self || this.accepted.includes(row);
       const wanted = rows.filter((row) => (isKnown(row) || this.consent.isPossible) && !this.accepted.hasEnded(row));
+      ended.push(...rows.filter((row) => this.accepted.hasEnded(row)));
       // What another device has accepted is no invitation.
       for (const row of wanted) row.used ||= !row.left && this.accepted.includes(row) && !isJoined(this.table.get(row)?.stored);
       accepted.push(...wanted.filter((row) => !row.left && this.accepted.includes(row)));
@@ -250,6 +253,7 @@ export class Groups {
       await Promise.all(wanted.filter((row) => row.used || row.left).map(pass));
     }
     this.catchUp.listed(accepted);
+    void repeatEnds(this.options.ask, link, ended);
     await Promise.all(byRank(invitations).map(pass));
   }
 
@@ -265,9 +269,9 @@ export class Groups {
     const { address, event } = decodeRosterNotice(notice);
     if (address === undefined) {
       this.lister?.repeat(); // the relay may have left a group out of its list
-      return this.drivers.forEach((driver) => driver.notice(event));
+      return this.drivers.all().forEach((driver) => driver.notice(event));
     }
-    this.drivers.get(hex(address))?.notice(event);
+    this.drivers.find(address)?.notice(event);
     if (!event.removed) this.noticeAdmission(address).catch((err: unknown) => this.report(err));
   }
 
@@ -280,7 +284,7 @@ export class Groups {
   }
 
   private tick(): void {
-    for (const driver of this.drivers.values()) void driver.feed({ type: 'tick' });
+    for (const driver of this.drivers.all()) void driver.feed({ type: 'tick' });
   }
 
   /** Makes a group that this client owns. */
@@ -427,7 +431,7 @@ export class Groups {
   }
 
   private requestFrame(address: Bytes, member: Key): void {
-    const name = this.drivers.get(hex(address))?.name;
+    const name = this.drivers.find(address)?.name;
     if (name !== undefined) this.resealer.requested(name, member);
   }
 
@@ -485,10 +489,7 @@ export class Groups {
     const name = group instanceof Uint8Array ? undefined : { owner: group.owner, id: group.id };
     const address = name === undefined ? (group as Bytes) : await this.turns.run('', () => groupAddress(name.owner, name.id));
     if (this.closed) throw this.closed;
-    const driver = this.drivers.get(hex(address)) ?? new Driver(this.around, address);
-    this.drivers.set(hex(address), driver);
-    driver.name ??= name;
-    return f(driver);
+    return f(this.drivers.open(address, name));
   }
 
   /** Reports an error of work that nobody waits for, unless the next call that needs the roster will report it. */

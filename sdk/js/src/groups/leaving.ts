@@ -2,11 +2,16 @@
 
 import { type Bytes, hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
+import { groupAddress } from '../crypto/roster.js';
 import { malformed } from '../errors.js';
 import { disconnected } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
 import type { Answer } from '../session/requests.js';
 import { forEachMember } from './each.js';
+import type { GroupName } from './name.js';
+
+/** Limits the requests at each login to an earlier relay, which refuses to end any group. */
+const maxEndFailures = 16;
 
 export type AskRelay = (verb: string, fields: Answer, signal: AbortSignal) => Promise<Answer>;
 
@@ -29,4 +34,17 @@ export async function whoHasLeft(ask: AskRelay, link: LogLink, address: Bytes, k
 /** Tells the relay that the client has left. It may have no roster; after any other failure, the next login repeats this. */
 export async function recordLeaving(ask: AskRelay, link: LogLink, address: Bytes, epoch: number): Promise<void> {
   await ask('leave_group', { group: hex(address), epoch }, link.signal).catch(() => undefined);
+}
+
+/** Tells the relay of groups that it still lists, although the identity has ended them as their owner. It never rejects. */
+export async function repeatEnds(ask: AskRelay, link: LogLink, groups: GroupName[]): Promise<void> {
+  let failures = 0;
+  for (const { owner, id } of groups) {
+    try {
+      await ask('leave_group', { group: hex(await groupAddress(owner, id)), epoch: 2 ** 32 - 1 }, link.signal);
+    } catch {
+      failures++;
+      if (failures === maxEndFailures) return;
+    }
+  }
 }

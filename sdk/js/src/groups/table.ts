@@ -6,7 +6,7 @@ import type { Snapshot } from './driver.js';
 import { Group } from './group.js';
 import type { Event } from './machine/events.js';
 import { hasEnded, isHosted, latest, type State } from './machine/state.js';
-import { formatGroupName, type GroupName, parseGroupName } from './name.js';
+import { formatGroupName, type GroupName } from './name.js';
 
 export interface GroupTableOptions {
   identity: Identity;
@@ -21,6 +21,7 @@ export class GroupTable {
   // All by name. A handle that has ended stays so, and another invitation makes a new one.
   private readonly handles = new Map<string, Group>();
   private readonly snapshots = new Map<string, Snapshot>();
+  private readonly joined = new Map<string, [GroupName, State]>();
   private readonly listed = new Map<string, Group>(); // those that have had a key
   private readonly waiting = new Set<() => void>();
 
@@ -45,9 +46,14 @@ export class GroupTable {
     return this.snapshots.get(formatGroupName(group));
   }
 
-  /** Returns all groups that the client has or had. */
+  /** Whether the client has never had a group. */
+  get isEmpty(): boolean {
+    return this.snapshots.size === 0;
+  }
+
+  /** Returns the groups whose stored membership has not ended. */
   states(): [GroupName, State][] {
-    return [...this.snapshots].map(([name, { stored }]) => [parseGroupName(name), stored]);
+    return [...this.joined.values()];
   }
 
   /** Waits until a condition on the groups holds. */
@@ -68,6 +74,8 @@ export class GroupTable {
   async show(name: GroupName, next: Snapshot, cause?: Event): Promise<void> {
     const [group, old] = [this.handle(name), this.get(name)];
     this.snapshots.set(group.name, next);
+    if (hasEnded(next.stored)) this.joined.delete(group.name);
+    else this.joined.set(group.name, [name, next.stored]);
     group.showMove(next.moved);
     if (hasEnded(next.state)) this.end(group, next.state);
     else if (next.state !== old?.state) await this.update(group, next.state, hasEnded(old?.state) ? undefined : cause);

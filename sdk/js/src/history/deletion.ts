@@ -11,7 +11,7 @@ import { backward, endOfLog } from './backward.js';
 import { entryHeadSize, linkSize, Mode, readFrame, seal, type Trailer } from './frames.js';
 import { frameID, idSize, isBy } from './id.js';
 import { openRecord, type RecordEntry } from './record.js';
-import type { Source } from './source.js';
+import { type Source, verifyMove } from './source.js';
 import { checkHeld, Walk } from './walk.js';
 
 /** How many older entries in a row end the search for copies of an entry. Writers of earlier releases can store one twice. */
@@ -87,11 +87,19 @@ async function checkAllowed(source: Source, link: LogLink, ids: Bytes[], signal:
   const { identity } = source.port;
   const roster = await untilAborted(source.view(link), signal);
   checkCanDelete(link);
-  if (roster.isAdmin(identity.key) || !(await Promise.all(ids.map((id) => isBy(id, identity.public)))).includes(false)) return roster;
-  const { roster: seen } = await link.call(readFrame(source.id, Mode.check), signal); // the client may just have become an admin
-  const current = await untilAborted(source.view(link, seen), signal);
-  if (!current.isAdmin(identity.key)) throw new SottoError('denied', "only an entry's author, the owner and the admins may delete it");
-  return current;
+  const isOwner = identity.key === roster.keys[0];
+  if (isOwner || !(await Promise.all(ids.map((id) => isBy(id, identity.public)))).includes(false)) return roster;
+  return untilAborted(adminView(source, link), signal);
+}
+
+/** Compares rosters, and returns the result if the client, which is not the owner, may delete the entries of others. */
+export async function adminView(source: Source, link: LogLink): Promise<RosterView> {
+  if ((await verifyMove(source, link)) !== undefined) {
+    throw new SottoError('denied', 'the group has moved, so only its author and the owner may delete an entry at this relay');
+  }
+  const roster = await source.view(link);
+  if (roster.isAdmin(source.port.identity.key)) return roster;
+  throw new SottoError('denied', "only an entry's author, the owner and the admins may delete it");
 }
 
 async function authorOf(id: Bytes, roster: RosterView): Promise<Bytes | undefined> {

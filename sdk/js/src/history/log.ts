@@ -11,7 +11,7 @@ import { untilAborted } from '../outbox/outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
-import { findDeletions, findEntry, searchMargin } from './deletion.js';
+import { adminView, findDeletions, findEntry, searchMargin } from './deletion.js';
 import { markCurrent, type Outdated, outdatedBy, sealingView } from './epoch.js';
 import { encodeSnapshot, seal, snapshotID } from './frames.js';
 import { frameID, parseID } from './id.js';
@@ -207,6 +207,13 @@ export class Log {
     const source = this.#source;
     if (!source.hasReaders) return;
     const attempt = () => source.port.retry((link) => writerView(source, link), signal);
+    await untilAborted(source.port.patience.repeat(attempt, signal), signal);
+  }
+
+  /** @internal See adminView. */
+  async checkAdmin(signal?: AbortSignal): Promise<void> {
+    const source = this.#source;
+    const attempt = () => source.port.retry((link) => adminView(source, link), signal);
     await untilAborted(source.port.patience.repeat(attempt, signal), signal);
   }
 

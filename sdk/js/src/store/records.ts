@@ -111,6 +111,7 @@ const formats: Record<string, Format> = {
   json: { check: bytes(32), unpin: 'forget' },
   link: { check: isLink },
   mapchange: { check: object({ version: (v) => v === 1, time: isNumber, text: isString }) },
+  move: { check: object({ version: (v) => v === 1, serial: isNumber, members: listOf(isString) }) },
   outbox: { check: (v) => isOutboxMessage(v) || isOutboxBatch(v) },
   push: { check: object({ version: (v) => v === 1, title: isString, url: isString, muted: listOf(isString), logs: pushLogs }) },
   pushdevice: { check: object({ version: (v) => v === 1, id: bytes(16) }) },
@@ -165,8 +166,12 @@ export class Records implements Storage {
     return value !== undefined && this.isKnown(name, value) ? value : undefined;
   }
 
+  /** It leaves out an unreadable pin, for which `get` fails. */
   async list(prefix: string): Promise<[string, unknown][]> {
-    return (await this.storage.list(prefix)).filter(([name, value]) => this.isKnown(name, value));
+    return (await this.storage.list(prefix)).filter(([name, value]) => {
+      const { check, unpin } = formatOf(name);
+      return unpin === undefined ? this.isKnown(name, value) : check(value);
+    });
   }
 
   async set(name: string, value: unknown): Promise<void> {

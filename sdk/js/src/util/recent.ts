@@ -14,6 +14,10 @@ export class Recent<K, V> {
     return this.values.get(key);
   }
 
+  delete(key: K): void {
+    this.values.delete(key);
+  }
+
   set(key: K, value: V): V {
     this.values.delete(key);
     this.values.set(key, value);

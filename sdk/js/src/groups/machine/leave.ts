@@ -12,7 +12,7 @@ export function leave(m: Core, token: number): void {
   const s = m.state!;
   if (m.owns() && s.members.length > 0) return m.done(token, groupError('ownerLeaves'));
   m.replace({ ...ended(s), untold: m.owns() ? s.untold : [] }); // the owner still tells former members
-  if (!m.owns() && isHosted(s)) tellRelay(m);
+  if (isHosted(s)) tellRelay(m);
   tell(m, [...admins(s), m.owner], false);
   endLeave(m, token);
 }

@@ -1,0 +1,154 @@
+package client
+
+import (
+	"bytes"
+	"encoding/hex"
+	"runtime/debug"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/records"
+)
+
+// isListed reports whether the relay's list has the group of m.
+func (m *teammate) isListed(t *testing.T) bool {
+	answer, err := m.requests.Do(t.Context(), logs.GroupsRequest(""))
+	require.NoError(t, err)
+	return bytes.Contains(answer.Payload, hex.AppendEncode(nil, m.name.ID[:]))
+}
+
+func hostedGroup(t *testing.T, c *Client) *Group {
+	g, err := c.NewGroup(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, g.change(t.Context(), groups.Host))
+	return g
+}
+
+// clientWithLittleMemory returns a Client without a Store, whose store in memory has 64 KiB.
+func clientWithLittleMemory(r *rig) *Client {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 20))
+	return r.client(testenv.NumberedIdentity(255), nil)
+}
+
+func TestEndedGroupCostsNoWork(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		member := owner.invite(t, 2)
+		require.NoError(t, owner.Remove(t.Context(), member.key))
+		require.True(t, owner.isListed(t))
+		require.NoError(t, owner.Leave(t.Context()))
+		require.False(t, owner.isListed(t))
+		quiesce()
+		for _, m := range []*teammate{owner, member, owner, member} {
+			require.ErrorIs(t, m.Group.Err(), ErrRemoved)
+			require.Zero(t, m.groups.driver.Machines())
+			names, _ := m.groups.table.Names()
+			require.Empty(t, names)
+			m.start()
+		}
+	})
+}
+
+func TestReplayedRosterDoesNotBringBackAnEndedGroup(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		owner.host(t)
+		member := owner.invite(t, 2)
+		withMember := r.rosterEntries(owner.Group)
+		require.NoError(t, member.Close())
+		require.NoError(t, owner.Remove(t.Context(), member.key))
+		require.NoError(t, owner.Leave(t.Context()))
+
+		r.state = inbox.NewMemoryState(nil) // without the identity's record
+		r.restartWith(withMember)
+		member.start()
+		require.NoError(t, member.Leave(t.Context())) // its signal has only the group's address
+		quiesce()
+		require.Empty(t, owner.Groups())
+		require.ErrorIs(t, owner.change(t.Context(), groups.Compare), ErrRemoved)
+		owner.start()
+		require.Empty(t, owner.Groups())
+	})
+}
+
+func TestLoginRepeatsAnEndThatTheRelayHasLost(t *testing.T) {
+	for _, isNewDevice := range []bool{false, true} {
+		withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+			owner.host(t)
+			backup := r.rosterEntries(owner.Group)
+			require.NoError(t, owner.Leave(t.Context()))
+			require.NoError(t, owner.Close())
+			r.restartWith(backup)
+			if isNewDevice {
+				owner.store = nil
+			}
+			owner.start()
+			require.False(t, owner.isListed(t))
+			require.Empty(t, owner.Groups())
+		})
+	}
+}
+
+func TestRefusedEndsAreLimitedAtEachLogin(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		member := testenv.NumberedIdentity(2).Public()
+		var backup []*inbox.Entry
+		for range 20 {
+			g := hostedGroup(t, owner.Client)
+			require.NoError(t, g.Add(t.Context(), member))
+			backup = append(backup, r.rosterEntries(g)...)
+			require.NoError(t, g.Remove(t.Context(), member))
+			require.NoError(t, g.Leave(t.Context()))
+		}
+		require.NoError(t, owner.Close())
+		r.restartWith(backup)
+		var refusals atomic.Int32
+		owner.set = filterIncoming(func(f *frame.Brep) bool {
+			if bytes.Contains(f.Payload, []byte("the owner cannot leave")) {
+				refusals.Add(1)
+			}
+			return true
+		})
+		owner.start()
+		require.EqualValues(t, 16, refusals.Load())
+	})
+}
+
+func TestEndedGroupsDoNotFillTheStoreInMemory(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, _ *teammate) {
+		c := clientWithLittleMemory(r)
+		for range 400 {
+			g, err := c.NewGroup(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, g.Leave(t.Context()))
+		}
+	})
+}
+
+func TestOtherDeviceHearsOfAnEndAlthoughTheRecordIsFull(t *testing.T) {
+	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+		require.NoError(t, phone.records.Update(t.Context(), "groups", func([]byte) ([]byte, error) {
+			record := []byte{1}
+			for i := 0; len(record)+55 <= records.MaxData; i++ {
+				name := [48]byte{byte(i >> 8), byte(i)}
+				record = append(record, name[:]...)
+				record = append(record, 1, 1, 2, 0, 0, 0, 0) // left in epoch 2
+			}
+			return record, nil
+		}))
+		phone.host(t)
+		require.NoError(t, phone.Close())
+		laptop := phone.device()
+		require.NoError(t, laptop.Leave(t.Context()))
+		hostedGroup(t, laptop.Client) // which needs room
+		require.NoError(t, laptop.Close())
+		phone.start()
+		require.ErrorIs(t, phone.Group.Err(), ErrRemoved)
+	})
+}
