@@ -317,6 +317,18 @@ func TestMoveToAnotherAddressOfTheRelay(t *testing.T) {
 	assert.Equal(t, url, bob.runs("group list --json").field(t, "relay"))
 }
 
+func TestOneRunCorrectsTheURLOfAMove(t *testing.T) {
+	t.Parallel()
+	home(t)
+	ann, bob, _ := teamOfTwo(t)
+	wrong := runRelay(t).url
+	assert.NotContains(t, ann.runs("group move team", wrong).errOut, "guests")
+	right := strings.Replace(wrong, "127.0.0.1", "localhost", 1)
+	assert.Equal(t, "team: moved\n", ann.runs("group move team", right).out)
+	bob.runs("post team -m hello")
+	assert.Equal(t, right, bob.runs("group list --json").field(t, "relay"))
+}
+
 func TestMoveFromAPrivateRelayThatIsUnavailable(t *testing.T) {
 	t.Parallel()
 	home(t)

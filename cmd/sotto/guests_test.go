@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 )
@@ -139,4 +140,44 @@ func TestGuestsRequireSomebodyWhoCanInvite(t *testing.T) {
 		assert.Equal(t, 2, refused.code)
 		assert.Contains(t, refused.errOut, "--guests requires --tokens or --allow")
 	}
+}
+
+// invitesAndWaits has a newcomer use a link, and returns both commands.
+func (m *member) invitesAndWaits(newcomer *member, flags ...string) (inviting, joining *running) {
+	inviting = m.start(append([]string{"group", "invite", "team", "--wait"}, flags...)...)
+	inviting.wants(&inviting.out, `\n`)
+	return inviting, newcomer.start("group", "join", "--wait", strings.TrimSpace(inviting.out.String()))
+}
+
+func TestAGuestFollowsAMoveWithANewLink(t *testing.T) {
+	t.Parallel()
+	flags := []string{"--tokens", fileWith(t, sponsorToken), "--guests"}
+	ann, bob := newSponsor(t, runRelay(t, flags...).url, sponsorToken), newMember(t, "")
+	inviting, joining := ann.invitesAndWaits(bob)
+	joining.exits(0)
+	inviting.exits(0)
+
+	url := runRelay(t, flags...).url
+	assert.Regexp(t, `(?s)locks them out.*a new link.*moving the group`, ann.runs("group move team --token", sponsorToken, url).errOut)
+	bob.exits(1, "post team -m lost")
+	ann.env["SOTTO_RELAY"] = url
+	inviting, joining = ann.invitesAndWaits(bob)
+	joining.exits(0)
+	inviting.exits(0)
+	bob.runs("post team -m back")
+}
+
+func TestInviteFailsIfTheNewcomerIsLeftOut(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	r := runRelay(t, "--tokens", fileWith(t, sponsorToken), "--guests", "--limit", "guests=1")
+	ann := newSponsor(t, r.url, sponsorToken)
+	bob := newMember(t, "")
+	waiting, _ := ann.invitesAndWaits(bob, "--approval")
+	waiting.wants(&waiting.out, `waiting`)
+	inviting, joining := ann.invitesAndWaits(newMember(t, "")) // who takes the only place
+	joining.exits(0)
+	inviting.exits(0)
+	ann.exits(1, "group approve team", bob.address)
+	assert.Contains(t, waiting.exits(1).errOut, "not seen in the group")
 }

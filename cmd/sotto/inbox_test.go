@@ -42,7 +42,7 @@ func TestInbox(t *testing.T) {
 		require.NoError(t, db.Close())
 	})
 	postponed := sotto(t, "inbox", "purge", data)
-	assert.Zero(t, postponed.code)
+	assert.Equal(t, cli.ExitFailed, postponed.code)
 	assert.Contains(t, postponed.errOut, "the clock may be wrong")
 	recently := time.Now().Add(-2 * time.Hour)
 	synctest.Test(t, func(t *testing.T) { // an hour of running ends the doubt

@@ -32,7 +32,7 @@ type linkWatcher struct {
 	reported  map[crypto.PublicKey]string // the status that was last printed for each newcomer
 }
 
-// InviteAndWait is like Invite, but then stays connected. It succeeds once the link is used up.
+// InviteAndWait is like Invite, but then stays connected. It succeeds once the link is used up, and its users are members.
 func InviteAndWait(ctx context.Context, o *Options, terms client.LinkOptions) error {
 	s, err := o.newSession()
 	if err != nil {
@@ -107,9 +107,8 @@ func (w *linkWatcher) wait(ctx context.Context) error {
 		case isUsedUp && missing == 0:
 			return nil
 		case isUsedUp && (isClosed || hasExpired):
-			w.Console.Warnf("the link is used up, but %d of its users were not seen in the group; check sotto group members %s",
+			return fmt.Errorf("the link is used up, but %d of its users were not seen in the group; check sotto group members %s",
 				missing, w.name())
-			return nil
 		case isClosed && errors.Is(w.status.Err, client.ErrLinkRevoked):
 			return w.closed("has ended, because it was revoked, a member was removed, or you are no longer an admin")
 		case isClosed || hasExpired:

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
+	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -36,7 +38,9 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 	}
 	// Opening the chat at the group's present relay brings the members up to date. Otherwise the move would undo removals.
 	patience := o.Timeout
+	hasGuests := false
 	err = present.run(ctx, func(ctx context.Context, s *session) error {
+		hasGuests = s.admitsGuests(ctx)
 		err := s.open(ctx)
 		if err == nil {
 			_, err = s.chat.Latest(ctx, namesWindow) // another device may have renamed the group
@@ -58,8 +62,18 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 			before = forward.Place{Relay: present.relay, RelayKey: present.relayKey}
 			s.left = present.left.Then(before)
 		}
+		isMoving := s.group.Owner() == s.client.Key() && before.RelayKey != s.here().RelayKey
+		if isMoving && (hasGuests || s.admitsGuests(ctx)) {
+			s.Console.Warnf("guests do not move with the group, so a private relay locks them out; "+
+				"after the move, send each a new link from sotto group invite %s", s.name())
+		}
 		return s.moveFrom(ctx, before, patience)
 	})
+}
+
+func (s *session) admitsGuests(ctx context.Context) bool {
+	caps, err := s.client.Capabilities(ctx)
+	return err == nil && slices.Contains(caps.Features, passwire.GuestsFeature)
 }
 
 // moveFrom is the part of Move that runs at the new relay.
@@ -85,6 +99,9 @@ func (s *session) moveFrom(ctx context.Context, before forward.Place, patience t
 	case !isOwner:
 	case before.RelayKey != s.record.RelayKey:
 		err = s.finishMove(ctx, before, patience)
+	case !s.account.IsAt(before.Relay) && s.record.Former != nil: // the former relay names the earlier address
+		err = s.finishMove(ctx, *s.record.Former, patience)
+		s.Console.Warnf("if they have already followed to %s, %s", before.Relay, s.howToFollow())
 	case !s.account.IsAt(before.Relay):
 		s.Console.Warnf("this is another address of the same relay, so %s", s.howToFollow())
 		return s.printGroup(s.record, "moved", "only on this device")

@@ -105,8 +105,7 @@ func (s *Store) remove(ctx context.Context) (deleted int, err error) {
 		if s.disk == nil {
 			why = "this machine's clock is an hour or more off PostgreSQL's; correct the one that is wrong"
 		}
-		s.Console.Warnf("nothing was purged, because %s", why)
-		return 0, nil
+		return 0, fmt.Errorf("nothing was purged, because %s", why)
 	}
 	const batch = 1000
 	for n := batch; n == batch; deleted += n {
