@@ -14,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
-// moveAndReturn takes a group of its own to a relay without faults, and back.
+// moveAndReturn takes a group of its own to a relay without faults, and back. It then ends the group.
 func (s *scenario) moveAndReturn() {
 	owner := s.newPerson("mover")
 	owner.store = inbox.NewMemoryState(nil)
@@ -50,4 +50,7 @@ func (s *scenario) moveAndReturn() {
 
 	s.do("move the group back", group.Move)
 	s.do("append after the return", write)
+
+	s.do("end the group", group.Leave)
+	s.check(errors.Is(group.Err(), client.ErrRemoved), "the ended group has error %v", group.Err())
 }
