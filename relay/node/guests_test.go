@@ -231,6 +231,24 @@ func TestARepeatedRequestMakesAListedKeyAGuestAgain(t *testing.T) {
 	})
 }
 
+func TestAMemberWhoAppliesIsNotAdmittedByLosingItsConnection(t *testing.T) {
+	inHome(t, func(t *testing.T, h *home) {
+		id, store := testenv.Identity(t), inbox.NewMemoryState(nil)
+		withStore := func(c *client.Config) { c.Store = store }
+		member := h.mustConnect(id, bobsToken, withStore)
+		_, err := h.ask(member, h.link(h.group, client.LinkOptions{})).Wait(testContext(t))
+		require.NoError(t, err)
+		require.NoError(t, member.Close())
+
+		link := h.link(h.group, client.LinkOptions{Approval: true})
+		join := h.ask(h.mustConnect(id, link.Pass(), withStore), link)
+		require.NoError(t, h.node.Close())
+		synctest.Wait()
+		_, err = join.Wait(testContext(t))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
 func TestAUserWhoJoinsByALinkIsNoGuest(t *testing.T) {
 	inHome(t, func(t *testing.T, h *home) {
 		id := testenv.Identity(t)

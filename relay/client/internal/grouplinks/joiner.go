@@ -29,6 +29,8 @@ type Joiner struct {
 	turn    groupdriver.Lock              // held while a request is changed
 	changed atomic.Pointer[chan struct{}] // closed and replaced after that
 	hasAny  atomic.Bool                   // there may be a request
+
+	wasApplicant atomic.Bool // see isApplicant
 }
 
 // watch returns a channel that is closed when a request changes.
@@ -50,10 +52,14 @@ func (j *Joiner) change(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// isApplicant reports whether a pass has admitted the client (spec guests.md). Even a member has to ask then.
+// isApplicant reports whether a pass has admitted the client (spec guests.md). Even a member has to ask then. Losing the
+// connection does not end that.
 func (j *Joiner) isApplicant() bool {
 	link := j.cfg.Connections.Current()
-	return link != nil && slices.Contains(link.Features, passwire.ApplicantFeature)
+	if link != nil {
+		j.wasApplicant.Store(slices.Contains(link.Features, passwire.ApplicantFeature))
+	}
+	return j.wasApplicant.Load()
 }
 
 // isIn reports whether the client has a group's key, and may use the relay. r is its request, or nil. The key of an earlier
