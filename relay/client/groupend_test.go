@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 )
@@ -67,8 +68,10 @@ func TestReplayedRosterDoesNotBringBackAnEndedGroup(t *testing.T) {
 
 		r.state = inbox.NewMemoryState(nil) // without the identity's record
 		r.restartWith(withMember)
-		member.start()
-		require.NoError(t, member.Leave(t.Context())) // its signal has only the group's address
+		prefix, content := roster.Signal{Kind: roster.Changed, Group: owner.name.Address(), Epoch: 1}.Encode()
+		sender := r.client(member.id, nil).sender // a signal has only the group's address
+		_, err := sender.sendToIdentity(t.Context(), owner.key, newMessageID(string(prefix), false), content)
+		require.NoError(t, err)
 		quiesce()
 		require.Empty(t, owner.Groups())
 		require.ErrorIs(t, owner.change(t.Context(), groups.Compare), ErrRemoved)

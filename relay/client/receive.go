@@ -93,13 +93,15 @@ func (r *receiver) receiveRepeat(s *brepconn.Client, f *frame.Brep, verdict inbo
 		s.Ack(f)
 	case inbound.IsSpare:
 		inbound.AckUnread(s, f)
-	case inbound.IsDiscarded:
+	case inbound.IsDiscarded, inbound.WasLate:
 		if !r.takesAll() { // the session that reads letters decides, and may have another Store
 			s.Skip(f)
 			return
 		}
-		l, err := openLetter(r.keys, f, time.Now())
-		isLate := err == nil && inbound.IsLate(l.Deadline, r.cfg.Now())
+		isLate := verdict == inbound.WasLate // its key may have been erased since
+		if l, err := openLetter(r.keys, f, time.Now()); err == nil {
+			isLate = inbound.IsLate(l.Deadline, r.cfg.Now())
+		}
 		r.notices.discardAgain(inbound.NewArrival(s, f, store.LetterKey{}), isLate)
 	}
 }

@@ -250,7 +250,7 @@ func (q *Queue) Consume(a *Arrival, unwritten int) {
 // Discard is like Consume for a letter that must never be handled again, but the caller answers the relay.
 func (q *Queue) Discard(a *Arrival, unwritten int) {
 	if a.hasKey() {
-		q.cfg.Seen.AddSoon(discardedKey(a.Key), unwritten)
+		q.cfg.Seen.AddSoon(discardedKey(a.Key, a.Late), unwritten)
 	}
 	q.Forget(a)
 }

@@ -14,15 +14,19 @@ const (
 	IsNew       Verdict = iota
 	IsConsumed          // under this ID: acknowledge it again
 	IsDiscarded         // tell its sender again, and acknowledge it without a signature
+	WasLate             // like IsDiscarded, for a letter whose deadline had passed
 	IsSpare             // nothing was consumed under its ID: acknowledge it without a signature
 	IsHeld              // the Queue has the letter, and answers the frame
 )
 
 // discardedKey returns the key under which a discarded letter is remembered. It is not that of a sealed letter, because it
 // lacks the marker.
-func discardedKey(k store.LetterKey) store.LetterKey {
+func discardedKey(k store.LetterKey, late bool) store.LetterKey {
 	for i := range k.ID {
 		k.ID[i] = ^k.ID[i]
+	}
+	if late {
+		k.ID[len(k.ID)-1] ^= 1
 	}
 	return k
 }
@@ -38,8 +42,10 @@ func (q *Queue) Classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client) V
 		return a.repeat(f, s)
 	}
 	switch seen := q.cfg.Seen; {
-	case seen.Has(discardedKey(k)):
+	case seen.Has(discardedKey(k, false)):
 		return IsDiscarded
+	case seen.Has(discardedKey(k, true)):
+		return WasLate
 	case f.Type == frame.TypeEncryptedData:
 		if seen.Has(k) { // it is remembered by its content, so whoever repeats it must not get a signature for another ID
 			return IsSpare
