@@ -129,6 +129,16 @@ test("a writer's unsent edits are kept apart from those that it makes as a reade
   await edit(t, ann).shows('x'.repeat(20));
 });
 
+test("a reader's edit is reported although its document is destroyed at once", async (t) => {
+  const bob = await reader(relay, await owner(relay));
+  const viewer = edit(t, bob);
+  await viewer.shows('');
+  viewer.text.insert(0, 'eggs');
+  viewer.doc.destroy();
+  await Promise.resolve();
+  assert.deepEqual(detailsOf(bob), ['read-only']);
+});
+
 test('a reader that edits offline gets its one error at once', async (t) => {
   const bob = await reader(relay, await owner(relay));
   const viewer = edit(t, bob);

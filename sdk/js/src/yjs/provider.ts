@@ -238,7 +238,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
 
   #refuseEdit(): void {
     this.#journal.refuse();
-    if (this.#connection === undefined) queueMicrotask(() => this.#report(readOnlyError())); // otherwise the session does
+    // This follows the transaction, even if the provider is destroyed by then, since the application must clear its local copy.
+    queueMicrotask(() => this.#report(readOnlyError()));
   }
 
   readonly #afterTransactions = (): void => {

@@ -130,9 +130,6 @@ export class Session {
     this.hasWritten = true;
     if (!this.isWhole) this.onChange(); // a copy may have been loaded
     this.uploader.add(edit);
-    if (this.hasRefused) { // the application must hear of that before a reload, to clear its local copy
-      queueMicrotask(() => this.uploader.reportOnce(readOnlyError())); // after Yjs has ended the transaction
-    }
   }
 
   /** Resolves when the relay has stored the edits so far. */

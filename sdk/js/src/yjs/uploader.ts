@@ -96,7 +96,7 @@ export class Uploader {
   }
 
   /** Reports an error, unless the previous one had the same code and nothing has been saved since. */
-  reportOnce(err: SottoError): void {
+  private reportOnce(err: SottoError): void {
     if (err.code !== this.reported) this.host.onError(err);
     this.reported = err.code;
   }
@@ -144,7 +144,7 @@ export class Uploader {
     if (err.code === 'disconnected') return sleep(retryDelay(Math.min(failures, 2)), this.signal);
     for (const w of this.waiting.splice(0, waiters)) w.reject(err);
     const endsReading = ['closed', 'not-in-room'].includes(err.code) || err instanceof MovedError; // which reports it
-    if (!endsReading) this.reportOnce(err);
+    if (!endsReading && !this.host.hasRefused) this.reportOnce(err); // the provider reports a refused edit
     if (isReadOnly(err) && this.host.isReader) return this.waitAsReader(failures);
     await sleep(retryDelay(Math.min(failures, 2)), this.signal);
     await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.hasDeleted); // that may have made room
