@@ -147,7 +147,11 @@ func (s *session) finishMove(ctx context.Context, former forward.Place, patience
 
 // advise says what is left for the owner to do, given the result of announce.
 func (s *session) advise(err error) {
-	s.Console.Warnf("earlier messages, files and invitation links have not moved")
+	s.Console.Warnf("the former relay's messages, files and invitation links have not moved")
+	if s.account.HasToken() {
+		s.Console.Warnf("you and other members with a token must save one for the new relay: sotto use %s --token TOKEN --save-token",
+			console.ShellWord(s.record.Relay))
+	}
 	s.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v, any token for that relay, and %s as the group",
 		console.ShellWord(s.record.Relay), s.record.RelayKey, s.record.Group)
 	switch {

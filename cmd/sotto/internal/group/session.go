@@ -158,7 +158,7 @@ func (s *session) run(ctx context.Context, do task) error {
 		}
 		if len(s.left) > 0 && account.IsRefusedLogin(err) {
 			return fmt.Errorf("the group's new relay does not let you in; run sotto use %s --token TOKEN --save-token, "+
-				"or give this command --relay %[1]s and --token", console.ShellWord(s.relay))
+				"or give this command --relay %[1]s and --token. A guest asks for a new link", console.ShellWord(s.relay))
 		}
 		moved, ok := errors.AsType[*client.MovedError](err)
 		if !ok {
