@@ -300,6 +300,29 @@ func TestMailUnasked(t *testing.T) {
 	})
 }
 
+func TestMailOnItsWayWhenItsClientLeaves(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		settle()
+		bob := a.attach(testenv.NumberedIdentity(2))
+		holder, key := a.rogue(testenv.NumberedIdentity(152)), bob.id.Public()
+		holder.say(frame.TypeMail, key[:])
+		holder.gets(frame.TypeFetch)
+		bob.close()
+		time.Sleep(time.Second)
+		inner := frame.Brep{Type: frame.TypeData, Sender: testenv.NumberedIdentity(1).Public(), Payload: append(key[:], 'x')}
+		for i := range uint64(handoff.FetchBatch) {
+			entry := frame.Entry{Number: i + 1, Frame: inner.Append(nil)}
+			holder.say(frame.TypeEntry, entry.Append(nil))
+		}
+		holder.silent(frame.TypeDone, time.Second)
+
+		a.attach(bob.id)
+		holder.say(frame.TypeMail, key[:])
+		holder.gets(frame.TypeFetch) // so it is still linked
+	})
+}
+
 // When a move is broken off, the owners are told again that there is mail.
 func TestMailToldAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {

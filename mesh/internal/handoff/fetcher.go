@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
@@ -17,6 +18,8 @@ const (
 
 	// MaxFetches limits the relays that are asked for the mail of one client.
 	MaxFetches = 32
+
+	maxWithdrawn = 4096 // requests
 )
 
 // A Fetcher asks other relays for the mail of clients that are attached here, and decides which
@@ -24,7 +27,12 @@ const (
 type Fetcher struct {
 	cfg     *Config
 	clients map[crypto.PublicKey]*fetches
+
+	// withdrawn has the credit of the latest requests that were forgotten. Their holders are not told, and may still use it.
+	withdrawn *ttlcache.Cache[fetchKey, int]
 }
+
+type fetchKey struct{ client, holder crypto.PublicKey }
 
 // fetches holds the requests for the mail of one client.
 type fetches struct {
@@ -40,7 +48,7 @@ type fetch struct {
 
 // NewFetcher returns a Fetcher without requests.
 func NewFetcher(cfg *Config) *Fetcher {
-	return &Fetcher{cfg, make(map[crypto.PublicKey]*fetches)}
+	return &Fetcher{cfg, make(map[crypto.PublicKey]*fetches), ttlcache.New[fetchKey, int](maxWithdrawn)}
 }
 
 // Holders returns the relays that have been asked for the mail of a client.
@@ -63,7 +71,7 @@ func (fr *Fetcher) Fetch(a *locate.Attachment, holder crypto.PublicKey, now time
 	}
 	c.attachment = a
 	if c.byHolder[holder] == nil && len(c.byHolder) >= MaxFetches {
-		delete(c.byHolder, c.worstHolder())
+		fr.withdraw(a.Client, c.worstHolder())
 	}
 	request := frame.Fetch{Attachment: a.Signed, Max: FetchBatch}
 	sent := fr.cfg.Network.Send(holder, frame.Brep{Type: frame.TypeFetch, Sender: fr.cfg.Self, Payload: request.Append(nil)}, now)
@@ -90,7 +98,28 @@ func (fr *Fetcher) Renew(a *locate.Attachment, now time.Time) {
 }
 
 // Cancel forgets the requests for a client.
-func (fr *Fetcher) Cancel(client crypto.PublicKey) { delete(fr.clients, client) }
+func (fr *Fetcher) Cancel(client crypto.PublicKey) {
+	for _, holder := range fr.Holders(client) {
+		fr.withdraw(client, holder)
+	}
+	delete(fr.clients, client)
+}
+
+func (fr *Fetcher) withdraw(client, holder crypto.PublicKey) {
+	const credit = 2 * FetchBatch // a request is repeated while entries of the previous one are on their way
+	delete(fr.clients[client].byHolder, holder)
+	fr.withdrawn.Put(fetchKey{client, holder}, credit, time.Time{})
+}
+
+// excuse uses the credit of a withdrawn request for one entry, and reports whether there was any.
+func (fr *Fetcher) excuse(client, holder crypto.PublicKey, now time.Time) bool {
+	key := fetchKey{client, holder}
+	credit, _ := fr.withdrawn.Get(key, now)
+	if credit > 0 {
+		fr.withdrawn.Put(key, credit-1, time.Time{})
+	}
+	return credit > 0
+}
 
 // accept uses the credit for one entry, and reports whether there was any. It asks for more
 // entries when the credit runs low.

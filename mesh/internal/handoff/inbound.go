@@ -170,6 +170,8 @@ func (in *Inbound) messageSettled(key deliveryKey, o relay.Outcome) {
 	in.answer(key, r)
 }
 
+const unaskedMail = "mail that nobody asked for"
+
 // HandleEntry handles ENTRY: a message that the other relay has stored for a client that is now
 // here. It is answered with DONE once it is in our inbox.
 func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
@@ -195,7 +197,7 @@ func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
 	}
 	switch wanted, stored := in.registerEntry(&f, key, now); {
 	case !wanted:
-		in.link.Reject(0.2, "mail that nobody asked for") // or no longer
+		in.link.Ignore(unaskedMail)
 	case f.IsChannel(): // it must not be stored, nor hold up other mail
 		in.entrySettled(e.Number, key, relay.Outcome{Code: relay.CodeDenied, Screened: true})
 	case stored:
@@ -223,6 +225,9 @@ func (in *Inbound) registerEntry(f *frame.Brep, key deliveryKey, now time.Time) 
 	defer in.cfg.Exec.Unlock()
 	in.link.Touch(now)
 	if !in.fetcher.accept(key.to, in.link.Key, now) {
+		if !in.fetcher.excuse(key.to, in.link.Key, now) {
+			in.link.Penalize(0.2, unaskedMail)
+		}
 		return false, false
 	}
 	in.link.Traffic.Owed++
