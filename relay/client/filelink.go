@@ -31,12 +31,12 @@ func (l fileLink) SendPart(ctx context.Context, to crypto.PublicKey, part crypto
 }
 
 func (l fileLink) SendControl(ctx context.Context, to transfer.Peer, control crypto.Content) (transfer.Sent, error) {
-	m, err := l.s.sendControl(ctx, to, randomID(), control, outbox.Handed)
+	m, err := l.s.sendControl(ctx, to, randomID(), control)
 	return sentMessage{l.s, m}, err
 }
 
 func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
-	_, _ = l.s.sendNotice(to, notice{id: id}, outbox.Handed)
+	_, _ = l.s.sendNotice(to, notice{id: id})
 }
 
 func (l fileLink) IsSecondary() bool { return l.s.cfg.Secondary }

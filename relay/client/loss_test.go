@@ -210,6 +210,7 @@ func TestNoticeOutlastsTheWorker(t *testing.T) {
 			a := r.client(alice, nil)
 			send(t, a, bob, "x", Deadline(time.Now().Add(time.Minute)))
 			require.NoError(t, a.Close())
+			synctest.Wait() // until the relay knows that she is away, so that the notice has to be stored
 			if want == ErrDeadline {
 				time.Sleep(time.Minute)
 			}
@@ -239,13 +240,15 @@ func TestNoticeOutlastsTheSessionThatItWasHandedTo(t *testing.T) {
 		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
 		a := r.client(alice, filterIncoming(func(f *frame.Brep) bool { return f.Type != frame.TypeSealed }))
 		send(t, a, bob, "x")
-		b := r.client(bob, nil)
+		b := r.client(bob, emptyStore)
 		handleWith(t, b, ErrDiscarded)
 		time.Sleep(time.Second)
 		require.NoError(t, b.Close())
 		db.failFor(time.Minute)
 		require.NoError(t, a.Close())
 		time.Sleep(2 * time.Minute)
+		r.client(bob, func(c *Config) { c.Store = b.cfg.Store })
+		time.Sleep(time.Minute)
 
 		var failed failedMessages
 		r.client(alice, failed.watch)

@@ -11,7 +11,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire"
-	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 func TestOnlySealedIDsAreMarked(t *testing.T) {
@@ -30,7 +29,7 @@ func TestOnlySealedIDsAreMarked(t *testing.T) {
 		})
 		require.NoError(t, err)
 		send(t, c, bob, "sealed", NoWait())
-		c.sender.sendNotice(senderOf(&frame.Brep{Sender: bob.Public()}), notice{id: [16]byte{1}}, outbox.Handed)
+		c.sender.sendNotice(senderOf(&frame.Brep{Sender: bob.Public()}), notice{id: [16]byte{1}})
 		send(t, c, bob, "signed", NoWait(), Signed())
 		send(t, c, bob, "clear", NoWait(), Clear())
 		send(t, c, carol, "encrypted", NoWait())

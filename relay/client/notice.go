@@ -137,7 +137,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 			w.published = true
 		}
 		if card, _ := w.cards.keys.Current(); card != nil {
-			_, _ = w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card}, outbox.Handed)
+			_, _ = w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card})
 		}
 		if discards && w.life.Reason() == nil {
 			a.Discard()
@@ -145,43 +145,48 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	})
 }
 
-// discard deletes a letter at the relay, and closes done then. It first waits until the relay has stored the notice for the
-// letter's sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
+// discard deletes a letter at the relay, and closes done then. It first waits until the relay has the notice for the letter's
+// sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
 func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}) {
 	done = make(chan struct{})
-	answer := func(mayDelete bool) {
-		if mayDelete && w.life.Reason() == nil {
-			a.Discard()
-		} else {
+	answer := func(err error) {
+		if isTemporary(err) || w.life.Reason() != nil {
 			a.Skip()
+		} else {
+			a.Discard()
 		}
 		close(done)
 	}
-	if a.Frame.Type == frame.TypeSealed {
-		w.deliver(senderOf(&a.Frame), n, outbox.Stored, answer)
-	} else {
-		answer(true)
+	if a.Frame.Type != frame.TypeSealed {
+		answer(nil)
+		return done
+	}
+	sent, err := w.sender.sendNotice(senderOf(&a.Frame), n)
+	queued := !isFull(err) && w.post(func(ctx context.Context) {
+		var err error
+		if sent != nil { // otherwise an earlier job has waited for the same notice
+			err = w.secure(ctx, sent)
+		}
+		answer(err)
+	})
+	if !queued { // the notice may not be safe yet
+		a.Skip()
+		close(done)
 	}
 	return done
 }
 
-// deliver sends a notice, and tells answer whether it has got its receipt or has been refused for good.
-func (w *noticeWorker) deliver(to transfer.Peer, n notice, until outbox.Status, answer func(isFinal bool)) {
-	sent, err := w.sender.sendNotice(to, n, until)
-	queued := !isFull(err) && w.post(func(ctx context.Context) {
-		var err error
-		if sent != nil { // otherwise an earlier job has waited for the same notice
-			_, err = w.out.Await(ctx, sent)
-		}
-		if isFull(err) && until == outbox.Stored { // but the sender may be online to read it
-			w.deliver(transfer.Peer{Key: to.Key}, n, outbox.Handed, answer)
-			return
-		}
-		answer(!isTemporary(err))
-	})
-	if !queued {
-		answer(false)
+// secure waits for a notice's receipt. One that is only handed over goes into the Store, since that session may end while the
+// relay's store is failing. Having the relay store every notice would let a burst of them overflow the sender's inbox.
+func (w *noticeWorker) secure(ctx context.Context, sent *outbox.Message) error {
+	r, err := w.out.Await(ctx, sent)
+	if err != nil || r.Status != outbox.Handed {
+		return err
 	}
+	if err := w.out.Persist(sent); err != nil && ctx.Err() == nil {
+		w.cfg.Trace.StoreFailed(err)
+	}
+	return nil
 }
 
 // discardAgain answers the repeat of a letter that was discarded.

@@ -14,7 +14,6 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
-	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -157,8 +156,7 @@ func TestNoResealOnFalseNotice(t *testing.T) {
 				a := r.client(alice, withTap(wire))
 				id := send(t, a, bob, "x").ID
 				card := newCard(t, testenv.NumberedIdentity(o.cardOf), o.serial, time.Now(), cardLife)
-				r.client(testenv.NumberedIdentity(o.from), secondary).sender.
-					sendNotice(transfer.Peer{Key: alice.Public()}, notice{id: id, card: card}, outbox.Handed)
+				r.client(testenv.NumberedIdentity(o.from), secondary).sender.sendNotice(transfer.Peer{Key: alice.Public()}, notice{id: id, card: card})
 				time.Sleep(time.Minute)
 				require.Equal(t, []byte{3}, wire.sent())
 				require.Equal(t, o.from == 3, len(a.Pending()) == 1, "only the recipient can fail it")

@@ -230,11 +230,9 @@ var (
 	idCounterStart = mathrand.Uint64()
 )
 
-// sendControl queues a file control or a notice, which waits for the receipt until. It is sealed to the key derived from the
+// sendControl queues a file control or a notice. It is sealed to the key derived from the
 // recipient's identity, because the session that needs it may have no card keys.
-func (s *sender) sendControl(
-	ctx context.Context, to transfer.Peer, id [16]byte, content crypto.Content, until outbox.Status,
-) (*outbox.Message, error) {
+func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte, content crypto.Content) (*outbox.Message, error) {
 	f := frame.Brep{Flags: frame.FlagReceipt, ID: wire.MarkSealed(wire.MarkQuiet(id, true)), Sender: s.cfg.Identity.Public()}
 	if to.Secondary {
 		f.Flags |= frame.FlagsReply
@@ -242,8 +240,7 @@ func (s *sender) sendControl(
 	if err := s.sealer.SealToIdentity(&f, to.Key, content); err != nil {
 		return nil, err
 	}
-	m := &outbox.Message{To: to.Key, Frame: f, Made: time.Now(), Until: until, Awaited: true, Transient: true}
-	m.StoreFirst = until == outbox.Stored
+	m := &outbox.Message{To: to.Key, Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: true, Transient: true}
 	if err := s.out.Enqueue(ctx, m); err != nil {
 		return nil, err
 	}
@@ -262,17 +259,17 @@ func (s *sender) sendToIdentity(ctx context.Context, to crypto.PublicKey, id [16
 }
 
 // sendNotice queues a notice. It fails if the same one is pending, if the outbox has no room or the Client has ended.
-func (s *sender) sendNotice(to transfer.Peer, n notice, until outbox.Status) (*outbox.Message, error) {
+func (s *sender) sendNotice(to transfer.Peer, n notice) (*outbox.Message, error) {
 	content := crypto.Content{Type: noticeType, Data: n.encode()}
 	if to.Secondary {
-		_, _ = s.sendControl(s.life, to, randomID(), content, outbox.Handed)
+		_, _ = s.sendControl(s.life, to, randomID(), content)
 	}
 	sum := sha256.Sum256(slices.Concat([]byte(label.Notice), to.Key[:], content.Data))
 	id := [16]byte(sum[:])
 	if n.again {
 		id = randomID()
 	}
-	return s.sendControl(s.life, transfer.Peer{Key: to.Key}, id, content, until)
+	return s.sendControl(s.life, transfer.Peer{Key: to.Key}, id, content)
 }
 
 // flush waits up to a second for the relay to have a control, since the program may exit next. sent is closed then.

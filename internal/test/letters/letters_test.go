@@ -38,6 +38,7 @@ func TestLetters(t *testing.T) {
 func TestKeptSeeds(t *testing.T) {
 	testenv.Long(t)
 	runSeed(t, 950752890, newTally()) // a mesh reported not-here for resealed letters that it was still delivering
+	runSeed(t, 586110496, newTally()) // notices that were stored first evicted each other
 }
 
 func runSeed(t *testing.T, seed uint64, used *tally) {

@@ -72,6 +72,25 @@ func (o *Outbox) EnqueueBatch(ctx context.Context, batch []*Message) (added int,
 	return added, err
 }
 
+// Persist writes a Transient message to the journal after all, unless it has left the Outbox.
+func (o *Outbox) Persist(m *Message) error {
+	if _, isPending := o.Recipient(m.Frame.ID); !isPending || o.journal == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), store.Timeout)
+	defer cancel()
+	entry := &store.Entry{Number: o.journal.Next(), To: m.To, Made: m.Made, Until: uint8(m.Until), Frame: m.Frame}
+	err := o.journal.Put(ctx, entry)
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m.number = entry.Number
+	if m.stage == absent {
+		o.erase(m)
+	}
+	return err
+}
+
 // abandon erases messages that may be in the journal, but were never added.
 func (o *Outbox) abandon(messages []*Message) {
 	var numbers []uint64

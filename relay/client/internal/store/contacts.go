@@ -50,7 +50,8 @@ func (c *Contacts) Get(ctx context.Context, who crypto.PublicKey) (Contact, erro
 // Put writes a contact. A store in memory that is half full gets only the serial, since the relay can supply the card again.
 func (c *Contacts) Put(ctx context.Context, who crypto.PublicKey, contact Contact) error {
 	value := binary.BigEndian.AppendUint64(nil, contact.MinSerial)
-	if contact.Card != nil && (contact.MinSerial == 0 || c.hasRoomForCards()) { // a serial of zero would not show that there is a card
+	// A serial of zero would not show that there is a card.
+	if contact.Card != nil && (contact.MinSerial == 0 || c.hasRoomForCards()) {
 		value = append(value, contact.Card.Bytes()...)
 	}
 	return c.put(ctx, string(who[:]), value)
