@@ -158,9 +158,10 @@ func TestAGuestFollowsAMoveWithANewLink(t *testing.T) {
 	inviting.exits(0)
 
 	url := runRelay(t, flags...).url
-	assert.Regexp(t, `(?s)locks them out.*a new link.*moving the group`, ann.runs("group move team --token", sponsorToken, url).errOut)
+	advice := ann.runs("group move team --token", sponsorToken, url).errOut
+	assert.Regexp(t, `(?s)locks them out.*a new link.*moving the group.*--save-token.*group invite team`, advice)
 	bob.exits(1, "post team -m lost")
-	ann.env["SOTTO_RELAY"] = url
+	ann.env["SOTTO_RELAY"] = url // so that her token goes there; a saved one would be Bob's too
 	inviting, joining = ann.invitesAndWaits(bob)
 	joining.exits(0)
 	inviting.exits(0)

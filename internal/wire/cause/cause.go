@@ -80,4 +80,5 @@ func IsLostConnection(text string) bool {
 }
 
 // ErrMayBeStored accompanies the refusal of a log entry if an earlier transmission may have succeeded.
-var ErrMayBeStored = errors.New("the outcome is unknown, because the relay may have stored the entry earlier; look for it in the log")
+var ErrMayBeStored = errors.New("the outcome is unknown, because the relay may have stored the entry earlier; " +
+	"look for it in the log")

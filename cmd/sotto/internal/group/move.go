@@ -64,8 +64,8 @@ func Move(ctx context.Context, o *Options, target *account.Account) error {
 		}
 		isMoving := s.group.Owner() == s.client.Key() && before.RelayKey != s.here().RelayKey
 		if isMoving && (hasGuests || s.admitsGuests(ctx)) {
-			s.Console.Warnf("guests do not move with the group, so a private relay locks them out; "+
-				"after the move, send each a new link from sotto group invite %s", s.name())
+			s.Console.Warnf("guests do not move with the group, so a private relay locks them out; " +
+				"each will need a new link")
 		}
 		return s.moveFrom(ctx, before, patience)
 	})
@@ -149,8 +149,9 @@ func (s *session) finishMove(ctx context.Context, former forward.Place, patience
 func (s *session) advise(err error) {
 	s.Console.Warnf("the former relay's messages, files and invitation links have not moved")
 	if s.account.HasToken() {
-		s.Console.Warnf("you and other members with a token must save one for the new relay: sotto use %s --token TOKEN --save-token",
-			console.ShellWord(s.record.Relay))
+		s.Console.Warnf("you and other members with a token must save one for the new relay: "+
+			"sotto use %s --token TOKEN --save-token", console.ShellWord(s.record.Relay))
+		s.Console.Warnf("then make a link for any guest with sotto group invite %s --wait", s.name())
 	}
 	s.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v, any token for that relay, and %s as the group",
 		console.ShellWord(s.record.Relay), s.record.RelayKey, s.record.Group)

@@ -341,8 +341,8 @@ func (s *session) explain(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrGroupElsewhere):
 		return s.explainElsewhere()
 	case errors.Is(err, cause.ErrMayBeStored):
-		return errors.New("you have become a reader of this group, and it is unknown whether the message was posted before that; " +
-			"check with sotto read")
+		return errors.New("you have become a reader of this group, " +
+			"and it is unknown whether the message was posted before that; check with sotto read")
 	case errors.Is(err, client.ErrReadOnly):
 		return errReader
 	case errors.Is(err, client.ErrNotOwner) && s.group != nil && roleOf(s.group, s.client.Key()) == "admin":

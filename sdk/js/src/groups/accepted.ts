@@ -195,7 +195,7 @@ export class Accepted {
     }));
   }
 
-  /** Returns the entries of the groups that this device has or that a record shows as accepted. Both agree that all others have ended. */
+  /** Returns the entries of the groups that this device has or that a record shows as accepted. All others have ended. */
   private openEntries(record: AcceptedRecord): [name: string, entry: Entry][] {
     const names = new Set(this.options.table.states().map(([group]) => formatGroupName(group)));
     for (const [name, entry] of record) if (isAccepted(entry)) names.add(name);

@@ -24,7 +24,7 @@ interface Taken {
 
 const placeOfTaken = (group: Group, former: Key): string => `move/${group.name}/${former}`;
 
-/** Moves a group, and stores whom that has taken along. Without that record, announceMove removes too many rather than too few. */
+/** Moves a group, and stores whom that has taken along. Without that record, announceMove may remove too many. */
 export async function moveGroup(groups: Groups, group: Group, acceptsLoss: boolean): Promise<void> {
   const former = group.state?.roster?.relay;
   await groups.change(group, 'move', [], acceptsLoss);

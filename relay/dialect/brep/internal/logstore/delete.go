@@ -24,7 +24,8 @@ const kindDeletion = 0x80 | logs.KindFeed
 
 var (
 	errNotAuthor = &relay.Refusal{
-		Code: relay.CodeDenied, Reason: "only its author, the group's owner or an admin may delete an entry, and no admin after a move",
+		Code:   relay.CodeDenied,
+		Reason: "only its author, the group's owner or an admin may delete an entry, and no admin after a move",
 	}
 	errReplacementSize = &relay.Refusal{Code: relay.CodeTooLarge, Reason: "a replacement may have 512 bytes, or 9 KiB if it is an admin's"}
 	errNoDeletions     = &relay.Refusal{Code: relay.CodeDenied, Reason: ReasonNoDeletions}
