@@ -66,7 +66,8 @@ func TestReplayedRosterDoesNotBringBackAnEndedGroup(t *testing.T) {
 		require.NoError(t, owner.Remove(t.Context(), member.key))
 		require.NoError(t, owner.Leave(t.Context()))
 
-		r.state = inbox.NewMemoryState(nil) // without the identity's record
+		dropEntry := func([]byte) ([]byte, error) { return []byte{1}, nil } // as a full record does
+		require.NoError(t, owner.records.Update(t.Context(), "groups", dropEntry))
 		r.restartWith(withMember)
 		prefix, content := roster.Signal{Kind: roster.Changed, Group: owner.name.Address(), Epoch: 1}.Encode()
 		sender := r.client(member.id, nil).sender // a signal has only the group's address
