@@ -221,6 +221,18 @@ test('a reader that writes at a relay which the group has left learns of the mov
   await assert.rejects(log.append('hello'), { code: 'not-here', url: nodes[0]!.url });
 });
 
+test('the owner deletes a message and its file at a relay which the group has left', async () => {
+  const ann = await owner(relay);
+  const message = await (await openChat(ann.client, ann.group)).postFile(new Blob(['pixels']));
+  await ann.client.close();
+  const moved = await person(nodes[0]!, ann.options);
+  await moved.client.moveGroup(moved.group);
+  const former = await person(relay, { identity: ann.options.identity });
+  await moved.client.announceMove(moved.group, former.client, nodes[0]!.url);
+  await (await openChat(former.client, former.client.group(ann.group.name))).delete(message);
+  await assert.rejects(openFile(former.client, message.file!.ref), { code: 'not-found' });
+});
+
 test('an entry whose confirmation was lost before a demotion has an unknown outcome', async () => {
   let isDeaf = false;
   const ann = await owner(relay);

@@ -3,11 +3,12 @@
 import { fromHex } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, MovedError } from '../errors.js';
+import { asError } from '../errors.js';
 import { eraseFile, openFile } from '../files/index.js';
 import { decodeRef, FileRef } from '../files/ref.js';
 import type { Group } from '../groups/group.js';
 import type { Log } from '../history/index.js';
+import { deleterView } from '../history/readonly.js';
 import { type ChatFile, type Message, messagesOf } from './message.js';
 import { findToken } from './token.js';
 
@@ -33,10 +34,7 @@ export class Deleter {
   ) {}
 
   async deleteAll(targets: Target[]): Promise<Deletion[]> {
-    // A demoted author could still erase its files.
-    await this.log.checkWriter(this.signal).catch((err: unknown) => {
-      if (!(err instanceof MovedError && this.group.canWrite)) throw err;
-    });
+    await this.log.checkWriter(this.signal, deleterView); // a demoted author could still erase its files
     const entries: Target[][] = [];
     for (const target of targets) entries.push(await this.entryOf(target));
     if (entries.some((entry) => this.needsAdmin(entry[0]!.from))) await this.log.checkAdmin(this.signal);

@@ -18,7 +18,7 @@ import { frameID, parseID } from './id.js';
 import { logID } from './logid.js';
 import { type Page, readPage } from './page.js';
 import { Reader } from './reader.js';
-import { writerView } from './readonly.js';
+import { deleterView, writerView } from './readonly.js';
 import type { Entry } from './sequencer.js';
 import { sharedWriter } from './shared.js';
 import { checkAccess, checkFeed, isFeed, type Source } from './source.js';
@@ -160,7 +160,7 @@ export class Log {
     });
     const sent = await untilAborted(this.#writer.cancel(parsed), signal);
     if (sent.length === 0) return;
-    await this.checkWriter(signal);
+    await this.checkWriter(signal, deleterView);
     const deletions = await findDeletions(this.#source, sent, await this.#ready(signal));
     await Promise.all(deletions.map((d) => this.#writer.append([], { signal }, d)));
   }
@@ -203,10 +203,10 @@ export class Log {
   }
 
   /** @internal Rejects if the client is a reader. It asks the relay only in a group that can have readers. */
-  async checkWriter(signal?: AbortSignal): Promise<void> {
+  async checkWriter(signal?: AbortSignal, viewFor = writerView): Promise<void> {
     const source = this.#source;
     if (!source.hasReaders) return;
-    const attempt = () => source.port.retry((link) => writerView(source, link), signal);
+    const attempt = () => source.port.retry((link) => viewFor(source, link), signal);
     await untilAborted(source.port.patience.repeat(attempt, signal), signal);
   }
 

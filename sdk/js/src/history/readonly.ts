@@ -33,3 +33,11 @@ export async function writerView(source: Source, link: LogLink): Promise<RosterV
   if (isReader(source, roster)) throw readOnlyError();
   return roster;
 }
+
+/** Is like writerView, but a move does not keep a writer from deleting. */
+export async function deleterView(source: Source, link: LogLink): Promise<RosterView> {
+  const moved = await verifyMove(source, link);
+  const roster = await source.view(link);
+  if (isReader(source, roster)) throw moved ?? readOnlyError();
+  return roster;
+}
