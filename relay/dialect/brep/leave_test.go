@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -187,14 +188,16 @@ func TestLeftGroupsAndInvitationsAreNotRenewed(t *testing.T) {
 	})
 }
 
+func removeEverybody(r *roster.Roster) {
+	r.Admins = roster.SignAdmins(groupOwner, r.Admins.Group, 2, nil)
+	r.Members = nil
+	r.Epoch++
+}
+
 func TestSoleOwnerEndsItsGroup(t *testing.T) {
 	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
 		owner := a.host()
-		last := owner.change(firstRoster, func(r *roster.Roster) {
-			r.Admins = roster.SignAdmins(groupOwner, r.Admins.Group, 2, nil)
-			r.Members = nil
-			r.Epoch++
-		})
+		last := owner.change(firstRoster, removeEverybody)
 		b.logPeer(groupOwner).requireGroup(last, true)
 		for range 2 {
 			a.logPeer(groupOwner).leave(last.Epoch)
@@ -248,6 +251,24 @@ func TestLeavingAsksThePolicy(t *testing.T) {
 		denied(t, frame.CodeDenied, r.logPeer(groupMember).tryLeave(1))
 		denied(t, frame.CodeDenied, string(owner.request(logs.HasLeftRequest(firstRoster.Address(), groupMember.Public()))))
 		assert.Zero(t, countMarks(t, r))
+	})
+}
+
+func TestEndingAGroupNeedsPermissionToWrite(t *testing.T) {
+	var isFrozen atomic.Bool
+	freeze := func(s *relay.Server) {
+		s.Policy.Publish = func(context.Context, relay.SendInfo) error {
+			if isFrozen.Load() {
+				return &relay.Refusal{Code: relay.CodeDenied}
+			}
+			return nil
+		}
+	}
+	logBubble(t, freeze, func(t *testing.T, r *rig, owner *logPeer) {
+		last := owner.change(firstRoster, removeEverybody)
+		isFrozen.Store(true)
+		denied(t, frame.CodeDenied, owner.tryLeave(last.Epoch))
+		owner.requireGroup(last, true)
 	})
 }
 

@@ -45,6 +45,9 @@ func (s *Session) Leave(address logs.Group, epoch uint32) error {
 
 func (s *Session) leave(address logs.Group, r *storedRoster, epoch uint32) error {
 	if r.Admins.Owner == s.key {
+		if err := s.mayWrite(address.Roster(), r.size); err != nil {
+			return err
+		}
 		return s.end(address)
 	}
 	k, left := s.keeper, mark{leftIn: epoch}
