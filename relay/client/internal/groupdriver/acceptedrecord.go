@@ -107,20 +107,13 @@ func (r acceptedRecord) encode() []byte {
 		entries = append(entries, entry{encoded, g.importance()})
 		size += len(encoded)
 	}
-	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.encoded, b.encoded) })
-	for size > records.MaxData {
-		least := 0
-		for i, e := range entries {
-			if e.importance < entries[least].importance {
-				least = i
-			}
-		}
-		if entries[least].importance == indispensable {
-			break
-		}
-		size -= len(entries[least].encoded)
-		entries = slices.Delete(entries, least, least+1)
+	byName := func(a, b entry) int { return bytes.Compare(a.encoded, b.encoded) }
+	slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(cmp.Compare(a.importance, b.importance), byName(a, b)) })
+	for size > records.MaxData && entries[0].importance != indispensable {
+		size -= len(entries[0].encoded)
+		entries = entries[1:]
 	}
+	slices.SortFunc(entries, byName)
 	b := append(make([]byte, 0, size), acceptedVersion)
 	for _, e := range entries {
 		b = append(b, e.encoded...)

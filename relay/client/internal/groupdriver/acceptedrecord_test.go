@@ -57,7 +57,7 @@ func FuzzAcceptedRecord(f *testing.F) {
 	f.Add(acceptedRecord{nameNumber(1): {groups.Membership{Since: 300, Ended: 1}, "team", 3, 1}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeAccepted(b)
-		if err != nil {
+		if err != nil || len(b) > records.MaxData { // no record is larger, and encode would drop entries
 			return
 		}
 		again, err := decodeAccepted(r.encode())
