@@ -62,19 +62,22 @@ func newHelpDesk(b *testing.B) func(n int) time.Duration {
 	}
 }
 
-// BenchmarkTickets compares the 100 tickets around a client's 5,000th with those around another's 100th, in turns.
+// BenchmarkTickets compares the 1,000 tickets around a client's 5,000th with the 100 around the 100th of ten others, in turns.
 func BenchmarkTickets(b *testing.B) {
 	var early, late time.Duration
 	for b.Loop() {
-		young, old := newHelpDesk(b), newHelpDesk(b)
-		young(50)
-		old(4950)
-		for range 20 {
-			early += young(5)
-			late += old(5)
+		old := newHelpDesk(b)
+		old(4500)
+		for range 10 {
+			young := newHelpDesk(b)
+			young(50)
+			for range 20 {
+				early += young(5)
+				late += old(5)
+			}
 		}
 	}
-	b.ReportMetric(early.Seconds()*1000/float64(100*b.N), "ms/100th")
+	b.ReportMetric(early.Seconds()*1000/float64(1000*b.N), "ms/100th")
 	b.ReportMetric(float64(late)/float64(early), "5000th/100th")
 }
 
