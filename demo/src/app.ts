@@ -9,7 +9,7 @@ import {
 import type { AlertKind } from './alertqueue.js';
 import { newerData, undelivered, unreadable, unshared, wrongClock } from './alerts.js';
 import { Blocks } from './blocks.js';
-import { Book } from './book.js';
+import { Book, isFormer } from './book.js';
 import { Chat } from './chat.js';
 import { Choices } from './choices.js';
 import { Copies } from './copies.js';
@@ -367,7 +367,8 @@ export class App {
 
   private async isBlocked(key: Key): Promise<boolean> {
     await this.awaitContact(key);
-    return !this.book.get(key)?.known && this.blocks.has(key);
+    const contact = this.book.get(key);
+    return !contact?.known && (isFormer(contact) || this.blocks.has(key));
   }
 
   /** Ends the client, as another page takes over. */

@@ -25,6 +25,8 @@ export interface Contact {
   dropped?: number;
   /** Another device has had this person as a contact. The news of that can come after the conversation. */
   wasKnown?: boolean;
+  /** Of a contact that the user has blocked: the name that it had, which may be empty. It counts only while `known` is false. */
+  formerName?: string | undefined;
 }
 
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
@@ -52,6 +54,7 @@ export class Book {
    * name.
    */
   onContact = async (_key: Key, _name: string | undefined): Promise<void> => {};
+  onFormer = async (_key: Key, _name: string | undefined): Promise<void> => {};
   onMute = async (_key: Key, _muted: boolean): Promise<void> => {};
   onDelete = async (_key: Key, _entries: Entry[], _isAll: boolean): Promise<void> => {};
   /** Is told when earlier entries have been loaded for the user. */
@@ -221,8 +224,9 @@ export class Book {
 
   async add(key: Key, name: string): Promise<void> {
     const c = this.ensure(key);
-    await this.onContact(key, name || c.name);
+    await Promise.all([this.onContact(key, name || c.name), this.onFormer(key, undefined)]);
     c.known = true;
+    c.formerName = undefined;
     if (name !== '') c.name = name;
     await this.saveContact(c);
   }
@@ -239,10 +243,29 @@ export class Book {
     await this.saveContact(Object.assign(this.ensure(key), { known: true, name: added.name, last: old?.last ?? added.at }));
   }
 
+  /** Reports whether a conversation has entries, and is with somebody who is or was a contact. */
+  hasHistory(key: Key): boolean {
+    const c = this.contacts.get(key);
+    return c !== undefined && !isStranger(c) && !this.isEmpty(key);
+  }
+
+  /** Takes a contact's rights away, on all of the user's devices. The whole conversation stays. */
+  async retire(key: Key): Promise<void> {
+    const c = this.ensure(key);
+    const name = c.known ? c.name : c.formerName ?? '';
+    await Promise.all([this.onFormer(key, name), this.onContact(key, undefined)]);
+    await Promise.all([this.adoptFormer(key, name), this.adopt(key, undefined)]);
+  }
+
+  async adoptFormer(key: Key, formerName: string | undefined): Promise<void> {
+    const c = this.contacts.get(key);
+    if (c !== undefined && c.formerName !== formerName) await this.saveContact(Object.assign(c, { formerName }));
+  }
+
   /** Removes a contact and the conversation, on all of the user's devices. */
   async remove(key: Key): Promise<void> {
     await this.onDelete(key, await this.all(key), true);
-    await Promise.all([this.onContact(key, undefined), this.onMute(key, false), this.forget(key)]);
+    await Promise.all([this.onContact(key, undefined), this.onFormer(key, undefined), this.onMute(key, false), this.forget(key)]);
   }
 
   private async forget(key: Key): Promise<void> {
@@ -432,8 +455,13 @@ export class Book {
   }
 }
 
+/** Reports whether somebody was a contact until the user blocked them. */
+export function isFormer(c: Contact | undefined): c is Contact & { formerName: string } {
+  return c !== undefined && !c.known && c.formerName !== undefined;
+}
+
 function isStranger(c: Contact): boolean {
-  return !c.known && !c.wasKnown;
+  return !c.known && !c.wasKnown && c.formerName === undefined;
 }
 
 /** The client hands messages over in order, and files beside them. So only a file's place depends on times, which may be a second off. */

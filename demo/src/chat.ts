@@ -4,6 +4,7 @@ import type { Body, Client, Key, Letter, Receipt, SendOptions, SottoError, Stora
 import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
 import { Downloads } from './downloads.js';
+import { EarlyReceipts } from './earlyreceipts.js';
 import { type Entry, idOf, isLarge, isPhoto, lettersOf, notes, type Progress } from './entry.js';
 import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
@@ -53,18 +54,21 @@ export class Chat {
   private readonly copies: Copies;
   private readonly client: () => Client;
   private readonly alert: ChatOptions['alert'];
+  private readonly onError: ChatOptions['onError'];
   private readonly sending = new Map<string, { to: Key; stop: AbortController }>();
   /** Later messages wait for a file until it is `offered` or `overdue`. */
   private readonly turns = new WeakMap<Entry, 'awaited' | 'overdue' | 'offered'>();
   /** The user has agreed that the present attempt may do without the recipient's expired card. */
   private readonly anyway = new WeakSet<Entry>();
-  private readonly early = new Map<string, Receipt>(); // that came before the id was known
+  private readonly early: EarlyReceipts;
 
   constructor({ storage, self, book, copies, client, alert, onError }: ChatOptions) {
     this.book = book;
     this.copies = copies;
     this.client = client;
     this.alert = alert;
+    this.onError = onError;
+    this.early = new EarlyReceipts(storage, self, (key) => book.get(key)?.known === true, onError);
     const tokens = new FileTokens(storage, self, onError);
     this.tokens = tokens;
     this.offers = new Offers(book, copies, (from) => this.hasRoom(from), alert);
@@ -76,12 +80,11 @@ export class Chat {
 
   /** Takes up what an earlier visit has left, which may have been one of an earlier release. The book must be loaded. */
   async restore(): Promise<void> {
-    await Promise.all([this.copies.load(), this.retractions.load()]);
+    await Promise.all([this.copies.load(), this.retractions.load(), this.early.load()]);
     this.offers.restore();
     for (const { key } of this.book.list()) {
       for (const e of [...this.book.talk(key)]) {
-        const retracted = retractedBy(key, e);
-        if (retracted !== undefined) await this.copies.withdraw(key, retracted, e.id);
+        await this.copies.actOnText(key, e);
         // Each new offer of a file that cannot wait at the relay would add a message to the recipient's chat.
         if (e.mine && e.progress === 'running' && e.size! > mostPhotoBytes) {
           await this.book.change(key, e.id, () => ({ progress: 'failed', note: notes.needsBoth }));
@@ -105,23 +108,27 @@ export class Chat {
   look(chat: Key): void {
     this.offers.look(chat);
     this.downloads.look(chat);
+    for (const e of this.book.talk(chat)) {
+      const receipt = e.mine && e.progress !== 'read' ? this.early.take(chat, e.sentAs ?? e.id) : undefined;
+      if (receipt !== undefined) this.receipt(receipt).catch(this.onError);
+    }
   }
 
   /** Takes a message of somebody's. It is acknowledged when it is stored, also for the user's other devices. */
   async receive(m: Letter): Promise<void> {
     const entry = entryFor(m);
-    if (this.copies.isDeleted(entry.id)) return;
+    if (this.copies.isDeleted(entry)) return;
     const retracted = retractedBy(m.from, entry);
     if (retracted !== undefined) {
-      await this.copies.withdraw(m.from, retracted);
+      await this.copies.withdraw(m.from, retracted, entry.at);
       return this.client().acknowledgeAfter(m, this.copies.finishDeletions());
     }
     if (!this.hasRoom(m.from)) return this.client().skip(m);
     this.copies.arrived(entry);
-    if (m.type === 'file') return this.receiveFile(m, entry);
+    // The sender chooses the id. A repeat must neither replace an old message, nor undo the user's answer to a file.
+    const isRepeat = (await this.book.find(m.from, entry.id)) !== undefined;
+    if (m.type === 'file' && !isRepeat) return this.receiveFile(m, entry);
     if (entry.ref !== undefined && this.book.get(m.from)?.known) entry.progress = 'done';
-    // A letter that is delivered again must not undo the user's answer to its file.
-    const isRepeat = entry.ref !== undefined && (await this.book.find(m.from, entry.id)) !== undefined;
     const stored = isRepeat ? this.book.save(m.from) : this.book.put(m.from, entry);
     this.client().acknowledgeAfter(m, stored.then(() => this.copies.secure(m.from, entry.id)));
   }
@@ -267,8 +274,6 @@ export class Chat {
       const { id, status, suite } = await this.withConsent(to, entry, () => this.client().send(to, body, options));
       // The status may be any, since receipts arrive while the client stores the letter.
       await this.advance(to, entry, status, { sentAs: id, ...(suite === 2 && { note: notes.classical }) });
-      const early = this.early.get(id);
-      if (early !== undefined) await this.receipt(early);
     } catch (err) {
       if (more.signal?.aborted) return;
       if (entry.ref !== undefined && hasCode(err, 'closed')) return; // the next client sends it
@@ -279,12 +284,7 @@ export class Chat {
   async receipt(r: Receipt): Promise<void> {
     await this.book.find(r.to, r.id);
     const entry = this.book.talk(r.to).findLast((e) => (e.sentAs ?? e.id) === r.id); // it may have got its id meanwhile
-    if (entry === undefined) {
-      this.early.set(r.id, r);
-      if (this.early.size > 256) this.early.delete(this.early.keys().next().value!);
-      return;
-    }
-    this.early.delete(r.id);
+    if (entry === undefined) return this.early.add(r);
     if (steps.indexOf(r.status) > steps.indexOf(entry.progress)) await this.advance(r.to, entry, r.status);
     if (r.status === 'stored') await this.warnIfLegacy(r.to, entry.id);
   }
@@ -391,6 +391,13 @@ export class Chat {
       this.uploads.stop(e);
       if (isUnannounced(e)) this.tokens.discard(e.id).catch(() => undefined); // the file expires
     }
+  }
+
+  /** Refuses what somebody offers, and cancels the files on their way there. The conversation stays. */
+  async cancelTransfers(who: Key): Promise<void> {
+    this.offers.refuseAll(who);
+    const unfinished = this.book.talk(who).filter((e) => this.canCancel(e));
+    await Promise.all(unfinished.map((e) => this.cancel(who, e)));
   }
 
   /** Refuses what a contact offers, and gives up what is on its way there: nobody could do so later. */

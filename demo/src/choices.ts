@@ -55,6 +55,7 @@ export class Choices {
     };
     // It has its own key, so that it cannot replace a name that the user has typed on a device that is offline.
     people.onLearn = (key, name) => this.set(`called/${shortID(key)}`, name);
+    book.onFormer = (key, name) => this.set(`former/${shortID(key)}`, name);
     book.onMute = (key, muted) => this.set(`muted/${shortID(key)}`, muted || undefined);
     groups.onMute = book.onMute;
     groups.onHide = (id, hidden) => this.set(`hidden/${shortID(id)}`, hidden || undefined);
@@ -128,6 +129,9 @@ export class Choices {
     });
     const contact = book.get(key);
     if (contact === undefined) return;
+    this.compare(`former/${shortID(key)}`, contact.formerName, (value) => {
+      book.adoptFormer(key, typeof value === 'string' ? cutName(value) : undefined).catch(onError);
+    });
     this.compare(`muted/${shortID(key)}`, contact.muted || undefined, (value) => {
       book.adoptMute(key, value === true).catch(onError);
     });

@@ -7,7 +7,9 @@ import type { Book } from './book.js';
 import { copyLogs, encodeItem, type Item } from './copyformat.js';
 import { CopyReader } from './copyreader.js';
 import { type CopyLogs, CopyWriter } from './copywriter.js';
+import { DeletedMessages } from './deletedmessages.js';
 import type { Entry } from './entry.js';
+import { retractedBy } from './letters.js';
 import { because, type Problem } from './problems.js';
 import { messageOf } from './text.js';
 
@@ -34,25 +36,21 @@ interface Deletion {
 
 const logNames = ['contacts', 'strangers'] as const;
 
-/** So many of the latest deletions for both sides are remembered, since each may have overtaken its message or a copy. */
-const mostWithdrawn = 1000;
-
 export class Copies {
   /** Undefined while the identity is not shared. */
   private current: { client: Client; logs: CopyLogs; writer: CopyWriter } | undefined;
-  private readonly deleted = new Set<string>();
-  private withdrawn: string[] = [];
+  private readonly deleted: DeletedMessages;
   private finishing = Promise.resolve();
   private readonly reported = new Set<string>();
   private hasErased = false; // a gap in the logs is no news then
 
-  constructor(private readonly options: CopiesOptions) {}
+  constructor(private readonly options: CopiesOptions) {
+    this.deleted = new DeletedMessages(options.storage, options.self, options.book);
+  }
 
   /** Must be called before the client connects. */
-  async load(): Promise<void> {
-    const stored = await this.options.storage.get(this.withdrawnPlace);
-    if (Array.isArray(stored)) this.withdrawn = stored as string[];
-    for (const id of this.withdrawn) this.deleted.add(id);
+  load(): Promise<void> {
+    return this.deleted.load();
   }
 
   /** Begins with a new client of a shared identity. */
@@ -66,7 +64,7 @@ export class Copies {
       onLeftover: (place, file, item) => {
         this.queue({ version: 1, item, logs: [logOf(place)], places: [place], files: file ? [file] : [] }).catch(onProblem);
       },
-      onRetraction: (chat, id, letter) => this.withdraw(chat, id, letter),
+      onMessage: (chat, message) => this.actOnText(chat, message),
     });
     this.current = { client, logs, writer };
     book.isCopied = true;
@@ -103,6 +101,7 @@ export class Copies {
   async secure(chat: Key, id: string): Promise<void> {
     const entry = this.options.book.talk(chat).findLast((other) => other.id === id);
     if (entry === undefined) return;
+    await this.deleted.showRefusal(chat, id);
     await this.current?.writer.copy(chat, entry).catch((err: unknown) => {
       this.report(err);
       // At a relay without logs, the letter would otherwise never be acknowledged.
@@ -123,42 +122,40 @@ export class Copies {
     });
   }
 
-  isDeleted(id: string): boolean {
-    return this.deleted.has(id);
+  isDeleted(entry: Entry): boolean {
+    return this.deleted.has(entry);
   }
 
-  /** Deletes messages that their author has taken back: here, on the other devices, and if they arrive later. */
-  async withdraw(chat: Key, ...ids: string[]): Promise<void> {
-    const { book, onRemove } = this.options;
-    for (const id of ids) {
-      const entry = await book.find(chat, id);
-      if (entry === undefined && this.withdrawn.includes(id)) continue;
-      this.deleted.add(id);
-      if (this.current !== undefined) {
-        const places = entry?.copyPlaces?.split(' ') ?? [];
-        // A stranger must not be able to fill the contacts' log.
-        const logs = [book.get(chat)?.known ? 'contacts' : 'strangers', ...places.map(logOf)];
-        await this.queue({ version: 1, item: { type: 'delete', chat, id }, logs, places, files: entry?.copyFiles ?? [] });
-      }
-      await this.rememberWithdrawn(id);
-      const loaded = await book.find(chat, id);
-      if (loaded === undefined) continue;
-      onRemove(chat, [loaded]);
-      book.drop(chat, [loaded]);
-      await book.save(chat);
+  /**
+   * Deletes a message that its author has taken back: here, on the other devices, and if it arrives later. `asked` is when the
+   * relay accepted the other person's request. Each device compares it with the message's time, since this one may lack that.
+   */
+  async withdraw(chat: Key, id: string, asked = 0): Promise<void> {
+    const { deleted, options: { book, onRemove } } = this;
+    const entry = await book.find(chat, id);
+    if (entry === undefined && deleted.isStored(id, asked)) return;
+    deleted.add(id, asked);
+    if (entry !== undefined && !deleted.has(entry)) return deleted.showRefusal(chat, id);
+    if (this.current !== undefined) {
+      const places = entry?.copyPlaces?.split(' ') ?? [];
+      // A stranger must not be able to fill the contacts' log.
+      const logs = [book.get(chat)?.known ? 'contacts' : 'strangers', ...places.map(logOf)];
+      await this.queue({ version: 1, item: { type: 'delete', chat, id, asked }, logs, places, files: entry?.copyFiles ?? [] });
     }
+    await deleted.store(id, asked);
+    const loaded = await book.find(chat, id);
+    if (loaded === undefined || !deleted.has(loaded)) return;
+    onRemove(chat, [loaded]);
+    book.drop(chat, [loaded]);
+    await book.save(chat);
   }
 
-  /** If there are too many, those of strangers are forgotten first. */
-  private async rememberWithdrawn(id: string): Promise<void> {
-    const { book, storage } = this.options;
-    this.withdrawn.push(id);
-    if (this.withdrawn.length > mostWithdrawn) {
-      const ofStranger = this.withdrawn.findIndex((other) => !book.get(other.split('/')[0]!)?.known);
-      const [forgotten] = this.withdrawn.splice(Math.max(0, ofStranger), 1);
-      this.deleted.delete(forgotten!);
-    }
-    await storage.set(this.withdrawnPlace, this.withdrawn);
+  /** Acts on an entry if it is a request for a deletion, which a page of an earlier release has taken for a text. */
+  async actOnText(chat: Key, entry: Entry): Promise<void> {
+    const id = retractedBy(chat, entry);
+    if (id === undefined) return;
+    await this.withdraw(chat, id, entry.at);
+    await this.withdraw(chat, entry.id);
   }
 
   /** Resolves when the deletions so far have been tried at the relay. Those that fail are tried again later. */
@@ -203,10 +200,6 @@ export class Copies {
     if ((err as { code?: string }).code === 'closed' || this.reported.has(text) || !this.current?.client.connected) return;
     this.reported.add(text);
     this.options.alert(because('Your chats may not be the same on all your devices.', err));
-  }
-
-  private get withdrawnPlace(): string {
-    return `demo/withdrawn-v1/${this.options.self}`;
   }
 
   private place(id: string): string {

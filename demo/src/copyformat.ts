@@ -10,7 +10,7 @@ export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'ki
 export type Item = { chat: Key } & (
   | { type: 'message'; message: Message; after?: string | undefined; file?: string | undefined; attachment?: string | undefined }
   | { type: 'state'; id: string; state: State }
-  | { type: 'delete'; id: string }
+  | { type: 'delete'; id: string; asked?: number | undefined }
   | { type: 'clear'; until: number });
 
 export const copyLogs = { contacts: 'messenger.contacts', strangers: 'messenger.strangers' };
@@ -91,7 +91,7 @@ function isComplete(item: Record<string, unknown>, chat: Key): boolean {
     case 'state':
       return typeof item.id === 'string' && isState(fieldsOf(item.state), true);
     case 'delete':
-      return typeof item.id === 'string';
+      return typeof item.id === 'string' && (item.asked === undefined || isTime(item.asked));
     case 'clear':
       return typeof item.until === 'number';
     default:
@@ -100,7 +100,7 @@ function isComplete(item: Record<string, unknown>, chat: Key): boolean {
 }
 
 function isMessage(m: Record<string, unknown>, chat: Key): boolean {
-  const hasValidTime = typeof m.at === 'number' && !Number.isNaN(new Date(m.at).getTime()) && isOptional(m.arrival, 'number');
+  const hasValidTime = isTime(m.at) && isOptional(m.arrival, 'number');
   const hasValidID = typeof m.id === 'string' && (m.kind !== 'file' || m.id.startsWith(`${chat}/`)); // it names the stored file
   return hasValidID && hasValidTime && typeof m.mine === 'boolean' && isState(m, m.mine) && typeof m.text === 'string' &&
     ['text', 'json', 'file'].includes(m.kind as string) && isOptional(m.size, 'number') && isOptional(m.signed, 'boolean');
@@ -109,6 +109,10 @@ function isMessage(m: Record<string, unknown>, chat: Key): boolean {
 function isState(s: Record<string, unknown>, mine: boolean): boolean {
   return isCopyable({ mine, progress: s.progress as Progress }) && isOptional(s.note, 'string') && isOptional(s.sentAs, 'string') &&
     isOptional(s.sentBefore, 'string') && isOptional(s.attempt, 'number') && isOptional(s.storedAt, 'number');
+}
+
+function isTime(value: unknown): boolean {
+  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
 }
 
 function fieldsOf(value: unknown): Record<string, unknown> {

@@ -6,19 +6,18 @@ import type { Client, Key } from '../../sdk/js/src/index.js';
 import type { Book } from './book.js';
 import { decodeItem, entryOf, type Item, rankOf, stateOf } from './copyformat.js';
 import type { CopyLogs } from './copywriter.js';
+import type { DeletedMessages } from './deletedmessages.js';
 import type { Entry, State } from './entry.js';
-import { retractedBy } from './letters.js';
 import { serial } from './serial.js';
 
 export interface CopyReaderOptions {
   client: Client;
   book: Book;
-  /** The ids of the messages that were deleted during this visit, or lately by their authors. */
-  deleted: Set<string>;
+  deleted: DeletedMessages;
   /** A copy has turned up of a message that is deleted. */
   onLeftover(place: string, file: string | undefined, item: Item): void;
-  /** A page of an earlier release has copied a letter that deletes a message, instead of acting on it. */
-  onRetraction(chat: Key, id: string, letter: string): Promise<void>;
+  /** The copy of a message has been applied. */
+  onMessage(chat: Key, message: Entry): Promise<void>;
   /** The conversation is about to lose these entries. */
   onRemove(chat: Key, entries: Entry[]): void;
   onProblem(err: unknown): void;
@@ -38,7 +37,7 @@ export class CopyReader {
 
   /** Applies entries of a log, and resolves when the browser has stored the result. */
   async take(log: keyof CopyLogs, entries: DeviceLogEntry[]): Promise<void> {
-    const { book, onProblem } = this.options;
+    const { book, deleted, onMessage, onProblem } = this.options;
     const changed = new Set<Key>();
     let hasFile = false;
     for (const { id, data } of entries) {
@@ -47,7 +46,8 @@ export class CopyReader {
       if (item === undefined || book.unreadable.has(item.chat)) continue;
       await this.loadFor(item);
       this.apply(item, log, `${log}/${id}`);
-      if (item.type === 'message') await this.applyRetraction(item.chat, item.message);
+      if (item.type === 'message') await onMessage(item.chat, item.message);
+      if (item.type !== 'clear') await deleted.showRefusal(item.chat, item.type === 'message' ? item.message.id : item.id);
       changed.add(item.chat);
       hasFile ||= item.type === 'message' && item.file !== undefined;
     }
@@ -64,7 +64,8 @@ export class CopyReader {
   }
 
   private apply(item: Item, log: keyof CopyLogs, place: string): void {
-    const talk = this.options.book.talk(item.chat);
+    const { book, deleted } = this.options;
+    const talk = book.talk(item.chat);
     switch (item.type) {
       case 'message':
         return this.applyMessage(item, log, place);
@@ -74,8 +75,8 @@ export class CopyReader {
         return;
       }
       case 'delete':
-        this.options.deleted.add(item.id); // its letter may still come
-        return this.remove(item.chat, talk.filter(({ id }) => id === item.id));
+        deleted.add(item.id, item.asked); // its letter may still come
+        return this.remove(item.chat, talk.filter((entry) => entry.id === item.id && deleted.has(entry)));
       case 'clear':
         return this.remove(item.chat, talk.filter(({ at }) => at <= item.until));
     }
@@ -84,7 +85,9 @@ export class CopyReader {
   private applyMessage(item: Item & { type: 'message' }, log: keyof CopyLogs, place: string): void {
     const { chat, message, after, file } = item;
     const { book, deleted, onLeftover } = this.options;
-    if (deleted.has(message.id)) return onLeftover(place, file, { type: 'delete', chat, id: message.id });
+    if (deleted.has(message)) {
+      return onLeftover(place, file, { type: 'delete', chat, id: message.id, asked: deleted.askedAt(message.id) });
+    }
     const copy = entryOf(item);
     let entry = book.talk(chat).findLast(({ id }) => id === message.id);
     if (entry === undefined) {
@@ -97,11 +100,6 @@ export class CopyReader {
     const isResent = copy.ref !== undefined && (copy.attempt ?? 0) > (entry.attempt ?? 0);
     if (isResent) Object.assign(entry, { ref: copy.ref, loss: undefined });
     advance(entry, message);
-  }
-
-  private async applyRetraction(chat: Key, letter: Entry): Promise<void> {
-    const id = retractedBy(chat, letter);
-    if (id !== undefined) await this.options.onRetraction(chat, id, letter.id);
   }
 
   private remove(chat: Key, entries: Entry[]): void {

@@ -3,7 +3,7 @@
 import type { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile, putFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key } from '../../sdk/js/src/index.js';
-import type { Book } from './book.js';
+import { type Book, isFormer } from './book.js';
 import { copyOf, encodeItem, isBehind, isCopyable, isNewAttempt, rankOf, stateOf } from './copyformat.js';
 import type { Entry } from './entry.js';
 import { mostPhotoBytes } from './photos.js';
@@ -97,7 +97,8 @@ export class CopyWriter {
     const talk = this.book.talk(chat);
     if (!talk.includes(entry)) return file === undefined ? undefined : eraseFile(this.client, file);
     if (!isCopyable(entry) && file === undefined) return; // it is being sent again
-    const log = this.book.get(chat)?.known ? this.logs.contacts : this.logs.strangers;
+    const contact = this.book.get(chat);
+    const log = contact?.known || isFormer(contact) ? this.logs.contacts : this.logs.strangers;
     const state = stateOf(isCopyable(entry) ? entry : { ...entry, progress: 'written' });
     const attachment = entry.ref;
     const mayHaveNewFile = attachment !== undefined && isNewAttempt(entry);

@@ -4,7 +4,10 @@
 import { parseRef } from '../../sdk/js/src/files/index.js';
 import type { Key } from '../../sdk/js/src/index.js';
 import { type Entry, notes } from './entry.js';
-import { keptFileName } from './text.js';
+import { dateAndTime, keptFileName } from './text.js';
+
+/** How long its author can delete a message for both sides, in ms. The limit protects the chat from the thief of a device. */
+const retractionTime = 2 * 86_400_000;
 
 export function attachmentLetter(name: string, ref: string): string {
   return `[File: ${safeName(name)}]\nTo get it, reload this page, or run: sotto get ${ref}`;
@@ -41,9 +44,20 @@ export function retractedBy(from: Key, letter: Entry): string | undefined {
   return sentAs && `${from}/${sentAs}`;
 }
 
+/** Reports whether a request to delete a message, made at one time, is honoured for a message of another. */
+export function isInTime(asked: number, written: number): boolean {
+  return asked - written <= retractionTime;
+}
+
+/** Returns the entry that shows a request which came too late. Every device gives it the same id. */
+export function refusedRetraction(message: Entry, asked: number): Entry {
+  const text = `[Asked to delete the message of ${dateAndTime(message.at)}. It was over two days old, so it is kept.]`;
+  return { id: `${message.id}-kept`, mine: false, at: asked, kind: 'text', text, progress: 'received' };
+}
+
 /** Returns what a notification says about a letter. */
 export function summaryOf(text: string): string {
-  if (parseRetraction(text) !== undefined) return 'A message was deleted.';
+  if (parseRetraction(text) !== undefined) return 'Asked to delete a message.';
   return parseAttachment(text)?.text ?? text;
 }
 

@@ -4,7 +4,7 @@ import { Spool } from '../../sdk/js/src/files/index.js';
 import type { FileOffer, FileProgress, Key } from '../../sdk/js/src/index.js';
 import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
-import { type Entry, idOf, interruptedNote, isPhoto, notes } from './entry.js';
+import { type Entry, idOf, interruptedNote, isPhoto, isTransfer, notes } from './entry.js';
 import { seemsPhoto } from './photos.js';
 import { messageOf, plainName, size } from './text.js';
 
@@ -64,8 +64,9 @@ export class Offers {
       id: idOf(o.from, o.transfer), mine: false, at: o.time!.getTime(), kind: 'file', text: plainName(o.name), size: o.size,
       done: 0, progress: 'offered',
     };
-    if (this.copies.isDeleted(entry.id)) return false;
+    if (this.copies.isDeleted(entry)) return false;
     const earlier = await this.book.find(o.from, entry.id);
+    if (earlier !== undefined && !isTransfer(earlier)) return false; // an offer must not replace a message with the same id
     // The relay delivers a stored file again if the page ended before acknowledging it.
     if (earlier !== undefined && this.book.files.has(entry.id)) {
       return new WritableStream({ close: () => this.copies.secure(o.from, entry.id) });
@@ -120,7 +121,7 @@ export class Offers {
     if (ended) this.offers.delete(id);
     const talk = this.book.talk(p.from);
     const entry = talk.findLast((e) => e.id === id);
-    if (entry === undefined || entry.progress === 'done') return;
+    if (entry === undefined || !isTransfer(entry) || entry.progress === 'done') return;
     const isRepeat = (e: Entry): boolean =>
       !e.mine && e.progress !== 'failed' && e.text === entry.text && e.size === entry.size && e.at > entry.at;
     // The sender's page has been reloaded, and has sent the file again.

@@ -2,9 +2,10 @@
 
 import type { Key } from '../../sdk/js/src/index.js';
 import type { Blocks } from './blocks.js';
-import type { Book } from './book.js';
+import { type Book, isFormer } from './book.js';
 import type { Groups } from './groups.js';
 import { type Circle, lacksName, nameInCircle, type Person, personOf } from './names.js';
+import { shortKey } from './text.js';
 
 export class People {
   /** Is told of a name that a contact has chosen, for the other devices. */
@@ -25,7 +26,8 @@ export class People {
   get(key: Key): Person {
     const contact = this.book.get(key);
     if (contact?.known && !lacksName(contact)) return { key, name: contact.name, label: contact.name, known: true };
-    return personOf(key, this.circle);
+    if (!isFormer(contact)) return personOf(key, this.circle);
+    return { key, name: contact.formerName, label: `${contact.formerName || shortKey(key)} (former contact)`, known: false };
   }
 
   label(key: Key): string {
@@ -36,6 +38,12 @@ export class People {
   async accept(key: Key, name = ''): Promise<void> {
     await this.book.add(key, name || this.get(key).name);
     if (await this.blocks.has(key)) this.blocks.unblock(key).catch(this.onError); // it waits for a connection
+  }
+
+  /** Lets somebody write again. Whoever was a contact before the block becomes one again. */
+  async unblock(key: Key): Promise<void> {
+    await this.blocks.unblock(key);
+    if (isFormer(this.book.get(key))) await this.accept(key);
   }
 
   /** Gives a contact that has no name the one that it has chosen. */

@@ -3,7 +3,7 @@
 import type { Client, Key, Receipt, Storage } from '../../sdk/js/src/index.js';
 import { type Entry, lettersOf } from './entry.js';
 import type { FileTokens } from './filetokens.js';
-import { retractionLetter } from './letters.js';
+import { isInTime, retractionLetter } from './letters.js';
 import { serial } from './serial.js';
 
 /** How long a deletion is repeated for a recipient who does not confirm it, in ms. */
@@ -63,7 +63,8 @@ export class Retractions {
 
   isPossible(chat: Key, e: Entry): boolean {
     const isSent = e.mine && e.progress !== 'sending' && lettersOf(e).length > 0;
-    return isSent && (e.ref !== undefined || this.flags.get(chat) === true);
+    const isRecent = isInTime(Date.now(), Math.max(e.at, e.storedAt ?? 0));
+    return isSent && isRecent && (e.ref !== undefined || this.flags.get(chat) === true);
   }
 
   /** Resolves when the message is gone from this device. The rest is done when there is a connection, also after a reload. */

@@ -21,6 +21,10 @@ export function time(ms: number): string {
   return formats[isToday(ms) ? 'today' : 'earlier'].format(ms);
 }
 
+export function dateAndTime(ms: number): string {
+  return formats.earlier.format(ms);
+}
+
 const days = {
   short: new Intl.DateTimeFormat([], { dateStyle: 'short' }),
   long: new Intl.DateTimeFormat([], { dateStyle: 'long' }),

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { link } from './devicekit.mjs';
+import { advanceClock, link } from './devicekit.mjs';
 import { auditPage, browser, buildFastForward, launch, loadPushService, png, Relay } from './kit.mjs';
 import { comeWithPushes, turnOn, until } from './pushkit.mjs';
 
@@ -15,12 +15,6 @@ const shows = (p, text) => p.page.locator('#main').getByText(text).filter({ visi
 /** Returns the problems that a page shows. A device cannot know whether copies have expired, so it may say that they can have. */
 const alertsOf = (p) =>
   p.page.locator('#alerts .problem').filter({ hasNotText: 'If you have used another device' }).allTextContents();
-
-/** Runs here and in every page, once for each time that has passed. */
-function advanceClock(ms) {
-  const { now } = Date;
-  Date.now = () => now() + ms;
-}
 
 describe('long absences', { skip }, () => {
   let chromium, relay, service, ann, laptop, bob, family;

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { link } from './devicekit.mjs';
+import { link, records } from './devicekit.mjs';
 import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay, scratch } from './kit.mjs';
 import { User } from './programkit.mjs';
 import { until } from './pushkit.mjs';
@@ -29,17 +29,6 @@ async function download(p, name) {
   const button = p.page.getByRole('button', { name: `Download ${name}` });
   const [saved] = await Promise.all([p.page.waitForEvent('download'), button.dispatchEvent('click')]);
   return readFileSync(await saved.path());
-}
-
-/** Returns the page's stored records of a kind. */
-function records(p, kind) {
-  return p.page.evaluate((prefix) => new Promise((resolve) => {
-    indexedDB.open('sotto').addEventListener('success', ({ target: { result: database } }) => {
-      const all = database.transaction('values').objectStore('values').getAll(IDBKeyRange.bound(`${prefix}/`, `${prefix}0`));
-      all.addEventListener('success', () => resolve(all.result));
-      database.close();
-    });
-  }), `demo/${kind}`);
 }
 
 const entriesOf = async (p) => (await records(p, 'talk')).flat();

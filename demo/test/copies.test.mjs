@@ -8,10 +8,12 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'copies.mjs');
-const modules = ['book', 'chat', 'copies', 'copyformat', 'copyreader', 'expiry', 'readmarks'];
+const modules = ['book', 'chat', 'copies', 'copyformat', 'copyreader', 'deletedmessages', 'earlyreceipts', 'expiry', 'readmarks'];
 const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, bundle: true, format: 'esm', outfile });
-const { Book, Chat, Copies, CopyReader, countAfter, decodeItem, encodeItem, expiryOf, markOf } = await import(outfile);
+const {
+  Book, Chat, Copies, CopyReader, countAfter, decodeItem, DeletedMessages, EarlyReceipts, encodeItem, expiryOf, markOf,
+} = await import(outfile);
 
 const chat = 'ab'.repeat(32);
 const bytes = (text) => new TextEncoder().encode(text);
@@ -19,10 +21,22 @@ const theirs = (id, at) => ({ id: `${chat}/${id}`, mine: false, at, kind: 'text'
 const mine = (id, at, progress = 'written') => ({ ...theirs(id, at), mine: true, progress });
 const copyOf = (message, after) => ({ type: 'message', chat, message, after: after && `${chat}/${after}` });
 
+const twoDays = 2 * 86_400_000;
+
+function memory() {
+  const kept = new Map();
+  return {
+    get: async (name) => structuredClone(kept.get(name)), set: async (name, value) => void kept.set(name, structuredClone(value)),
+    list: async () => [], delete: async (name) => void kept.delete(name),
+  };
+}
+
 function device() {
   const book = new Book({ set: async () => {}, delete: async () => {}, list: async () => [] }, 'me', () => {});
-  const [deleted, leftovers] = [new Set(), []];
-  const reader = new CopyReader({ book, deleted, onLeftover: (place) => leftovers.push(place), onRemove() {}, onProblem: assert.fail });
+  const [deleted, leftovers] = [new DeletedMessages(memory(), 'me', book), []];
+  const reader = new CopyReader({
+    book, deleted, onLeftover: (place) => leftovers.push(place), onMessage() {}, onRemove() {}, onProblem: assert.fail,
+  });
   let count = 0;
   const takeFrom = (log, items) => reader.take(log, items.map((item) => ({ id: `${count++}`, data: bytes(encodeItem(item)) })));
   const take = (...items) => takeFrom('contacts', items);
@@ -110,6 +124,7 @@ test('a lifetime starts at the relay, also if the receipt comes before the brows
 test('an item with any field replaced is refused, or can be applied', async () => {
   const file = { ...theirs('f', 1), kind: 'file', progress: 'done', size: 3 };
   const valid = [copyOf(file, 'a'), { type: 'state', chat, id: 'x', state: { progress: 'read' } }, { type: 'clear', chat, until: 1 }];
+  valid.push({ type: 'delete', chat, id: 'x', asked: 1 });
   const wrong = [undefined, null, 7, 1e300, '', 'sending', '__proto__', [], {}, true];
   const variants = (value) => (typeof value !== 'object' ? wrong : [...wrong, ...Object.keys(value).flatMap((name) =>
     variants(value[name]).map((field) => ({ ...value, [name]: field })))]);
@@ -131,6 +146,53 @@ test('a stranger’s deletions are bounded, and do not displace a contact’s', 
   await book.add(chat, 'Ann');
   const copies = new Copies({ storage: { set: async () => {} }, self: 'me', book });
   await copies.withdraw(chat, `${chat}/early`);
-  await copies.withdraw('eve', ...Array.from({ length: 1000 }, (_, n) => `eve/${n}`));
-  assert.deepEqual([`${chat}/early`, 'eve/0', 'eve/999'].map((id) => copies.isDeleted(id)), [true, false, true]);
+  for (let n = 0; n < 1000; n++) await copies.withdraw('eve', `eve/${n}`);
+  assert.deepEqual([`${chat}/early`, 'eve/0', 'eve/999'].map((id) => copies.isDeleted({ id, at: 1 })), [true, false, true]);
+});
+
+test('a device judges another’s deletion by the age of the message, whichever it reads first', async () => {
+  const message = copyOf(theirs('m', 5));
+  for (const [asked, isKept] of [[5 + twoDays, false], [6 + twoDays, true]]) {
+    const request = { type: 'delete', chat, id: `${chat}/m`, asked };
+    for (const items of [[message, request], [request, message], [request, message, request]]) {
+      const { take, texts } = device();
+      await take(...items);
+      assert.deepEqual(texts().map((text) => text.slice(0, 16)), isKept ? ['m', '[Asked to delete'] : []);
+    }
+  }
+});
+
+test('deletions outlast a visit with their times, and those of earlier releases apply to any message', async () => {
+  const storage = memory();
+  await storage.set('demo/withdrawn-v1/me', ['earlier']);
+  const [first, second] = [1, 2].map(() => new DeletedMessages(storage, 'me', device().book));
+  await first.load();
+  await first.store('timed', 10 + twoDays);
+  await second.load();
+  assert.deepEqual([['earlier', 1], ['timed', 10], ['timed', 9]].map(([id, at]) => second.has({ id, at })), [true, true, false]);
+});
+
+test('a letter or an offer with the id of an old message does not replace it', async () => {
+  const { book } = device();
+  await book.add(chat, 'Ann');
+  await book.put(chat, theirs('old', 1));
+  const client = { acknowledgeAfter: (_, work) => work };
+  const page = new Chat({ book, copies: new Copies({ book }), client: () => client });
+  const letter = { from: chat, id: 'old', time: new Date(), protection: 'sealed', bytes: bytes('new'), text: 'new', name: 'new.png' };
+  for (const type of ['text', 'file']) await page.receive({ ...letter, type });
+  assert.equal(await page.offers.offered({ ...letter, transfer: 'old', size: 1e9 }), false);
+  await page.offers.file({ from: chat, transfer: 'old', error: new Error('cancelled') });
+  assert.deepEqual(book.talk(chat), [theirs('old', 1)]);
+});
+
+test('the receipts of another device’s messages outlast a visit and a stranger’s flood', async () => {
+  const storage = memory();
+  const [first, second] = [1, 2].map(() => new EarlyReceipts(storage, 'me', (key) => key === chat, assert.fail));
+  first.add({ to: chat, id: 'by the phone', status: 'read' });
+  for (const status of ['written', 'read']) first.add({ to: chat, id: 'a move in a game', status });
+  for (let n = 0; n < 2000; n++) first.add({ to: 'eve', id: `${n}`, status: 'read' });
+  await new Promise(setImmediate);
+  await second.load();
+  const found = [[chat, 'by the phone'], [chat, 'a move in a game'], ['eve', '0'], ['eve', '1999']].map((key) => second.take(...key));
+  assert.deepEqual(found.map((receipt) => receipt?.status), ['read', undefined, undefined, 'read']);
 });

@@ -1,4 +1,4 @@
-// Gives a further device a person's identity.
+// Gives a further device a person's identity, and reaches into a device's storage and clock.
 
 export async function enter(p, codeOrKey) {
   await p.go('me/link');
@@ -17,4 +17,27 @@ export async function link(old, fresh) {
   await Promise.all([fresh.page.waitForEvent('load'), fresh.click('The words match')]);
   await old.page.getByText('The other device is linked.').waitFor();
   fresh.key = old.key;
+}
+
+export async function recoveryKeyOf(p) {
+  await p.go('me');
+  await p.click('Show my recovery key');
+  return p.page.locator('#recovery-key').textContent();
+}
+
+/** Returns the page's stored records of a kind. */
+export function records(p, kind) {
+  return p.page.evaluate((prefix) => new Promise((resolve) => {
+    indexedDB.open('sotto').addEventListener('success', ({ target: { result: database } }) => {
+      const all = database.transaction('values').objectStore('values').getAll(IDBKeyRange.bound(`${prefix}/`, `${prefix}0`));
+      all.addEventListener('success', () => resolve(all.result));
+      database.close();
+    });
+  }), `demo/${kind}`);
+}
+
+/** Runs in a test or a page, once for each time that has passed. */
+export function advanceClock(ms) {
+  const { now } = Date;
+  Date.now = () => now() + ms;
 }

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { enter, link } from './devicekit.mjs';
+import { setTimeout as wait } from 'node:timers/promises';
+import { enter, link, records, recoveryKeyOf } from './devicekit.mjs';
 import {
   auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay,
 } from './kit.mjs';
@@ -18,12 +19,6 @@ const message = (p, text) => p.page.locator('.messages li').filter({ hasText: te
 const photo = (p, name) => p.page.getByRole('img', { name });
 const textsOf = (p) => p.page.locator('.messages .said').filter({ visible: true }).allTextContents();
 const sendPhoto = (p, name) => p.page.setInputFiles('#pick', { name, mimeType: 'image/png', buffer: png() });
-
-async function recoveryKeyOf(p) {
-  await p.go('me');
-  await p.click('Show my recovery key');
-  return p.page.locator('#recovery-key').textContent();
-}
 
 describe('one person on several devices', { skip: !existsSync(browser) && `there is no ${browser}` }, () => {
   let chromium, program, relay, service, sdk;
@@ -442,6 +437,44 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     await bot.send(ann.key, 'after the block');
     await row(ann, 'after the block').waitFor();
     assert.equal(await row(ann, 'spam').count(), 0);
+  });
+
+  test('a receipt counts although the laptop gets it before the phone’s message', async (t) => {
+    const [phone, laptop, bob] = await Promise.all([come(t, 'Ann'), come(t, 'nobody'), programAt(t, sdk, relay, { lateReceipts: true })]);
+    const toBob = `chats/${bob.key}`;
+    await phone.add(bob, 'Bobby');
+    await link(phone, laptop);
+    await laptop.page.close();
+    bob.disconnect();
+    await phone.go(toBob);
+    await phone.say('from the phone');
+    await until(async () => (await records(phone, 'talk')).flat().some((e) => e.progress === 'stored' && e.copyPlaces));
+    await phone.page.close();
+    await wait(1000); // only a letter that has waited so long gets a late receipt
+    const read = new Promise((resolve) => bob.on('message', resolve));
+    await bob.connect();
+    await read;
+    await bob.flush();
+    for (const p of [laptop, phone]) {
+      await p.open();
+      await p.go(toBob);
+      await p.sees('from the phone', '✓✓');
+    }
+  });
+
+  test('a reply accepts a stranger, and blocking keeps the long chat for a device that is linked later', async (t) => {
+    const [ann, gran] = await Promise.all([come(t, 'Ann'), programAt(t, sdk, relay)]);
+    await gran.send(ann.key, 'I have used your link', { until: 'read' });
+    await ann.go(`chats/${gran.key}`);
+    await ann.say('a reply');
+    await ann.page.getByText('This is not one of your contacts.').waitFor({ state: 'hidden' });
+    await Promise.all(Array.from({ length: 120 }, (_, n) => gran.send(ann.key, `news ${n}`, { until: 'read' })));
+    await ann.click('Details');
+    await ann.click('Block');
+    await row(ann, '(former contact)').waitFor();
+    const laptop = await recover(t, await recoveryKeyOf(ann));
+    await row(laptop, '(former contact)').waitFor();
+    for (const p of [ann, laptop]) await until(async () => (await records(p, 'talk')).flat().length === 122);
   });
 
   test('a letter that has expired is not delivered, and can be sent again', async (t) => {

@@ -57,7 +57,7 @@ test('the copy of an attachment is a text, which becomes the attachment again', 
 test('only the other side’s sealed letter deletes, and only by the id of a letter', () => {
   const letter = { mine: false, kind: 'text', text: retractionLetter(id) };
   assert.equal(retractedBy(chat, letter), `${chat}/${id}`);
-  assert.equal(summaryOf(letter.text), 'A message was deleted.');
+  assert.equal(summaryOf(letter.text), 'Asked to delete a message.');
   const changes = [{ mine: true }, { note: 'not sealed (signed)' }, { text: retractionLetter(crypto.randomUUID()) }];
   for (const change of changes) assert.equal(retractedBy(chat, { ...letter, ...change }), undefined);
 });

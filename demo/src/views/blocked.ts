@@ -13,7 +13,7 @@ export function blockedCard(app: App): HTMLElement {
   const report = (err: unknown): void => showProblem(problem, plainly(err));
   const unblock = async (key: Key): Promise<void> => {
     if (app.link !== 'connected') showWaiting(problem, 'There is no connection: the sender will be unblocked once it is back.');
-    await app.blocks.unblock(key);
+    await app.people.unblock(key);
     problem.textContent = '';
     announce(`Unblocked ${shortKey(key)}`);
   };

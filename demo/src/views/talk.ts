@@ -2,12 +2,13 @@
 
 import { fingerprint, type Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
+import { isFormer } from '../book.js';
 import { announce, button, coalesced, copyButton, h } from '../dom.js';
 import type { Drafts } from '../drafts.js';
 import type { Entry } from '../entry.js';
 import { icon } from '../icons.js';
 import type { Person } from '../names.js';
-import { because, plainly, type Problem } from '../problems.js';
+import { because, PlainError, plainly, type Problem } from '../problems.js';
 import { cutName, shortKey } from '../text.js';
 import { Composer } from './composer.js';
 import { avatar, backLink } from './contact.js';
@@ -147,19 +148,18 @@ export class TalkView {
   private introduction({ name, label, group }: Person, hasWritten: boolean): HTMLElement[] {
     const about = (text: string): HTMLElement => h('p', { class: 'grow muted' }, text);
     const block = button('Block', () => this.block(), { class: 'quiet' });
+    if (isFormer(this.app.book.get(this.who))) {
+      const unblock = button('Unblock', () => this.unblock(), { class: 'quiet' });
+      return [about('You have blocked this contact.'), unblock, button('Delete chat', () => this.remove(), { class: 'quiet' })];
+    }
     if (group === undefined) {
-      return [about('This is not one of your contacts.'), button('Add', () => this.add(name), { class: 'primary' }), block];
+      const add = button('Add', () => this.add(name), { class: 'primary' });
+      return [about('This is not one of your contacts. Writing adds them.'), add, block];
     }
     const member = `${label} is in “${group}” with you.`;
     if (!hasWritten) return [about(`${member} Writing adds them to your contacts.`)];
-    const accept = button('Accept', () => this.composer.attempt(() => this.acceptMember()), { class: 'primary' });
+    const accept = button('Accept', () => this.composer.attempt(() => this.app.people.accept(this.who)), { class: 'primary' });
     return [about(`${member} Accept or reply to add them to your contacts.`), accept, block];
-  }
-
-  /** Anybody may have got hold of a group's link, so a member becomes a contact only by the user's own action. */
-  private async acceptMember(): Promise<void> {
-    const { people } = this.app;
-    if (people.get(this.who).group !== undefined) await people.accept(this.who);
   }
 
   private toggleDetails(): void {
@@ -196,12 +196,21 @@ export class TalkView {
   }
 
   private async block(): Promise<void> {
-    if (!confirm('Block this person, and delete the conversation?')) return;
+    const { book, blocks, chat } = this.app;
+    const keepsChat = book.hasHistory(this.who);
+    const question = keepsChat
+      ? 'Block this contact? You keep the conversation.'
+      : 'Block this person, and delete the conversation?';
+    if (!confirm(question)) return;
     if (this.app.link !== 'connected') this.composer.reportWaiting('They will be blocked once the connection is back.');
     try {
-      await this.app.blocks.block(this.who);
-      this.app.chat.endAll(this.who);
-      await this.app.book.remove(this.who);
+      await blocks.block(this.who);
+      if (keepsChat) {
+        await Promise.all([book.retire(this.who), chat.cancelTransfers(this.who)]);
+      } else {
+        chat.endAll(this.who);
+        await book.remove(this.who);
+      }
       for (const { id, inviter } of this.app.requests.list()) if (inviter === this.who) await this.app.requests.decline(id);
       this.app.log.add(`blocked ${shortKey(this.who)}; you can undo this under “More”`);
       this.returnToList();
@@ -210,14 +219,28 @@ export class TalkView {
     }
   }
 
+  private async unblock(): Promise<void> {
+    await this.composer.attempt(() => {
+      if (this.app.link !== 'connected') this.composer.reportWaiting('They will be unblocked once the connection is back.');
+      return this.app.people.unblock(this.who);
+    });
+  }
+
   private async say(text: string): Promise<void> {
-    await this.acceptMember();
+    await this.acceptRecipient();
     await this.app.chat.say(this.who, this.asJSON.checked ? 'json' : 'text', text, this.signed.checked);
     this.timeline.position.toEnd();
   }
 
+  /** Writing makes anybody a contact. It throws at once for a blocked contact, whose key may have been stolen. */
+  private acceptRecipient(): Promise<void> {
+    const contact = this.app.book.get(this.who);
+    if (isFormer(contact)) throw new PlainError('You have blocked this contact. Unblock them before you write.');
+    return contact?.known ? Promise.resolve() : this.app.people.accept(this.who);
+  }
+
   private async sendFile(file: File): Promise<void> {
-    const accepted = this.acceptMember(); // waiting for it would let the next file overtake this one
+    const accepted = this.acceptRecipient(); // waiting for it would let the next file overtake this one
     const stored = this.app.chat.sendFile(this.who, file, this.signed.checked);
     announce(`Attached ${file.name}`);
     this.timeline.position.toEnd();
