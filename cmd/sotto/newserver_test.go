@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -49,6 +50,20 @@ func TestServeSaysWhetherItIsPublic(t *testing.T) {
 		r.wants(&r.errOut, want)
 		r.end()
 		assert.NotContains(t, r.errOut.String(), token)
+	}
+}
+
+func TestAllowWarnsOfHandshakeV1(t *testing.T) {
+	t.Parallel()
+	_, member := person(t)
+	allow, tokens := "--allow="+fileWith(t, member), "--tokens="+fileWith(t, "0123456789abcdef-token")
+	for _, c := range []struct {
+		args     []string
+		warnings int
+	}{{[]string{allow}, 1}, {[]string{allow, "--require-v2"}, 0}, {[]string{tokens}, 0}} {
+		r := runRelay(t, c.args...)
+		r.end()
+		assert.Equal(t, c.warnings, strings.Count(r.errOut.String(), "add --require-v2"), c.args)
 	}
 }
 

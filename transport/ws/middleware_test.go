@@ -56,6 +56,37 @@ func TestHiddenConnectionIsLoggedOnce(t *testing.T) {
 	assert.Contains(t, log.String(), "Unwrap")
 }
 
+func TestCookieFromAnotherSiteIsLoggedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		origins        []string
+		origin, cookie string
+		warnings       int
+	}{
+		"another site":      {nil, "https://other.example", "session=secret", 1},
+		"a sandboxed frame": {nil, "null", "session=secret", 1},
+		"no cookie":         {nil, "https://other.example", "", 0},
+		"another port":      {nil, "http://127.0.0.1:3000", "session=secret", 0},
+		"a program":         {nil, "", "session=secret", 0},
+		"a listed site":     {[]string{"https://other.example"}, "https://other.example", "session=secret", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log bytes.Buffer
+			accepted := make(chan transport.Conn, 1)
+			accept := transport.HandlerFunc(func(conn transport.Conn) { accepted <- conn })
+			url := serve(t, false, nil, Handler(accept, &Options{Origins: c.origins, Logger: slog.New(slog.NewTextHandler(&log, nil))}))
+			header := http.Header{"Cookie": {c.cookie}, "Origin": {c.origin}}
+			for range 2 {
+				conn, err := Dialer(url, &DialOptions{Header: header})(t.Context())
+				require.NoError(t, err)
+				closeAtOnce.HandleConn(<-accepted)
+				closeAtOnce.HandleConn(conn)
+			}
+			assert.Equal(t, c.warnings, strings.Count(log.String(), "--origin"))
+			assert.NotContains(t, log.String(), "secret")
+		})
+	}
+}
+
 func TestServerPreferenceSelectsSubprotocol(t *testing.T) {
 	client, _ := connect(t, false, nil, &Options{Subprotocols: []string{"a", "b"}}, &DialOptions{Subprotocols: []string{"b", "a"}})
 	assert.Equal(t, "a", client.Value(SubprotocolKey))

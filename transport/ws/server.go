@@ -28,6 +28,8 @@ type Options struct {
 	// Origin header by scheme, host (in any case) and port. One without a scheme
 	// matches none, and there are no wildcards. A request without the header, as
 	// programs send it, is let in: it is not a browser's.
+	//
+	// Set it if cookies authenticate connections, or any site could connect in a user's name.
 	Origins []string
 
 	// Subprotocols lists the server's subprotocols in order of preference. The first
@@ -40,7 +42,8 @@ type Options struct {
 	// the header means nothing. No other header of the kind is looked at.
 	TrustedProxies []netip.Prefix
 
-	// Logger is told if HTTP middleware prevents upgrades. If nil, [slog.Default] is used.
+	// Logger is told once if HTTP middleware prevents upgrades, and once if a page of another host
+	// connects with a cookie while Origins is empty. If nil, [slog.Default] is used.
 	Logger *slog.Logger
 }
 
@@ -95,8 +98,8 @@ type server struct {
 	trusted  []netip.Prefix
 	pools    stream.Pools
 
-	log       *slog.Logger // may be nil
-	logHidden sync.Once
+	log                     *slog.Logger // may be nil
+	logHidden, logCrossSite sync.Once
 }
 
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -134,6 +137,13 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the client was answered
 	}
+	if s.origins == nil && hasCrossSiteCookie(r) {
+		s.logCrossSite.Do(func() {
+			cmp.Or(s.log, slog.Default()).Warn("ws: a page of another host has connected with a cookie, so any site could use a "+
+				"login by cookie; list your own pages in Origins, or with sotto serve --origin",
+				"origin", fmt.Sprintf("%.256s", r.Header.Get("Origin")))
+		})
+	}
 	c := newConn(held.conn.Conn, false, &s.options, &s.pools, nil)
 	c.writeFirst(held.conn.written)
 	c.proto = g.Subprotocol()
@@ -164,6 +174,17 @@ func (s *server) checkOrigin(values []string) (status int) {
 		return http.StatusForbidden
 	}
 	return http.StatusOK
+}
+
+// hasCrossSiteCookie reports whether a browser has sent a cookie for a page of another host. Cookies ignore ports.
+func hasCrossSiteCookie(r *http.Request) bool {
+	origin := r.Header.Get("Origin")
+	if origin == "" || r.Header.Get("Cookie") == "" {
+		return false
+	}
+	page, err := url.Parse(origin)
+	own := url.URL{Host: r.Host}
+	return err != nil || !strings.EqualFold(page.Hostname(), own.Hostname())
 }
 
 // normalOrigin returns an origin (RFC 6454, section 6.2) in lower case with its

@@ -111,10 +111,16 @@ func (s *Service) configureAccess(c *node.Config) (err error) {
 		return nil
 	}
 	c.Guests = s.Guests
-	if c.Access, err = access.Open(*s.Access); err == nil {
-		s.Log.Info("the relay is private")
+	c.Access, err = access.Open(*s.Access)
+	if err != nil {
+		return err
 	}
-	return err
+	s.Log.Info("the relay is private")
+	if files := s.Access.More; files != nil && len(files.Keys) > 0 && !s.RequireV2 {
+		s.Log.Warn("with handshake v1, another relay that a key of --allow uses could log in here as that key; " +
+			"add --require-v2, unless you have MERK-BREP clients")
+	}
+	return nil
 }
 
 // logPublic says that the relay is public. It warns if the environment suggests that a private one was meant.
