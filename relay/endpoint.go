@@ -55,6 +55,10 @@ func (p *Port) SendToEndpoint(e Endpoint, m *Message) Outcome {
 		return s.ledger.Refuse(CodeNotAuthenticated)
 	}
 	if !p.identity.maySendTo(m.To) {
+		s.warnNoChannel.Do(func() {
+			s.log.Warn("a client may not open a channel, because its token or permit lists other recipients; " +
+				"to pair by a code or to link a device, give both sides tokens without that list")
+		})
 		return s.refuse(errRecipientDenied)
 	}
 	if hook := s.Policy.Send; hook != nil {

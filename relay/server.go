@@ -117,7 +117,7 @@ type Server struct {
 	// [slog.Default] is used.
 	Logger *slog.Logger
 
-	initOnce, startOnce, recheckOnce, warnNotDurable, warnNoSession sync.Once
+	initOnce, startOnce, recheckOnce, warnNotDurable, warnNoSession, warnNoChannel sync.Once
 
 	// Set by init and constant afterwards.
 	log     *slog.Logger

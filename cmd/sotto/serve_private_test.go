@@ -416,4 +416,8 @@ func TestJWTWithRecipients(t *testing.T) {
 	refused := startIn(t, env, "send", own, "-m", "hello").exits(cli.ExitFailed)
 	assert.Contains(t, refused.errOut, "the token does not allow this recipient")
 	assert.Contains(t, startIn(t, env, "doctor", r.url).exits(0).out, "only listed recipients")
+
+	_, code := offerLink(t, env)
+	fresh := environment{"SOTTO_RELAY": r.url, "SOTTO_TOKEN": token, "SOTTO_IDENTITY": filepath.Join(t.TempDir(), "identity")}
+	assert.Contains(t, startIn(t, fresh, "device", "join", "--yes", code).exits(cli.ExitFailed).errOut, "token lists recipients")
 }

@@ -43,6 +43,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'several-links': 'There are several links here. Paste only one.',
   'card-expired': 'They have been away for a long time. Ask them to open sotto.',
   'deadline': 'It was not picked up in time. Send it again.',
+  'unreachable': 'The other side could not be reached. Try again, or ask the relay’s operator whether your token allows this.',
 
   'disconnected': noConnection,
   'going-away': noConnection,

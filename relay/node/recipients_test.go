@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/pairing"
 )
 
 func requireRecipientDenied(t *testing.T, err error) {
@@ -25,7 +27,7 @@ func requireRecipientDenied(t *testing.T, err error) {
 }
 
 // withRestrictedGuest runs a test with a guest whose sponsor may write only to ann, and with another user.
-func withRestrictedGuest(t *testing.T, test func(t *testing.T, guest, ann, bob *client.Client)) {
+func withRestrictedGuest(t *testing.T, test func(t *testing.T, guest, ann, bob *client.Client), adjust ...func(*Config)) {
 	sponsors := new(changingSponsors)
 	inHome(t, func(t *testing.T, h *home) {
 		restrict := func(p *relay.Permit) { p.Recipients = &relay.RecipientPermissions{Keys: [][32]byte{h.ann.Key()}} }
@@ -38,6 +40,9 @@ func withRestrictedGuest(t *testing.T, test func(t *testing.T, guest, ann, bob *
 	}, func(c *Config) {
 		sponsors.Authenticator = c.Access.(*access.Authenticator)
 		c.Access = sponsors
+		for _, f := range adjust {
+			f(c)
+		}
 	})
 }
 
@@ -63,6 +68,26 @@ func TestRecipientsCoverLettersAndChannels(t *testing.T) {
 		requireRecipientDenied(t, dial(bob))
 		require.NoError(t, dial(ann))
 	})
+}
+
+// Which side opens the channel depends on the keys, so each side takes each role.
+func TestRecipientsExplainWhyPairingFails(t *testing.T) {
+	for _, restrictedJoins := range []bool{false, true} {
+		var log logBuffer
+		withRestrictedGuest(t, func(t *testing.T, guest, _, bob *client.Client) {
+			inviter, joiner := guest, bob
+			if restrictedJoins {
+				inviter, joiner = bob, guest
+			}
+			invitation, err := pairing.Invite(inviter, &pairing.Options{Timeout: time.Minute})
+			require.NoError(t, err)
+			go func() { _, _ = invitation.Wait(t.Context()) }()
+			_, err = pairing.Join(t.Context(), joiner, invitation.Code(), nil)
+			assert.ErrorIs(t, err, pairing.ErrUnreachable)
+			assert.ErrorIs(t, err, pairing.ErrNotFound)
+			assert.Equal(t, 1, strings.Count(log.String(), "to link a device"))
+		}, func(c *Config) { c.Logger = log.logger() })
+	}
 }
 
 func TestRecipientsDoNotRestrictReceiving(t *testing.T) {

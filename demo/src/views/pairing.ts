@@ -1,7 +1,7 @@
 // Adding a contact by a short code: what inviting and joining share, and the joiner's steps.
 
 import type { Channel } from '../../../sdk/js/src/channel/index.js';
-import type { Key } from '../../../sdk/js/src/index.js';
+import type { Key, SottoError } from '../../../sdk/js/src/index.js';
 import { devicePurpose, exchangeContacts, join, parseCode, PurposeError } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
 import { h } from '../dom.js';
@@ -94,6 +94,7 @@ export function explainPairing(err: unknown): Problem | string {
     return 'This code is for linking a device. If it is yours, enter it under “Me”, “I already use sotto on another device”.';
   }
   if (err instanceof PurposeError) return 'This code is not for adding a contact. If it is from sotto share, use it with sotto get.';
-  const text = sentences.get((err as { code?: string }).code);
+  const { code, detail } = err as Partial<SottoError>;
+  const text = detail === 'unreachable' ? undefined : sentences.get(code);
   return text === undefined ? plainly(err) : because(text, err);
 }

@@ -35,7 +35,19 @@ var (
 
 	// ErrNotFound means that Join has met no inviter. That does not use up the code.
 	ErrNotFound = errors.New("pairing: nobody is waiting with this code; it may be used up or expired, or its number or relay may be wrong")
+
+	// ErrUnreachable is the case of ErrNotFound in which somebody was waiting, but no channel to them opened.
+	ErrUnreachable error = unreachableError{}
 )
+
+type unreachableError struct{}
+
+func (unreachableError) Error() string {
+	return "pairing: somebody was waiting, but could not be reached; if either side's token lists recipients, " +
+		"use one without that list"
+}
+
+func (unreachableError) Unwrap() error { return ErrNotFound }
 
 // A PurposeError means that [Join] has met an inviter with another Options.Purpose. That does not use up
 // the code.

@@ -138,7 +138,7 @@ func (s *side) search(parent context.Context, mux *channel.Mux, service string) 
 	case extension.PartsOf(s.client).IsOffline():
 		err = errors.New("pairing: no connection to the relay; the code is not used up, so try again")
 	case s.unreached != nil:
-		err = fmt.Errorf("%w (somebody was waiting, but could not be reached: %v)", ErrNotFound, s.unreached)
+		err = fmt.Errorf("%w (%v)", ErrUnreachable, s.unreached)
 	default:
 		err = ErrNotFound
 	}

@@ -1,14 +1,16 @@
 // Pairing by a code, through a relay.
 
 import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { type Bytes, concat } from '../src/util/bytes.js';
 import { allowAll, type Channel, Channels } from '../src/channel/index.js';
 import { type Client, Identity } from '../src/index.js';
 import { type Code, exchangeContacts, invite, join } from '../src/pairing/index.js';
-import { closeClients, GoClient, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
+import { closeClients, GoClient, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
 let relay: Relay;
 
@@ -89,6 +91,22 @@ test('equal roles and invalid HELLOs cost no guess', async () => {
     await assert.rejects(channel.receive(), { code: 'aborted' });
   }
   await checkPaired(a, b, waiting, join(b, invitation.code));
+});
+
+test('a joiner whose token lists recipients is told why it cannot reach the inviter', async (t) => {
+  const [secret, file] = ['s'.repeat(32), `${scratch()}/secret`];
+  writeFileSync(file, secret, { mode: 0o600 });
+  const home = await startRelay(['--jwt-secret', file]);
+  const unsigned = [{ alg: 'HS256' }, { exp: 4102444800, sotto: { recipients: [] } }]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+  const token = `${unsigned}.${createHmac('sha256', secret).update(unsigned).digest('base64url')}`;
+  const clients = await Promise.all([newClient(home, { token }), newClient(home, { token })]);
+  t.after(() => Promise.all(clients.map((client) => client.close())).then(() => home.stop()));
+  const [joiner, inviter] = clients[0].key < clients[1].key ? clients : [clients[1], clients[0]]; // the lower key dials
+  const [invitation, verbs] = [invite(inviter), answered(inviter)];
+  invitation.wait().catch(() => undefined);
+  await until(() => verbs.includes('find_match'));
+  await assert.rejects(join(joiner, invitation.code, { timeout: 3000 }), { detail: 'unreachable', message: /lists recipients/ });
 });
 
 test('two joiners do not pair with each other', async () => {

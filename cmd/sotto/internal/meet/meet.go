@@ -170,6 +170,9 @@ func (o *Options) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("the code has expired, because nobody with another identity than yours used it within %v; start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrExpired):
 		return fmt.Errorf("the code has expired, because nobody used it within %v; start again, with --expire for more time", o.Expire)
+	case errors.Is(err, pairing.ErrUnreachable):
+		return fmt.Errorf("somebody was waiting with this code at %s, but could not be reached; try again, and "+
+			"if either side's token lists recipients, use one without that list", o.Address)
 	case errors.Is(err, pairing.ErrNotFound):
 		check := "its number and its relay"
 		if !o.Temporary {

@@ -104,6 +104,8 @@ class Meeting {
   private readonly party: Party;
   private readonly channels: Channels;
   private readonly name: string; // of the service and of the game
+  /** A peer was found, but no channel to it opened. */
+  private hasMissedPeer = false;
 
   constructor(private readonly client: Client, role: Role, code: Code, options: PairingOptions) {
     check('the client', client, withMethod('findMatch', 'a Client'));
@@ -136,6 +138,10 @@ class Meeting {
   private nobodyCame(): SottoError {
     if (this.party.role === Role.inviter) return new SottoError('expired', 'the code has expired; make a new one');
     if (!this.client.connected) return new SottoError('disconnected', 'there is no connection to the relay');
+    if (this.hasMissedPeer) {
+      const remedy = "if either side's token lists recipients, use one without that list";
+      return new SottoError('not-found', `somebody was waiting, but could not be reached; ${remedy}`, false, 'unreachable');
+    }
     return new SottoError('not-found', 'nobody is waiting with this code; it may be used up or expired, or its number or relay may be wrong');
   }
 
@@ -190,6 +196,7 @@ class Meeting {
       if (this.client.channelPort.error !== undefined) throw this.client.channelPort.error;
       if (exchange?.spent) throw exchange.done ? err : wrongCode();
       if (err instanceof PurposeError && this.party.role === Role.joiner) throw err;
+      this.hasMissedPeer ||= channel === undefined || asError(err).code === 'denied';
       return undefined;
     } finally {
       deadline.release();

@@ -18,10 +18,12 @@
  * - `deadline`: the deadline of a message has passed
  * - `not-sealed`: a message was discarded because of the option `sealedOnly`
  * - `waiting`: messages wait for the relay because of the option `durable`, and none has failed
+ * - `unreachable`: somebody was waiting with a pairing code, but no channel to them opened
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
-  | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting';
+  | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting'
+  | 'unreachable';
 
 export const readOnlyReason = 'only the owner and the admins can write in this group';
 
