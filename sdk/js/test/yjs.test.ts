@@ -108,7 +108,7 @@ test('invalid and oversized updates are reported, and block nothing', async (t) 
   const w = await World.start(t);
   const [ann, bob] = [edit(t, w.ann), edit(t, w.bob)];
   const errors: Error[] = [];
-  ann.provider.on('error', (err) => errors.push(err));
+  ann.provider.on('error', (err) => err.detail === 'read-only' || errors.push(err)); // the guide's comparison compiles
   await (await openLog(w.bob.client, w.bob.group, 'notes', { document: true })).append([Uint8Array.of(9, 9, 9), random(0)]);
   await bob.type('text');
   await ann.shows('text');

@@ -44,7 +44,7 @@ export interface ProviderEvents {
    * Reading or saving failed, and is tried again, unless the client has stopped or is no longer a member. Without a
    * listener it is an `error` event of the client.
    */
-  error: Error;
+  error: SottoError;
 }
 
 const disconnected = (): SottoError => new SottoError('closed', 'the provider is disconnected; call connect first');
