@@ -1,5 +1,5 @@
-// Package demo is a page for browsers that shows what a relay can do: sealed messages
-// and files, rooms, and games with whoever wants to play, too.
+// Package demo serves sotto's messenger: a page for browsers with end-to-end encrypted chats,
+// groups and files, on several devices. It also has public rooms and games.
 //
 // The page is a program in src, on the client of sdk/js. What build makes of it is in
 // dist, which is embedded. It loads nothing from elsewhere, and connects only to the relay

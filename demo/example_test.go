@@ -15,16 +15,16 @@ import (
 
 // A service serves the messenger and the download page beside its relay, so that invitations and file links open in a browser.
 func Example() {
-	relay, err := node.New(node.Config{
+	n, err := node.New(node.Config{
 		Identity: newIdentity(),
 		Brep:     brep.Dialect{FileLinks: true}, // tells clients of the download page
 		Logger:   slog.New(slog.DiscardHandler),
 	})
 	check(err)
-	defer relay.Close()
+	defer n.Close()
 
 	mux := http.NewServeMux()
-	mux.Handle("/sotto/", demo.FileHandler(relay.Handler()))
+	mux.Handle("/sotto/", demo.FileHandler(n.Handler()))
 	mux.Handle("/sotto/demo/", demo.Handler())
 
 	for _, path := range []string{"/sotto/demo/", "/sotto/file/"} {

@@ -10,7 +10,13 @@ import (
 )
 
 // A Refusal is an error that can be reported to an untrusted peer, as a code and a fixed
-// sentence. See [msg.Refusal] for its fields.
+// sentence. A hook of the [Policy] returns it as a pointer. Only Code is required:
+//
+//	Code       Code           why the peer is refused, such as CodeDenied
+//	Reason     string         a fixed sentence of at most 123 bytes; defaults to the name of Code
+//	Close      uint16         the WebSocket close code; if zero, it is derived from Code
+//	RetryAfter time.Duration  the suggested delay before a retry; zero if unspecified
+//	Err        error          the underlying error, which is logged but never sent
 type Refusal = msg.Refusal
 
 // A Code is the reason for a refusal. Numbers and names are defined in docs/spec/native.md.

@@ -24,12 +24,12 @@ func ExampleOpen() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	relay, err := node.New(node.Config{Identity: identity, Cluster: db})
+	n, err := node.New(node.Config{Identity: identity, Cluster: db})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer relay.Close()
+	defer n.Close()
 
-	http.Handle("/relay/", relay.Handler())
+	http.Handle("/relay/", n.Handler())
 	log.Print(http.ListenAndServe("127.0.0.1:8080", nil))
 }

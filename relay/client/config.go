@@ -20,6 +20,7 @@ import (
 // or Relays, are required. New makes a shallow copy, so values that the Config refers to must not be
 // modified while the Client runs.
 type Config struct {
+	// # The identity and its relay
 	Identity *crypto.Identity // required
 	Dial     transport.Dialer // called again for every reconnect
 
@@ -34,54 +35,18 @@ type Config struct {
 	// Trust records the keys of relays. If nil, they are kept in this Client's memory.
 	Trust handshake.TrustStore
 
-	// Relays lists relays to choose from, in addition to that of Dial, which may then be nil. Before
-	// each connection the Client probes them and logs in at the one that answers first. It stays
-	// there until the connection ends. A relay at which logins fail or do not last is tried after
-	// the others, and the Client ends only if all of them refuse it for good. The relays should be
-	// linked in a mesh; otherwise the Client gets only the mail of the one that it is using.
-	Relays []Relay
-
-	// Discover, if not nil, makes the Client ask its relay for the relays linked with it, and fall
-	// back on up to 16 of them if no configured one answers. It returns the dialer for a ws or wss
-	// URL, or nil to ignore that relay, and must not block.
-	//
-	// The URL is untrusted: in an open mesh, anybody can have one listed. A relay that the Client
-	// uses gets the tokens of Credential and can withhold its mail, so accept only hosts you trust.
-	Discover func(url string) transport.Dialer
-
-	// Others lists, by address, the relays to which a relay that shuts down may redirect the
-	// Client. A redirect applies to one connection; the next uses Dial again. Redirects to
-	// unlisted addresses are ignored.
-	Others map[string]Other
-
 	// AllowLegacy permits a relay that speaks only handshake v1, unless its key is pinned or
 	// it has spoken v2 before. Such a relay is not authenticated, gets our signature over 32
 	// bytes of its choice, and cannot carry sealed messages (see ErrLegacySession).
 	AllowLegacy bool
 
-	// Contacts, if not nil, looks up the manually configured X25519 key of a contact, such as
-	// a user of MERK-BREP. Instead of SEALED, such a contact gets ENCRYPTED_DATA (spec
-	// brep.md), which neither hides the length nor binds the sender. Contacts is called when a
-	// message is sent, possibly concurrently.
-	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
+	// Encrypted reports whether a connection's transport is encrypted. The Client warns about an
+	// unencrypted connection to another machine. If nil, connections of packages ws and tcp count
+	// as encrypted if they use TLS. Set it for a tunnel, or if Dial wraps its connections.
+	Encrypted func(transport.Conn) bool
 
-	// AcceptGroup reports whether to join a group to which its owner or an admin has added the Client;
-	// [Client.JoinedGroups] then yields it. Each call has its own goroutine, and may ask the user. ctx is
-	// done when the Client ends. A refusal is not final: the Client is asked again at the next
-	// invitation, and if the group is hosted, whenever it logs in or gets the primary role. [Group.Leave] refuses
-	// for good. Beyond 256 open calls, or 64 for one inviter, invitations are refused. After a few dozen that were
-	// not accepted, further ones come slowly.
+	// # Access to a private relay
 	//
-	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being
-	// opened. If AcceptGroup and Groups are nil, it joins no other.
-	AcceptGroup func(ctx context.Context, i Invitation) bool
-
-	// Groups reports whether to join a group, like AcceptGroup, and is asked first. It is called for one
-	// group at a time, and must not block, because it may run on the goroutine that reads from the connection.
-	//
-	// Deprecated: Use AcceptGroup, which also learns who has sent the invitation, and may block.
-	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
-
 	// Token is a fixed access token for the relay of Dial. No other relay gets it. If the relay
 	// refuses a login with it, or a proxy answers 401 or 403, that is permanent. For tokens that
 	// expire, or that all of Relays need, set Credential instead.
@@ -102,11 +67,63 @@ type Config struct {
 	// token too.
 	Credential func(ctx context.Context) (token string, renew time.Time, err error)
 
-	// Encrypted reports whether a connection's transport is encrypted. The Client warns about an
-	// unencrypted connection to another machine. If nil, connections of packages ws and tcp count
-	// as encrypted if they use TLS. Set it for a tunnel, or if Dial wraps its connections.
-	Encrypted func(transport.Conn) bool
+	// # Further relays
+	//
+	// Relays lists relays to choose from, in addition to that of Dial, which may then be nil. Before
+	// each connection the Client probes them and logs in at the one that answers first. It stays
+	// there until the connection ends. A relay at which logins fail or do not last is tried after
+	// the others, and the Client ends only if all of them refuse it for good. The relays should be
+	// linked in a mesh; otherwise the Client gets only the mail of the one that it is using.
+	Relays []Relay
 
+	// Discover, if not nil, makes the Client ask its relay for the relays linked with it, and fall
+	// back on up to 16 of them if no configured one answers. It returns the dialer for a ws or wss
+	// URL, or nil to ignore that relay, and must not block.
+	//
+	// The URL is untrusted: in an open mesh, anybody can have one listed. A relay that the Client
+	// uses gets the tokens of Credential and can withhold its mail, so accept only hosts you trust.
+	Discover func(url string) transport.Dialer
+
+	// Others lists, by address, the relays to which a relay that shuts down may redirect the
+	// Client. A redirect applies to one connection; the next uses Dial again. Redirects to
+	// unlisted addresses are ignored.
+	Others map[string]Other
+
+	// # What outlasts a restart
+	//
+	// Store persists the Identity's pending messages, the IDs of consumed letters and
+	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
+	// with a key derived from the Identity. A Store extends the delivery guarantees across
+	// crashes of the program (see the package comment). Use state.Open (package
+	// relay/client/state), or the State method of a disk.DB (package inbox/disk). If nil, this
+	// state is kept in memory.
+	//
+	// The caller closes the Store after the Client is closed and all letter handlers have
+	// returned. Two Clients with the same Identity must not use a Store at the same time: each
+	// would send the other's messages. They can share a directory, also across processes, if each
+	// has its own result of state.Open.
+	Store inbox.State
+
+	// Durable makes letters a durable queue. It requires a Store, and applies to all letters there:
+	//
+	//   - The relay stores each letter before it delivers it. Send without NoWait, Flush and Shutdown wait for Stored at least.
+	//   - A queued letter that the relay refuses with [ErrQuota] or [ErrTemporary] is sent again until its deadline or for
+	//     7 days, whatever RetryTimeout says. Only letters that were already on their way can overtake it.
+	//   - A Send that waits for its receipt returns such a refusal instead.
+	//   - While a recipient has a letter that waits for room, queueing another for it waits for the context.
+	//   - With Standby or SharedIdentity, a handler is told when it may have been replaced; see [Client.Handle].
+	//
+	// If the relay's inbox is in memory, the Client logs a warning, and keeps letters until they are read.
+	// docs/services.md is the guide.
+	Durable bool
+
+	// ForgetEntries keeps unconfirmed log entries (package history) out of the Store, so that no
+	// later Client sends them. It suits a program that reports such an entry as failed when it
+	// exits, and saves a disk write for each entry.
+	ForgetEntries bool
+
+	// # The role among the identity's clients
+	//
 	// Secondary makes this an additional session of the Identity. It sends messages and files,
 	// publishes, subscribes and gets its own receipts, but receives no letters, files or group
 	// keys. It neither ends the Client that does, nor is ended by it. At a relay that is too old
@@ -140,6 +157,8 @@ type Config struct {
 	// [Client.SetVisible].
 	Visible bool
 
+	// # Letters, files and invitations
+	//
 	// SealedOnly discards all letters that are not sealed. A relay can make up an unsigned letter with any Letter.From, or
 	// repeat a signed one, so set it wherever letters are commands, and check From.
 	SealedOnly bool
@@ -152,10 +171,34 @@ type Config struct {
 	// at the relay. Set it only if no other device has keys of this Identity.
 	DiscardUnreadable bool
 
-	// Now returns the time by which cards and attachments are dated and checked, and the deadlines of incoming
-	// letters are checked. If nil, time.Now is used.
-	Now func() time.Time
+	// Contacts, if not nil, looks up the manually configured X25519 key of a contact, such as
+	// a user of MERK-BREP. Instead of SEALED, such a contact gets ENCRYPTED_DATA (spec
+	// brep.md), which neither hides the length nor binds the sender. Contacts is called when a
+	// message is sent, possibly concurrently.
+	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
 
+	// Files decides which files sent with SendFile are accepted. If nil, all are refused.
+	Files *FilePolicy
+
+	// AcceptGroup reports whether to join a group to which its owner or an admin has added the Client;
+	// [Client.JoinedGroups] then yields it. Each call has its own goroutine, and may ask the user. ctx is
+	// done when the Client ends. A refusal is not final: the Client is asked again at the next
+	// invitation, and if the group is hosted, whenever it logs in or gets the primary role. [Group.Leave] refuses
+	// for good. Beyond 256 open calls, or 64 for one inviter, invitations are refused. After a few dozen that were
+	// not accepted, further ones come slowly.
+	//
+	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being
+	// opened. If AcceptGroup and Groups are nil, it joins no other.
+	AcceptGroup func(ctx context.Context, i Invitation) bool
+
+	// Groups reports whether to join a group, like AcceptGroup, and is asked first. It is called for one
+	// group at a time, and must not block, because it may run on the goroutine that reads from the connection.
+	//
+	// Deprecated: Use AcceptGroup, which also learns who has sent the invitation, and may block.
+	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
+
+	// # Connecting and retrying
+	//
 	// StartOffline makes New return without waiting for the first login.
 	StartOffline bool
 
@@ -180,37 +223,8 @@ type Config struct {
 	// The default is 2 minutes. If it is negative, the first such refusal is final. It does not limit Durable letters.
 	RetryTimeout time.Duration
 
-	// Store persists the Identity's pending messages, the IDs of consumed letters and
-	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
-	// with a key derived from the Identity. A Store extends the delivery guarantees across
-	// crashes of the program (see the package comment). Use state.Open (package
-	// relay/client/state), or the State method of a disk.DB (package inbox/disk). If nil, this
-	// state is kept in memory.
+	// # Limits
 	//
-	// The caller closes the Store after the Client is closed and all letter handlers have
-	// returned. Two Clients with the same Identity must not use a Store at the same time: each
-	// would send the other's messages. They can share a directory, also across processes, if each
-	// has its own result of state.Open.
-	Store inbox.State
-
-	// Durable makes letters a durable queue. It requires a Store, and applies to all letters there:
-	//
-	//   - The relay stores each letter before it delivers it. Send without NoWait, Flush and Shutdown wait for Stored at least.
-	//   - A queued letter that the relay refuses with [ErrQuota] or [ErrTemporary] is sent again until its deadline or for
-	//     7 days, whatever RetryTimeout says. Only letters that were already on their way can overtake it.
-	//   - A Send that waits for its receipt returns such a refusal instead.
-	//   - While a recipient has a letter that waits for room, queueing another for it waits for the context.
-	//   - With Standby or SharedIdentity, a handler is told when it may have been replaced; see [Client.Handle].
-	//
-	// If the relay's inbox is in memory, the Client logs a warning, and keeps letters until they are read.
-	// docs/services.md is the guide.
-	Durable bool
-
-	// ForgetEntries keeps unconfirmed log entries (package history) out of the Store, so that no
-	// later Client sends them. It suits a program that reports such an entry as failed when it
-	// exits, and saves a disk write for each entry.
-	ForgetEntries bool
-
 	// PendingMessages and PendingBytes limit the messages that have no receipt yet. Send
 	// blocks at the limit, but a single message may exceed PendingBytes. The defaults are 256
 	// and 8 MiB.
@@ -238,8 +252,11 @@ type Config struct {
 	// detect duplicates. Each takes about 250 bytes. The default is 65,536.
 	Remembered int
 
-	// Files decides which files sent with SendFile are accepted. If nil, all are refused.
-	Files *FilePolicy
+	// # The clock and diagnostics
+	//
+	// Now returns the time by which cards and attachments are dated and checked, and the deadlines of incoming
+	// letters are checked. If nil, time.Now is used.
+	Now func() time.Time
 
 	Logger *slog.Logger // if nil, slog.Default() is used
 	Trace  *Trace       // optional

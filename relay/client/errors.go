@@ -19,7 +19,7 @@ import (
 
 // Errors returned by Send. It can also return a [*RefusedError], a [*CardError], the context's
 // error, an error of package crypto for an invalid recipient or content, an error of
-// Config.Store, or the error of [Client.Err].
+// Config.Store, or the error of [Client.Err]. docs/reference/delivery.md says what to do about each.
 var (
 	// ErrClosed means that the Client, Subscription or Room has been closed.
 	ErrClosed = errors.New("client: closed")

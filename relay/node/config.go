@@ -50,6 +50,8 @@ type Access interface {
 // A Config configures a [Node]. Only Identity is required. [New] makes a shallow copy, so the
 // values that it refers to must not be modified afterwards.
 type Config struct {
+	// # Identity and storage
+	//
 	// Identity is the relay's identity. Clients remember its key, so keep it across restarts.
 	Identity *crypto.Identity
 
@@ -71,18 +73,12 @@ type Config struct {
 	// Backups do not include a store that is set here. Brep.NoFiles turns files off.
 	Files blob.Store
 
-	// PublicFileLinks lets anybody who has the reference of a file that was uploaded as a link fetch it by HTTP, without
-	// a session, and erase it if the reference has the token. Access is not asked about such a request. Bans and
-	// blocks of its source apply, and the Policy is asked: Connect with the dialect "public-files", and then Join for a
-	// download or Publish for an erasure, both in relay.RealmFile and with a zero From.
-	//
-	// The route is part of [Node.Handler]. For browsers, also mount demo.FileHandler and set Brep.FileLinks.
-	PublicFileLinks bool
-
 	// Durable declares that the Store's inbox survives a crash. It is needed only for an inbox
 	// that is no [inbox.DurabilityReporter], and is an error if the inbox reports otherwise.
 	Durable bool
 
+	// # Who may connect
+	//
 	// Access, if not nil, makes the relay private: it is asked about every session and every mailbox
 	// request, in addition to Contacts and Policy. The Mesh must then not be open to all relays.
 	Access Access
@@ -91,6 +87,16 @@ type Config struct {
 	// The Access must have a method of that name, as *access.Authenticator has.
 	Guests bool
 
+	// Origins lists the pages from which browsers may open a WebSocket, such as
+	// "https://example.org". If empty, any page may, so set it if your middleware accepts cookies.
+	Origins []string
+
+	// ForgetV2 lists clients that may use handshake v1 again, although they have used v2 here. New
+	// deletes the record of that, and the client's next v2 login restores it.
+	ForgetV2 []crypto.PublicKey
+
+	// # What the relay offers
+	//
 	// Contacts enables the mailbox dialect for these keys; mailbox.Open{} admits every key. If
 	// nil, the mailbox is off.
 	Contacts mailbox.Contacts
@@ -102,30 +108,36 @@ type Config struct {
 	// NoLogs turns off the logs and hosted rosters of groups. What is stored of them expires unread.
 	NoLogs bool
 
+	// PublicFileLinks lets anybody who has the reference of a file that was uploaded as a link fetch it by HTTP, without
+	// a session, and erase it if the reference has the token. Access is not asked about such a request. Bans and
+	// blocks of its source apply, and the Policy is asked: Connect with the dialect "public-files", and then Join for a
+	// download or Publish for an erasure, both in relay.RealmFile and with a zero From.
+	//
+	// The route is part of [Node.Handler]. For browsers, also mount demo.FileHandler and set Brep.FileLinks.
+	PublicFileLinks bool
+
+	// # The network
+	//
+	// Listeners are the addresses on which the Node itself listens. A Node that is only mounted
+	// with [Node.Handler] needs none.
+	Listeners []Listener
+
 	// Advertise is the ws or wss URL at which clients and other relays reach this relay's brep
 	// dialect, including any path prefix. If empty, no address is announced.
 	Advertise string
-
-	// Version is reported to clients that ask for the relay's capabilities.
-	Version string
-
-	// ForgetV2 lists clients that may use handshake v1 again, although they have used v2 here. New
-	// deletes the record of that, and the client's next v2 login restores it.
-	ForgetV2 []crypto.PublicKey
-
-	// Origins lists the pages from which browsers may open a WebSocket, such as
-	// "https://example.org". If empty, any page may.
-	Origins []string
 
 	// TrustedProxies lists the proxies that may report a client's address, in X-Forwarded-For or,
 	// with ProxyProtocol, in a PROXY protocol header on each of the Listeners except stun.
 	TrustedProxies []netip.Prefix
 	ProxyProtocol  bool
 
-	// Listeners are the addresses on which the Node itself listens. A Node that is only mounted
-	// with [Node.Handler] needs none.
-	Listeners []Listener
+	// Keepalive is how often clients get a sign of life, between 1 and 30 seconds. Native clients
+	// reconnect when three have been missed, and proxies can have a short idle timeout. The default is
+	// 4 seconds with a Cluster. Otherwise there is only a ping every 30 seconds.
+	Keepalive time.Duration
 
+	// # The mesh and the dialects
+	//
 	// Mesh, if not nil, links the relay with others. If its Dial is nil, WebSocket is used.
 	//
 	// Here and in the next five fields, New fills in what the parts must agree on: identity, state,
@@ -139,6 +151,8 @@ type Config struct {
 	Mailbox mailbox.Options
 	UDP     udp.Options
 
+	// # Limits, hooks and logging
+	//
 	// These are the fields of the same names in [relay.Server]. Messages from other relays are
 	// stored under the inbox limits of brep.
 	Limits         relay.Limits
@@ -151,6 +165,11 @@ type Config struct {
 	DescribeLimit  func(dialect, limit string) (name, remedy string)
 	Logger         *slog.Logger
 
+	// # Operation
+	//
+	// Version is reported to clients that ask for the relay's capabilities.
+	Version string
+
 	// AdminSocket, if not empty, is the path of a Unix socket for sotto admin. Only the user that runs
 	// the relay can open it. See docs/access.md.
 	AdminSocket string
@@ -161,11 +180,6 @@ type Config struct {
 
 	// DrainTimeout limits the shutdown that [Node.Run] performs. The default is 30 seconds.
 	DrainTimeout time.Duration
-
-	// Keepalive is how often clients get a sign of life, between 1 and 30 seconds. Native clients
-	// reconnect when three have been missed, and proxies can have a short idle timeout. The default is
-	// 4 seconds with a Cluster. Otherwise there is only a ping every 30 seconds.
-	Keepalive time.Duration
 
 	// Remedy, if not nil, replaces the advice that is logged when a client wants a dialect that is
 	// not spoken where it connected. It lets a program name its own settings instead of these.
