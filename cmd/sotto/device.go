@@ -45,8 +45,8 @@ func deviceCommand() *cli.Command {
 			Name: "recovery-key", Summary: "print your identity as one line, to keep somewhere safe",
 			Examples: []cli.Example{{Comment: "Print the key.", Line: "sotto device recovery-key"}},
 			Description: "Whoever has the key can be you for good. sotto device restore, SOTTO_IDENTITY_KEY, the SDK and\n" +
-				"the demo accept it. It brings back your groups, but mail that was waiting may open only on the\n" +
-				"old device, unless sotto device shared was on.",
+				"the demo accept it. It brings back your groups, but not the letters that wait at the relay if\n" +
+				"they were sealed while the identity had a state directory and sotto device shared was off.",
 			Flags:  identityFlags(),
 			Action: cli.Do(parseRecoveryKey, device.PrintRecoveryKey),
 		}, {

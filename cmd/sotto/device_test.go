@@ -118,6 +118,32 @@ func TestDeviceWrongCode(t *testing.T) {
 	assert.NoFileExists(t, oldFile+".shared")
 }
 
+func TestRecoveryKeySaysWhatItWillNotOpen(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		warnings := func() string { return bob.succeeds("device", "recovery-key").errOut }
+		opensALetter := func() bool {
+			ann.succeeds("send", bob.address, "-m", "waiting")
+			device, _ := bob.restored()
+			return strings.Contains(device.succeeds("recv", "--discard").out, "waiting")
+		}
+
+		bob.succeeds("recv")
+		assert.Contains(t, warnings(), "will not open waiting letters once the identity has a state directory")
+		assert.True(t, opensALetter())
+
+		bob.succeeds("recv", "--state")
+		assert.Regexp(t, "will not open waiting letters, .* run sotto device shared on, and then sotto recv", warnings())
+		assert.False(t, opensALetter())
+
+		bob.succeeds("recv") // which replaces the card of the restored device
+		bob.succeeds("device", "shared", "on")
+		bob.succeeds("recv")
+		assert.NotContains(t, warnings(), "letters")
+		assert.True(t, opensALetter())
+	})
+}
+
 func TestRecoveryKey(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(home(t), "identity")

@@ -17,7 +17,7 @@ import (
 
 // PrintRecoveryKey prints the identity as a recovery key.
 func PrintRecoveryKey(_ context.Context, o *Options) error {
-	id, _, err := o.existingIdentity()
+	id, file, err := o.existingIdentity()
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,21 @@ func PrintRecoveryKey(_ context.Context, o *Options) error {
 		return err
 	}
 	o.Console.Warnf("whoever has this key can be you for good, and read the history of your groups; keep it somewhere safe")
+	if !o.IsShared() {
+		o.warnOfWaitingLetters(file + account.StateSuffix)
+	}
 	return o.print(map[string]any{"address": id.Public(), "recovery_key": text}, text)
+}
+
+// warnOfWaitingLetters is for an identity that is not shared, whose letters are sealed to random keys if it has a state
+// directory. A recovery key is kept for years, so one that is created later matters too.
+func (o *Options) warnOfWaitingLetters(stateDir string) {
+	problem := "this key will not open waiting letters once the identity has a state directory, which groups and --state create"
+	if console.Exists(stateDir) {
+		problem = "this key will not open waiting letters, whose keys are only in " + stateDir
+	}
+	o.Console.Warnf("%s; to let it open future ones, at the cost of forward secrecy, "+
+		"run sotto device shared on, and then sotto recv", problem)
 }
 
 // Restore reads a recovery key, and stores its identity.
