@@ -25,7 +25,9 @@ func recvCommand() *cli.Command {
 			"none is on its way. The relay keeps each message until it has been printed or saved.\n" +
 			"Writing to a pipe counts as printing, even if the other program never reads it.\n\n" +
 			"Scripts should use --exec, which runs PROGRAM without a shell. If that fails, the message stays, and\n" +
-			"recv exits with 1, or with --follow tries again later. Put -- before a PROGRAM that has flags.\n" +
+			"so do that sender's later ones. recv then exits with 1 at the end, or with --follow tries again later.\n" +
+			"Without --follow, it exits with 1 at once if another recv --exec is running for the identity and relay.\n" +
+			"Put -- before a PROGRAM that has flags.\n" +
 			"Anybody can write to you, so check \"from\", and that \"protection\" is \"sealed\".\n\n" +
 			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
 			"was sealed, how it was protected. If it has waited for five minutes, the relay's time of\n" +

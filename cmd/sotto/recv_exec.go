@@ -40,7 +40,38 @@ func parseProgram(cmd *cli.Context, a *account.Account) (*mail.Program, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--exec cannot run %q: %w; %s", name, errors.Unwrap(err), programRemedy(name))
 	}
+	late := flagsAfterProgram(cmd)
+	for _, flag := range []string{"header", "token"} {
+		if slices.Contains(late, flag) {
+			cmd.Console.Warnf("warning: --%s follows the program, but sotto takes it and sends its value to the relay; "+
+				"put -- before the program if the flag is the program's, or else move the flag before --exec", flag)
+		}
+	}
 	return &mail.Program{Name: name, Args: cmd.Args().Tail(), Env: programEnv(cmd, a)}, nil
+}
+
+// flagsAfterProgram returns the names of the flags that recv has taken from among the program's arguments.
+func flagsAfterProgram(cmd *cli.Context) []string {
+	var names []string
+	hasProgram := false
+	words := cmd.Root().Args().Tail() // all that follows "recv"
+	for i := 0; i < len(words); i++ {
+		if words[i] == "-" || !strings.HasPrefix(words[i], "-") {
+			hasProgram = true
+			continue
+		}
+		name, _, hasValue := strings.Cut(strings.TrimLeft(words[i], "-"), "=")
+		if !cmd.Given(name) { // such as -- or -1, where the flags end
+			break
+		}
+		if hasProgram {
+			names = append(names, name)
+		}
+		if _, isSwitch := cmd.Value(name).(bool); !isSwitch && !hasValue {
+			i++
+		}
+	}
+	return names
 }
 
 func programRemedy(name string) string {

@@ -90,4 +90,5 @@ type Receiver struct {
 	DiscardUnreadable bool
 	Late              func(from crypto.PublicKey) // a letter was discarded because of its deadline
 	RoleChanged       func()                      // the session has become the primary one, or has ceased to be
+	BeforeLogin       func() error                // may be nil; Connect calls it once it has set Key, and fails with its error
 }

@@ -56,6 +56,11 @@ func (a *Account) connect(
 	if err != nil {
 		return nil, nil, err
 	}
+	if r := a.Receiver; r != nil && r.BeforeLogin != nil {
+		if err := r.BeforeLogin(); err != nil {
+			return nil, nil, err
+		}
+	}
 	if a.KnownRelays == "" && a.RelayKey == nil && !a.AnyRelayKey {
 		locate := placeKnownRelays
 		if a.NoNewRelays {

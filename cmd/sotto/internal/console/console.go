@@ -35,6 +35,7 @@ type Console struct {
 
 	status    statusLine
 	isMuted   atomic.Bool
+	mustLive  atomic.Bool            // see IgnoreSecondInterrupt
 	question  atomic.Pointer[string] // on Stderr, and not yet answered
 	signalled chan os.Signal         // keeps the first signal to stop, and is never read; nil without UntilInterrupt
 }

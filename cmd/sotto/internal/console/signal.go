@@ -19,10 +19,20 @@ func (c *Console) UntilInterrupt(exit func()) context.Context {
 	go func() {
 		<-signals
 		cancel()
-		<-signals
-		exit()
+		for range signals {
+			if !c.mustLive.Load() {
+				exit()
+			}
+		}
 	}()
 	return ctx
+}
+
+// IgnoreSecondInterrupt keeps further signals from ending the process, until restore is called. The caller must react to
+// the first signal within a bounded time. Calls must not overlap.
+func (c *Console) IgnoreSecondInterrupt() (restore func()) {
+	c.mustLive.Store(true)
+	return func() { c.mustLive.Store(false) }
 }
 
 // ConfirmEnd returns ErrInterrupted if ctx has ended, or if SIGINT, SIGTERM or SIGHUP has been sent to

@@ -52,6 +52,9 @@ type receiver struct {
 
 	roleChanges chan struct{}
 
+	// Without --follow, the letters of these senders stay at the relay, behind the one on which the program has failed.
+	failedSenders map[crypto.PublicKey]bool
+
 	introducing sync.Mutex                // letters and large files are shown by different goroutines
 	introduced  map[crypto.PublicKey]bool // senders whose full address was shown
 }
@@ -60,10 +63,18 @@ func (r *receiver) run(ctx context.Context) error {
 	r.interrupt = ctx
 	r.findDir()
 	r.roleChanges = make(chan struct{}, 1)
+	r.failedSenders = make(map[crypto.PublicKey]bool)
 	r.downloads.progress = console.Progress{Console: r.Console, JSON: r.JSON}
 	r.Receiver = &account.Receiver{
 		Files:      &client.FilePolicy{Accept: r.accept, Event: r.handleFileEvent, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.Discard},
 		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard, RoleChanged: r.roleChanged, Late: r.reportLate,
+	}
+	if r.Exec != nil {
+		lock := &execLock{account: r.Account, follow: r.Follow}
+		defer lock.release()
+		running, stop := context.WithCancel(ctx)
+		defer stop()
+		r.Receiver.BeforeLogin = func() error { return lock.acquire(running) }
 	}
 	if r.Follow {
 		err := r.RunUntilInterrupted(ctx, r.follow)
@@ -119,6 +130,10 @@ func (r *receiver) unfinished() error {
 	if n := r.downloads.failed; n > 0 {
 		problems = append(problems, fmt.Sprintf("files that have failed: %d; ask the sender to send them again", n))
 	}
+	if n := len(r.failedSenders); n > 0 {
+		problems = append(problems, fmt.Sprintf("senders whose messages are left because %s has failed: %d; "+
+			"the next sotto recv gets them again", r.Exec.Name, n))
+	}
 	if len(problems) == 0 {
 		return nil
 	}
@@ -173,6 +188,9 @@ func (r *receiver) reportLate(from crypto.PublicKey) {
 
 // handleLetter saves a letter's file, and prints the letter or runs the program. If it returns nil, the relay may delete its copy.
 func (r *receiver) handleLetter(l *client.Letter) (err error) {
+	if r.failedSenders[l.From] {
+		return client.ErrLater
+	}
 	path := ""
 	if l.Type == crypto.File {
 		path, err = r.Save(context.Background(), l.Name, int64(len(l.Data)), bytes.NewReader(l.Data))

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"time"
 
@@ -46,14 +48,47 @@ func (p *Program) run(ctx context.Context, con *console.Console, rec *record) er
 	cmd.Stderr = con.RawStderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = programGrace
-	err = cmd.Run()
-	switch {
-	case cmd.ProcessState != nil && cmd.ProcessState.Success(): // even if it was interrupted, or has not read its input
+	err = runWithChildren(con, cmd)
+	if cmd.ProcessState != nil && cmd.ProcessState.Success() { // even if it was interrupted, or has not read its input
 		return nil
-	case errors.Is(err, syscall.ENOEXEC), errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w; a script must begin with #! and the path of its interpreter", err)
 	}
-	return err
+	return explainScript(cmd, err)
+}
+
+// explainScript adds a remedy to the error of a command, if its first line has kept it from starting.
+func explainScript(cmd *exec.Cmd, err error) error {
+	const notFound = 127 // the exit code of env in "#!/usr/bin/env NAME"
+	cannotStart := errors.Is(err, syscall.ENOEXEC) || errors.Is(err, fs.ErrNotExist)
+	if !cannotStart && cmd.ProcessState.ExitCode() != notFound {
+		return err
+	}
+	line, readErr := firstLine(cmd.Path)
+	switch {
+	case readErr != nil:
+		return err
+	case strings.HasPrefix(line, "#!") && strings.HasSuffix(line, "\r"):
+		return fmt.Errorf("%w; the script has Windows line endings (CRLF), so convert them to LF, as with dos2unix", err)
+	case !cannotStart:
+		return err
+	case strings.HasPrefix(line, "\uFEFF"):
+		return fmt.Errorf("%w; the script begins with a byte order mark, so save it without one", err)
+	case strings.HasPrefix(line, "#!"):
+		return fmt.Errorf("%w; check the interpreter in its first line, %q", err, line)
+	}
+	return fmt.Errorf("%w; a script must begin with #! and the path of its interpreter", err)
+}
+
+// firstLine returns the beginning of a file, up to a line feed.
+func firstLine(path string) (string, error) {
+	const limit = 512
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	start, err := io.ReadAll(io.LimitReader(f, limit))
+	line, _, _ := strings.Cut(string(start), "\n")
+	return line, err
 }
 
 // execute passes a letter to the program, and returns the result for the client. For a file, path is where it was saved.
@@ -73,7 +108,9 @@ func (r *receiver) execute(l *client.Letter, path string) error {
 	}
 	failure := fmt.Sprintf("%s has failed on message %x from %.8v (%v)", r.Exec.Name, l.ID, l.From, err)
 	if !r.Follow {
-		return errors.New(failure + "; the relay keeps it and the later ones for the next sotto recv")
+		r.Console.Warnf("%s; the relay keeps it and that sender's later ones", failure)
+		r.failedSenders[l.From] = true
+		return client.ErrLater
 	}
 	delay := programBackoff.Delay(l.Attempt - 1)
 	r.Console.Warnf("%s; trying again in %s", failure, input.FormatDuration(delay))
