@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/probe"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/testenv"
@@ -176,16 +178,93 @@ func TestBackupsOfDamagedStoreDoNotPileUp(t *testing.T) {
 	assert.Equal(t, []string{latest}, pathsIn(t, dir))
 }
 
+// markBackup makes a directory that passes for a checked backup of a relay, and returns its path.
+func markBackup(t *testing.T, r *running, dir, name string) string {
+	path := filepath.Join(dir, name)
+	require.NoError(t, os.Mkdir(path, 0o700))
+	mark := "version = 1\nname = " + name + "\nrelay = " + r.key + "\n"
+	require.NoError(t, os.WriteFile(filepath.Join(path, "dated-backup"), []byte(mark), 0o600))
+	return path
+}
+
+func TestFutureBackupsDisplaceNoOthers(t *testing.T) {
+	t.Parallel()
+	o, dir := newOperator(t), t.TempDir()
+	r := runRelay(t, "--admin", o.socket, "--data", t.TempDir())
+	markBackup(t, r, dir, "sotto-2020-01-01T000000Z")
+	previous := markBackup(t, r, dir, "sotto-2020-01-02T000000Z")
+	future := markBackup(t, r, dir, "sotto-2999-01-01T000000Z")
+
+	latest := o.datedBackup(dir, "2")
+	assert.Equal(t, []string{previous, latest, future}, backupsIn(t, dir))
+	assert.Contains(t, backupsFinding(t, r, dir).Advice, "delete that backup")
+	require.NoError(t, os.RemoveAll(future))
+	assert.Equal(t, "ok", backupsFinding(t, r, dir).Status)
+}
+
+func TestBackupOfAnEmptyMountFails(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	o, data, dir := newOperator(t), t.TempDir(), t.TempDir()
+	r := runRelay(t, "--admin", o.socket, "--data", data)
+	_, err := files.Put(t.Context(), fileClient(t, r.url), strings.NewReader("hello"), nil)
+	require.NoError(t, err)
+	good := []string{o.datedBackup(dir, "2"), o.datedBackup(dir, "2")}
+	mount, away := filepath.Join(data, "store", "files"), filepath.Join(data, "away")
+	require.NoError(t, os.Rename(mount, away))
+	require.NoError(t, os.Mkdir(mount, 0o700))
+
+	for _, args := range [][]string{{"backup", dir, "--keep", "1"}, {"backup", t.TempDir()}} {
+		made := o.run(args...)
+		assert.Equal(t, 1, made.code)
+		assert.Contains(t, made.errOut, "store/files is mounted")
+		assert.NotContains(t, made.out, "complete")
+	}
+	assert.Subset(t, backupsIn(t, dir), good)
+	assert.Equal(t, "FAIL", backupsFinding(t, r, dir).Status)
+
+	require.NoError(t, os.RemoveAll(mount))
+	require.NoError(t, os.Rename(away, mount))
+	latest := o.datedBackup(dir, "1")
+	assert.Equal(t, []string{latest}, backupsIn(t, dir))
+}
+
+func TestBackupWithFilesElsewhereSucceeds(t *testing.T) {
+	t.Parallel()
+	o, data := newOperator(t), t.TempDir()
+	db, err := disk.Open(data, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	n, err := node.New(node.Config{
+		Identity: testenv.Identity(t), Store: db, Files: blob.NewDir(t.TempDir()),
+		AdminSocket: o.socket, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	defer n.Close()
+	server := httptest.NewServer(n.Handler())
+	defer server.Close()
+	_, err = files.Put(t.Context(), fileClient(t, server.URL), strings.NewReader("hello"), nil)
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(filepath.Join(data, "files", "left-from-before-the-move"), 0o700))
+
+	dated := o.output("backup", t.TempDir(), "--keep", "1")
+	assert.Contains(t, dated, "complete and checked")
+	assert.Contains(t, dated, "the relay keeps stored files in the bucket")
+	assert.Contains(t, o.output("backup", t.TempDir()), "the relay keeps stored files in the bucket")
+}
+
 func TestDoctorNoticesBackupsThatWereNotMade(t *testing.T) {
 	t.Parallel()
 	r, dir := runRelay(t), t.TempDir()
 	assert.Contains(t, backupsFinding(t, r, dir).Text, "no checked backup")
+	assert.Equal(t, "FAIL", backupsFinding(t, r, filepath.Join(dir, "missing")).Status)
 
-	const old = "sotto-2020-01-01T000000Z"
-	require.NoError(t, os.Mkdir(filepath.Join(dir, old), 0o700))
-	mark := "version = 1\nname = " + old + "\nrelay = " + r.key + "\n"
-	require.NoError(t, os.WriteFile(filepath.Join(dir, old, "dated-backup"), []byte(mark), 0o600))
+	markBackup(t, r, dir, "sotto-2020-01-01T000000Z")
 	assert.Equal(t, "warn", backupsFinding(t, r, dir).Status)
+	markBackup(t, r, dir, "sotto-2999-01-01T000000Z")
+	found := backupsFinding(t, r, dir)
+	assert.Equal(t, "warn", found.Status)
+	assert.Contains(t, found.Text, "no backup is known to be from the last day")
 
 	withoutRelay := newOperator(t)
 	assert.NotZero(t, withoutRelay.run("backup", dir, "--keep", "1").code)

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/internal/files"
 )
 
@@ -45,6 +47,13 @@ func (a *Admin) Backup(ctx context.Context, dir string) (err error) {
 	_ = os.Remove(filepath.Join(dir, incompleteName)) // it has no effect on a complete store
 	a.log.Info("admin: wrote a backup", "dir", dir)
 	return nil
+}
+
+// BacksUpFiles reports whether backups should have the contents of stored files. They do not if the relay keeps
+// those outside its store, as in a bucket.
+func (a *Admin) BacksUpFiles() bool {
+	owner, ok := a.config.Store.(interface{ Files() blob.Store })
+	return ok && a.srv.Files != nil && reflect.ValueOf(a.srv.Files).Comparable() && a.srv.Files == owner.Files()
 }
 
 // The contents of a backup's directory.

@@ -22,7 +22,7 @@ import (
 )
 
 // A Client calls the methods of an [Admin] through its socket. It connects for each call, so it need not
-// be closed, and may be used concurrently.
+// be closed, and may be used concurrently. If the relay is too old for a method, the error matches [errors.ErrUnsupported].
 type Client struct {
 	Socket string // the path
 }
@@ -164,6 +164,16 @@ func (c Client) Backup(ctx context.Context, dir string) error {
 	return err
 }
 
+// BacksUpFiles calls [Admin.BacksUpFiles].
+func (c Client) BacksUpFiles(ctx context.Context) (bool, error) {
+	return call[bool](ctx, c, "backs-up-files", struct{}{})
+}
+
+// CountDamagedFiles calls [Admin.CountDamagedFiles].
+func (c Client) CountDamagedFiles(ctx context.Context) (int, error) {
+	return call[int](ctx, c, "count-damaged-files", struct{}{})
+}
+
 func call[Out any](ctx context.Context, c Client, name string, in any) (out Out, err error) {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -202,7 +212,12 @@ func (c Client) refusal(response *http.Response) error {
 	if response.StatusCode == http.StatusUnprocessableEntity {
 		return errors.New(text)
 	}
-	return fmt.Errorf("%s does not understand the request (%s); check that it is a relay's admin socket, and that both programs have the same version", c.Socket, text)
+	cause := errors.New(text)
+	if response.StatusCode == http.StatusNotFound {
+		cause = errors.ErrUnsupported
+	}
+	return fmt.Errorf("%s does not understand the request (%w); "+
+		"check that it is a relay's admin socket, and that both programs have the same version", c.Socket, cause)
 }
 
 func (c Client) dial(ctx context.Context) (net.Conn, error) {

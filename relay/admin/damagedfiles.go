@@ -19,3 +19,12 @@ func FindDamagedFiles(
 		found(hex.EncodeToString(id[:]), cause)
 	})
 }
+
+// CountDamagedFiles counts the stored files of the running relay that [FindDamagedFiles] would report.
+func (a *Admin) CountDamagedFiles(ctx context.Context) (int, error) {
+	keeper, err := a.fileKeeper()
+	if err != nil {
+		return 0, err
+	}
+	return keeper.CountDamaged(ctx)
+}

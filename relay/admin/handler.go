@@ -64,6 +64,8 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "records", a.Records)
 	route(mux, "erase-records", a.EraseRecords)
 	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
+	route(mux, "count-damaged-files", func(ctx context.Context, _ struct{}) (int, error) { return a.CountDamagedFiles(ctx) })
+	route(mux, "backs-up-files", func(context.Context, struct{}) (bool, error) { return a.BacksUpFiles(), nil })
 	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8
 		if !filepath.IsAbs(string(dir)) {
 			return struct{}{}, errors.New("the backup directory must be an absolute path")

@@ -38,6 +38,17 @@ func FindDamaged(ctx context.Context, state inbox.State, store blob.Store, found
 	})
 }
 
+// CountDamaged counts the files that FindDamaged would report. The stores may be in use.
+func (k *Keeper) CountDamaged(ctx context.Context) (damaged int, err error) {
+	_, err = FindDamaged(ctx, k.config.State, k.config.Store, func(id fileframe.ID, _ error) {
+		_, err := k.Size(ctx, id)
+		if err != ErrNotFound { // otherwise it has been erased, or has expired, since its record was read
+			damaged++
+		}
+	})
+	return damaged, err
+}
+
 type fileCheck func(context.Context, blob.Store, fileframe.ID, record) error
 
 // checkEach counts the complete files that pass a check. It calls failed for the others, and stops if that returns an error.

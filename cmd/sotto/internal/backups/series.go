@@ -3,6 +3,7 @@ package backups
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,9 +52,10 @@ func markText(name string, relay crypto.PublicKey) string {
 	return "version = 1\nname = " + name + "\nrelay = " + relay.String() + "\n"
 }
 
-// RelayOf returns the key of the relay that has written a backup.
+// RelayOf returns the key of the relay that has written a backup, or a directory of serve --data. It does not warn
+// if the group has access, since serve does that for its own copy.
 func RelayOf(backup string) (crypto.PublicKey, error) {
-	id, err := crypto.LoadIdentity(filepath.Join(backup, "identity"))
+	id, err := crypto.LoadSharedIdentity(filepath.Join(backup, "identity"), func(fs.FileMode) {})
 	if err != nil {
 		return crypto.PublicKey{}, err
 	}
@@ -109,16 +111,24 @@ func (s Series) Members(relay crypto.PublicKey) (checked, unchecked []string, er
 	return checked, unchecked, nil
 }
 
-// Prune removes all but the last keep checked backups, and the unchecked ones that precede newest. It always keeps spared,
-// and newest even if the clock has been set back. It returns the paths of those that it has removed.
-func (s Series) Prune(relay crypto.PublicKey, newest, spared string, keep int) ([]string, error) {
+// Before returns the names of a relay's checked backups that are dated before newest, the latest first.
+func (s Series) Before(relay crypto.PublicKey, newest string) ([]string, error) {
 	names, _, err := s.Members(relay)
+	return slices.DeleteFunc(names, func(name string) bool { return name >= newest }), err
+}
+
+// Prune removes the backups that precede newest, except for the spared ones and enough checked ones to leave keep.
+// It returns the paths of those that it has removed.
+//
+// Backups that are dated after newest are neither counted nor removed. The clock was wrong then or is wrong now, so
+// they may be the oldest or the latest.
+func (s Series) Prune(relay crypto.PublicKey, newest string, spared []string, keep int) ([]string, error) {
+	names, err := s.Before(relay, newest)
 	if err != nil {
 		return nil, err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return name == newest })
 	names = names[min(keep-1, len(names)):]
-	names = slices.DeleteFunc(names, func(name string) bool { return name == spared })
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(spared, name) })
 	unchecked, uncheckedErr := s.PruneUnchecked(relay, newest, 0)
 	checked, err := s.removeAll(names)
 	return append(unchecked, checked...), errors.Join(uncheckedErr, err)

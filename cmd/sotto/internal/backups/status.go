@@ -38,11 +38,15 @@ func createNote(path, text string) error {
 	return errors.Join(err, f.Close())
 }
 
+// clockTolerance allows for small corrections of the clock, and for reading the backups on another machine.
+const clockTolerance = 5 * time.Minute
+
 // A Status describes a directory of sotto admin backup --keep.
 type Status struct {
-	Latest  time.Time // of the relay's latest checked backup; zero if there is none
+	Latest  time.Time // of the relay's latest checked backup that is not dated in the future; zero if there is none
 	Failure string    // why the last attempt has failed; empty if it has not
 
+	Future   string // the name of a checked backup that is dated in the future; empty if there is none
 	OtherKey string // the name of the latest backup with another relay's key; empty if there is none
 }
 
@@ -53,8 +57,13 @@ func ReadStatus(dir string, relay crypto.PublicKey) (status Status, err error) {
 	if err != nil {
 		return status, err
 	}
-	if len(names) > 0 {
-		status.Latest, _ = time.Parse(backupNameLayout, names[0]) // Members has checked the name
+	for _, name := range names {
+		date, _ := time.Parse(backupNameLayout, name) // Members has checked the name
+		if time.Until(date) <= clockTolerance {
+			status.Latest = date
+			break
+		}
+		status.Future = name
 	}
 	status.OtherKey = series.latestWithOtherKey(relay)
 	note, err := os.ReadFile(series.Path(failureNoteName))

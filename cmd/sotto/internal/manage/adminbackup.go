@@ -11,7 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/backups"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox/disk"
 )
 
@@ -29,23 +29,66 @@ func (a *Admin) Backup(ctx context.Context) error {
 		err = a.addDatedBackup(ctx, series, *a.Keep)
 		return errors.Join(err, series.NoteResult(err))
 	}
+	return a.writePlainBackup(ctx, dir)
+}
+
+// askFilePlace asks the relay, because a backup without files looks the same whether they are in a bucket or on a failed mount.
+func (a *Admin) askFilePlace(ctx context.Context) (filePlace, error) {
+	switch included, err := a.Relay.BacksUpFiles(ctx); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return unknownPlace, nil
+	case err != nil:
+		return unknownPlace, err
+	case included:
+		return inStore, nil
+	}
+	return inBucket, nil
+}
+
+const mountAdvice = "check that the relay's folder store/files is mounted and readable"
+
+// writePlainBackup does not open the backup, which this process may be unable to see.
+func (a *Admin) writePlainBackup(ctx context.Context, dir string) error {
+	place, err := a.askFilePlace(ctx)
+	if err != nil {
+		return err
+	}
 	err = a.Relay.Backup(ctx, dir)
 	if err != nil {
 		return err
 	}
+	state, note := "complete", ""
+	switch place {
+	case unknownPlace:
+		state, note = "written", "\nif the relay runs with --files, back up that bucket separately"
+	case inBucket:
+		note = "\n" + bucketNote
+	case inStore:
+		damaged, err := a.Relay.CountDamagedFiles(ctx)
+		if err != nil {
+			return fmt.Errorf("the backup %s was written, but its stored files could not be checked: %w", dir, err)
+		}
+		if damaged > 0 {
+			return fmt.Errorf("the backup %s can be restored, but is incomplete, because %d of the relay's stored files are "+
+				"missing or damaged; %s, and run sotto inbox check on the backup", dir, damaged, mountAdvice)
+		}
+	}
 	return a.print(struct {
 		Dir string `json:"dir"`
-	}{dir}, "the backup is complete; to restore it, copy "+console.ShellWord(dir)+" and run sotto serve --data with the copy"+
-		"\nit has not been checked; sotto inbox check does that, and names any stored file that it lacks"+
-		"\nif the relay runs with --files, back up that bucket separately")
+	}{dir}, "the backup is "+state+"; to restore it, copy "+console.ShellWord(dir)+" and run sotto serve --data with the copy"+
+		"\nit has not been checked; sotto inbox check does that, and names any stored file that it lacks"+note)
 }
 
 // addDatedBackup adds a backup to a series. It removes checked ones only once the new one's store has passed the check.
 // Damaged files make it fail only after that, since the backup has everything else.
 func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep int) error {
+	place, err := a.askFilePlace(ctx)
+	if err != nil {
+		return err
+	}
 	name := series.UnusedName()
 	unchecked := series.Path(name + backups.UncheckedSuffix)
-	err := a.Relay.Backup(ctx, unchecked)
+	err = a.Relay.Backup(ctx, unchecked)
 	if err != nil {
 		return err
 	}
@@ -55,7 +98,7 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep 
 	}
 	// This comes first, so that copies do not pile up even if the check ends the process.
 	abandoned, abandonErr := series.PruneUnchecked(relay, name, 1)
-	result, err := checkBackup(ctx, unchecked)
+	result, err := checkBackup(ctx, unchecked, place)
 	if err != nil {
 		err = fmt.Errorf("the backup %s has failed its check, so all checked ones were kept: %w", unchecked, err)
 		return errors.Join(err, abandonErr)
@@ -67,18 +110,29 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep 
 	}
 
 	text := result.text()
-	var spared string
-	if damage == nil {
-		text += "\nthe backup " + series.Path(name) + " is complete and checked"
-	} else {
+	earlier, err := series.Before(relay, name)
+	if err != nil {
+		return err
+	}
+	var spared []string
+	switch {
+	case damage != nil:
 		damage = fmt.Errorf("the backup %s can be restored, but %w", series.Path(name), damage)
-		spared, err = latestUndamaged(ctx, series, relay)
+		undamaged, err := latestUndamaged(ctx, series, earlier, result.place)
 		if err != nil {
 			return errors.Join(damage, err)
 		}
-	}
-	if spared != "" {
-		text += "\nkeeping " + series.Path(spared) + " until a new backup is undamaged"
+		if undamaged != "" {
+			spared = []string{undamaged}
+			text += "\nkeeping " + series.Path(undamaged) + " until a new backup is undamaged"
+		}
+	case result.mayLackFiles():
+		spared = slices.DeleteFunc(earlier, func(name string) bool { return serve.LocalFiles(series.Path(name)) == "" })
+		text += "\nthe backup " + series.Path(name) + " is checked, except for its stored files"
+		a.Console.Warnf("warning: the backup has no stored files, and the relay is too old to say whether it uses a bucket, "+
+			"so all backups with files are kept; unless it runs with --files, %s", mountAdvice)
+	default:
+		text += "\nthe backup " + series.Path(name) + " is complete and checked"
 	}
 	removed, err := series.Prune(relay, name, spared, keep)
 	if err != nil {
@@ -97,30 +151,33 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep 
 	return errors.Join(damage, err)
 }
 
-// checkBackup returns an error unless the store of a backup is intact. The result lists any damaged files.
-func checkBackup(ctx context.Context, dir string) (result checkResult, err error) {
+// checkBackup returns an error if the store of a backup is damaged, or if its folder of files is empty although it
+// should not be. The result lists any damaged files.
+func checkBackup(ctx context.Context, dir string, place filePlace) (result checkResult, err error) {
 	store := &Store{Data: dir}
 	err = store.Run(ctx, func(s *Store, ctx context.Context) (err error) {
-		result, err = s.check(ctx)
+		result, err = s.check(ctx, place)
 		return err
 	})
 	if len(result.Damaged) > 0 {
 		err = fmt.Errorf("%w (%s)", errDamagedStore, strings.Join(result.Damaged, "; "))
+	} else if len(result.DamagedFiles) > 0 && serve.LocalFiles(dir) == "" {
+		err = fmt.Errorf("it has none of the relay's %d stored files; %s; if they are lost, copy that folder from a backup, "+
+			"or give up each with sotto admin files erase ID, such as %s", result.MissingFiles, mountAdvice, result.DamagedFiles[0].ID)
 	}
 	return result, err
 }
 
-// latestUndamaged returns the name of the latest backup that still passes its check. Earlier results do not tell, because
+// latestUndamaged returns the latest of the named backups that still passes its check. Earlier results do not tell, because
 // damage to a file reaches every backup that has a hard link to it. If none passes, it returns the latest that once did,
 // which may have some of the files, or else "".
-func latestUndamaged(ctx context.Context, series backups.Series, relay crypto.PublicKey) (string, error) {
-	names, _, err := series.Members(relay)
+func latestUndamaged(ctx context.Context, series backups.Series, names []string, place filePlace) (string, error) {
 	names = slices.DeleteFunc(names, series.WasDamaged)
-	if err != nil || len(names) == 0 {
-		return "", err
+	if len(names) == 0 {
+		return "", nil
 	}
 	for _, name := range names {
-		result, err := checkBackup(ctx, series.Path(name))
+		result, err := checkBackup(ctx, series.Path(name), place)
 		switch {
 		case ctx.Err() != nil:
 			return "", ctx.Err()

@@ -19,18 +19,31 @@ type checkResult struct {
 	MissingFiles int           `json:"missing_files,omitempty"` // also those that may be in a bucket
 	DamagedFiles []damagedFile `json:"damaged_files,omitempty"`
 	Damaged      []string      `json:"damaged,omitempty"`
+
+	place filePlace
 }
+
+// A filePlace says where a relay keeps the contents of stored files.
+type filePlace int
+
+const (
+	unknownPlace filePlace = iota // no relay has been asked, or it is too old to tell
+	inStore
+	inBucket
+)
 
 type damagedFile struct {
 	ID    string `json:"id"`
 	Cause string `json:"cause"`
 }
 
+const bucketNote = "the relay keeps stored files in the bucket of --files; back up that bucket separately"
+
 var errDamagedStore = errors.New("the store is damaged: restore a backup, or start serve with --quarantine")
 
 // Check reads everything and verifies its checksums.
 func (s *Store) Check(ctx context.Context) error {
-	result, err := s.check(ctx)
+	result, err := s.check(ctx, unknownPlace)
 	if err != nil {
 		return err
 	}
@@ -49,7 +62,7 @@ func (s *Store) Check(ctx context.Context) error {
 	return err
 }
 
-func (s *Store) check(ctx context.Context) (checkResult, error) {
+func (s *Store) check(ctx context.Context, place filePlace) (checkResult, error) {
 	c, err := s.disk.Check(ctx)
 	if err != nil {
 		return checkResult{}, err
@@ -58,20 +71,28 @@ func (s *Store) check(ctx context.Context) (checkResult, error) {
 	if len(c.Damaged) > 0 {
 		return result, nil // the records of files may be unreadable
 	}
-	areLocal := serve.LocalFiles(s.Data) != ""
+	result.place = place
+	if place == unknownPlace && serve.LocalFiles(s.Data) != "" {
+		result.place = inStore
+	}
 	result.Files, err = admin.FindDamagedFiles(ctx, s.disk.State(), s.disk.Files(), func(id string, cause error) {
 		result.MissingFiles++
-		if areLocal {
+		if result.place == inStore {
 			result.DamagedFiles = append(result.DamagedFiles, damagedFile{id, cause.Error()})
 		}
 	})
 	return result, err
 }
 
+// mayLackFiles reports whether there are files that are either lost or in a bucket.
+func (r checkResult) mayLackFiles() bool { return r.place == unknownPlace && r.MissingFiles > 0 }
+
 func (r checkResult) text() string {
 	lines := []string{fmt.Sprintf("%d messages of %d bytes and %d values are intact", r.Messages, r.Bytes, r.Values)}
 	switch all := r.Files + r.MissingFiles; {
-	case r.MissingFiles > len(r.DamagedFiles):
+	case r.place == inBucket:
+		lines = append(lines, bucketNote)
+	case r.mayLackFiles():
 		lines = append(lines, fmt.Sprintf("%d stored files are not in this directory; "+
 			"they are lost unless the relay keeps them in the bucket of --files", r.MissingFiles))
 	case all > 0:

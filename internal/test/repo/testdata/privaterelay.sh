@@ -90,6 +90,7 @@ start_authority 443
 
 sotto doctor "wss://$DOMAIN" | tee "$work/doctor.log"
 [ "$(grep -cE '^ok +(invites|links|push) |kept for 100y' "$work/doctor.log")" = 5 ]
+grep '^warn  backups .*there is no backup' "$work/doctor.log"
 [ "$(curl -fsSL -o /dev/null -w '%{url_effective}' "http://$DOMAIN")" = "https://$DOMAIN/demo/" ]
 
 # The owner posts, a guest joins by a link, and an outsider fetches a file.
