@@ -59,13 +59,35 @@ func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error
 	case info.IsDir():
 		return "", fmt.Errorf("%s: it is a directory; give the path of a file", path)
 	case mode&0o077 == 0 || runtime.GOOS == "windows":
-	case warn != nil && (mode&0o017 == 0 || mode&0o002 == 0 && IsOnReadOnlyMount(path)):
+	case warn != nil && (isOnlyForGroup(mode) || mode&0o002 == 0 && IsOnReadOnlyMount(path)):
 		warn(mode)
 	default:
 		return "", fmt.Errorf("%s: other users have access to it (mode %04o); %s, "+
-			"and treat the key as exposed if they may have read it", path, mode, HowToRestrict(path))
+			"and treat the key as exposed if they may have read it%s", path, mode, HowToRestrict(path), fsGroupAdvice(path, mode))
 	}
 	return read(f, limit)
+}
+
+// isOnlyForGroup reports whether a mode gives no access beyond the owner, except to the group for reading and writing.
+func isOnlyForGroup(mode fs.FileMode) bool { return mode&0o017 == 0 }
+
+// fsGroupAdvice continues the refusal of a mode that Kubernetes may have set, and would set again after a chmod.
+func fsGroupAdvice(path string, mode fs.FileMode) string {
+	switch {
+	case runtime.GOOS != "linux" || !isOnlyForGroup(mode):
+		return ""
+	case IsOnReadOnlyMount(path):
+		return "; in Kubernetes, fsGroup always gives the group access to a Secret, so use crypto.LoadSharedIdentity"
+	}
+	return "; in Kubernetes, also set fsGroupChangePolicy: OnRootMismatch, or fsGroup gives the group access again at each mount"
+}
+
+// AccessWarning returns the warning for a file that [ReadSecret] has accepted with one. what is like "the identity file".
+func AccessWarning(what, path string) string {
+	if IsOnReadOnlyMount(path) {
+		return "other users can read " + what + "; " + HowToRestrict(path)
+	}
+	return what + " is accessible to its group; unless it is a mounted secret, restrict it with chmod 600"
 }
 
 // HowToRestrict returns the advice for a file with secrets that other users can access.
@@ -98,9 +120,8 @@ func PEM(text string) (pem []byte) {
 }
 
 func read(f *os.File, limit int64) (string, error) {
-	tooLarge := fmt.Errorf("%s: %w (more than %d bytes); check the path", f.Name(), ErrTooLarge, limit)
-	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > limit {
-		return "", tooLarge
+	if isLarger(f, limit) {
+		return "", tooLarge(f, limit)
 	}
 	// Pipes and devices have no size. Of one that is not text, the beginning is enough to refuse it.
 	r := io.LimitReader(f, limit+1)
@@ -114,7 +135,7 @@ func read(f *os.File, limit int64) (string, error) {
 		return "", err
 	}
 	if int64(len(data)) > limit {
-		return "", tooLarge
+		return "", tooLarge(f, limit)
 	}
 	text, err := Decode(data)
 	if err != nil {
@@ -123,13 +144,26 @@ func read(f *os.File, limit int64) (string, error) {
 	return text, nil
 }
 
+// isLarger reports whether f is a regular file of more than limit bytes.
+func isLarger(f *os.File, limit int64) bool {
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular() && info.Size() > limit
+}
+
+func tooLarge(f *os.File, limit int64) error {
+	return fmt.Errorf("%s: %w (more than %d bytes); check the path", f.Name(), ErrTooLarge, limit)
+}
+
 const sampleBytes = 64 << 10 // even, for UTF-16
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 // Decode returns the text of a file without a byte order mark, and with "\n" at the end of every
 // line. UTF-16 requires a byte order mark. Invalid UTF-8 is kept: comments and paths may contain it.
-func Decode(data []byte) (string, error) {
+func Decode(data []byte) (string, error) { return decode(data, 0) }
+
+// decode is Decode for a part of a file that follows some lines.
+func decode(data []byte, linesBefore int) (string, error) {
 	text := string(data)
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		if len(data) < 2 || order.Uint16(data) != 0xfeff {
@@ -143,7 +177,7 @@ func Decode(data []byte) (string, error) {
 	}
 	text = lineEnds.Replace(strings.TrimPrefix(text, "\ufeff"))
 	if before, _, found := strings.Cut(text, "\x00"); found {
-		return "", fmt.Errorf("line %d: %w", strings.Count(before, "\n")+1, ErrEncoding)
+		return "", fmt.Errorf("line %d: %w", linesBefore+strings.Count(before, "\n")+1, ErrEncoding)
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"

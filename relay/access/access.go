@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -96,7 +97,7 @@ func Open(c Config) (*Authenticator, error) {
 		a.keys = append(a.keys, list)
 	}
 	for i, path := range files.Tokens {
-		list := &tokenList{path: path, log: a.log}
+		list := &tokenList{path: path, log: a.log, memory: memlimit.NewList(tokenBytes)}
 		if i > 0 {
 			list.suffix = " of " + path
 		}

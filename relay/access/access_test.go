@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -99,8 +100,11 @@ func FuzzFiles(f *testing.F) {
 	f.Add("-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END PUBLIC KEY-----\n")
 	f.Add(`{"publish":["a/+"],"subscribe":["#"]}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		set, _, _ := parseTokens(text)
-		assert.LessOrEqual(t, len(set), strings.Count(text, "\n")+1)
+		p := tokenParser{set: make(tokenSet)}
+		for line := range input.Lines(text) {
+			_ = p.addLine(line)
+		}
+		assert.LessOrEqual(t, len(p.set), strings.Count(text, "\n")+1)
 		jwks, err := parseJWKS([]byte(text))
 		assert.True(t, err == nil || jwks.keys == nil)
 		keys, err := parsePEMKeys([]byte(text))

@@ -108,7 +108,8 @@ func checkPublicKey(key any) error {
 
 // readSharedSecret returns the text of a file, without the space around it, as the only key.
 func readSharedSecret(path string, log *slog.Logger) ([]jose.JSONWebKey, error) {
-	text, err := readSecretFile(path, maxKeyBytes, log)
+	warnIfReadable(path, log)
+	text, err := input.ReadFile(path, maxKeyBytes)
 	secret := input.Trim(text)
 	switch {
 	case err != nil:

@@ -12,12 +12,16 @@ import (
 	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 const (
 	maxTokenFile = 256 << 20
 	mostWarnings = 100 // about one file
+
+	// tokenBytes is the measured memory of a token in a tokenSet that has just grown. In a full one, it is 60.
+	tokenBytes = 102
 )
 
 // A tokenSet maps the hashes of tokens to their line numbers. The time that a lookup takes therefore says
@@ -31,6 +35,7 @@ type tokenList struct {
 	log    *slog.Logger
 
 	reloading sync.Mutex
+	memory    *memlimit.List
 	set       atomic.Pointer[tokenSet]
 }
 
@@ -58,21 +63,26 @@ func (l *tokenList) subject(hash [sha256.Size]byte) (string, bool) {
 func (l *tokenList) reload() error {
 	l.reloading.Lock()
 	defer l.reloading.Unlock()
-	text, err := readSecretFile(l.path, maxTokenFile, l.log)
+	warnIfReadable(l.path, l.log)
+	p := tokenParser{set: make(tokenSet)}
+	err := l.memory.Replace(func(reserve func() error) error {
+		return input.ScanFile(l.path, maxTokenFile, func(line input.Line) error {
+			if err := reserve(); err != nil {
+				return err
+			}
+			return p.addLine(line)
+		})
+	})
 	if err != nil {
 		return fmt.Errorf("cannot read the tokens: %w", err)
 	}
-	set, doubts, err := parseTokens(text)
-	if err != nil {
-		return fmt.Errorf("cannot read the tokens: %s: %w", l.path, err)
-	}
-	if len(set) == 0 {
+	if len(p.set) == 0 {
 		l.log.Warn("the token file is empty, so it admits nobody", "file", l.path)
 	}
-	warnEach(l.log, doubts, func(d doubt) {
+	warnEach(l.log, p.doubts, func(d doubt) {
 		l.log.Warn("a token "+d.problem+"; it is accepted until you remove the line, or replace it with one from sotto token", "file", l.path, "line", d.line)
 	})
-	l.set.Store(&set)
+	l.set.Store(&p.set)
 	return nil
 }
 
@@ -82,27 +92,30 @@ type doubt struct {
 	problem string
 }
 
-// parseTokens returns at most one doubt more than are logged.
-func parseTokens(text string) (set tokenSet, doubts []doubt, err error) {
-	set = make(tokenSet)
-	for line := range input.Lines(text) {
-		token := input.Token(strings.TrimRight(line.Text, ",;")) // a spreadsheet adds empty cells
-		switch {
-		case token == "":
-			continue
-		case strings.ContainsFunc(token, isNotInToken):
-			return nil, nil, fmt.Errorf("line %d: a token may contain only printable ASCII without spaces, quotes, commas and semicolons; write one per line, and start names or comments with a space and #", line.Number)
-		}
-		hash, problem := sha256.Sum256([]byte(token)), implausibility(token)
-		if earlier := set[hash]; earlier > 0 && problem == "" {
-			problem = fmt.Sprintf("is also on line %d, so removing that line does not revoke it", earlier)
-		}
-		if problem != "" && len(doubts) <= mostWarnings {
-			doubts = append(doubts, doubt{line.Number, problem})
-		}
-		set[hash] = line.Number
+// A tokenParser collects the tokens of a file.
+type tokenParser struct {
+	set    tokenSet
+	doubts []doubt // at most one more than are logged
+}
+
+func (p *tokenParser) addLine(line input.Line) error {
+	token := input.Token(strings.TrimRight(line.Text, ",;")) // a spreadsheet adds empty cells
+	switch {
+	case token == "":
+		return nil
+	case strings.ContainsFunc(token, isNotInToken):
+		return fmt.Errorf("line %d: a token may contain only printable ASCII without spaces, quotes, commas and semicolons; "+
+			"write one per line, and start names or comments with a space and #", line.Number)
 	}
-	return set, doubts, nil
+	hash, problem := sha256.Sum256([]byte(token)), implausibility(token)
+	if earlier := p.set[hash]; earlier > 0 && problem == "" {
+		problem = fmt.Sprintf("is also on line %d, so removing that line does not revoke it", earlier)
+	}
+	if problem != "" && len(p.doubts) <= mostWarnings {
+		p.doubts = append(p.doubts, doubt{line.Number, problem})
+	}
+	p.set[hash] = line.Number
+	return nil
 }
 
 // warnEach calls warn for the first mostWarnings items.
@@ -117,11 +130,9 @@ func warnEach[T any](log *slog.Logger, items []T, warn func(T)) {
 
 func isNotInToken(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`"',;`, r) }
 
-// readSecretFile only warns about a file that others can read, because container platforms mount secrets
-// that way.
-func readSecretFile(path string, limit int64, log *slog.Logger) (string, error) {
+// warnIfReadable does not refuse a file that others can read, because container platforms mount secrets that way.
+func warnIfReadable(path string, log *slog.Logger) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o004 != 0 && runtime.GOOS != "windows" {
 		log.Warn("other users can read a file with secrets; "+input.HowToRestrict(path), "file", path)
 	}
-	return input.ReadFile(path, limit)
 }

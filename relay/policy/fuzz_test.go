@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // FuzzParseKeys: the digits of every key in the set are in the file, and the set
@@ -32,4 +34,14 @@ func FuzzParseKeys(f *testing.F) {
 		require.NoError(t, err)
 		assert.Equal(t, set, got)
 	})
+}
+
+func parseKeys(text string) (keySet, error) {
+	set := make(keySet)
+	for line := range input.Lines(text) {
+		if err := set.addLine(line); err != nil {
+			return nil, err
+		}
+	}
+	return set, nil
 }

@@ -11,12 +11,16 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
+	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // A KeyFile is a set of Ed25519 keys that is read from a file: one key a line, as
 // 64 hex digits in either case. Empty lines are skipped, and so is everything from a
 // "#" to the end of its line. A file without keys lets nobody in.
+//
+// All files of keys and tokens together may take a third of the process's memory
+// limit. A file that would take more is an error.
 //
 // All methods may be called concurrently. None starts a goroutine.
 type KeyFile struct {
@@ -27,13 +31,14 @@ type KeyFile struct {
 	// last. Nobody who logs in waits for it.
 	reload sync.Mutex
 	seen   os.FileInfo // of the last attempt to read; nil: there was no file
+	memory *memlimit.List
 }
 
 // OpenKeyFile reads the keys in the file at path. The error names the file and,
 // of a line that is no key, the number: never what stands there, which may be a
 // secret that came into the wrong file.
 func OpenKeyFile(path string) (*KeyFile, error) {
-	f := &KeyFile{path: path}
+	f := &KeyFile{path: path, memory: memlimit.NewList(keyBytes)}
 	f.keys.Store(new(keySet))
 	if _, err := f.Reload(); err != nil {
 		return nil, err
@@ -63,24 +68,49 @@ func (f *KeyFile) Reload() (removed []crypto.PublicKey, err error) {
 	f.reload.Lock()
 	defer f.reload.Unlock()
 	f.seen = look(f.path)
-	text, err := input.ReadFile(f.path, maxKeyFile)
+	set := make(keySet)
+	err = f.memory.Replace(func(reserve func() error) error {
+		return input.ScanFile(f.path, maxKeyFile, func(line input.Line) error {
+			if err := reserve(); err != nil {
+				return err
+			}
+			return set.addLine(line)
+		})
+	})
 	if err != nil {
 		return nil, fmt.Errorf("policy: %w", err)
 	}
-	set, err := parseKeys(text)
-	if err != nil {
-		return nil, fmt.Errorf("policy: %s: %w", f.path, err)
-	}
-	for k := range *f.keys.Swap(&set) {
-		if _, still := set[k]; !still {
-			removed = append(removed, k)
-		}
-	}
-	return removed, nil
+	return f.keys.Swap(&set).without(set), nil
 }
 
-// maxKeyFile is the size limit in bytes, enough for several million keys.
-const maxKeyFile = 512 << 20
+// without returns the keys of s that are not in other. It counts them first, because a growing slice
+// would take several times their memory while both sets are there.
+func (s keySet) without(other keySet) []crypto.PublicKey {
+	count := 0
+	for k := range s {
+		if _, found := other[k]; !found {
+			count++
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	keys := make([]crypto.PublicKey, 0, count)
+	for k := range s {
+		if _, found := other[k]; !found {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+const (
+	// maxKeyFile is the size limit in bytes, enough for several million keys.
+	maxKeyFile = 512 << 20
+
+	// keyBytes is the measured memory of a key in a keySet that has just grown. In a full one, it is 50.
+	keyBytes = 85
+)
 
 // watchInterval is the time between two looks at a file that is watched.
 const watchInterval = time.Second
@@ -130,15 +160,12 @@ func same(a, b os.FileInfo) bool {
 	return os.SameFile(a, b) && a.Size() == b.Size() && a.Mode() == b.Mode() && a.ModTime().Equal(b.ModTime())
 }
 
-func parseKeys(text string) (keySet, error) {
-	set := make(keySet)
-	for line := range input.Lines(text) {
-		field, _, _ := strings.Cut(line.Text, "#")
-		k, err := input.Key(strings.TrimRight(input.Trim(field), ",;"))
-		if err != nil {
-			return nil, fmt.Errorf("line %d: %w; write one key per line, and start names or comments with #", line.Number, err)
-		}
-		set[k] = struct{}{}
+func (s keySet) addLine(line input.Line) error {
+	field, _, _ := strings.Cut(line.Text, "#")
+	k, err := input.Key(strings.TrimRight(input.Trim(field), ",;"))
+	if err != nil {
+		return fmt.Errorf("line %d: %w; write one key per line, and start names or comments with #", line.Number, err)
 	}
-	return set, nil
+	s[k] = struct{}{}
+	return nil
 }
