@@ -274,10 +274,6 @@ func TestServeAcceptsMountedIdentity(t *testing.T) {
 		assert.Equal(t, key, r.key)
 		assert.Contains(t, r.errOut.String(), "accessible to its group")
 	}
-	for _, mode := range []os.FileMode{0o440, 0o660, 0o644} {
-		require.NoError(t, os.Chmod(file, mode))
-		assert.Contains(t, sotto(t, "id", "--identity", file).errOut, "chmod 600", "a client's identity must be private")
-	}
 }
 
 func TestUDPClientThatOnlyListens(t *testing.T) {

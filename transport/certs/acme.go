@@ -42,6 +42,10 @@ type ACMEOptions struct {
 	// others may look into is refused.
 	CacheDir string
 
+	// AllowGroupAccess accepts a CacheDir that its group can use, with a warning in the log.
+	// Kubernetes' fsGroup gives the directories of a volume such a mode.
+	AllowGroupAccess bool
+
 	// Email is where the authority may write to, if not empty.
 	Email string
 
@@ -70,10 +74,19 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certs: checking the cache directory: %w", err)
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" {
+	log := cmp.Or(o.Logger, slog.Default())
+	switch mode := info.Mode().Perm(); {
+	case mode&0o077 == 0 || runtime.GOOS == "windows":
+	case mode&0o007 == 0 && o.AllowGroupAccess:
+		log.Warn("the directory of certificates is accessible to its group; unless it is a mounted volume, restrict it with chmod 700",
+			"dir", o.CacheDir, "mode", fmt.Sprintf("%04o", mode))
+	case mode&0o007 == 0:
+		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to its group (mode %#o); set it to 0700, "+
+			"and with Kubernetes' fsGroup, also set fsGroupChangePolicy: OnRootMismatch", o.CacheDir, mode)
+	default:
 		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to others (mode %#o); set it to 0700", o.CacheDir, mode)
 	}
-	failures := &failureLog{log: cmp.Or(o.Logger, slog.Default()).With("hosts", o.Hosts), logged: make(map[string]time.Time)}
+	failures := &failureLog{log: log.With("hosts", o.Hosts), logged: make(map[string]time.Time)}
 	client := *cmp.Or(o.HTTPClient, http.DefaultClient)
 	client.Transport = observedTransport{cmp.Or(client.Transport, http.DefaultTransport), failures}
 	return &ACME{failures: failures, firstHost: o.Hosts[0], manager: &autocert.Manager{

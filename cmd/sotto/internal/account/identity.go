@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -77,15 +78,20 @@ func (o *IDOptions) loadOrCreate() (id *crypto.Identity, file string, err error)
 	return id, file, err
 }
 
-// LoadIdentity is crypto.LoadIdentity, but only warns if others can read a file on a read-only mount. Container platforms
-// provide secrets that way.
+// LoadIdentity is crypto.LoadIdentity, but accepts the modes that [AccessWarner] does.
 func LoadIdentity(con *console.Console, file string) (*crypto.Identity, error) {
-	if !input.IsOnReadOnlyMount(file) {
-		return crypto.LoadIdentity(file)
+	return crypto.LoadSharedIdentity(file, AccessWarner(con, file))
+}
+
+// AccessWarner returns the argument warn of input.ReadSecret for a file with a key. It is nil, so that only the owner may
+// have access, except on Linux and on read-only mounts, where container platforms choose the mode.
+func AccessWarner(con *console.Console, file string) func(fs.FileMode) {
+	if runtime.GOOS != "linux" && !input.IsOnReadOnlyMount(file) {
+		return nil
 	}
-	return crypto.LoadSharedIdentity(file, func(mode fs.FileMode) {
-		con.Warnf("warning: other users can read %s (mode %04o); %s", file, mode, input.HowToRestrict(file))
-	})
+	return func(mode fs.FileMode) {
+		con.Warnf("warning: %s", input.AccessWarning(fmt.Sprintf("%s (mode %04o)", file, mode), file))
+	}
 }
 
 // loadOrCreateIdentity is crypto.LoadOrCreateIdentity with saveIdentity.
@@ -100,7 +106,7 @@ func loadOrCreateIdentity(con *console.Console, file string) (*crypto.Identity, 
 	}
 	err = saveIdentity(id, file, file)
 	if errors.Is(err, fs.ErrExist) { // another process was faster
-		return crypto.LoadIdentity(file)
+		return LoadIdentity(con, file)
 	}
 	return id, WithRemedy(err)
 }

@@ -33,7 +33,7 @@ func OpenSlot(con *console.Console, file string) (*Slot, error) {
 		return nil, fmt.Errorf("no file can be created in %s; check the permissions, or choose another file with --identity", dir)
 	}
 	s := &Slot{File: file, IsTaken: exists(file)}
-	s.Current, _ = crypto.LoadIdentity(file) // a damaged file is a reason to restore one
+	s.Current, _ = LoadIdentity(con, file) // a damaged file is a reason to restore one
 	return s, nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -32,8 +34,8 @@ func newRoomKey(file string) (*crypto.GroupKey, error) {
 	return key, nil
 }
 
-func loadRoomKey(file string) (*crypto.GroupKey, error) {
-	text, err := input.ReadSecret(file, 64<<10, nil)
+func loadRoomKey(con *console.Console, file string) (*crypto.GroupKey, error) {
+	text, err := input.ReadSecret(file, 64<<10, account.AccessWarner(con, file))
 	if err != nil {
 		return nil, fmt.Errorf("--key: %w", err)
 	}
@@ -57,7 +59,7 @@ func (ch *chat) loadKey() (err error) {
 	case ch.NewKeyFile != "":
 		ch.key, err = newRoomKey(ch.NewKeyFile)
 	case ch.KeyFile != "":
-		ch.key, err = loadRoomKey(ch.KeyFile)
+		ch.key, err = loadRoomKey(ch.Console, ch.KeyFile)
 	}
 	return err
 }

@@ -241,7 +241,9 @@ func (s *Service) loadTLS(e *endpoint, res *resources) (*tls.Config, error) {
 			}
 			dir = filepath.Join(cache, "sotto", "acme")
 		}
-		acme, err := certs.NewACME(certs.ACMEOptions{Hosts: e.acme, CacheDir: dir, DirectoryURL: e.directory, Logger: s.Log})
+		acme, err := certs.NewACME(certs.ACMEOptions{
+			Hosts: e.acme, CacheDir: dir, AllowGroupAccess: true, DirectoryURL: e.directory, Logger: s.Log,
+		})
 		if err != nil {
 			return nil, err
 		}

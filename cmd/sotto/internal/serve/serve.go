@@ -192,15 +192,11 @@ func (s *Service) loadIdentity() (*crypto.Identity, error) {
 	return loadRelayIdentity(s.Identity, s.Log)
 }
 
-// loadRelayIdentity loads or creates the identity of serve. Unlike a client's, it may be accessible
-// to its group, because container platforms mount secrets that way.
+// loadRelayIdentity loads or creates the identity of serve. It may be accessible to its group on
+// any system, because container platforms mount secrets that way.
 func loadRelayIdentity(file string, log *slog.Logger) (*crypto.Identity, error) {
 	id, err := crypto.LoadSharedIdentity(file, func(mode fs.FileMode) {
-		warning := "the identity file is accessible to its group; unless it is a mounted secret, restrict it with chmod 600"
-		if input.IsOnReadOnlyMount(file) {
-			warning = "other users can read the identity file; " + input.HowToRestrict(file)
-		}
-		log.Warn(warning, "file", file, "mode", fmt.Sprintf("%04o", mode))
+		log.Warn(input.AccessWarning("the identity file", file), "file", file, "mode", fmt.Sprintf("%04o", mode))
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return crypto.LoadOrCreateIdentity(file)
