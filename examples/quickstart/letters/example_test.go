@@ -118,11 +118,11 @@ func Example_groups() {
 	var doors *client.Subscription
 	for g, err := range dave.JoinedGroups(ctx) { // his groups, and then each new one
 		check(err)
-		doors, err = g.Topics(client.NamesClear).Subscribe(ctx, "doors/+")
+		doors, err = g.Topics(client.NamesBlinded).Subscribe(ctx, "doors/+")
 		check(err)
 		break
 	}
-	_, err = group.Topics(client.NamesClear).Publish(ctx, "doors/front", []byte("open"))
+	_, err = group.Topics(client.NamesBlinded).Publish(ctx, "doors/front", []byte("open"))
 	check(err)
 	for p, err := range doors.Messages(ctx) {
 		check(err)

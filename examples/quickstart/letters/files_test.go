@@ -28,7 +28,7 @@ func Example_files() {
 		}
 	})
 	defer carol.Close()
-	// 64 MiB of unread letters, from anybody, would stop the files.
+	// Letters that nobody takes would eventually hold up the files.
 	go carol.Handle(ctx, func(context.Context, *client.Letter) error { return client.ErrDiscarded })
 
 	check(alice.SendFilePath(ctx, carol.Key(), "photo.jpg"))

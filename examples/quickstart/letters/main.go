@@ -20,19 +20,26 @@ func main() {
 	bob := connect(ctx, "bob.key", nil)
 	defer bob.Close()
 
-	_, err := alice.Send(ctx, bob.Key(), client.Text("hello"))
+	_, err := alice.Send(ctx, bob.Key(), client.Text("hello"), client.Until(client.Stored))
 	check(err)
 	for letter, err := range bob.Messages(ctx) {
 		check(err)
-		fmt.Println(letter.Protection, letter.Text()) // sealed hello
-		break
+		if letter.From == alice.Key() {
+			fmt.Println(letter.Protection, letter.Text()) // sealed hello
+			break
+		}
 	}
 }
 
 func connect(ctx context.Context, keyFile string, configure func(*client.Config)) *client.Client {
 	id, err := crypto.LoadOrCreateIdentity(keyFile)
 	check(err)
-	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: configure})
+	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(config *client.Config) {
+		config.SealedOnly = true // so that no relay can forge From
+		if configure != nil {
+			configure(config)
+		}
+	}})
 	check(err)
 	return c
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // A preset holds the defaults that the clients of another system expect. The zero value holds
-// sotto's own. docs/compatibility.md describes them.
+// sotto's own. docs/reference/presets.md describes them.
 type preset struct {
 	dialect string   // at the root of WebSocket listeners, and on streams that can speak it
 	schemes []string // of the default listeners, which accept connections on all addresses
