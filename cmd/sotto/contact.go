@@ -70,6 +70,7 @@ func parseContactAdd(cmd *cli.Context) (_ *contact.Options, err error) {
 	if o.Contact.Name, err = account.ParseName(cmd.Args().First()); err != nil {
 		return nil, fmt.Errorf("NAME, which comes before KEY: %w", err)
 	}
+	account.WarnOfChange(cmd.Console, cmd.Args().First(), o.Contact.Name)
 	key, err := o.Book.Resolve(cmd.Args().Get(1))
 	if err != nil {
 		return nil, fmt.Errorf("KEY: %w", err)

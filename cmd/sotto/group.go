@@ -128,7 +128,7 @@ func groupExample(comment, args string) []cli.Example {
 }
 
 func asFlag() cli.Flag {
-	return cli.String("as", "", "your `NAME` in the group, which is remembered (default: none)")
+	return cli.PersonName("as", "your `NAME` in the group, which is remembered (default: none)")
 }
 
 // oneRelayFlags name a relay or have credentials, which no other relay may get.
@@ -162,6 +162,7 @@ func groupAction(least, most int, parse func(*cli.Context, *group.Options) (work
 			if o.As, err = group.ParseLabel(as); err != nil {
 				return nil, fmt.Errorf("--as: %w", err)
 			}
+			account.WarnOfChange(cmd.Console, as, o.As)
 		}
 		if o.Timeout, err = timeout(cmd); err != nil {
 			return nil, err
@@ -225,6 +226,7 @@ func parseGroupCreate(cmd *cli.Context, o *group.Options) (work, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TITLE: %w", err)
 	}
+	account.WarnOfChange(cmd.Console, cmd.Args().First(), name)
 	return func(ctx context.Context) error { return group.Create(ctx, o, name, cmd.Bool("read-only")) }, nil
 }
 

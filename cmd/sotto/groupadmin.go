@@ -87,6 +87,7 @@ func parseGroupRename(cmd *cli.Context, o *group.Options) (work, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TITLE: %w", err)
 	}
+	account.WarnOfChange(cmd.Console, cmd.Args().Get(1), title)
 	return func(ctx context.Context) error { return group.Rename(ctx, o, title) }, nil
 }
 

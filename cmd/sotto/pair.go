@@ -25,8 +25,9 @@ func pairCommand() *cli.Command {
 			"or if you have neither, that is the relay where you meet.\n\n" +
 			"Pairing again updates a contact's relay, and renames it if --name is given.",
 		Flags: clientFlags(append([]cli.Flag{
-			cli.String("name", "", "your `NAME` for the other side (default: the one that it suggests, or words of its fingerprint)").NoEnv(), // SOTTO_NAME belongs to send
-			cli.String("as", "", "suggest this `NAME` for yourself"),
+			cli.PersonName("name", "your `NAME` for the other side (default: the one that it suggests, or words of its fingerprint)").
+				NoEnv(), // SOTTO_NAME belongs to send
+			cli.PersonName("as", "suggest this `NAME` for yourself"),
 			peerTimeoutFlag(),
 		}, inviteFlags("")...)...),
 		Action: cli.Do(parsePair, contact.Pair),
@@ -39,11 +40,13 @@ func parsePair(cmd *cli.Context) (_ *contact.PairOptions, err error) {
 		if o.Contact.Name, err = account.ParseName(cmd.String("name")); err != nil {
 			return nil, fmt.Errorf("--name: %w", err)
 		}
+		account.WarnOfChange(cmd.Console, cmd.String("name"), o.Contact.Name)
 	}
 	if cmd.String("as") != "" {
 		if o.As, err = account.ParseName(cmd.String("as")); err != nil {
 			return nil, fmt.Errorf("--as: %w", err)
 		}
+		account.WarnOfChange(cmd.Console, cmd.String("as"), o.As)
 	}
 	var code *pairing.Code
 	if cmd.Args().Present() {

@@ -54,6 +54,18 @@ func TestPair(t *testing.T) {
 	assert.Regexp(t, `(?s)Bob +`+bobKey+`.*bob-2 +`+carolKey, succeeds(t, nil, "contact").out)
 }
 
+func TestPairReportsAChangedName(t *testing.T) {
+	t.Parallel()
+	home(t)
+	succeeds(t, nil, "use", runRelay(t).url)
+	bobFile, _ := person(t)
+	alice, code := inviteToPair(t, nil, "--as", "علی\u200cرضا")
+	got := succeeds(t, environment{"SOTTO_IDENTITY": bobFile}, "pair", code, "--as", "Bob (work)")
+	assert.Regexp(t, "^علی\u200cرضا ", got.out)
+	assert.NotContains(t, got.errOut, "calls itself")
+	assert.Contains(t, alice.exits(0).errOut, `calls itself "Bob (work)", but has the name "Bob work"`)
+}
+
 // TestPairAcrossRelays has a configuration directory for each side.
 func TestPairAcrossRelays(t *testing.T) {
 	t.Parallel()

@@ -227,5 +227,6 @@ func noContact(lines []contactLine, name string) error {
 	if len(names) == 0 {
 		return ErrNoContact
 	}
-	return fmt.Errorf("%w, and the closest match is %q", ErrNoContact, names[input.Nearest(foldName(name), slices.Sorted(maps.Keys(names)))])
+	closest := names[input.Nearest(foldName(name), slices.Sorted(maps.Keys(names)))]
+	return fmt.Errorf("%w, and the closest match is %s", ErrNoContact, console.Quote(closest))
 }

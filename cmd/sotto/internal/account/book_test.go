@@ -41,16 +41,36 @@ func requireText(t *testing.T, path, want string) {
 }
 
 func TestParseName(t *testing.T) {
-	for _, name := range []string{"Ada", "Abe Cadden", "Zoë O’Brien (work)", "李明", "नमस्ते", "Mum ❤️", "bob@home", "007"} {
+	for _, name := range []string{"Ada", "Abe Cadden", "Zoë O’Brien (work)", "李明", "नमस्ते", "Mum ❤️", "bob@home", "007",
+		"علی\u200cرضا", "ശ്രീധരന്\u200d", "ジョン・スミス", "山田\u3000太郎", "迈克尔·乔丹", "ד״ר כהן", "J.\u00a0Doe", "👩\u200d💻 Ada", "Ada \U0001faea"} {
 		got, err := ParseName(" " + name + "\n")
 		assert.NoError(t, err, name)
 		assert.Equal(t, name, got)
 	}
 	for _, name := range []string{"", "-m", "a,b", "a: b", "a # b", "a\x1b", "a\xff", "\u3164", "Version", "sotto://x", key1.String(),
-		Contact{Key: key1}.Short(), "DEADBEEF (a b)", "ｄｅａｄｂｅｅｆ", "dead\ufe0fbeef", strings.Repeat("x", 41)} {
+		Contact{Key: key1}.Short(), "DEADBEEF (a b)", "ｄｅａｄｂｅｅｆ", "dead\ufe0fbeef", "dead\u200dbeef é",
+		strings.Repeat("x", 41)} {
 		_, err := ParseName(name)
 		assert.Error(t, err, name)
 	}
+}
+
+func TestOnlyAlikeNamesAreNumbered(t *testing.T) {
+	long := strings.Repeat("x", maxName)
+	var lines []contactLine
+	for _, name := range []string{"सुमन", "コウ", "Zoe", long} {
+		lines = append(lines, contactLine{Contact: Contact{Name: name}})
+	}
+	for name, want := range map[string]string{"समन": "समन", "ゴウ": "ゴウ", "Zoë": "Zoë-2", long: long[2:] + "-2"} {
+		assert.Equal(t, want, unusedName(lines, name))
+	}
+}
+
+func TestNameFindsWhatEarlierReleasesStored(t *testing.T) {
+	b, _, _ := bookWith(t, fmt.Sprintf("علی رضا = %v\n", key1))
+	c, err := b.Resolve("علی\u200cرضا")
+	require.NoError(t, err)
+	assert.Equal(t, key1, c.Key)
 }
 
 func TestContactSpellings(t *testing.T) {
@@ -134,6 +154,8 @@ func TestSavePeer(t *testing.T) {
 		{key3, "", "ALICE", "ALICE-2", 3},
 		{key3, "", "аlice\u3164", "аlice-2", 3}, // with a Cyrillic letter
 		{key3, "", "AIice", "AIice-2", 3},
+		{key3, "", "аl\u200dice", "аl\u200dice-2", 3},
+		{key3, "", "María del Carmen Fernández de la Cruz", "María del Carmen Fernández de la Cruz", 3},
 		{key3, "", "--x\nalice = (y) # \x1b[2J", "x alice y 2J", 3},
 		{key3, "", key1.String(), words, 3},
 		{key3, "", "", words, 3},

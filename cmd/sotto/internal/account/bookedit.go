@@ -118,7 +118,8 @@ func unusedName(lines []contactLine, base string) string {
 	}
 	name := base
 	for n := 2; taken[outline(name)]; n++ {
-		name = base + "-" + strconv.Itoa(n)
+		suffix := "-" + strconv.Itoa(n)
+		name = cutName(base, maxName-len(suffix)) + suffix
 	}
 	return name
 }

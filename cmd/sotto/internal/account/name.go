@@ -11,6 +11,8 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/escape"
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
@@ -18,18 +20,54 @@ const (
 	// maxName is the length of a name in characters. A key has more, in any encoding.
 	maxName = 40
 
-	namePunctuation = " .-_'’@+&()"
+	// namePunctuation ends with the signs that Catalan, Chinese, Japanese, Hebrew and Tibetan write within names.
+	namePunctuation = " .-_'’@+&()" + "·‧・･゠\u05be\u05f3\u05f4\u0f0b"
+
+	// wordEndings are the invisible characters that matter at the end of a name: the joiners and the direction marks.
+	wordEndings = "\u200c\u200d\u200e\u200f\u061c"
 )
 
 // likeAddress matches what begins as a shortened address does.
 var likeAddress = regexp.MustCompile(`^(0x)?[0-9a-f]{8}`)
 
-// ParseName checks the name of a contact, and returns it without quotes and extra space.
+// TidyName removes the space around a name or title. It puts one space for each run of plain spaces, line breaks and
+// characters that override the direction of text. Other invisible characters are part of the spelling in many scripts and
+// in emoji, so they are replaced only in a name that is otherwise ASCII.
+func TidyName(text string) string {
+	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII && !isFormat(r) && !unicode.IsSpace(r) })
+	words := strings.FieldsFunc(text, func(r rune) bool {
+		if isFormat(r) {
+			return isASCII || !escape.Safe(r)
+		}
+		return r == ' ' || unicode.IsSpace(r) && !escape.Safe(r)
+	})
+	name := strings.TrimLeftFunc(strings.Join(words, " "), input.IsSpace)
+	return strings.TrimRightFunc(name, func(r rune) bool { return input.IsSpace(r) && !strings.ContainsRune(wordEndings, r) })
+}
+
+// UnquoteName is like TidyName, but first removes the quotes that enclose the text.
+func UnquoteName(text string) string {
+	if content := input.Unquote(text); content != input.Trim(text) {
+		return TidyName(content)
+	}
+	return TidyName(text)
+}
+
+// WarnOfChange tells the user if the name that is used differs from the one that was typed, by more than the space and the
+// straight quotes around it.
+func WarnOfChange(c *console.Console, typed, name string) {
+	const enclosing = `"' ` + "\t\r\n"
+	if strings.Trim(typed, enclosing) != strings.Trim(name, enclosing) {
+		c.Warnf("warning: %q is changed to %s, without enclosing quotes, extra space and hidden characters", typed, console.Quote(name))
+	}
+}
+
+// ParseName checks the name of a contact, and returns it as UnquoteName does.
 func ParseName(s string) (string, error) {
-	name := strings.Join(input.Fields(input.Unquote(s)), " ")
+	name := UnquoteName(s)
 	first, _ := utf8.DecodeRuneInString(name)
 	setting, _ := cutSetting(name)
-	switch folded := foldName(name); {
+	switch folded := foldName(VisiblePart(name)); {
 	case folded == "" || utf8.RuneCountInString(name) > maxName:
 		return "", fmt.Errorf("a name must have 1 to %d characters", maxName)
 	case !canBeginName(first) || strings.ContainsFunc(name, func(r rune) bool { return !canBeInName(r) }):
@@ -43,11 +81,27 @@ func ParseName(s string) (string, error) {
 }
 
 func canBeginName(r rune) bool {
-	return unicode.In(r, unicode.Letter, unicode.Number, unicode.So) && !isInvisible(r) && r != utf8.RuneError
+	isEmoji := r >= 0x1f000 && r <= 0x1faff // also one that is newer than Go's tables
+	return isEmoji || unicode.In(r, unicode.Letter, unicode.Number, unicode.So) && !isInvisible(r) && r != utf8.RuneError
 }
 
 func canBeInName(r rune) bool {
-	return canBeginName(r) || unicode.In(r, unicode.Mark, unicode.Sk) && r != '`' && r != '^' || strings.ContainsRune(namePunctuation, r)
+	if unicode.In(r, unicode.Mark, unicode.Sk, unicode.Zs, unicode.Cf) {
+		return escape.Safe(r) && r != '`' && r != '^'
+	}
+	return canBeginName(r) || strings.ContainsRune(namePunctuation, r)
+}
+
+func isFormat(r rune) bool { return unicode.Is(unicode.Cf, r) }
+
+// VisiblePart returns a name without the characters that have no shape of their own.
+func VisiblePart(name string) string {
+	return strings.Map(func(r rune) rune {
+		if isFormat(r) || isInvisible(r) {
+			return -1
+		}
+		return r
+	}, name)
 }
 
 func isInvisible(r rune) bool {
@@ -57,8 +111,10 @@ func isInvisible(r rune) bool {
 // IsSameName reports whether two names differ at most in case and in their Unicode form.
 func IsSameName(a, b string) bool { return foldName(a) == foldName(b) }
 
-// foldName returns the same string for names that differ only in case or in their Unicode form.
+// foldName returns the same string for names that differ only in case or in their Unicode form. A joiner counts as a space,
+// because earlier releases have stored it as one.
 func foldName(name string) string {
+	name = strings.Join(input.Fields(name), " ")
 	return strings.Map(func(r rune) rune {
 		switch {
 		case isInvisible(r):
@@ -77,18 +133,32 @@ var lookalikes = strings.NewReplacer(strings.Split(
 // outline returns the same string for most names that a reader could take for each other.
 func outline(name string) string {
 	return lookalikes.Replace(strings.Map(func(r rune) rune {
-		if unicode.Is(unicode.Mn, r) || strings.ContainsRune(namePunctuation, r) {
+		if isAccent(r) || strings.ContainsRune(namePunctuation, r) {
 			return -1
 		}
 		return r
-	}, norm.NFKD.String(foldName(name))))
+	}, norm.NFKD.String(foldName(VisiblePart(name)))))
 }
 
-// CleanName makes a valid name of a stranger's text, with room for a number. It may return "".
+// isAccent reports whether r is a mark that a reader may overlook. Vowel signs, as in Hindi and Thai, and the voicing marks of
+// Japanese make another name.
+func isAccent(r rune) bool {
+	isVoicing := r == '\u3099' || r == '\u309a'
+	return unicode.Is(unicode.Mn, r) && !isVoicing &&
+		unicode.In(r, unicode.Inherited, unicode.Cyrillic, unicode.Hebrew, unicode.Arabic)
+}
+
+// CleanName makes a valid name of a stranger's text. It may return "".
 // Parentheses are removed, since they could imitate the address that follows a name in the output.
 func CleanName(text string) string {
-	runes := []rune(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !canBeInName(r) || strings.ContainsRune(" ()", r) }), " "))
-	text = strings.TrimLeftFunc(string(runes[:min(len(runes), maxName-len("-999999"))]), func(r rune) bool { return !canBeginName(r) })
-	name, _ := ParseName(text)
+	words := strings.FieldsFunc(text, func(r rune) bool { return !canBeInName(r) || strings.ContainsRune(" ()", r) })
+	text = strings.TrimLeftFunc(strings.Join(words, " "), func(r rune) bool { return !canBeginName(r) })
+	name, _ := ParseName(cutName(text, maxName))
 	return name
+}
+
+// cutName returns at most so many characters of a name.
+func cutName(name string, length int) string {
+	runes := []rune(name)
+	return TidyName(string(runes[:min(len(runes), length)]))
 }

@@ -75,6 +75,20 @@ func stringParser(c *Context, f Flag) func(Setting) (string, error) {
 	return Setting.Text
 }
 
+// PersonName is like String, but leaves it to the command to remove quotes and space, because a name may end in an
+// invisible character.
+func PersonName(name, usage string) Flag {
+	return define(name, "", usage, func(*Context, Flag) func(Setting) (string, error) {
+		return func(s Setting) (string, error) {
+			text, err := s.Text()
+			if text != "" && text == input.Unquote(s.Literal) { // there is no comment
+				return s.Literal, nil
+			}
+			return text, err
+		}
+	})
+}
+
 // Verbatim returns a flag for content, in which quotes, spaces and # have no special meaning.
 func Verbatim(name, usage string) Flag {
 	return define(name, "", usage, func(*Context, Flag) func(Setting) (string, error) {

@@ -30,6 +30,12 @@ func Printable(s string) string {
 	return b.String()
 }
 
+// Quote is like Printable, but adds double quotes and escapes those within s. Unlike %q, it keeps the joiners and spaces that
+// scripts and emoji need.
+func Quote(s string) string { return `"` + Printable(quoteEscaper.Replace(s)) + `"` }
+
+var quoteEscaper = strings.NewReplacer(`"`, `\"`, `\`, `\\`, "\t", `\t`)
+
 // Indented is like Printable, but keeps line breaks. It indents continuation lines, so that they
 // cannot pass for another message.
 func Indented(s string) string {

@@ -64,9 +64,13 @@ func (o *PairOptions) save(ctx context.Context, peer pairing.Contact) error {
 	name, err := o.Book.SavePeer(ctx, c, peer.Name)
 	switch {
 	case errors.Is(err, account.ErrNameTaken):
-		err = fmt.Errorf("--name: %w, so the other side is saved as %q; give it another name with sotto contact add NAME %s", err, name, console.ShellWord(name))
+		err = fmt.Errorf("--name: %w, so the other side is saved as %s; give it another name with sotto contact add NAME %s",
+			err, console.Quote(name), console.ShellWord(name))
 	case err != nil:
 		return fmt.Errorf("paired, but not saved: %w; then run: sotto contact add NAME %s", err, console.ShellWord(c.KeyText()))
+	case c.Name == "" && peer.Name != "" && name != peer.Name:
+		o.Book.Console.Warnf("the other side calls itself %s, but has the name %s in your contacts",
+			console.Quote(peer.Name), console.Quote(name))
 	}
 	c.Name = name
 	result := struct {

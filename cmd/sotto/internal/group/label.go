@@ -4,15 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/internal/escape"
-	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // A label is a group's title, or the name that a member takes in a group. Its rules are looser than those for the name of a
@@ -23,6 +22,10 @@ const maxLabel = 255 // bytes, as in an alias and in an invitation link
 // doubleQuotes could seem to end the quotation in which a label is shown.
 const doubleQuotes = "\"“”„‟″‶＂〃〝〞ʺ˝ˮ״❝❞"
 
+// harmlessQuotes matches a quotation within a label, and a quote within a word, as in Hebrew abbreviations.
+var harmlessQuotes = regexp.MustCompile(strings.ReplaceAll(`(^|[\pZ\p{Han}])[Q][\pL\pN\pS][^Q]*[Q]($|[^:Q])|\pL[Q]\pL`,
+	"Q", doubleQuotes))
+
 // likeAddress matches a whole address, and a shortened one as it follows the name of a contact.
 var likeAddress = regexp.MustCompile(`(?i)[0-9a-f]{64}|\( ?[0-9a-f]{8} ?\)`)
 
@@ -30,8 +33,9 @@ var likeAddress = regexp.MustCompile(`(?i)[0-9a-f]{64}|\( ?[0-9a-f]{8} ?\)`)
 var longID = regexp.MustCompile(`^([0-9a-f]{12})[0-9a-f]{52}$`)
 
 // ParseLabel checks a member's name, and returns it without quotes and extra space.
-func ParseLabel(text string) (string, error) {
-	label := strings.Join(input.Fields(input.Unquote(text)), " ")
+func ParseLabel(text string) (string, error) { return checkLabel(account.UnquoteName(text)) }
+
+func checkLabel(label string) (string, error) {
 	switch {
 	case account.IsSameName(label, "") || len(label) > maxLabel:
 		return "", fmt.Errorf("a name must have 1 to %d bytes", maxLabel)
@@ -57,30 +61,31 @@ func ParseTitle(text string) (string, error) {
 		return "", err
 	case strings.HasPrefix(title, "-"):
 		return "", errors.New("a title must not begin with -, as a flag does")
-	case input.Unquote(title) != title:
+	case account.UnquoteName(title) != title:
 		return "", errors.New("a title must not be enclosed in quotes")
-	case strings.Contains(title, "/") && likeAddress.MatchString(title):
+	case strings.Contains(title, "/") && likeAddress.MatchString(account.VisiblePart(title)):
 		return "", errors.New("a title must not look like the OWNER/ID of a group")
 	}
 	return title, nil
 }
 
 // cleanLabel returns another member's label as it was typed, unless it could mislead the reader. It then returns only its
-// words, which may be none.
-func cleanLabel(text string) string {
+// words, which may be none, and reports that.
+func cleanLabel(text string) (label string, isSimplified bool) {
 	text = longID.ReplaceAllString(text, "$1…")
-	label, err := ParseLabel(text)
-	hasHiddenPart := strings.ContainsFunc(label, func(r rune) bool { return unicode.Is(unicode.Cf, r) })
-	hasQuotes := strings.ContainsAny(label, doubleQuotes) || strings.Contains(label, "''")
-	if err != nil || hasHiddenPart || hasQuotes || likeAddress.MatchString(norm.NFKC.String(label)) {
-		return account.CleanName(text)
+	label, err := checkLabel(account.TidyName(text))
+	visible := account.VisiblePart(label)
+	hasQuotes := strings.ContainsAny(harmlessQuotes.ReplaceAllString(visible, ""), doubleQuotes) || strings.Contains(visible, "''")
+	if err != nil || hasQuotes || likeAddress.MatchString(norm.NFKC.String(visible)) {
+		label = account.CleanName(text)
 	}
-	return label
+	return label, !slices.Equal(strings.Fields(label), strings.Fields(text))
 }
 
 // nameFromTitle returns a name for commands that is as close as possible to another member's title.
 func nameFromTitle(title string) string {
-	name, err := ParseTitle(cleanLabel(title))
+	label, _ := cleanLabel(title)
+	name, err := ParseTitle(label)
 	if err != nil {
 		name = account.CleanName(title)
 	}

@@ -30,7 +30,7 @@ type groupResult struct {
 func (o *Options) printGroup(r *record, status, reason string) error {
 	line := r.Name
 	if r.Title != r.Name && r.Title != "" {
-		line += fmt.Sprintf(" (%q)", r.Title)
+		line += " (" + console.Quote(r.Title) + ")"
 	}
 	if line += ": " + status; reason != "" {
 		line += ": " + reason
@@ -44,7 +44,8 @@ func Create(ctx context.Context, o *Options, name string, isReadOnly bool) error
 		if err := s.recordNewGroups(ctx); err != nil {
 			return err
 		} else if r, _ := s.shelf.find(name); r != nil {
-			return fmt.Errorf("you have a group %q already; choose another name, or give that one up with sotto group leave", r.Name)
+			return fmt.Errorf("you have a group %s already; choose another name, or give that one up with sotto group leave",
+				console.Quote(r.Name))
 		}
 		newGroup := s.client.NewGroup
 		if isReadOnly {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -126,7 +127,8 @@ func (s *session) unnamed(owner crypto.PublicKey, id crypto.GroupID) *record {
 }
 
 func (o *Options) noGroup() error {
-	return fmt.Errorf("you have no group %q; sotto group list shows yours, and sotto group create or join adds one", o.Group)
+	return fmt.Errorf("you have no group %s; sotto group list shows yours, and sotto group create or join adds one",
+		console.Quote(o.Group))
 }
 
 func (s *session) notFound() error {
@@ -137,9 +139,9 @@ func (s *session) notFound() error {
 		return fmt.Errorf("the relay at %s is too old to keep the names of your groups; upgrade it, "+
 			"or give the group's OWNER/ID, which sotto group list --json shows where you have joined it", s.account.Address)
 	}
-	return fmt.Errorf("the relay at %s has no group of yours with the name %q; "+
+	return fmt.Errorf("the relay at %s has no group of yours with the name %s; "+
 		"run sotto group list where you have joined it, which shows its name and stores that at the relay, or give its OWNER/ID; "+
-		"%s. %s", s.account.Address, s.Group, mayBeElsewhere, mayHaveExpired)
+		"%s. %s", s.account.Address, console.Quote(s.Group), mayBeElsewhere, mayHaveExpired)
 }
 
 // recordNewGroups names the groups that the identity has joined by an invitation, or has on another machine.

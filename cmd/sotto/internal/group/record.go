@@ -144,7 +144,7 @@ func (s *shelf) find(name string) (*record, error) {
 }
 
 func errSameName(name string) error {
-	return fmt.Errorf("several groups are called %q; give one's OWNER/ID from sotto group list --json", name)
+	return fmt.Errorf("several groups are called %s; give one's OWNER/ID from sotto group list --json", console.Quote(name))
 }
 
 // A naming has what is known of a group's names. Each may be empty.

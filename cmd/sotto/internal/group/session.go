@@ -391,8 +391,12 @@ func (o *Options) print(value any, format string, args ...any) error {
 // who names a user by its contact, or else by its address and the name that it has chosen.
 func who(book *account.Book, key crypto.PublicKey, name string) string {
 	c := book.ByKey(key)
-	if name = cleanLabel(name); c.Name != "" || name == "" {
+	name, isSimplified := cleanLabel(name)
+	if c.Name != "" || name == "" {
 		return c.Short()
+	}
+	if isSimplified {
+		return fmt.Sprintf(`%s "%s" [name simplified]`, c.Short(), name)
 	}
 	return fmt.Sprintf(`%s "%s"`, c.Short(), name)
 }
