@@ -1,6 +1,7 @@
 // Names that people choose themselves, and which of them could be confused.
 
 import type { Key } from '../../sdk/js/src/index.js';
+import { confusables } from './confusables.js';
 import type { GroupRecord } from './grouprecord.js';
 import { cutName, shortKey } from './text.js';
 
@@ -9,6 +10,14 @@ const visibleLetters = 12;
 
 /** White space, and what looks like it. */
 const blanks = /[\s\u2800\u115f\u1160\u3164\uffa0]+/g;
+
+/**
+ * The marks that a reader may overlook: any on a Latin letter, and accents and vowel points elsewhere. Vowel signs, as in Hindi
+ * and Thai, and the voicing marks of Japanese make another name.
+ */
+const accents = /(?<=[a-z\d]|^)\p{M}+|(?=\p{M})(?![\u3099\u309a])[\p{sc=Inherited}\p{sc=Cyrl}\p{sc=Hebr}\p{sc=Arab}]/gu;
+
+const asciiByLookalike = new Map(Object.entries(confusables).flatMap(([ascii, all]) => Array.from(all, (one) => [one, ascii])));
 
 /** Everybody whom the user knows. The page and the service worker name people from it alike. */
 export interface Circle {
@@ -61,32 +70,39 @@ function nameByKey(key: Key): string {
 
 /** Returns the name that somebody has suggested. If it is blank or looks like that of another contact, a part of the key comes first. */
 export function nameFromSuggestion(key: Key, suggestion: string, contacts: { key: Key; name: string }[]): string {
-  const name = cutName(suggestion.replace(blanks, ' '));
+  const name = cutName(suggestion.replace(blanks, (run) => (/^\p{Zs}$/u.test(run) ? run : ' ')));
   const byKey = nameByKey(key);
   if (!/[\p{L}\p{N}\p{S}]/u.test(name)) return byKey;
-  return contacts.some((c) => c.key !== key && looksAlike(outline(name), outline(c.name || shortKey(c.key)))) ? cutName(`${byKey}: ${name}`) : name;
+  const own = outline(name);
+  const isAlike = contacts.some((c) => c.key !== key && outline(c.name || shortKey(c.key)) === own);
+  return isAlike ? cutName(`${byKey}: ${name}`) : name;
 }
 
 /** Returns the name that somebody else has chosen, in a form that cannot pass for the user. */
 export function apartFromUser(name: string, ownName: string): string {
-  const isAlike = ['You', ownName].some((own) => own !== '' && looksAlike(outline(name), outline(own)));
+  const isAlike = ['You', ownName].some((own) => own !== '' && outline(name) === outline(own));
   return isAlike ? `Somebody called “${name}”` : name;
 }
 
 /** Returns the keys whose names are blank, or look like that of another key. A key may be listed with several names. */
 export function withAlikeNames(people: [Key, string][]): Set<Key> {
   const all = people.map(([key, name]) => ({ key, isBlank: !/[\p{L}\p{N}\p{S}]/u.test(name.replace(blanks, '')), letters: outline(name) }));
-  return new Set(all.filter((a) => a.isBlank || all.some((b) => a.key !== b.key && looksAlike(a.letters, b.letters))).map((a) => a.key));
-}
-
-/** Compares outlines. It errs towards yes: any letter outside ASCII may imitate one within it. */
-function looksAlike(x: string[], y: string[]): boolean {
-  return x.length === y.length && x.every((letter, i) => letter === y[i] || letter < '\x80' !== y[i]! < '\x80');
+  return new Set(all.filter((a) => a.isBlank || all.some((b) => a.key !== b.key && a.letters === b.letters)).map((a) => a.key));
 }
 
 /** Returns the first letters and digits of a name, without case, accents and the differences that fonts hide. */
-function outline(name: string): string[] {
-  const letters = name.replace(blanks, '').normalize('NFKD').toLowerCase().replace(/[i1|]/g, 'l').replace(/[^\p{L}\p{N}]/gu, '');
-  if (letters === '') return [name, ...Array<string>(visibleLetters).fill('')]; // symbols only, which resemble nothing but themselves
-  return Array.from(letters.replaceAll('0', 'o').replaceAll('rn', 'm').replaceAll('vv', 'w')).slice(0, visibleLetters);
+function outline(name: string): string {
+  const visible = name.replace(blanks, '').replace(/\p{Default_Ignorable_Code_Point}/gu, '');
+  // Some lookalikes decompose into letters that resemble nothing, so they are replaced first.
+  const decomposed = Array.from(visible, (letter) => asciiByLookalike.get(letter) ?? letter).join('').normalize('NFKD');
+  const folded = Array.from(decomposed, foldLetter).join('').replace(/[i1|]/g, 'l').replaceAll('0', 'o');
+  const letters = folded.replace(/[^\p{L}\p{N}\p{M}]/gu, '').replace(accents, '').normalize('NFC');
+  if (letters === '') return visible; // symbols only, which resemble nothing but themselves
+  return Array.from(letters.replaceAll('rn', 'm').replaceAll('vv', 'w')).slice(0, visibleLetters).join('');
+}
+
+/** Returns the ASCII that a letter resembles in either case, or else the letter, in lower case. */
+function foldLetter(letter: string): string {
+  const lower = letter.toLowerCase();
+  return asciiByLookalike.get(letter) ?? asciiByLookalike.get(lower) ?? asciiByLookalike.get(letter.toUpperCase()) ?? lower;
 }

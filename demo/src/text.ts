@@ -61,9 +61,30 @@ export function hue(key: Key): number {
   return Math.floor((parseInt(key.slice(0, 4), 16) / 0x10000) * 12);
 }
 
-/** Cuts what somebody calls himself. Joiners and the tags of flag emoji are part of the spelling, and stay. */
+/** The longest name or title, in characters as a reader counts them, and in the bytes that links and chats have room for. */
+const longestName = { characters: 40, bytes: 255 };
+
+/** Control characters, halves of characters, and whatever breaks a line, overrides the direction of text or hides some. */
+const unsafe = /[\p{Cc}\p{Cs}\u2028-\u202e\u2066-\u206f\ufeff\ufff9-\ufffb]/gu;
+
+/** A flag, or a letter or emoji with all that is attached to it. Firefox has Intl.Segmenter only since version 125. */
+const character = /(?:\p{RI}{2}|.)(?:\u200d\p{Extended_Pictographic}|[\p{M}\p{Cf}\p{Emoji_Modifier}])*/gu;
+
+/** Makes a name or title safe to show, and ends it with an ellipsis if it is too long. Its spelling stays. */
 export function cutName(name: string): string {
-  return [...name.replace(/(?![\p{Join_Control}\u{e0020}-\u{e007f}])\p{C}/gu, '').trim()].slice(0, 40).join('');
+  const safe = name.replace(unsafe, '');
+  // Direction marks could reorder the words of a Latin name, which has no need of them.
+  const isRightToLeft = /(?=\p{L})[\p{sc=Arabic}\p{sc=Hebrew}\p{sc=Syriac}\p{sc=Thaana}]/u.test(safe);
+  const whole = (isRightToLeft ? safe : plainName(safe)).replace(/^[\s\p{Cf}]+/u, '').trimEnd();
+  const characters = whole.slice(0, 2 * longestName.bytes).match(character) ?? [];
+  if (characters.length <= longestName.characters && fitsName(whole)) return whole;
+  const kept = characters.slice(0, longestName.characters - 1);
+  while (!fitsName(`${kept.join('')}…`)) kept.pop();
+  return `${kept.join('')}…`;
+}
+
+function fitsName(text: string): boolean {
+  return new TextEncoder().encode(text).length <= longestName.bytes;
 }
 
 /** Returns the name of a file without the marks that turn letters around, by which a program looks like a picture. */

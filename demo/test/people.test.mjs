@@ -9,6 +9,7 @@ import { enter, link } from './devicekit.mjs';
 import {
   auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay, scratch,
 } from './kit.mjs';
+import { User } from './programkit.mjs';
 import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
 
 const phone = { viewport: { width: 390, height: 760 } };
@@ -107,6 +108,38 @@ describe('people', { skip: !existsSync(browser) && `there is no ${browser}` }, (
       await p.go('chats');
       await rowOf(p, /Knitting/).waitFor();
     }
+  });
+
+  test('names and titles in ten scripts pass between the program and the page, and an imitation is marked', async (t) => {
+    const scotland = '🏴\u{e0067}\u{e0062}\u{e0073}\u{e0063}\u{e0074}\u{e007f}';
+    const [ownName, title] = [`علی\u200cرضا ${scotland}`, 'Семья\u00a0👨\u200d👩\u200d👧'];
+    const [[ann], bot, eve] = await Promise.all([come(t, 1), ...[0, 1].map(() => User.come(t, relay.program, relay))]);
+    const route = await ann.createGroup(title, ownName);
+    const url = await makeLink(ann);
+    for (const user of [bot, eve]) assert.equal((await user.runs('group join', url)).stdout, `${title}: member\n`);
+    await ann.go(route);
+    await ann.say('welcome');
+    await ann.page.locator('.messages li:not(.unsent)').filter({ hasText: 'welcome' }).waitFor();
+    assert.ok((await bot.runs('read', title)).stdout.includes(`"${ownName}": welcome`));
+
+    let count = 0;
+    const authorOf = async (user, name) => {
+      const text = `post ${++count}.`;
+      await user.runs('post', title, '--as', name, '-m', text);
+      return (await ann.page.locator('.messages li').filter({ hasText: text }).locator('.who').textContent()).trim();
+    };
+    const names = [
+      '王小明', 'Оля', 'Ζωή', 'ד״ר כהן (עבודה)\u200f', 'ശ്രീധരന്\u200d', 'क्\u200dषमा', 'สม\u200bชาย', '山田\u3000太郎', '김민준 ❤\ufe0f',
+      'Zoe\u0308 👩🏽\u200d💻', 'Peter',
+    ];
+    for (const name of names) assert.equal(await authorOf(bot, name), name);
+    assert.equal(await authorOf(eve, 'Реtеr'), `Реtеr ${eve.key.slice(0, 6)}…${eve.key.slice(-4)}`);
+    assert.match(await authorOf(eve, 'Уоu'), /^Somebody called “Уоu”/);
+
+    const own = names.slice(3, 7).join(' ');
+    await bot.runs('group create', own);
+    await ann.page.goto((await bot.runs('group invite', own)).stdout.trim());
+    assert.ok((await ann.page.getByText('כהן').first().textContent()).includes(own));
   });
 
   test('somebody who has paired without a name gets it later', async (t) => {
