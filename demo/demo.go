@@ -33,11 +33,11 @@ const Path = "/demo/"
 //go:embed dist
 var dist embed.FS
 
-// policy is the Content-Security-Policy: what is ours, images that the user was sent,
+// policy is the Content-Security-Policy: what is ours, images, video and audio that the user was sent,
 // and no script that is made of text. The one Trusted Types policy names the service worker.
 // The verb stands for the allowed relays.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src %s; img-src 'self' data: blob:; " +
-	"manifest-src 'self'; worker-src 'self'; " +
+	"media-src blob:; manifest-src 'self'; worker-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types worker"
 
 // Handler serves the page at Path below any prefix, and is for any number of goroutines. Other

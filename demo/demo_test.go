@@ -87,6 +87,7 @@ func TestHandler(t *testing.T) {
 func TestPolicy(t *testing.T) {
 	checkPolicy(t, demo.Path, "dist", map[string]string{
 		"img-src": "'self' data: blob:", "manifest-src": "'self'", "worker-src": "'self'", "trusted-types": "worker",
+		"media-src": "blob:",
 	})
 	checkPolicy(t, demo.FilePath, "dist/file", nil)
 	assert.Contains(t, ask("GET", demo.FilePath).Header.Get("X-Robots-Tag"), "noindex")

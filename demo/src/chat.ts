@@ -165,6 +165,7 @@ export class Chat {
   /** Sends a file, and keeps it until it has arrived. A signed one travels in one message, which MERK-BREP clients can read. */
   async sendFile(to: Key, file: File, signed: boolean): Promise<void> {
     if (signed && file.size > mostSignedBytes) throw new Error('A signed file must be smaller than 4 MiB. Untick “signed only” to send it encrypted.');
+    if (file.size > mostFileBytes) await this.uploads.refuseForPage(to, file);
     const entry = { ...newEntry(to, 'file', plainName(file.name), signed), size: file.size };
     await this.book.put(to, entry);
     if (file.size <= mostFileBytes) await this.book.putFile(to, entry, file).catch(() => undefined);

@@ -30,6 +30,7 @@ const ownFailures: Sentences = [
   ['too many transfers', 'They are busy with other files. Try again in two minutes.'],
   ['disk is full', 'Their device is full.'],
   ['cannot save it', 'Their device could not save it.'],
+  [notes.tooLarge, 'It is too large for them.'],
   ['size limits', 'It is too large for them.'],
   ['the file was refused', 'They did not accept it.'],
   ['discarded', 'They did not accept it.'],
@@ -73,10 +74,12 @@ function sentenceFor({ mine, progress }: Entry, note: string): string {
   return among(ownFailures) ?? plainly({ code: note.split(':')[0] }).text;
 }
 
-/** Says how long the relay keeps a file. The date is only the sender's word. */
+const year = 365 * 86_400_000;
+
+/** Says how long the relay keeps a file, unless that is over a year. The date is only the sender's word. */
 export function availabilityOf(ref: string): string {
   const { expires } = parseRef(ref);
   if (expires <= Date.now()) return 'expired';
-  if (Number.isNaN(new Date(expires).getTime())) return '';
+  if (expires > Date.now() + year) return '';
   return day(expires) === day(Date.now()) ? 'expires today' : `available until ${day(expires)}`;
 }

@@ -5,8 +5,9 @@ import type { Client, Key } from '../../sdk/js/src/index.js';
 import { type Book, mostFileBytes } from './book.js';
 import { type Entry, isLarge, notes } from './entry.js';
 import type { FileTokens } from './filetokens.js';
+import { PlainError } from './problems.js';
 import { hasCode, inSteps, isRefusal } from './storedfiles.js';
-import { keptFileName, messageOf } from './text.js';
+import { keptFileName, messageOf, plainName, size } from './text.js';
 
 /** Large files have their own turn, so that they hold up no photo. */
 const mostAtOnce = { small: 4, large: 2 };
@@ -32,7 +33,14 @@ export class Uploads {
 
   /** Returns undefined until the file is at the relay, or is known not to go there. */
   routeOf(e: Entry): Route | undefined {
-    return e.signed || e.size! > mostFileBytes ? 'live' : this.routes.get(e);
+    return e.signed ? 'live' : this.routes.get(e);
+  }
+
+  /** Refuses a file above `mostFileBytes` if its recipient has a page. Without a connection, the upload finds that out. */
+  async refuseForPage(to: Key, file: File): Promise<void> {
+    const client = this.options.client();
+    if (!client.connected || !(await client.fetchesFiles(to).catch(() => false))) return;
+    throw new PlainError(`${plainName(file.name)} was not sent. They can take files of up to ${size(mostFileBytes)}.`);
   }
 
   /** Begins to upload a file that has no route yet, if it is its turn. */
@@ -79,6 +87,7 @@ export class Uploads {
     if (blob === undefined) throw new Error(notes.fileMissing);
     e.ref = undefined;
     if (!(await client.fetchesFiles(to, signal))) return 'live';
+    if (blob.size > mostFileBytes) throw new Error(`${notes.tooLarge} ${size(mostFileBytes)}`);
     try {
       const ref = await putFile(client, blob, {
         name: keptFileName(e.text),

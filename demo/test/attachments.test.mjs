@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { link, records } from './devicekit.mjs';
@@ -29,6 +29,32 @@ async function download(p, name) {
   const button = p.page.getByRole('button', { name: `Download ${name}` });
   const [saved] = await Promise.all([p.page.waitForEvent('download'), button.dispatchEvent('click')]);
   return readFileSync(await saved.path());
+}
+
+/** Runs in a page, and returns the bytes of a short video. */
+async function recordVideo() {
+  const canvas = document.createElement('canvas');
+  const stream = canvas.captureStream();
+  const recorder = new MediaRecorder(stream, { mimeType: 'video/webm;codecs=vp8' });
+  const parts = [];
+  recorder.addEventListener('dataavailable', ({ data }) => parts.push(data));
+  recorder.start(50);
+  for (let frame = 0; parts.filter(({ size }) => size > 10).length < 3; frame++) {
+    canvas.getContext('2d').fillStyle = `hsl(${frame * 9} 60% 50%)`;
+    canvas.getContext('2d').fillRect(0, 0, canvas.width, canvas.height);
+    await new Promise(requestAnimationFrame);
+  }
+  await new Promise((resolve) => {
+    recorder.addEventListener('stop', resolve);
+    recorder.stop();
+  });
+  return [...new Uint8Array(await new Blob(parts).arrayBuffer())];
+}
+
+/** Returns a second of silence as a WAV file. */
+function silence() {
+  const head = '52494646641f000057415645666d74201000000001000100401f0000401f00000100080064617461401f0000';
+  return Buffer.concat([Buffer.from(head, 'hex'), Buffer.alloc(8000, 128)]);
 }
 
 const entriesOf = async (p) => (await records(p, 'talk')).flat();
@@ -306,6 +332,63 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     for (const name of videos) await ann.sees(name, '✓✓');
     await until(async () => (await said(bob)).length === 5);
     assert.deepEqual(await said(ann), await said(bob));
+  });
+
+  test('video and audio play once they have been fetched, and photos show no size', async (t) => {
+    const [ann, bob] = await come(t, 2);
+    await befriend(ann, bob);
+    const video = Buffer.from(await ann.page.evaluate(recordVideo));
+    const unplayable = { 'list.mp4': '#EXTM3U\n', 'clip.html': video, 'broken.webm': video.subarray(0, 8) };
+    for (const [name, content] of Object.entries({ ...unplayable, 'clip.WEBM': video, 'voice.wav': silence() })) {
+      await pick(ann, name, content);
+      await bob.sees(name, 'Download');
+      assert.equal(await row(bob, name).locator('video, audio').count(), 0);
+      assert.deepEqual(await download(bob, name), Buffer.from(content));
+      await bob.page.getByRole('link', { name: `Save ${name}` }).waitFor();
+    }
+    for (const name of Object.keys(unplayable)) await row(bob, name).locator('video').waitFor({ state: 'detached' });
+    const play = (player) => player.evaluate((e) => Object.assign(e, { loop: true, muted: true }).play());
+    for (const kind of ['video', 'audio']) await play(bob.page.locator(`${kind}[controls]`));
+    await pick(ann, 'photo.png');
+    await showsPhoto(bob, 'photo.png');
+    assert.deepEqual(await bob.page.locator('video').evaluate((e) => [e.paused, e.videoWidth]), [false, 300]);
+    assert.equal(await row(bob, 'photo.png').locator('.state').textContent(), '');
+    await auditPage(bob, 'players');
+
+    await ann.go(await ann.createGroup('Family'));
+    await pick(ann, 'group.png');
+    await ann.page.locator('.messages li:not(.unsent)').filter({ hasText: 'group.png' }).waitFor();
+    assert.doesNotMatch(await row(ann, 'group.png').textContent(), /bytes|kB/);
+    await pick(ann, 'group.webm', video);
+    await ann.click('Download');
+    await play(row(ann, 'group.webm').locator('video'));
+  });
+
+  test('a file of over 256 MiB is refused for a page, and offered to a program', async (t) => {
+    const [[ann, bob], program] = await Promise.all([come(t, 2), programAt(t, sdk, relay, { acceptFile: () => false })]);
+    const [huge, small] = ['huge.mp4', 'small.png'].map((name) => join(scratch(), name));
+    writeFileSync(huge, '');
+    truncateSync(huge, (256 << 20) + 1);
+    writeFileSync(small, png());
+    await befriend(ann, bob);
+    await until(() => program.fetchesFiles(bob.key));
+    await ann.page.setInputFiles('#pick', [huge, small]);
+    await showsPhoto(bob, 'small.png');
+    await ann.page.getByText('huge.mp4 was not sent. They can take files of up to 268.4 MB.').waitFor();
+    assert.deepEqual(await said(ann), ['small.png']);
+
+    await ann.disconnect(`chats/${bob.key}`);
+    await ann.page.setInputFiles('#pick', huge);
+    await ann.sees('huge.mp4', 'waiting to be sent');
+    await ann.go('relay');
+    await ann.click('Connect');
+    await ann.go(`chats/${bob.key}`);
+    await ann.sees('huge.mp4', 'It is too large for them.');
+    assert.deepEqual(await said(bob), ['small.png']);
+
+    await ann.add(program, 'Program');
+    await ann.page.setInputFiles('#pick', huge);
+    await ann.sees('huge.mp4', 'They did not accept it.');
   });
 
   test('a file that the relay refuses travels as a live transfer', async (t) => {

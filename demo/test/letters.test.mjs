@@ -33,6 +33,9 @@ test('an attachment has a harmless name, no token, and any expiry', () => {
   for (const [name, shown] of Object.entries(names)) assert.equal(summaryOf(attachmentLetter(name, refWith())), shown);
   assert.equal(Buffer.from(parseAttachment(attachmentLetter('a', refWith({ kind: 2 }))).ref, 'base64url')[0], 1);
   assert.deepEqual([1n, 2n ** 48n - 1n].map((expiry) => availabilityOf(refWith({ expiry }))), ['expired', '']);
+  const inDays = (days) => availabilityOf(refWith({ expiry: BigInt(Math.floor(Date.now() / 1000) + days * 86_400) }));
+  assert.match(inDays(364), /^available until/);
+  assert.equal(inDays(366), '');
 });
 
 test('a letter with any character replaced is a text, or names the same file', () => {

@@ -28,7 +28,7 @@ export class Bubble {
   /** Without a mouse, whose approach shows the button, a tap on the message opens its menu. */
   private tapped(e: MouseEvent): void {
     if (matchMedia('(hover: hover)').matches) return;
-    if ((e.target as Element).closest('a, button, details, img, dialog') !== null ||
+    if ((e.target as Element).closest('a, button, details, img, video, audio, dialog') !== null ||
       getSelection()?.isCollapsed === false) return;
     this.opener.click();
   }

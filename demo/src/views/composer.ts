@@ -41,7 +41,7 @@ export class Composer {
 
   constructor(private readonly app: App, private readonly drafts: Drafts, private readonly to: Recipient) {
     this.text.value = drafts.get(to.id);
-    this.picker = new FilePicker(to.area, (file) => this.sendFile(file));
+    this.picker = new FilePicker(to.area, (file) => void this.sendFile(file), () => this.report(''));
     this.naming = h('form', { class: 'naming', submit: (e: Event) => this.rename(e) },
       h('p', { class: 'small muted' }, 'Before you write: what should your groups and new contacts call you?'),
       h('div', { class: 'composer-row' },
@@ -123,9 +123,14 @@ export class Composer {
     if (!isTaken) this.setText(this.isEmpty ? text : `${text}\n${this.text.value}`);
   }
 
-  private sendFile(file: File): void {
-    if (this.to.isReader?.()) this.report('The file was not sent.');
-    else if (this.writing.hidden) this.report('Enter your name, and then send the file again.');
-    else void this.attempt(() => this.to.sendFile(file));
+  /** Unlike `attempt`, it leaves the problem of a file that was picked together with this one. */
+  private async sendFile(file: File): Promise<void> {
+    if (this.to.isReader?.()) return this.report('The file was not sent.');
+    if (this.writing.hidden) return this.report('Enter your name, and then send the file again.');
+    try {
+      await this.to.sendFile(file);
+    } catch (err) {
+      this.report(this.to.explain(err));
+    }
   }
 }

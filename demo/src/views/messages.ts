@@ -7,6 +7,7 @@ import type { Drafts } from '../drafts.js';
 import type { GroupChat } from '../groupchat.js';
 import { hasOnlyFile, type Line } from '../grouprecord.js';
 import { apartFromUser } from '../names.js';
+import { seemsPhoto } from '../photos.js';
 import { aboutGroup, type Problem } from '../problems.js';
 import { clock, size } from '../text.js';
 import { Bubble, copyText } from './bubble.js';
@@ -254,7 +255,7 @@ class Row {
     if (file.ref === '' && actions.Discard === undefined) actions.Cancel = () => chat.outgoing.discard(line);
     if (file.ref !== '' && blob === undefined && done === undefined && !lost) actions.Download = () => this.view.attempt(() => this.download());
     if (done && file.ref === '') return `${size(done)} of ${size(file.size)} uploaded`;
-    return `${size(file.size)} · ${state}`;
+    return seemsPhoto(file) ? state : `${size(file.size)} · ${state}`;
   }
 
   private async download(): Promise<void> {

@@ -4,6 +4,7 @@ import { typedByContent } from '../../../sdk/js/src/files/index.js';
 import { h } from '../dom.js';
 import { icon } from '../icons.js';
 import { enlarge } from './enlarged.js';
+import { playable } from './playable.js';
 
 /** A text with more lines scrolls by itself, so that it cannot bury a chat. */
 const mostLines = 50;
@@ -16,7 +17,10 @@ export function said(text: string): HTMLElement {
     (i % 2 === 1 && URL.canParse(part) ? h('a', { href: part, target: '_blank', rel: 'noopener noreferrer', dir: 'ltr' }, part) : part)));
 }
 
-/** The name of a file and, once the content is there, a link that saves it. A photo has a preview instead. */
+/**
+ * The name of a file and, once the content is there, a link that saves it. A photo has a preview instead. Video and audio have
+ * the browser's player above the link.
+ */
 export class FileView {
   readonly element: HTMLElement;
   private readonly name: HTMLElement;
@@ -41,7 +45,7 @@ export class FileView {
   async show(blob: Blob | undefined): Promise<void> {
     if (blob === this.blob) return;
     this.blob = blob;
-    const typed = blob && (await typedByContent(blob).catch(() => undefined)); // the user may have moved it since picking it
+    const typed = blob && (await this.typed(blob).catch(() => undefined)); // the user may have moved it since picking it
     if (blob !== this.blob) return;
     URL.revokeObjectURL(this.url);
     this.removePreview();
@@ -49,6 +53,22 @@ export class FileView {
     this.url = URL.createObjectURL(typed);
     this.name.replaceChildren(h('a', { href: this.url, download: this.fileName, 'aria-label': `Save ${this.fileName}` }, icon('save'), this.fileName));
     if (typed.type.startsWith('image/')) this.addPreview();
+    if (typed.type.startsWith('video/')) this.addPlayer('video');
+    if (typed.type.startsWith('audio/')) this.addPlayer('audio');
+  }
+
+  private async typed(blob: Blob): Promise<Blob> {
+    return (await playable(blob, this.fileName)) ?? typedByContent(blob);
+  }
+
+  /** Adds a player, which goes away if the browser cannot play the file. */
+  private addPlayer(kind: 'video' | 'audio'): void {
+    const player: HTMLElement = h(kind, {
+      src: this.url, controls: true, playsinline: true, preload: 'metadata', class: 'preview', 'aria-label': this.fileName,
+      error: () => player.remove(),
+    });
+    this.preview = player;
+    this.element.prepend(player);
   }
 
   private addPreview(): void {

@@ -18,11 +18,13 @@ export class FilePicker {
   private waiting = 0;
   private readonly warnOfLeaving = (e: Event): void => e.preventDefault();
 
-  constructor(area: HTMLElement, send: (file: File) => void) {
+  constructor(area: HTMLElement, send: (file: File) => void, onPick: () => void) {
     const sendPrepared = (files: FileList): void => {
+      onPick();
       for (const file of files) this.enqueue(() => prepareAndSend(file, send));
     };
     const sendOriginals = (files: FileList): void => {
+      onPick();
       for (const file of files) this.enqueue(() => send(file));
     };
     this.element = attachControl(sendPrepared, sendOriginals);

@@ -242,9 +242,9 @@ export class TalkView {
   private async sendFile(file: File): Promise<void> {
     const accepted = this.acceptRecipient(); // waiting for it would let the next file overtake this one
     const stored = this.app.chat.sendFile(this.who, file, this.signed.checked);
-    announce(`Attached ${file.name}`);
     this.timeline.position.toEnd();
     await Promise.all([accepted, stored]);
+    announce(`Attached ${file.name}`);
   }
 }
 

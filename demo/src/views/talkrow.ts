@@ -53,7 +53,7 @@ export class TalkRow {
     void this.file?.show(blob);
     this.file?.progress(done === undefined ? undefined : done / total);
     const parts = done === undefined
-      ? [this.file && size(total), this.expiry(entry), stateWord(entry)]
+      ? [this.file && !isPhoto(entry) && size(total), this.expiry(entry), stateWord(entry)]
       : [`${size(done)} of ${size(total)}`];
     const state = parts.filter(Boolean).map((part) => ` · ${part}`).join('');
     if (this.state.textContent !== state) this.state.textContent = state;
