@@ -25,8 +25,8 @@ func pairCommand() *cli.Command {
 			"or if you have neither, that is the relay where you meet.\n\n" +
 			"Pairing again updates a contact's relay, and renames it if --name is given.",
 		Flags: clientFlags(append([]cli.Flag{
-			cli.PersonName("name", "your `NAME` for the other side (default: the one that it suggests, or words of its fingerprint)").
-				NoEnv(), // SOTTO_NAME belongs to send
+			cli.PersonName("name", "your `NAME` for the other side "+
+				"(default: the one that it suggests, or words of its fingerprint)").NoEnv(), // SOTTO_NAME belongs to send
 			cli.PersonName("as", "suggest this `NAME` for yourself"),
 			peerTimeoutFlag(),
 		}, inviteFlags("")...)...),

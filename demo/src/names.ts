@@ -94,8 +94,8 @@ export function withAlikeNames(people: [Key, string][]): Set<Key> {
 function outline(name: string): string {
   const visible = name.replace(blanks, '').replace(/\p{Default_Ignorable_Code_Point}/gu, '');
   // Some lookalikes decompose into letters that resemble nothing, so they are replaced first.
-  const decomposed = Array.from(visible, (letter) => asciiByLookalike.get(letter) ?? letter).join('').normalize('NFKD');
-  const folded = Array.from(decomposed, foldLetter).join('').replace(/[i1|]/g, 'l').replaceAll('0', 'o');
+  const decomposed = visible.replace(/\P{ASCII}/gu, (letter) => asciiByLookalike.get(letter) ?? letter).normalize('NFKD');
+  const folded = decomposed.replace(/\P{ASCII}/gu, foldLetter).toLowerCase().replace(/[i1|]/g, 'l').replaceAll('0', 'o');
   const letters = folded.replace(/[^\p{L}\p{N}\p{M}]/gu, '').replace(accents, '').normalize('NFC');
   if (letters === '') return visible; // symbols only, which resemble nothing but themselves
   return Array.from(letters.replaceAll('rn', 'm').replaceAll('vv', 'w')).slice(0, visibleLetters).join('');

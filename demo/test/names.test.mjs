@@ -34,7 +34,8 @@ test('only blank names and those that look alike need a key beside them', () => 
 
 test('names in other scripts imitate neither the user nor each other', () => {
   const names = [
-    'Ann', 'Bob', '王小明', 'Оля', 'Аня', 'علي', 'דני', 'Ζωή', '김민준', 'राम', 'रमा', 'रोमा', 'มานี', 'มาน', 'コウ', 'ゴウ', '남궁민수 엄마', '남궁민수 아빠',
+    'Ann', 'Bob', '王小明', 'Оля', 'Аня', 'علي', 'דני', 'Ζωή', '김민준', 'राम', 'रमा', 'रोमा',
+    'มานี', 'มาน', 'コウ', 'ゴウ', '남궁민수 엄마', '남궁민수 아빠',
   ];
   for (const name of names) assert.equal(apartFromUser(name, 'Eve'), name);
   assert.deepEqual([...withAlikeNames(names.map((name) => [name, name]))], []);

@@ -42,7 +42,8 @@ func requireText(t *testing.T, path, want string) {
 
 func TestParseName(t *testing.T) {
 	for _, name := range []string{"Ada", "Abe Cadden", "Zoë O’Brien (work)", "李明", "नमस्ते", "Mum ❤️", "bob@home", "007",
-		"علی\u200cرضا", "ശ്രീധരന്\u200d", "ジョン・スミス", "山田\u3000太郎", "迈克尔·乔丹", "ד״ר כהן", "J.\u00a0Doe", "👩\u200d💻 Ada", "Ada \U0001faea"} {
+		"علی\u200cرضا", "ശ്രീധരന്\u200d", "ジョン・スミス", "山田\u3000太郎", "迈克尔·乔丹", "ד״ר כהן",
+		"J.\u00a0Doe", "👩\u200d💻 Ada", "Ada \U0001faea"} {
 		got, err := ParseName(" " + name + "\n")
 		assert.NoError(t, err, name)
 		assert.Equal(t, name, got)

@@ -34,7 +34,9 @@ var likeAddress = regexp.MustCompile(`^(0x)?[0-9a-f]{8}`)
 // characters that override the direction of text. Other invisible characters are part of the spelling in many scripts and
 // in emoji, so they are replaced only in a name that is otherwise ASCII.
 func TidyName(text string) string {
-	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII && !isFormat(r) && !unicode.IsSpace(r) })
+	isASCII := !strings.ContainsFunc(text, func(r rune) bool {
+		return r > unicode.MaxASCII && !isFormat(r) && !unicode.IsSpace(r)
+	})
 	words := strings.FieldsFunc(text, func(r rune) bool {
 		if isFormat(r) {
 			return isASCII || !escape.Safe(r)
@@ -58,7 +60,8 @@ func UnquoteName(text string) string {
 func WarnOfChange(c *console.Console, typed, name string) {
 	const enclosing = `"' ` + "\t\r\n"
 	if strings.Trim(typed, enclosing) != strings.Trim(name, enclosing) {
-		c.Warnf("warning: %q is changed to %s, without enclosing quotes, extra space and hidden characters", typed, console.Quote(name))
+		c.Warnf("warning: %q is changed to %s, without enclosing quotes, extra space and hidden characters",
+			typed, console.Quote(name))
 	}
 }
 

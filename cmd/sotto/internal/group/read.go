@@ -323,7 +323,8 @@ func (r *reader) takeFile(ctx context.Context, l *line) (description string, _ e
 	case l.Path != "":
 		result = ", saved as " + l.Path
 	}
-	return console.Printable(fmt.Sprintf(" has posted the file %s of %d bytes%s", console.Quote(l.File.Name), l.File.Size, result)), nil
+	name := console.Quote(l.File.Name)
+	return console.Printable(fmt.Sprintf(" has posted the file %s of %d bytes%s", name, l.File.Size, result)), nil
 }
 
 // isFaultOfFile reports whether saving a file would fail again on every run. Any member can post such a file.
