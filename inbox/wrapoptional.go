@@ -6,7 +6,8 @@ import "context"
 // store has too.
 type extendedWrapper struct{ *wrapper }
 
-// These are the abilities that only the stores of this module need (spec inbox.md).
+// These are the abilities that only the stores of this module need (spec inbox.md). Any new optional ability needs a method
+// in this file, a case in inboxtest, and a fallback or a mention in relay/node/summary.go.
 type (
 	anchoredReader interface {
 		Page(ctx context.Context, to Address, after uint64, maxBytes int) (anchor *Entry, entries []*Entry, more bool, err error)

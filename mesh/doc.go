@@ -21,6 +21,9 @@
 // if they differ, or if it is in use for five seconds without Run. Package relay/node does all this
 // for you.
 //
+// A message stays in its link's window until the other relay's receipt arrives, and is returned to the server if the
+// link dies. The work is done by the layers in mesh/internal.
+//
 // One mutex guards the state of a Mesh. Side effects, such as sending a frame or returning a
 // message to the server, are queued and run in order by one goroutine, without the mutex.
 // Callers therefore never wait for the network, and the messages for one recipient keep

@@ -9,6 +9,10 @@
 // [Config.Listeners] and wait in [Node.Run], or do both. End it with [Node.Shutdown], and close
 // the store afterwards.
 //
+// [Config] contains the options of the dialects and the mesh, so a new option needs no second field. Settings that several
+// parts must agree on are derived. The handler looks only at the end of a path, because a configured prefix could
+// disagree with the host's mux.
+//
 // The package reads no files, flags or environment variables. The store, certificates and key
 // lists are passed in, so a program links only those that it uses. docs/embedding.md is the guide.
 package node

@@ -10,6 +10,8 @@
 //
 // Presence reports state, not history. A watcher with many unread replies is skipped and gets the
 // latest state later, so that others cannot overflow its queue by coming and going.
+//
+// Package clustered extends three of the four, and implements games again, so a change here may be needed there too.
 package fanout
 
 import (

@@ -1,6 +1,9 @@
 // Package filestore keeps a relay's stored files (spec files.md, "At the relay"): their records, their
 // segments and their quotas. It knows neither frames nor tokens, and uses no cryptography.
 //
+// The relay buffers each segment until it is whole. Segments have a store of their own, since Pebble and PostgreSQL
+// write large values several times, which would delay chats.
+//
 // Errors that a peer may see are of type *msg.Refusal. Any other is a failure of a store.
 package filestore
 

@@ -1,5 +1,7 @@
 // Package guests keeps the passes and the guests of a private relay in its State (docs/spec/guests.md). Every node has a copy
 // in memory, so that a guest's login reads nothing more than a token's.
+//
+// The type list holds that copy, and decides without I/O.
 package guests
 
 import (

@@ -1,5 +1,5 @@
 // Package ledger counts a relay's messages by state. Every change is a transition from one state
-// to another, so the totals always balance.
+// to another, so the totals always balance. Counters change only by [Ledger.Move].
 package ledger
 
 import (

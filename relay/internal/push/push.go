@@ -3,6 +3,8 @@
 // A Table holds the subscriptions. A Scheduler is told of every stored letter and entry, and remembers the latest
 // one of each chat for each subscription until that has been pushed, or a session of its device has answered a PING
 // that followed it. Encryption and HTTP are left to a Sender, so that the core links no cryptography.
+//
+// A waiting push is only a reference, so its courier asks the bans, the policy and the store again before each request.
 package push
 
 import (

@@ -1,5 +1,7 @@
 // Package recordstore keeps the records of identities in a relay's State (docs/spec/records.md). It knows only
 // their blinded names, versions and sizes.
+//
+// Every node of a cluster watches the records' indexes in the State, for the totals and for the changes to announce.
 package recordstore
 
 import (

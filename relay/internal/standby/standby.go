@@ -2,7 +2,8 @@
 // sessions"), without adding to the API of package relay.
 //
 // A standby session claims its address as a secondary one. It consumes the inbox, and is then said to hold the
-// role, whenever no ordinary session does. It stays connected when it loses the role.
+// role, whenever no ordinary session does. It stays connected when it loses the role: its queue then gives
+// up its direct messages instead of halting. The brep dialect implements [Session].
 package standby
 
 // A Rank orders the standby sessions of an address. A session takes the role from one with a lower rank. The

@@ -1,5 +1,7 @@
 // Package drain keeps track of a client's unfinished work, so that Flush and Shutdown can wait for it. The zero
 // values of its types are ready, and safe for concurrent use. Their locks are leaves.
+//
+// A new kind of handler or sending call must enter one of the gates, and a new queue must add its items here.
 package drain
 
 import (

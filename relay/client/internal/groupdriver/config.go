@@ -2,7 +2,11 @@
 // rosters that come in, stores each state, and then performs the effects: it signs, seals, sends and asks the
 // application. Everything else reads immutable views from its [Table].
 //
-// Packages grouptopics and grouplinks build on it. None of the three knows package client.
+// An ended group keeps its view, but has a machine only while that has work. Beside the machines, the driver reseals key
+// blocks to lasting cards, and keeps the identity's record of its groups.
+//
+// Packages grouptopics and grouplinks build on it. None of the three knows package client, which gives them its parts in
+// groupparts.go.
 package groupdriver
 
 import (

@@ -1,5 +1,6 @@
 // Package grouplinks carries out the decisions of package invite (spec invitations.md). A [Desk] is the side of a
 // link's maker, and a [Joiner] that of a newcomer. They cache nothing of the Store, since processes may share one.
+// The package also keeps the links' passes up to date (spec guests.md).
 package grouplinks
 
 import (

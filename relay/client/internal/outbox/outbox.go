@@ -5,6 +5,12 @@
 // A sender that is ahead of its recipient waits before its letter is queued, not after. A letter from a
 // handler therefore never stands behind thousands of others, and can use room that they may not (spec
 // native.md, "Flow control"). A handler's wait is limited, because it delays the letters of other senders.
+//
+// Only setStage moves a letter from one stage to another. A batch of letters is one record of the Store, so it needs one
+// write with any inbox.State. After a temporary refusal, the outbox keeps a retry.Outage for that recipient or topic.
+//
+// Config.Durable is a mode of the outbox, not a second queue; its rules are in durable.go. The flag that makes the relay
+// store a letter is set at each transmission, because in the journal it marks a resealed letter.
 package outbox
 
 import (

@@ -1,4 +1,5 @@
 // Lets the service worker add those who ask to join by the user's links (spec invitations.md, "While the page is closed").
+// This is the only part of the worker that runs a group's machine and the desk of links, and it does so on a copy in memory.
 
 import { equal } from '../util/bytes.js';
 import type { Client } from '../client.js';

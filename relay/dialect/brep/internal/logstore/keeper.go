@@ -16,6 +16,8 @@
 // A read that is behind, or cannot take an entry at once, gets turns on a goroutine of its session (send.go). A turn sends
 // one page from the tail or the store. A second goroutine serves the reads that wait for memory; see turnMemory.
 //
+// Readers get every confirmed entry before they hear that the group has moved.
+//
 // # Other parts
 //
 // To list a key's groups, the keeper has an index of all rosters in memory, which a scanner fills from the
