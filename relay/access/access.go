@@ -4,8 +4,8 @@
 //	members, err := access.Open(access.Config{TokenFile: "tokens"})
 //	n, err := node.New(node.Config{Identity: id, Access: members})
 //
-// After changing a file, call the node's Reload, which ends the sessions that are no longer admitted.
-// Without a node, set [Authenticator.Authenticate] as relay.Server.Authenticate,
+// After changing a file, call node.Node.Reload, which ends the sessions that are no longer admitted.
+// Without package node, set [Authenticator.Authenticate] as relay.Server.Authenticate,
 // [Authenticator.CheckPush] as relay.Policy.Push and, to admit guests, [Authenticator.AuthenticateSponsor] as the
 // server's field of that name.
 //

@@ -63,14 +63,15 @@
 // In an extended session (with a relay that
 // speaks handshake v2) it is pending until it is [Stored] by a relay that declares itself
 // durable, or until it is [Read]. With Until(Read), only the latter counts. Pending messages
-// are resent after every reconnect, in order and before newer ones, for up to 7 days. The
-// recipient's Client drops duplicates. A Read receipt carries the recipient's signature, which
+// are resent after every reconnect, in order and before newer ones, until their lifetime ends
+// (see the table of lifetimes in docs/reference/limits.md). The recipient's Client drops duplicates.
+// A Read receipt carries the recipient's signature, which
 // is verified; all other receipts are unverified claims of the relay.
 //
 // [Client.Send] may therefore return, for example with [Handed], while the message is still
 // pending. If it is refused or expires afterwards, Trace.Revoked is called.
 //
-// A sealed message that never gets beyond Handed stays pending for the full 7 days, which is
+// A sealed message that never gets beyond Handed stays pending for its whole lifetime, which is
 // harmless because only clients that drop duplicates can receive it. An unsealed message may
 // have gone to a legacy session, which neither acknowledges nor drops duplicates. The Client
 // assumes so, and stops resending, if the message is still only Handed after 15 s on one
@@ -124,7 +125,8 @@
 // The relay stores no publications, except the last one of each topic that was published with
 // [Retain]. A [Publication] with Gap set marks the place in a stream where the connection was
 // lost, the application was too slow, or the relay dropped publications to a topic. A slow
-// subscriber does not delay letters, receipts or other subscribers.
+// subscriber does not delay letters, receipts or other subscribers. After a reconnect, the gap is reported
+// only once the relay has confirmed the subscription again, so the application can then fetch all that it has missed.
 //
 // # Presence
 //

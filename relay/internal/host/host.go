@@ -1,5 +1,5 @@
 // Package host is what the core offers to the other packages of the relay beyond its public API: the parts with
-// which the brep dialect serves logs, stored files, pushes, records and standby sessions, and which node, admin and
+// which the brep dialect serves logs, stored files, pushes, records and standby sessions, and which packages node, admin and
 // metrics configure and inspect. [Of] finds them from a relay.Port, and [OfServer] from a relay.Server.
 //
 // Both use a handle that those types embed, so the compiler checks their arguments. The core calls back through the value

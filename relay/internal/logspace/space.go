@@ -3,7 +3,7 @@
 //
 // Each log has a room, which it may fill whoever writes to it. A write that does not fit enlarges the room,
 // and its source is charged with that. The charges of a log are stored as a [Record] before the room is used,
-// so no crash loses them. A log gets a step of room in advance, which a node hands out as credit: most appends
+// so no crash loses them. A log gets a step of room in advance, which the relay hands out as credit: most appends
 // therefore need neither a lock nor the store.
 package logspace
 

@@ -1,3 +1,3 @@
-// The entry point for what needs Node. No other entry point may import this directory.
+// The entry point for what needs Node.js. No other entry point may import this directory.
 
 export { FileStorage } from './filestorage.js';
