@@ -47,6 +47,20 @@ func TestScanFileAgreesWithDecode(t *testing.T) {
 	}
 }
 
+func FuzzScanFile(f *testing.F) {
+	for _, seed := range []string{"a\r\nb # note\rc", "\xff\xfea\x00\n\x00b\x00", "\xfe\xff\x00a\x00\r\x00", "\ufeffa\n\x00"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		whole, decodeErr := Decode(data)
+		lines, err := scanAll(t, data)
+		require.Equal(t, decodeErr == nil, err == nil, "Decode: %v; ScanFile: %v", decodeErr, err)
+		if err == nil {
+			assert.Equal(t, slices.Collect(Lines(whole)), lines)
+		}
+	})
+}
+
 func TestScanFileRefusals(t *testing.T) {
 	start := strings.Repeat("#\n", sampleBytes)
 	for rest, want := range map[string]string{
