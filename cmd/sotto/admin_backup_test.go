@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -181,7 +182,7 @@ func TestBackupsOfDamagedStoreDoNotPileUp(t *testing.T) {
 // markBackup makes a directory that passes for a checked backup of a relay, and returns its path.
 func markBackup(t *testing.T, r *running, dir, name string) string {
 	path := filepath.Join(dir, name)
-	require.NoError(t, os.Mkdir(path, 0o700))
+	require.NoError(t, os.MkdirAll(filepath.Join(path, "store"), 0o700))
 	mark := "version = 1\nname = " + name + "\nrelay = " + r.key + "\n"
 	require.NoError(t, os.WriteFile(filepath.Join(path, "dated-backup"), []byte(mark), 0o600))
 	return path
@@ -258,6 +259,10 @@ func TestDoctorNoticesBackupsThatWereNotMade(t *testing.T) {
 	r, dir := runRelay(t), t.TempDir()
 	assert.Contains(t, backupsFinding(t, r, dir).Text, "no checked backup")
 	assert.Equal(t, "FAIL", backupsFinding(t, r, filepath.Join(dir, "missing")).Status)
+
+	emptied := markBackup(t, r, dir, time.Now().UTC().Format("sotto-2006-01-02T150405Z"))
+	require.NoError(t, os.Remove(filepath.Join(emptied, "store")))
+	assert.Contains(t, backupsFinding(t, r, dir).Text, "no checked backup")
 
 	markBackup(t, r, dir, "sotto-2020-01-01T000000Z")
 	assert.Equal(t, "warn", backupsFinding(t, r, dir).Status)

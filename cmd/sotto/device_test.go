@@ -133,7 +133,7 @@ func TestRecoveryKeySaysWhatItWillNotOpen(t *testing.T) {
 		assert.True(t, opensALetter())
 
 		bob.succeeds("recv", "--state")
-		assert.Regexp(t, "will not open waiting letters, .* run sotto device shared on, and then sotto recv", warnings())
+		assert.Regexp(t, "will not open waiting letters, .* run sotto device shared on.*, and then sotto recv", warnings())
 		assert.False(t, opensALetter())
 
 		bob.succeeds("recv") // which replaces the card of the restored device
@@ -149,7 +149,9 @@ func TestRecoveryKey(t *testing.T) {
 	file := filepath.Join(home(t), "identity")
 	assert.Contains(t, sotto(t, "device", "recovery-key").errOut, "there is no identity")
 	oldFile, address := person(t)
-	key := succeeds(t, nil, "device", "recovery-key", "--identity", oldFile).out
+	printed := succeeds(t, nil, "device", "recovery-key", "--identity", oldFile)
+	assert.Contains(t, printed.errOut, "sotto device shared on --identity ")
+	key := printed.out
 	assert.Contains(t, succeeds(t, environment{"SOTTO_IDENTITY_KEY": key}, "id").out, address)
 
 	succeeds(t, nil, "id")

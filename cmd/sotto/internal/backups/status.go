@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -58,6 +59,9 @@ func ReadStatus(dir string, relay crypto.PublicKey) (status Status, err error) {
 		return status, err
 	}
 	for _, name := range names {
+		if _, err := os.Stat(filepath.Join(series.Path(name), "store")); err != nil {
+			continue // it has been emptied since its check, or was not copied completely
+		}
 		date, _ := time.Parse(backupNameLayout, name) // Members has checked the name
 		if time.Until(date) <= clockTolerance {
 			status.Latest = date

@@ -39,8 +39,12 @@ func (o *Options) warnOfWaitingLetters(stateDir string) {
 	if console.Exists(stateDir) {
 		problem = "this key will not open waiting letters, whose keys are only in " + stateDir
 	}
+	var flag string
+	if o.IdentityFile != "" {
+		flag = " --identity " + console.Printable(console.ShellWord(o.IdentityFile))
+	}
 	o.Console.Warnf("%s; to let it open future ones, at the cost of forward secrecy, "+
-		"run sotto device shared on, and then sotto recv", problem)
+		"run sotto device shared on%s, and then sotto recv%[2]s", problem, flag)
 }
 
 // Restore reads a recovery key, and stores its identity.

@@ -164,7 +164,7 @@ func (a *Admin) eraseFileOrSource(ctx context.Context, what string) error {
 		return err
 	}
 	if isFile && erased.Source != "" {
-		a.Console.Warnf("the file was uploaded by %s; give that instead of the link to erase its other files", erased.Source)
+		a.Console.Warnf("the file was uploaded by %s; give that instead to erase its other files", erased.Source)
 	}
 	return a.deleted(erased.Files, "files")
 }
