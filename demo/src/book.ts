@@ -212,10 +212,12 @@ export class Book {
     return this.contacts.has(key) || this.contacts.size < mostContacts || this.stranger !== undefined;
   }
 
-  /** Says whether a stranger has to wait until the user has read the conversation. */
+  /** Says whether a stranger has to wait, because more would displace what is unread, or what the user is reading now. */
   isFull(key: Key): boolean {
     const c = this.contacts.get(key);
-    return c !== undefined && !c.known && c.unread >= mostOfStranger;
+    if (c === undefined || c.known) return false;
+    const isBeingRead = this.view?.key === key && isStranger(c);
+    return (isBeingRead ? this.talk(key).length : c.unread) >= mostOfStranger;
   }
 
   awaitsFile(e: Entry): boolean {

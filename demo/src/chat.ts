@@ -145,7 +145,8 @@ export class Chat {
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
   private hasRoom(from: Key): boolean {
     if (!this.book.isFull(from)) return true;
-    const text = `More messages from ${this.labelOf(from)} are waiting at the relay. Read the chat, then reload the page.`;
+    const remedy = 'Reload the page once you have added them as a contact.';
+    const text = `More messages from ${this.labelOf(from)} are waiting at the relay. ${remedy}`;
     this.alert({ text, details: '', isOver: () => this.book.get(from) === undefined });
     return false;
   }

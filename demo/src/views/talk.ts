@@ -158,7 +158,7 @@ export class TalkView {
     }
     const member = `${label} is in “${group}” with you.`;
     if (!hasWritten) return [about(`${member} Writing adds them to your contacts.`)];
-    const accept = button('Accept', () => this.composer.attempt(() => this.app.people.accept(this.who)), { class: 'primary' });
+    const accept = button('Accept', () => this.composer.attempt(() => this.accept()), { class: 'primary' });
     return [about(`${member} Accept or reply to add them to your contacts.`), accept, block];
   }
 
@@ -174,7 +174,7 @@ export class TalkView {
 
   private async add(suggestion: string): Promise<void> {
     const name = prompt('What do you want to call this contact?', suggestion);
-    if (name !== null) await this.composer.attempt(() => this.app.people.accept(this.who, cutName(name)));
+    if (name !== null) await this.composer.attempt(() => this.accept(cutName(name)));
   }
 
   private async rename(): Promise<void> {
@@ -236,7 +236,15 @@ export class TalkView {
   private acceptRecipient(): Promise<void> {
     const contact = this.app.book.get(this.who);
     if (isFormer(contact)) throw new PlainError('You have blocked this contact. Unblock them before you write.');
-    return contact?.known ? Promise.resolve() : this.app.people.accept(this.who);
+    return contact?.known ? Promise.resolve() : this.accept();
+  }
+
+  /** Without a common group, the new contact may have asked for the user's name while it was a stranger, and got no answer. */
+  private async accept(name = ''): Promise<void> {
+    const { people, introductions } = this.app;
+    const hasCommonGroup = people.get(this.who).group !== undefined;
+    await people.accept(this.who, name);
+    if (!hasCommonGroup) await introductions.owe(this.who);
   }
 
   private async sendFile(file: File): Promise<void> {
