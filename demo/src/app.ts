@@ -101,6 +101,7 @@ export class App {
     const logError = (err: unknown): void => this.log.add(messageOf(err), true);
     this.people = new People(this.book, this.groups, this.blocks, logError);
     this.chat.labelOf = (who) => this.people.label(who);
+    this.chat.onRoom = () => this.logInAgain();
     this.introductions = new Introductions({
       storage, self: key, people: this.people, client: () => this.client, ownName: () => this.groups.name,
       contactsArrived: () => this.choices.contactsArrived(), onError: logError,
@@ -214,6 +215,12 @@ export class App {
     this.client.disconnect();
     this.log.add('disconnected');
     this.setLink('disconnected');
+  }
+
+  private logInAgain(): void {
+    if (this.link !== 'connected') return;
+    this.client.disconnect();
+    this.connect();
   }
 
   /** Connects to the selected relay with an access token, which is remembered for it. */

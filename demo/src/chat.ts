@@ -45,6 +45,8 @@ export interface ChatOptions {
 export class Chat {
   /** Returns what the page calls somebody. */
   labelOf = shortKey;
+  /** Is called when letters that were left at the relay can be taken. It delivers them again only after a login. */
+  onRoom = (): void => {};
   readonly offers: Offers;
   readonly downloads: Downloads;
   readonly retractions: Retractions;
@@ -61,6 +63,8 @@ export class Chat {
   /** The user has agreed that the present attempt may do without the recipient's expired card. */
   private readonly anyway = new WeakSet<Entry>();
   private readonly early: EarlyReceipts;
+  /** The strangers whose letters were left at the relay because their conversations were full. */
+  private readonly postponed = new Set<Key>();
 
   constructor({ storage, self, book, copies, client, alert, onError }: ChatOptions) {
     this.book = book;
@@ -108,6 +112,9 @@ export class Chat {
   look(chat: Key): void {
     this.offers.look(chat);
     this.downloads.look(chat);
+    const contact = this.book.get(chat);
+    if (contact === undefined) this.postponed.delete(chat);
+    else if (contact.known && this.postponed.delete(chat)) this.onRoom();
     for (const e of this.book.talk(chat)) {
       const receipt = e.mine && e.progress !== 'read' ? this.early.take(chat, e.sentAs ?? e.id) : undefined;
       if (receipt !== undefined) this.receipt(receipt).catch(this.onError);
@@ -145,9 +152,9 @@ export class Chat {
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
   private hasRoom(from: Key): boolean {
     if (!this.book.isFull(from)) return true;
-    const remedy = 'Reload the page once you have added them as a contact.';
-    const text = `More messages from ${this.labelOf(from)} are waiting at the relay. ${remedy}`;
-    this.alert({ text, details: '', isOver: () => this.book.get(from) === undefined });
+    this.postponed.add(from);
+    const text = `More messages from ${this.labelOf(from)} are waiting at the relay. Add them as a contact to get those.`;
+    this.alert({ text, details: '', isOver: () => !this.postponed.has(from) });
     return false;
   }
 

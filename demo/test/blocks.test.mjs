@@ -9,10 +9,11 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'blocks.mjs');
-const contents = ['book', 'copyformat', 'copyreader', 'copywriter'].map((name) => `export * from './${name}.ts';`).join('');
+const modules = ['book', 'copyformat', 'copyreader', 'copywriter', 'deletedmessages'];
+const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', outfile });
-const { Book, CopyReader, CopyWriter, encodeItem } = await import(outfile);
+const { Book, CopyReader, CopyWriter, DeletedMessages, encodeItem } = await import(outfile);
 
 const chat = 'ab'.repeat(32);
 const idOf = (n) => `${chat}/${n}`;
@@ -76,7 +77,8 @@ async function diskWithBlocks(entries, unread = 0) {
 }
 
 function take(book, items) {
-  const reader = new CopyReader({ book, deleted: new Set(), onLeftover() {}, onRemove() {}, onProblem: assert.fail });
+  const deleted = new DeletedMessages(undefined, 'me', book);
+  const reader = new CopyReader({ book, deleted, onLeftover() {}, onMessage() {}, onRemove() {}, onProblem: assert.fail });
   return reader.take('contacts', items.map((item) => ({ id: 'place', data: new TextEncoder().encode(encodeItem(item)) })));
 }
 

@@ -468,11 +468,10 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     await Promise.all(Array.from({ length: 100 }, (_, n) => bot.send(ann.key, `news ${n}`, { until: 'read' })));
     await until(async () => (await records(ann, 'contact'))[0].unread < 100);
     await bot.send(ann.key, 'one more');
-    const advice = ann.page.locator('#alerts').getByText('Reload the page once');
+    const advice = ann.page.locator('#alerts').getByText('are waiting at the relay');
     await advice.waitFor({ state: 'attached' }); // behind the banner about the stranger
     await ann.say('a reply');
-    await Promise.all([advice.waitFor(), ann.sees('a reply', /sent|✓/)]);
-    await ann.page.reload();
+    await Promise.all([ann.sees('one more'), advice.waitFor({ state: 'detached' })]);
     await until(async () => (await records(ann, 'talk')).flat().length === 102);
 
     await gran.go(`chats/${ann.key}`);

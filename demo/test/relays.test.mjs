@@ -90,6 +90,9 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
   const file = await merk.receive();
   assert.match(String(file), /a\.txt.*content$/s);
 
+  await ann.click('Remove'); // writing has made it a contact
+  await ann.page.waitForURL(/#\/chats$/);
+  await ann.go(`chats/${merk.key}`);
   for (let n = 0; n < 9; n++) merk.send(file); // from a stranger, so the user is asked
   merk.send(Buffer.from('\x01the answer'));
   await ann.sees('the answer', 'not sealed');
