@@ -36,6 +36,7 @@ export class TalkView {
   private readonly unsealed = h('p', { class: 'small bad', hidden: true }, '“Signed only” is on: what you send is not encrypted.');
   /** The ids of the entries when they were last drawn. */
   private known: Set<string> | undefined;
+  private accepting = Promise.resolve();
   private readonly unwatch: () => void;
 
   constructor(private readonly app: App, drafts: Drafts, private readonly who: Key) {
@@ -236,7 +237,9 @@ export class TalkView {
   private acceptRecipient(): Promise<void> {
     const contact = this.app.book.get(this.who);
     if (isFormer(contact)) throw new PlainError('You have blocked this contact. Unblock them before you write.');
-    return contact?.known ? Promise.resolve() : this.accept();
+    if (contact?.known) return this.accepting.catch(() => undefined); // so that the second message cannot overtake the first
+    this.accepting = this.accept();
+    return this.accepting;
   }
 
   /** Without a common group, the new contact may have asked for the user's name while it was a stranger, and got no answer. */
