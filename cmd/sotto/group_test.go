@@ -94,7 +94,8 @@ func TestGroupByLink(t *testing.T) {
 	request, err := c.JoinGroup(t.Context(), parsed, "Cy\x1b[2J")
 	require.NoError(t, err)
 	got := sottoIn(t, "\uFEFFone\r\n\ntwo\n", ann.env, "post", "team")
-	assert.Equal(t, result{0, "team: messages stored: 2\n", fmt.Sprintf("sotto: admitted %.8v \"Cy 2J\" to team\n", c.Key())}, got)
+	admitted := fmt.Sprintf("sotto: admitted %.8v \"Cy 2J\" [name simplified] to team\n", c.Key())
+	assert.Equal(t, result{0, "team: messages stored: 2\n", admitted}, got)
 	assert.Contains(t, ann.runs("recv").out, ": private\n", "other mail is left alone")
 
 	g, err := request.Wait(t.Context())
@@ -106,14 +107,14 @@ func TestGroupByLink(t *testing.T) {
 	assert.JSONEq(t, `{"name":"Ann","title":"team","text":"two"}`, string(page.Entries[0].Items[0]))
 	ann.runs("read team --last 1")
 	assert.Equal(t, []string{"one", "two"}, postsIn(t, ann.runs("read team --json").out), "a first --last marks nothing as read")
-	assert.Contains(t, ann.runs("group members team").out, `"Cy 2J": member`)
+	assert.Contains(t, ann.runs("group members team").out, `"Cy 2J" [name simplified]: member`)
 
 	regret, err := log.Post(t.Context(), []byte("regret"))
 	require.NoError(t, err)
 	require.NoError(t, regret.Wait(t.Context()))
 	require.NoError(t, log.Delete(t.Context(), regret.ID))
 	require.NoError(t, log.Append(t.Context(), []byte("plain"), []byte(`{"name":"Ann\": x","text":"a\u001b[2J\n\n \r\n\ngap"}`), []byte(`{"name":"Cy"}`)))
-	assert.Regexp(t, `^[-\d]+ [:\d]+ [0-9a-f]{8} "Ann x": a\\x1b\[2J\n    \n    gap\n$`, ann.runs("read team --last 1").out)
+	assert.Regexp(t, `^[-\d]+ [:\d]+ [0-9a-f]{8} "Ann x" \[name simplified\]: a\\x1b\[2J\n    \n    gap\n$`, ann.runs("read team --last 1").out)
 	assert.Equal(t, []string{"(deleted)", "plain", "a\x1b[2J\n\n \r\n\ngap"}, postsIn(t, ann.runs("read team --json").out), "--last leaves the position")
 	assert.Empty(t, ann.runs("read team").out)
 

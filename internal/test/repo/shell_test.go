@@ -98,6 +98,7 @@ func parseOnly(code string) string {
 	for _, match := range sottoCommand.FindAllStringSubmatch(code, -1) {
 		args := substitution.ReplaceAllString(match[1]+match[2], "output")
 		args, _, _ = strings.Cut(args, " #")
+		args, _, _ = strings.Cut(args, " -- ") // or --help would be an argument of another program
 		script += "parse " + plainWords.FindStringSubmatch(args)[1] + "\n"
 	}
 	return script
@@ -111,6 +112,7 @@ func TestBlocksThatAreNotRunHaveNoEffect(t *testing.T) {
 		"sotto id | tee id":                     "parse id",
 		"sotto id && rm id":                     "parse id",
 		"sotto id; rm id":                       "parse id",
+		"sotto recv --exec -- rm id":            "parse recv --exec",
 		`sotto get "$(rm link)" --yes`:          `parse get "output" --yes`,
 		"sotto get `rm link`":                   "parse get output",
 		`sotto pub news -m 'a > b' # Bob's; ok`: `parse pub news -m 'a > b'`,
