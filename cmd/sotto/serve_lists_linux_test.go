@@ -40,8 +40,8 @@ func relayWithMemory(t *testing.T, limit string, args ...string) (*exec.Cmd, str
 	return relay, awaitReady(t, ready).Listeners[0].URL, log
 }
 
+// It is not parallel, because reading the list takes seconds of processor time.
 func TestLongListTakesLittleMemory(t *testing.T) {
-	t.Parallel()
 	list := filepath.Join(t.TempDir(), "contacts")
 	require.NoError(t, os.WriteFile(list, longList(1_600_000), 0o600))
 	relay, _, _ := relayWithMemory(t, "512MiB", "--contacts", list)
