@@ -37,6 +37,7 @@ func TestEveryRow(t *testing.T) {
 	dir, docs := t.TempDir(), copyPage(t)
 	s, err := parseFlags([]string{"-rounds", "1", "-time", "20ms", "-connections", "50", "-write", "-dir", dir})
 	require.NoError(t, err)
+	s.filter = regexp.MustCompile("") // also the rows that the page does not show
 	s.warmUp, s.settle, s.fileSize = 0, 0, 1<<20
 	s.shareSize, s.shareFiles, s.shareText = 1<<20, 20, 300_000
 	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
@@ -67,6 +68,16 @@ func TestEveryRow(t *testing.T) {
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Empty(t, left)
+}
+
+func TestWriteMeasuresOnlyThePublishedRows(t *testing.T) {
+	s, err := parseFlags([]string{"-write"})
+	require.NoError(t, err)
+	for _, c := range comparisons {
+		for _, r := range c.rows {
+			assert.Equal(t, c.table.marker != "", s.filter.MatchString(r.name), r.name)
+		}
+	}
 }
 
 func TestWrongUsage(t *testing.T) {

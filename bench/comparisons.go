@@ -23,19 +23,19 @@ type table struct {
 
 var (
 	clientTable  = &table{"clients", "What a client gets", "clients", "NATS"}
-	shareTable   = &table{"share", "Sharing beside other baselines", "", "baseline"}
-	fileTable    = &table{"files", "Stored files", "", "baseline"}
-	pushTable    = &table{"push", "Notifications", "", "baseline"}
+	shareTable   = &table{"", "Sharing beside other baselines", "", "baseline"}
+	fileTable    = &table{"", "Stored files", "", "baseline"}
+	pushTable    = &table{"", "Notifications", "", "baseline"}
 	routingTable = &table{"routing", "What the relay routes", "server", "NATS"}
 	memoryTable  = &table{"memory", "Memory of an idle connection", "", "NATS"}
 	logTable     = &table{"logs", "Logs beside JetStream", "server", "NATS"}
-	chatTable    = &table{"chats", "More groups, and a cluster", "server", "baseline"}
-	logCostTable = &table{"logcosts", "Logs beside other baselines", "server", "baseline"}
-	pageTable    = &table{"pages", "Reading a feed from its end", "", "baseline"}
-	peakTable    = &table{"peaks", "Readers on a small relay", "", "limit"}
-	groupTable   = &table{"groups", "What membership costs", "", ""}
+	chatTable    = &table{"", "More groups, and a cluster", "server", "baseline"}
+	logCostTable = &table{"", "Logs beside other baselines", "server", "baseline"}
+	pageTable    = &table{"", "Reading a feed from its end", "", "baseline"}
+	peakTable    = &table{"", "Readers on a small relay", "", "limit"}
+	groupTable   = &table{"", "What membership costs", "", ""}
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
-	jobTable     = &table{"", "Jobs", "clients", "JetStream"}
+	jobTable     = &table{"jobs", "Jobs", "clients", "JetStream"}
 	jobCostTable = &table{"", "What stores cost a sender of batches", "clients", "storeless"}
 	durableTable = &table{"", "What Config.Durable costs a sender of batches", "clients", "default"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
@@ -360,6 +360,20 @@ var comparisons = []comparison{
 		{"post, round trips with a state directory", postRoundTrips(true)},
 		{"post, round trips without one", postRoundTrips(false)},
 	}},
+}
+
+// publishedRows returns a regular expression for the rows that docs/reference/figures.md shows.
+func publishedRows() string {
+	var names []string
+	for _, c := range comparisons {
+		if c.table.marker == "" {
+			continue
+		}
+		for _, r := range c.rows {
+			names = append(names, regexp.QuoteMeta(r.name))
+		}
+	}
+	return "^(" + strings.Join(names, "|") + ")$"
 }
 
 // selectRows returns the comparisons with only the rows that match filter, and that can run here.

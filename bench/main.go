@@ -3,7 +3,7 @@
 //
 //	go run . [-run REGEXP] [-rounds 5] [-time 600ms] [-sotto PROGRAM] [-write]
 //
-// docs/reference/figures.md describes the method of each row, and comparisons.go lists the rows. The files
+// comparisons.go lists the rows. docs/reference/figures.md describes the method of those that it shows. The files
 // named raw* measure the servers with minimal clients, those named client* measure the client
 // libraries, those named share* measure sotto share, direct.go measures direct paths, groups.go measures
 // the traffic of a group's members, those named log* measure the logs of groups, those named chat* measure
@@ -98,7 +98,7 @@ func parseFlags(args []string) (*settings, error) {
 	flags.DurationVar(&s.duration, "time", 600*time.Millisecond, "the length of one measurement of a rate")
 	flags.IntVar(&s.connections, "connections", 5000, "the number of connections for logins and idle memory")
 	flags.StringVar(&s.dir, "dir", ".", "keep temporary files in this `directory`, whose disk the durable rows measure")
-	flags.BoolVar(&s.write, "write", false, "replace the tables and the chart of docs/reference/figures.md")
+	flags.BoolVar(&s.write, "write", false, "measure the rows of docs/reference/figures.md, and replace its tables and chart")
 	flags.StringVar(&s.cpuprofile, "cpuprofile", "", "write a CPU profile of the clients to this `file`")
 	flags.StringVar(&s.sotto, "sotto", "", "run this `program`, such as an earlier release, instead of building sotto")
 	err := flags.Parse(args)
@@ -117,6 +117,9 @@ func parseFlags(args []string) (*settings, error) {
 		return nil, errors.New("-write cannot be combined with -sotto, because the page describes this checkout")
 	case s.write && *filter != "":
 		return nil, errors.New("-write cannot be combined with -run, because the page shows one complete run")
+	}
+	if s.write {
+		*filter = publishedRows()
 	}
 	if s.filter, err = regexp.Compile(*filter); err != nil {
 		return nil, fmt.Errorf("-run: %w", err)
