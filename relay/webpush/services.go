@@ -16,7 +16,13 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/push"
 )
 
-// This file has what push services expect of a request, and what their answers mean. docs/spec/push.md names the sources.
+// This file has what push services expect of a request, and what their answers mean. The sources are:
+//
+//   - https://developer.apple.com/documentation/usernotifications/sending-web-push-notifications-in-web-apps-and-browsers
+//   - https://github.com/mozilla-services/autopush-rs
+//   - https://firebase.google.com/docs/cloud-messaging/scale-fcm
+//   - https://learn.microsoft.com/en-us/windows/apps/design/shell/tiles-and-notifications/push-request-response-headers
+//   - https://docs.ntfy.sh/config/#rate-limiting
 
 const (
 	keepSeconds = "604800" // how long a service keeps a push for a device that is off; an inbox does the same

@@ -1,5 +1,9 @@
 // Package letters tests that no letter is lost in silence, whatever options and faults meet. Several producers and workers
-// act at the same time, through public packages only, and never repeat a call because it has failed.
+// act at the same time, through public packages only, and never repeat a call because it has failed. A seed chooses their
+// options, the relays and the faults; an odd one sets Config.Durable.
+//
+//	go test -tags medium ./internal/test/letters -v                           # 12 seeds, and how often each exception was used
+//	TEST_SEED=1000 go test -tags medium ./internal/test/letters -v -seeds 200 # other seeds; -trace prints every event
 //
 // The parts are separate:
 //

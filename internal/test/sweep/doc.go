@@ -1,5 +1,15 @@
 // Package sweep tests that a passing failure of a store or a hook does no lasting harm. It runs one scenario once for
-// each call that the relay and its clients make of them, and has that call fail.
+// each call that the relay and its clients make of them, and has that call fail: once, for 5 s, or after it has taken
+// effect. Afterwards everything that was accepted must have arrived in order, nobody may have got in who should not, and
+// every reader must still run.
+//
+//	go test -tags medium ./internal/test/sweep                                # a sample, which TEST_SEED chooses
+//	go test -tags long ./internal/test/sweep                                  # one call of each kind, as in CI
+//	go test -tags long ./internal/test/sweep -long -timeout 2h                # every call, hooks that hang, outages, 1,000 clients
+//	go test -tags long ./internal/test/sweep -v -run Sweep -case '^ban,.*Put' # some cases, with their logs
+//
+// Calls are of one kind if they have the same caller, method, and bucket or realm. TEST_SEED chooses one for each way of
+// failing. A new method of a store, or a new hook, fails the test until the scenario calls it or notCalled gives a reason.
 //
 // The parts are separate:
 //

@@ -3,4 +3,12 @@
 // expire in every order. model_test.go has what the people have been promised.
 //
 // A failure prints its steps and the command that repeats them. The seed fixes the steps, but not the order of goroutines.
+//
+// The tag medium runs 4 years, the tag long about 70, and the flag -long over 1,000. This runs other lives:
+//
+//	go test -tags long ./internal/test/years -run Chosen -seed 500 -seeds 4 -years 10 # -v prints their steps
+//
+// With -readers, the groups are read-only. Relays are switched off during most pauses, since their timers would take most of
+// the time; -uptime DAYS keeps them running for so long. A new bucket of the relay's State fails the test, unless it is empty
+// two years after its last use or itemsAllowed lists it.
 package years

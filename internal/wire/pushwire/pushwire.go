@@ -151,7 +151,7 @@ type Notification struct {
 	Title    string `json:"title"`
 	Navigate string `json:"navigate,omitempty"`
 	Tag      Bytes  `json:"tag"`
-	Mutable  bool   `json:"mutable"` // WebKit read it only here until August 2025
+	Mutable  bool   `json:"mutable"` // WebKit read it only here until August 2025 (its bug 296770)
 	Data     Data   `json:"data"`
 }
 

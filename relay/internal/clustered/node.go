@@ -9,6 +9,12 @@
 // waits for the sessions and the holders of locks, and loads the retained values, aliases and bans
 // again. The list of recent publications is kept, because clients resend them just then.
 //
+// Every one-to-one message is stored first. A sender resends only when its own connection breaks, so a
+// message that went straight to the recipient's node would have to be kept, and stored after a timeout,
+// overflow or eviction. Each pair would also need a barrier between live and stored messages, and takeovers
+// would have to collect messages in flight. Storing costs one commit's latency, and the database's half of
+// the processor time.
+//
 // The announcement of stored mail, and notices for senders, go to all nodes. The database bounds their
 // rate, the mailbox's long polls have no row that could be looked up, and a put need not lock its
 // recipient's logins.
