@@ -3,10 +3,9 @@
 package main
 
 import (
-	"context"
+	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -14,29 +13,15 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
-// owners maps the address of each key to the user who logged in with it first.
-var owners sync.Map
-
-func bindKey(ctx context.Context, c relay.ClaimInfo) (relay.Grant, error) {
-	user := ctx.Value(userKey{})
-	if owner, _ := owners.LoadOrStore(c.Address, user); owner != user {
-		return relay.Grant{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "not your key"}
-	}
-	return relay.Grant{}, nil
-}
-
-func logOut(n *node.Node, user string) {
-	for address, owner := range owners.Range {
-		if owner == user {
-			n.Server().Kick(relay.Match{Address: address.(relay.Address)}, nil)
-		}
-	}
+func logOut(n *node.Node, secret string) error {
+	sessions.Delete(secret)
+	return n.Reload()
 }
 
 func newIdentity(t *testing.T) *crypto.Identity {
@@ -45,24 +30,51 @@ func newIdentity(t *testing.T) *crypto.Identity {
 	return id
 }
 
-func TestLogOut(t *testing.T) {
-	sessions["other"] = "bob"
-	n, err := node.New(node.Config{Identity: newIdentity(t), Policy: relay.Policy{Claim: bindKey}})
+func newRelay(t *testing.T) *node.Node {
+	n, err := node.New(node.Config{Identity: newIdentity(t), Access: logins{}})
 	require.NoError(t, err)
-	host := httptest.NewServer(requireLogin(n.Handler()))
-	defer host.Close()
-	defer n.Close()
-	url, ann := strings.Replace(host.URL, "http", "ws", 1), newIdentity(t)
+	t.Cleanup(func() { n.Close() })
+	return n
+}
 
-	c, err := dial.Connect(t.Context(), url, ann, &dial.Options{Token: "s3cret"})
-	require.NoError(t, err)
-	defer c.Close()
-	_, err = dial.Connect(t.Context(), url, ann, &dial.Options{Token: "other"})
-	assert.ErrorContains(t, err, "not your key")
+// connect logs a new key in at a server of its own for the handler.
+func connect(t *testing.T, handler http.Handler, secret string) (*client.Client, error) {
+	host := httptest.NewServer(requireLogin(handler))
+	t.Cleanup(host.Close)
+	options := &dial.Options{Header: http.Header{"Cookie": {"session=" + secret}}}
+	return dial.Connect(t.Context(), strings.Replace(host.URL, "http", "ws", 1), newIdentity(t), options)
+}
 
-	logOut(n, "ann")
-	<-c.Done()
+func requireDenied(t *testing.T, err error) {
 	var ended *brepconn.RelayError
-	require.ErrorAs(t, c.Err(), &ended)
+	require.ErrorAs(t, err, &ended)
 	assert.Equal(t, frame.CodeDenied, ended.Code)
+}
+
+func TestLogOutEndsOnlyThatLogin(t *testing.T) {
+	n := newRelay(t)
+	sessions.Store("phone", "ann")
+	sessions.Store("laptop", "ann")
+	phone, err := connect(t, n.Handler(), "phone")
+	require.NoError(t, err)
+	defer phone.Close()
+	laptop, err := connect(t, n.Handler(), "laptop")
+	require.NoError(t, err)
+	defer laptop.Close()
+
+	require.NoError(t, logOut(n, "phone"))
+	<-phone.Done()
+	requireDenied(t, phone.Err())
+	_, err = laptop.Publish(t.Context(), "ann/status", []byte("here"))
+	assert.NoError(t, err)
+}
+
+func TestLogOutAfterTheMiddlewareRefusesTheHandshake(t *testing.T) {
+	n := newRelay(t)
+	sessions.Store("late", "ann")
+	_, err := connect(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.NoError(t, logOut(n, "late"))
+		n.Handler().ServeHTTP(w, r)
+	}), "late")
+	requireDenied(t, err)
 }

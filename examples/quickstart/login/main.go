@@ -6,6 +6,7 @@ import (
 	"log"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -16,10 +17,10 @@ import (
 
 var address = "127.0.0.1:8080"
 
-// sessions stands for your own table of logins.
-var sessions = map[string]string{"s3cret": "ann"}
+// sessions stands for your own table of logins, which maps each secret to a user's ID.
+var sessions sync.Map
 
-type userKey struct{}
+type secretKey struct{}
 
 // requireLogin admits requests that have a session cookie or a bearer token.
 func requireLogin(next http.Handler) http.Handler {
@@ -28,25 +29,33 @@ func requireLogin(next http.Handler) http.Handler {
 		if cookie, err := r.Cookie("session"); err == nil {
 			secret = cookie.Value
 		}
-		user, ok := sessions[secret]
-		if !ok {
+		if _, ok := sessions.Load(secret); !ok {
 			http.Error(w, "log in first", http.StatusUnauthorized)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, user)))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), secretKey{}, secret)))
 	})
 }
 
-// ownTopics lets users subscribe only below their own name.
-func ownTopics(ctx context.Context, j relay.JoinInfo) error {
-	user, _ := ctx.Value(userKey{}).(string)
-	if !strings.HasPrefix(j.Group.Name, user+"/") {
-		return &relay.Refusal{Code: relay.CodeDenied, Reason: "not your topic"}
+// logins is asked about each connection after its handshake, and again at each Reload.
+type logins struct{}
+
+func (logins) Authenticate(ctx context.Context, _ relay.Credentials) (relay.Permit, error) {
+	user, ok := sessions.Load(ctx.Value(secretKey{}))
+	if !ok {
+		return relay.Permit{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "logged out"}
 	}
-	return nil
+	own := []string{user.(string) + "/#"}
+	return relay.Permit{
+		Subject: user.(string),
+		Topics:  &relay.TopicPermissions{Publish: own, Subscribe: own},
+		Logs:    &relay.LogPermissions{Read: true, Write: true},
+		Files:   &relay.FilePermissions{Read: true, Write: true},
+	}, nil
 }
 
 func main() {
+	sessions.Store("s3cret", "ann")
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
 	db, err := disk.Open("relay-data", nil)
@@ -55,7 +64,7 @@ func main() {
 		Identity: id,
 		Store:    db,
 		Origins:  []string{"https://app.example"},
-		Policy:   relay.Policy{Subscribe: ownTopics},
+		Access:   logins{},
 	})
 	check(err)
 	http.Handle("/sotto/", requireLogin(n.Handler()))

@@ -45,6 +45,8 @@ func TestLogin(t *testing.T) {
 	assert.NoError(t, err)
 	_, err = c.Subscribe(ctx, "bob/#")
 	assert.ErrorAs(t, err, new(*client.RefusedError))
+	_, err = c.Publish(ctx, "bob/status", []byte("forged"))
+	assert.ErrorIs(t, err, client.ErrDenied)
 	require.NoError(t, c.Close())
 
 	c, err = dial.Connect(ctx, url, me, &dial.Options{Token: "s3cret"})
