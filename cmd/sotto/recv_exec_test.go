@@ -75,7 +75,7 @@ func TestExecSkipsOnlyTheSenderThatFails(t *testing.T) {
 			ann.succeeds("send", bob.address, "-m", text)
 			got := bob.fails(recvFailingOn(`*'"bad0"'*`)...)
 			assert.Equal(t, "bad01 "+text+"1 ", attemptsIn(got.out))
-			assert.Contains(t, got.errOut, "senders whose messages are left because sh has failed: 1")
+			assert.Contains(t, got.errOut, "senders whose messages are left because the program has failed: 1")
 		}
 		assert.Equal(t, want, regexp.MustCompile(`\bbad\d{1,3}\b`).FindAllString(bob.succeeds("recv").out, -1))
 	})

@@ -120,7 +120,7 @@ func TestReceiveRefuses(t *testing.T) {
 		got := sotto(t, "send", "--relay", r.url, to, path)
 		assert.Equal(t, cli.ExitFailed, got.code)
 		assert.Contains(t, got.errOut, "film.mp4 was not accepted by "+to[:8]+": it exceeds the recipient's --max-file or --max-dir")
-		recv.wants(&recv.errOut, `"film.mp4", of 5.0 MiB was refused: .* larger than `+flag)
+		recv.wants(&recv.errOut, `"film.mp4", of 5.0 MiB was refused: .*`+flag+` .*raise that limit`)
 		assert.Zero(t, recv.end())
 		assert.NoDirExists(t, filepath.Join(dir, "film.mp4"))
 		found, err := filepath.Glob(filepath.Join(dir, ".*"))
@@ -136,7 +136,9 @@ func TestReceiveRefuses(t *testing.T) {
 		assert.Equal(t, cli.ExitFailed, got.code)
 		assert.Regexp(t, `"small", cannot be saved, and stays at the relay: .* larger than `+strings.TrimSuffix(limit, "=1K"), got.errOut)
 	}
-	got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=2K", idle)
+	got := sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=0", idle)
+	assert.Contains(t, got.errOut, "--max-file 0 refuses all files")
+	got = sotto(t, "recv", "--relay", r.url, "--identity", bob, "--dir", t.TempDir(), "--max-file=2K", idle)
 	assert.Zero(t, got.code, got.errOut)
 }
 

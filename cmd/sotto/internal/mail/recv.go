@@ -131,8 +131,8 @@ func (r *receiver) unfinished() error {
 		problems = append(problems, fmt.Sprintf("files that have failed: %d; ask the sender to send them again", n))
 	}
 	if n := len(r.failedSenders); n > 0 {
-		problems = append(problems, fmt.Sprintf("senders whose messages are left because %s has failed: %d; "+
-			"the next sotto recv gets them again", r.Exec.Name, n))
+		problems = append(problems, fmt.Sprintf("senders whose messages are left because the program has failed: %d; "+
+			"the next sotto recv gets them again", n))
 	}
 	if len(problems) == 0 {
 		return nil

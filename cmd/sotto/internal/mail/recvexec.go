@@ -106,7 +106,7 @@ func (r *receiver) execute(l *client.Letter, path string) error {
 		<-r.interrupt.Done()
 		return console.ErrInterrupted
 	}
-	failure := fmt.Sprintf("%s has failed on message %x from %.8v (%v)", r.Exec.Name, l.ID, l.From, err)
+	failure := fmt.Sprintf("the program has failed on message %x from %.8v (%v)", l.ID, l.From, err)
 	if !r.Follow {
 		r.Console.Warnf("%s; the relay keeps it and that sender's later ones", failure)
 		r.failedSenders[l.From] = true

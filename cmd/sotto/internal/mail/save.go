@@ -53,7 +53,9 @@ func (r *Folder) checkRoom(ctx context.Context, o client.FileOffer) error {
 	switch {
 	case r.dirErr != nil:
 		return r.dirErr
-	case r.MaxFile == 0 || o.Size > r.MaxFile:
+	case r.MaxFile == 0:
+		return limitError("--max-file 0 refuses all files; raise that limit")
+	case o.Size > r.MaxFile:
 		return limitError(fmt.Sprintf("it is larger than --max-file (%s); raise that limit", console.InUnits(r.MaxFile)))
 	case r.MaxDir == 0:
 		return overMaxDir
