@@ -3,7 +3,7 @@
 Messages are encrypted end to end with NaCl boxes. The module requires Python 3.8 and
 PyNaCl (python3-nacl in Debian). docs/spec/json-client.md describes the protocol.
 
-This dialect cannot talk to sotto's own clients; docs/scripts.md has a bot that can.
+This dialect cannot talk to sotto's own clients; docs/scripts.md has a worker that can.
 """
 
 from __future__ import annotations

@@ -91,11 +91,12 @@ var ship = func(_ context.Context, order string) error {
 func connect(ctx context.Context, id *crypto.Identity, dir string) (c *client.Client, shutdown func() error) {
 	store, err := state.Open(dir)
 	check(err)
-	c, err = dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(config *client.Config) {
-		config.Store = store
-		config.Durable = true
-		config.SealedOnly = true
-	}})
+	config, err := dial.Config(relayURL, id, nil)
+	check(err)
+	config.Store = store
+	config.Durable = true
+	config.SealedOnly = true
+	c, err = client.New(ctx, config) // waits for a relay that is down
 	check(err)
 	return c, func() error {
 		stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)

@@ -79,24 +79,30 @@ func TestScriptExamples(t *testing.T) {
 		assert.Equal(t, "team: messages stored: 1\ndeploy[bot]|Build 7 has failed\nFAIL: TestX\n", run(t, script))
 	})
 	t.Run("Python", func(t *testing.T) {
-		requireTool(t, "python3")
-		commands := strings.Replace(snippet(t, "docs/scripts.md", "sh norun"), "--follow", "--idle 100ms", 1)
-		script := "echo " + shellWord(snippet(t, "docs/scripts.md", "python")) + ` >bot.py
+		for _, name := range []string{"python3", "timeout", "flock"} {
+			requireTool(t, name)
+		}
+		command := settingIn(t, "crontab", `\* \* \* \* \* `)
+		require.NotContains(t, command, "%", "cron would take it for a line break")
+		command = strings.Replace(command, "ADDRESS", `"$OWNER"`, 1)
+		script := "echo " + shellWord(snippet(t, "docs/scripts.md", "python")) + ` >worker.py
 OWNER=$(sotto id --json | jq -r .address)
-bot=$(sotto id --identity bot.key --json | jq -r .address)
+worker=$(sotto id --identity worker.key --json | jq -r .address)
 sotto id --identity eve.key >/dev/null
 {
-sotto send "$bot" -m ping --identity eve.key
-sotto send "$bot" -m ping --clear
-sotto send "$bot" -m ping --signed
-sotto send "$bot" bot.py
-sotto send "$bot" -m ping
-` + commands + `
+sotto send "$worker" -m 2 --identity eve.key
+sotto send "$worker" -m 3 --clear
+sotto send "$worker" -m 4 --signed
+sotto send "$worker" worker.py
+for job in 5 poison 6 5; do sotto send "$worker" -m $job; done
 } >/dev/null
-sotto recv --identity bot.key --idle 100ms
-sotto recv --json --idle 100ms | jq -r --arg bot "$bot" '.text, .from == $bot'
+for run in 1 2 3 4; do
+	bare HOME="$HOME" OWNER="$OWNER" SOTTO_RELAY="$SOTTO_RELAY" SOTTO_IDLE=100ms sh -c ` + shellWord(command) + ` 2>/dev/null || echo failed
+done
+sotto recv --identity worker.key --idle 100ms
+sotto recv --json --idle 100ms | jq -r --arg worker "$worker" 'select(.from == $worker) | .text'
 `
-		assert.Equal(t, "pong\ntrue\n", run(t, script))
+		assert.Equal(t, "failed\nfailed\nfailed\n5: 25\npoison: failed\n6: 36\n5: 25\n", run(t, script))
 	})
 	t.Run("bot", func(t *testing.T) {
 		bot := "bash -c " + shellWord(snippet(t, "docs/scripts.md", "bash")) + " || echo died\n"
