@@ -118,7 +118,7 @@ func TestExamplesBuildInAnotherModule(t *testing.T) {
 	goCommand := func(args ...string) {
 		cmd := exec.CommandContext(t.Context(), "go", args...)
 		cmd.Dir = dir
-		cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK="+filepath.Join(dir, "go.work"))
+		cmd.Env = append(cmd.Environ(), "GOWORK="+filepath.Join(dir, "go.work"))
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "go %s:\n%s", strings.Join(args, " "), out)
 	}
