@@ -195,6 +195,7 @@ func TestClusterWithoutFiles(t *testing.T) {
 
 // A released relay would never answer a FILE frame, so any error but the deadline's has come at once.
 func TestReleasedRelayHasNoFiles(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.WithoutFiles, func(t *testing.T, released string) {
 		identity := filepath.Join(t.TempDir(), "identity")
 		current := servetest.Serve(t, "--identity", identity)

@@ -88,6 +88,7 @@ func TestDemotionWhilePostingOnAnotherNode(t *testing.T) {
 }
 
 func TestReleasedProgramAsReader(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.WithDevices, func(t *testing.T, released string) {
 		relay := servetest.Serve(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*servetest.Patience)

@@ -69,6 +69,7 @@ func (p *person) follow(at *servetest.Process, flags ...string) (next func() str
 }
 
 func TestReleasedClients(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
 		nodes := servetest.StartCluster(t, servetest.Thrice(pgtest.Shared(t).URL()))
 		alice, bob := newPerson(t, released), newPerson(t, released)
@@ -88,6 +89,7 @@ func TestReleasedClients(t *testing.T) {
 
 // A current node joins the cluster that a released one has created, as in a rolling upgrade.
 func TestReleasedClusterNodes(t *testing.T) {
+	t.Parallel()
 	compat.All(t, compat.Commits[1:], func(t *testing.T, released string) {
 		identity := filepath.Join(t.TempDir(), "identity")
 		require.NoError(t, testenv.Identity(t).Save(identity))
@@ -124,6 +126,7 @@ func TestReleasedClusterNodes(t *testing.T) {
 
 // A file that needs parts crosses a link between any two versions, to a recipient who is online.
 func TestReleasedFiles(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.Commits, func(t *testing.T, old string) {
 		current := servetest.Program(t)
 		var all sync.WaitGroup // they mostly wait, so t.Parallel would run too few at once
@@ -181,6 +184,7 @@ func (v versions) sendFiles(t *testing.T) {
 
 // The reason for a refusal does not disturb a released sender.
 func TestReleasedSenderIsRefused(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
 		relay, alice, bob := servetest.Serve(t), newPerson(t, released), newPerson(t, servetest.Program(t))
 		bob.follow(relay, "--max-file=1K")

@@ -16,6 +16,7 @@ import (
 
 // A released relay cannot say whether it uses a bucket, so its backups without files succeed, but replace none with files.
 func TestReleasedRelayIsBackedUp(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.WithMoves, func(t *testing.T, released string) {
 		sockets, err := os.MkdirTemp("", "sotto") // t.TempDir may be too long for a socket
 		require.NoError(t, err)

@@ -22,6 +22,7 @@ import (
 var beforeDeadlines = []string{"d6342203"}
 
 func TestReleasedRecipientSkipsADeadline(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, beforeDeadlines, func(t *testing.T, released string) {
 		relay := servetest.ServeWith(t, released, "--data", t.TempDir())
 		bob := newPerson(t, released)
@@ -47,6 +48,7 @@ func TestReleasedRecipientSkipsADeadline(t *testing.T) {
 }
 
 func TestReleasedRelayCarriesADeadline(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.WithDevices, func(t *testing.T, released string) {
 		ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
 		defer cancel()

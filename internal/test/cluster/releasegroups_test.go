@@ -21,6 +21,7 @@ import (
 
 // A current node lists the rosters that a released node of its cluster has stored, and keeps changing.
 func TestReleasedNodeChangesListedGroups(t *testing.T) {
+	t.Parallel()
 	compat.All(t, compat.WithLogs, func(t *testing.T, released string) {
 		servetest.Program(t) // builds it before the deadline starts
 		ctx, cancel := context.WithTimeout(t.Context(), 3*servetest.Patience)

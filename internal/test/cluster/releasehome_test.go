@@ -18,6 +18,7 @@ import (
 // After an upgrade, a user still has the saved token, the keys of the card, the groups with their reading positions,
 // and the list of links.
 func TestReleasedHomeDirectory(t *testing.T) {
+	t.Parallel()
 	compat.All(t, compat.WithDevices, func(t *testing.T, released string) {
 		const token = "Wd4nXr8kTq2mVz6cHs9bLf3pYj7gNa5e"
 		tokens := filepath.Join(t.TempDir(), "tokens")

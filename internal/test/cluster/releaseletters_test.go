@@ -20,6 +20,7 @@ import (
 )
 
 func TestReleasedRecipientOpensSharedEncapsulations(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
 		relay := servetest.ServeWith(t, released, "--data", t.TempDir())
 		recipient := newPerson(t, released)
@@ -47,6 +48,7 @@ func TestReleasedRecipientOpensSharedEncapsulations(t *testing.T) {
 }
 
 func TestReleasedRelayAndWorkerServeADurableProducer(t *testing.T) {
+	t.Parallel()
 	const quota = 5
 	compat.Each(t, compat.WithMoves, func(t *testing.T, released string) {
 		ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)

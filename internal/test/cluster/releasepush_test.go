@@ -23,6 +23,7 @@ import (
 
 // A released node keeps the subscription without a device, and leaves those of devices alone.
 func TestReleasedNodeBesidePushes(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, []string{"b8e068f6"}, func(t *testing.T, released string) {
 		paths := make(chan string, 16)
 		service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { paths <- r.URL.Path }))

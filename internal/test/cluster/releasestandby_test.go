@@ -55,6 +55,7 @@ func reaches(t *testing.T, from, to *client.Client, text string) {
 
 // b8e068f6 is the last release whose relay knows no standby sessions.
 func TestReleasedRelayWithStandby(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, []string{"b8e068f6"}, func(t *testing.T, released string) {
 		relay, alice := servetest.ServeWith(t, released), testenv.Identity(t)
 		bob := device(t, testenv.Identity(t), relay, false)
@@ -74,6 +75,7 @@ func TestReleasedRelayWithStandby(t *testing.T) {
 }
 
 func TestReleasedNodesBesideStandby(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.Commits[1:], func(t *testing.T, released string) {
 		identity := filepath.Join(t.TempDir(), "identity")
 		require.NoError(t, testenv.Identity(t).Save(identity))

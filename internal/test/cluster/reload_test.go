@@ -53,6 +53,7 @@ func TestReloadEndsASessionAtAnotherNode(t *testing.T) {
 }
 
 func TestReleasedNodeCannotConfirmAReload(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, compat.Commits[1:5], func(t *testing.T, released string) {
 		schema, id := pgtest.Schema(), testenv.Identity(t)
 		file := filepath.Join(t.TempDir(), "identity")

@@ -169,6 +169,7 @@ func TestFileThatIsTooLargeForTheTargetIsLeftOut(t *testing.T) {
 }
 
 func TestReleasedShareAndGet(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, append([]string{"a673ede"}, compat.WithFiles...), func(t *testing.T, released string) {
 		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
 		for _, programs := range [][2]string{{released, program}, {program, released}} {
@@ -185,6 +186,7 @@ func TestReleasedShareAndGet(t *testing.T) {
 
 // Release a673ede sends and receives tar archives, which cannot leave an entry out, or be resumed.
 func TestReleasedShareAndGetWithTar(t *testing.T) {
+	t.Parallel()
 	compat.Each(t, []string{"a673ede"}, func(t *testing.T, released string) {
 		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
@@ -88,9 +89,14 @@ func each(t *testing.T, commits []string, source string, test func(t *testing.T,
 	}
 }
 
+// building keeps parallel tests from compiling the same release at once.
+var building sync.Mutex
+
 // build returns the program of a commit. Since a commit never changes, the program is kept in the
 // user's cache directory, where other test processes may be building it too.
 func build(t *testing.T, commit, source string) string {
+	building.Lock()
+	defer building.Unlock()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
