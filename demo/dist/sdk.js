@@ -1,1 +1,1 @@
-import{F as t,a as r,h as o}from"./chunk-I7FE2X5W.js";import{Za as e}from"./chunk-EHSQVXZI.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{F as t,a as r,h as o}from"./chunk-FOGER5CO.js";import{$a as e}from"./chunk-UATLEJ4F.js";export{r as CallError,o as Channels,t as Client,e as Identity};

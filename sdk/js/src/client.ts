@@ -1,3 +1,4 @@
+import { anySignal, untilAborted } from './util/abort.js';
 import { Acks } from './inbound/acks.js';
 import { aDelay, aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './session/attach.js';
@@ -35,7 +36,7 @@ import type { LogPort } from './logport.js';
 import { Matches } from './subscription/match.js';
 import { Notices } from './e2ee/notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
-import { Outbox, untilAborted } from './outbox/outbox.js';
+import { Outbox } from './outbox/outbox.js';
 import { Pacer } from './session/pacer.js';
 import { Patience } from './util/patience.js';
 import { Visibility, type Watch, Watches } from './subscription/presence.js';
@@ -922,7 +923,7 @@ export class Client extends Emitter<ClientEvents> {
   private assumeRole(session: Session, loginSteps?: unknown[]): void {
     this.duties.abort();
     this.duties = new AbortController();
-    const signal = AbortSignal.any([this.duties.signal, this.sessionSignal!]);
+    const signal = anySignal([this.duties.signal, this.sessionSignal!]);
     const { url } = this.known.selected;
     this.lacksRole = this.standby && !this.role.secondary && session.secondary;
     if (session.relay.key !== undefined && !session.secondary) {

@@ -1,7 +1,7 @@
 // Flushing, and stopping without losing work.
 
+import { anySignal, untilAborted } from './util/abort.js';
 import { asError, SottoError } from './errors.js';
-import { untilAborted } from './outbox/outbox.js';
 import type { Warning } from './warnings.js';
 import type { Work } from './work.js';
 
@@ -113,6 +113,6 @@ export class Finisher {
   }
 
   private whileRunning(signal?: AbortSignal): AbortSignal {
-    return signal ? AbortSignal.any([signal, this.life.signal]) : this.life.signal;
+    return signal ? anySignal([signal, this.life.signal]) : this.life.signal;
   }
 }

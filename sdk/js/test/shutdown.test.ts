@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import * as Y from 'yjs';
 import { fromUTF8, hex, random } from '../src/util/bytes.js';
 import { allowAll, Channels, type Handler } from '../src/channel/index.js';
@@ -112,6 +114,18 @@ test('shutdown says what is left, and close what it drops', async () => {
   const warnings = collect(client, 'warning');
   await Promise.all([assert.rejects(client.flush(), { code: 'closed' }), client.close()]);
   assert.match(warnings[0]!.message, /dropped queued messages \(2\)/);
+});
+
+test('the timeout of shutdown survives a garbage collection', { timeout: 60_000 }, async () => {
+  setFlagsFromString('--expose-gc');
+  const gc = runInNewContext('gc') as () => void;
+  const client = await newClient(relay);
+  client.disconnect();
+  await client.send(relay.key, 'letter', { protection: 'signed', until: 'queued' });
+  const rejected = assert.rejects(client.shutdown(AbortSignal.timeout(200)), { code: 'aborted' });
+  await wait(0); // a weak reference holds its target until the end of the task
+  gc();
+  await rejected;
 });
 
 test("an idle client notices that a socket of one's own is dead, and says once that it has no relay", async (t) => {

@@ -1,9 +1,8 @@
 // Runs the dialer's side of handshakes: resends OPEN, and waits for the answer.
 
-import { onAbort } from '../util/abort.js';
+import { onAbort, untilAborted } from '../util/abort.js';
 import { type Bytes, hex, random } from '../util/bytes.js';
 import { asError, relayCode, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { sleep } from '../session/pacer.js';
 import type { Connection } from './connection.js';
 import { DialerHandshake, Query, serviceEndpoint } from './handshake.js';

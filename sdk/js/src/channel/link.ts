@@ -4,7 +4,7 @@ import { type Bytes, hex, random } from '../util/bytes.js';
 import { limitOf } from '../session/capabilities.js';
 import type { ChannelPort, Login, PortUser } from '../channelport.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { sleep } from '../session/pacer.js';
 import type { Frame } from '../wire/frame.js';
 import { openSize } from './handshake.js';

@@ -9,7 +9,7 @@ import type { Group } from '../groups/group.js';
 import { type Log, openLog } from '../history/log.js';
 import type { Entry } from '../history/sequencer.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { isUnusable, listDeviceGroups, openForWriting } from './groups.js';
 
 /** The most entries that a reader gets at a time, and the bytes after which a batch ends early. */

@@ -2,6 +2,7 @@
 // "Choice"): with the card's X-Wing key, or, where there is no card and never was one,
 // with the key derived from the identity.
 
+import { anySignal } from '../util/abort.js';
 import { type Bytes, equal, fromBase64, view } from '../util/bytes.js';
 import type { ClockSkew } from '../session/capabilities.js';
 import { type Card, claimsExpiry, decodeCard } from '../crypto/card.js';
@@ -108,7 +109,7 @@ export class Contacts {
       if (first && recent) return undefined;
       try {
         const stops = [signal, usable && (await this.options.online())].filter((s) => s !== undefined);
-        return await this.ask(who, k, AbortSignal.any(stops));
+        return await this.ask(who, k, anySignal(stops));
       } catch (err) {
         const e = asError(err);
         const none = meansNoCard(e);

@@ -6,6 +6,7 @@
 // the keys are derived from the identity and the number of the card, which follows
 // from the time. The Go client has the same, so both can have one identity.
 
+import { anySignal } from '../util/abort.js';
 import { base64, type Bytes, equal, fromBase64, hex, view } from '../util/bytes.js';
 import {
   type Card, type CardSecret, decodeCard, maxCardLife, newCard, newCardSecret, openKeysOf,
@@ -132,7 +133,7 @@ export class Keyring {
       answered.abort();
     });
     await this.working?.catch(() => undefined); // making the card does not count against the relay
-    await sleep(answerTime, AbortSignal.any(signal ? [answered.signal, signal] : [answered.signal])).catch(() => undefined);
+    await sleep(answerTime, anySignal(signal ? [answered.signal, signal] : [answered.signal])).catch(() => undefined);
   }
 
   /** Returns the current card, once the relay has answered about it. */

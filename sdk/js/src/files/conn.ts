@@ -3,7 +3,7 @@
 import { type Bytes, concat, hex, random, u32, u64, view } from '../util/bytes.js';
 import { malformed, relayCode, SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { newFrame, Type } from '../wire/frame.js';
 import { childOf, Gate, over } from './waiting.js';
 import { Window } from './window.js';

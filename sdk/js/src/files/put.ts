@@ -1,7 +1,7 @@
 import { type Bytes, fromHex, hex, random, u64, view } from '../util/bytes.js';
 import { aBoolean, aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../util/check.js';
 import type { Client } from '../client.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { pauseIfBusy } from '../util/pause.js';
 import { encodeRequest, invalidReply, Op } from './conn.js';
 import {

@@ -1,7 +1,7 @@
 // Lets a new device wait at its login for the groups that its identity has on others. An application that found none there
 // might make new ones.
 
-import { untilAborted } from '../outbox/outbox.js';
+import { anySignal, untilAborted } from '../util/abort.js';
 import { sleep } from '../session/pacer.js';
 import type { GroupName } from './name.js';
 import type { GroupTable } from './table.js';
@@ -49,7 +49,7 @@ async function patiently<T>(wait: (limit: AbortSignal) => Promise<T>, signal: Ab
   const over = new AbortController();
   sleep(patience, over.signal).then(() => over.abort(), () => undefined);
   try {
-    return await wait(AbortSignal.any([signal, over.signal]));
+    return await wait(anySignal([signal, over.signal]));
   } finally {
     over.abort();
   }

@@ -1,5 +1,6 @@
 // A client's groups. It passes calls, letters and logins to the driver of the group that they concern.
 
+import { anySignal, untilAborted } from '../util/abort.js';
 import { type Bytes, equal, hex, random, u32 } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
@@ -9,7 +10,6 @@ import { asError, SottoError } from '../errors.js';
 import type { RecordTable } from '../identityrecords/table.js';
 import type { Delivery } from '../inbound/inbox.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { sleep } from '../session/pacer.js';
 import type { Patience } from '../util/patience.js';
 import type { Answer } from '../session/requests.js';
@@ -481,7 +481,7 @@ export class Groups {
   async settleRecord(...limits: AbortSignal[]): Promise<void> {
     const { link } = this.login;
     if (link?.signal.aborted !== false) return;
-    await this.accepted.flush(AbortSignal.any([link.signal, ...limits])).catch(() => undefined);
+    await this.accepted.flush(anySignal([link.signal, ...limits])).catch(() => undefined);
   }
 
   /** Calls f with the driver for a name or an address. An idle driver may be dropped, so f must use it at once. */

@@ -1,5 +1,6 @@
 // Gives logs their rosters and keys. See LogPort.
 
+import { anySignal } from '../util/abort.js';
 import { type Bytes, equal, hex, isZero } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { importLogKey } from '../crypto/logkeys.js';
@@ -35,7 +36,7 @@ export class LogAccess {
       for (;;) {
         const err = await this.view(link, group).then(() => undefined, asError);
         if (err === undefined) return;
-        await this.overcome(err, group, AbortSignal.any([link.signal, signal ?? link.signal]), late.signal).catch((failure: unknown) => {
+        await this.overcome(err, group, anySignal([link.signal, signal ?? link.signal]), late.signal).catch((failure: unknown) => {
           throw signal?.aborted ? signal.reason : link.signal.aborted ? disconnected() : failure;
         });
       }
@@ -50,7 +51,7 @@ export class LogAccess {
     const state = () => known()?.state;
     if (reason === 'keyLost' || (reason === 'notHosted' && state() === undefined && group.owner !== this.self)) {
       if (reason === 'notHosted') await this.call(group, 'host');
-      return this.table.until(() => hasKey(state()), AbortSignal.any([stop, late])).catch(() => Promise.reject(err));
+      return this.table.until(() => hasKey(state()), anySignal([stop, late])).catch(() => Promise.reject(err));
     }
     if (reason !== 'notHosted' || isHosted(state())) throw err;
     if (!known()?.rosterless) await this.call(group, 'host');

@@ -1,7 +1,7 @@
 // The handles of a client's groups, and the events that tell the application of their changes.
 
 import type { Identity, Key } from '../crypto/identity.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import type { Snapshot } from './driver.js';
 import { Group } from './group.js';
 import type { Event } from './machine/events.js';

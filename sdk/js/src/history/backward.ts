@@ -3,7 +3,7 @@
 import { type Bytes, concat, u64 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { noAnchor } from './cursor.js';
 import { Mode, readFrame } from './frames.js';
 import { type LogRecord, openRecord } from './record.js';

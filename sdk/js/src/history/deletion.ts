@@ -4,7 +4,7 @@ import { base64url, type Bytes, concat, equal, hex, isZero, u32, u64, view } fro
 import { type Identity, keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import type { LogLink, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { unsupported } from '../session/unsupported.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { backward, endOfLog } from './backward.js';

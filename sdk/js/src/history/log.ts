@@ -1,3 +1,4 @@
+import { anySignal, untilAborted } from '../util/abort.js';
 import { base64url, type Bytes, concat, random, u64, utf8, view } from '../util/bytes.js';
 import {
   aBoolean, aGroup, aSignal, aString, check, checkOptions, checkSignal, copyBytes, optional, withMethod,
@@ -7,7 +8,6 @@ import { isWellFormed } from '../crypto/content.js';
 import { malformed } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import type { LogPort, LogReply, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { encodeFrame, type Frame, newFrame, Type } from '../wire/frame.js';
 import { endOfLog } from './backward.js';
 import { Cursor } from './cursor.js';
@@ -219,7 +219,7 @@ export class Log {
 
   /** Waits for the entries that `openLog` found unsent, and returns a signal that also ends with the membership. */
   readonly #ready = async (signal?: AbortSignal): Promise<AbortSignal> => {
-    const stop = AbortSignal.any([this.#source.ending(), ...(signal ? [signal] : [])]);
+    const stop = anySignal([this.#source.ending(), ...(signal ? [signal] : [])]);
     await untilAborted(this.#writer.inherited, stop);
     return stop;
   };

@@ -1,7 +1,7 @@
 import { type Bytes, isZero } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { type Frame, headerSize, Type, typeOffset } from '../wire/frame.js';
 import { noAnchor } from './cursor.js';
 import { credit, Mode, readFrame } from './frames.js';

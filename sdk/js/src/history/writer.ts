@@ -1,7 +1,7 @@
 import { base64url, type Bytes, equal, hex, random } from '../util/bytes.js';
 import { asError, MovedError, SottoError } from '../errors.js';
 import type { LogLink, LogPort, LogReply, RosterView } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { type Backoff, mayPass } from '../util/patience.js';
 import { Flag, type Frame, maxPayload } from '../wire/frame.js';
 import type { Queue, Queued } from '../work.js';

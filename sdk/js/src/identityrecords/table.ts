@@ -7,7 +7,7 @@ import { asError, malformed, SottoError } from '../errors.js';
 import type { Off } from '../util/events.js';
 import type { LogLinks } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { sleep } from '../session/pacer.js';
 import type { Answer, Requests } from '../session/requests.js';
 import type { Storage } from '../store/storage.js';

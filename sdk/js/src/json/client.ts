@@ -1,3 +1,4 @@
+import { anySignal, untilAborted } from '../util/abort.js';
 import { base64, type Bytes, fromUTF8, hex, random, utf8 } from '../util/bytes.js';
 import {
   aFlag, aFunction, aSignal, aString, bytesOf, check, checkClientOptions, checkOptions, checkSignal, oneOf, optional,
@@ -8,7 +9,6 @@ import type { BoxCipher } from '../crypto/naclbox.js';
 import { asError, HeadersUnsupported, malformed, SottoError } from '../errors.js';
 import { Emitter } from '../util/events.js';
 import { matches } from '../subscription/filters.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { Pacer, sleep } from '../session/pacer.js';
 import type { Gap } from '../subscription/publications.js';
 import { Records } from '../store/records.js';
@@ -389,7 +389,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     const known = await this.peers.lookup(to);
     if (known !== undefined) return known;
     const found = new AbortController();
-    const stop = AbortSignal.any([found.signal, this.life.signal, ...(signal ? [signal] : [])]);
+    const stop = anySignal([found.signal, this.life.signal, ...(signal ? [signal] : [])]);
     try {
       // Announcements become rarer, since each takes a place in the recipient's inbox.
       for (let wait = askAgain; ; wait = Math.min(2 * wait, 3_600_000)) {
@@ -423,7 +423,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   private async post(m: JsonObject, signal?: AbortSignal): Promise<void> {
     const size = utf8(JSON.stringify(m)).length;
     if (size > maxMessage) throw new SottoError('too-large', 'the message exceeds 65,536 bytes as JSON; split it');
-    const stop = signal ? AbortSignal.any([signal, this.life.signal]) : this.life.signal;
+    const stop = signal ? anySignal([signal, this.life.signal]) : this.life.signal;
     const turn = this.sending.then(async () => {
       await this.pacer.wait(size, stop);
       while (this.link === undefined) {

@@ -1,5 +1,6 @@
 // Keeps and repeats this identity's requests to join (spec invitations.md, "The newcomer").
 
+import { anySignal, untilAborted } from '../util/abort.js';
 import { concat, equal, hex, random } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
@@ -8,7 +9,6 @@ import type { Group } from '../groups/group.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { day, epoch, hasKey, hour, isJoined, minute } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { exclusively } from '../session/tabs.js';
 import { compare } from './desk.js';
 import { encodeLinkLetter, type Link, type LinkLetter, linkOf, type Terms } from './format.js';
@@ -80,7 +80,7 @@ export class Joiner {
   /** Tells the identity's other devices whether this one waits to join a group, unless there is no connection. */
   private async share(group: string, waits: boolean, signal?: AbortSignal): Promise<void> {
     const { login: { link }, accepted } = this.client.groupKeys;
-    if (link !== undefined) await accepted.setRequested(group, waits, signal ? AbortSignal.any([signal, link.signal]) : link.signal);
+    if (link !== undefined) await accepted.setRequested(group, waits, signal ? anySignal([signal, link.signal]) : link.signal);
   }
 
   takeRefusal(from: Key, { group, nonce, reason }: LinkLetter & { kind: 'refusal' }): Promise<void> {

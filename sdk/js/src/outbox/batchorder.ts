@@ -1,3 +1,4 @@
+import { anySignal } from '../util/abort.js';
 import type { Outbox, Pending } from './outbox.js';
 
 /**
@@ -11,7 +12,7 @@ export class BatchOrder {
   readonly signal: AbortSignal;
 
   constructor(private readonly outbox: Outbox, signal: AbortSignal | undefined) {
-    this.signal = signal ? AbortSignal.any([this.refused.signal, signal]) : this.refused.signal;
+    this.signal = signal ? anySignal([this.refused.signal, signal]) : this.refused.signal;
   }
 
   add(p: Pending): void {

@@ -1,7 +1,8 @@
 // Limits the letters in flight while channels use the connection too (docs/spec/channel.md, "Loss").
 // Letters that filled the queues of a slow link would delay records until their channels time out.
 
-import { type Pending, untilAborted } from './outbox.js';
+import type { Pending } from './outbox.js';
+import { untilAborted } from '../util/abort.js';
 
 const minShare = 32 << 10;
 // A receipt is prompt if it takes at most twice as long as the fastest one, up to maxRoundTrip, plus

@@ -1,7 +1,7 @@
 // Messages that have no final receipt yet. They are kept, and sent again, the same
 // bytes, in order, after every reconnect (spec native.md, "Delivery").
 
-import { onAbort } from '../util/abort.js';
+import { untilAborted } from '../util/abort.js';
 import { type Bytes, hex } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import { atDeadline } from '../util/deadline.js';
@@ -463,19 +463,4 @@ function recipientOf(frame: Frame): string {
 function endReceiptWait(p: Pending): void {
   for (const wake of p.awaitingReceipt ?? []) wake();
   delete p.awaitingReceipt;
-}
-
-/** Waits for p, or until the signal is aborted, and then throws its reason. */
-export async function untilAborted<T>(p: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (!signal) return p;
-  let unwatch!: () => void;
-  const aborted = new Promise<never>((_, reject) => {
-    unwatch = onAbort(signal, () => reject(signal.reason));
-    if (signal.aborted) reject(signal.reason);
-  });
-  try {
-    return await Promise.race([aborted, p]); // p is waited for in any case, so that its end is nobody's surprise
-  } finally {
-    unwatch();
-  }
 }

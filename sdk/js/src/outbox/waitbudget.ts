@@ -2,7 +2,8 @@
 // senders wait meanwhile (spec native.md, "Flow control").
 
 import { SottoError } from '../errors.js';
-import { type ListenerCall, untilAborted } from './outbox.js';
+import type { ListenerCall } from './outbox.js';
+import { untilAborted } from '../util/abort.js';
 
 // All times are in ms.
 const maxWaitForOne = 2000;

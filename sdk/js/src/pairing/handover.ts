@@ -3,7 +3,7 @@
 import { type Bytes, concat, utf8 } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { Deadline } from './deadline.js';
 import type { Met } from './meeting.js';
 

@@ -7,7 +7,7 @@ import type { Client } from '../client.js';
 import { fingerprint } from '../crypto/fingerprint.js';
 import { type Key, keyBytes } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { sleep } from '../session/pacer.js';
 import { Code, newCode, parseCode } from './code.js';
 import { Deadline } from './deadline.js';

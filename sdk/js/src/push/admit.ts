@@ -1,6 +1,7 @@
 // Lets the service worker add those who ask to join by the user's links (spec invitations.md, "While the page is closed").
 // This is the only part of the worker that runs a group's machine and the desk of links, and it does so on a copy in memory.
 
+import { anySignal, untilAborted } from '../util/abort.js';
 import { equal } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { groupAddress, isSameRoster } from '../crypto/roster.js';
@@ -11,7 +12,6 @@ import { compareHere, Desk } from '../links/desk.js';
 import { linkID } from '../links/format.js';
 import { Passes } from '../links/passes.js';
 import { applicantOf, isOpenWithoutApproval, mayAdmitUnattended, type Offer, offerName } from '../links/rules.js';
-import { untilAborted } from '../outbox/outbox.js';
 import type { Storage } from '../store/storage.js';
 import { exclusively } from '../session/tabs.js';
 import { type Admission, type Errand, keyTime, report } from './connect.js';
@@ -46,7 +46,7 @@ export function admitNewcomers(): Admission {
       const work = exclusively(lock, () => answer.run(options.storage), workTime).catch(report);
       event.waitUntil(work);
       const { signal } = answer.admitted;
-      await untilAborted(work, AbortSignal.any([signal, AbortSignal.timeout(keyTime)])).catch(() => undefined);
+      await untilAborted(work, anySignal([signal, AbortSignal.timeout(keyTime)])).catch(() => undefined);
       if (answer.offer === undefined || answer.offer.revoked) return undefined;
       const { from, group, name } = request;
       return { kind: 'joinRequest', from, group, name, admitted: signal.aborted, count: hintOf(data).count };

@@ -1,6 +1,7 @@
 // Lets the service worker connect briefly, so that notifications keep coming while no page is opened
 // (spec push.md, "The service worker").
 
+import { anySignal, untilAborted } from '../util/abort.js';
 import { type Bytes, equal, fromBase64url, hex } from '../util/bytes.js';
 import { aFunction, anObject, aString, check, checkOptions, type Rule, withMethod } from '../util/check.js';
 import { Client } from '../client.js';
@@ -9,7 +10,6 @@ import { SottoError } from '../errors.js';
 import { loadIdentity } from '../store/identitystore.js';
 import { type Join, joinName } from '../links/rules.js';
 import type { ClientOptions } from '../options.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { Records } from '../store/records.js';
 import type { Storage } from '../store/storage.js';
 import { exclusively } from '../session/tabs.js';
@@ -140,7 +140,7 @@ export class Errand {
     });
     push.event.waitUntil(work.catch(report));
     if (message !== undefined || entry === undefined) return message;
-    await untilAborted(work, AbortSignal.any([waiting.signal, AbortSignal.timeout(keyTime)])).catch(() => undefined);
+    await untilAborted(work, anySignal([waiting.signal, AbortSignal.timeout(keyTime)])).catch(() => undefined);
     return open();
   }
 

@@ -1,12 +1,12 @@
 // Keeps the stored choice, the browser's subscription and the relay's in step (spec push.md, "Subscribing").
 
+import { anySignal, untilAborted } from '../util/abort.js';
 import { base64url, type Bytes, concat, equal, fromBase64url, random } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { keyBytes } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import { disconnected } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { type Answer, textField } from '../session/requests.js';
 import { exclusively } from '../session/tabs.js';
 import { unsupported } from '../session/unsupported.js';
@@ -160,7 +160,7 @@ export class Subscriber {
   }
 
   private ask(link: LogLink, verb: string, fields: Answer = {}, signal = link.signal): Promise<Answer> {
-    return this.client.requests.ask(verb, fields, AbortSignal.any([link.signal, signal])).catch((err: unknown) => {
+    return this.client.requests.ask(verb, fields, anySignal([link.signal, signal])).catch((err: unknown) => {
       throw link.signal.aborted ? disconnected() : err;
     });
   }

@@ -5,7 +5,7 @@ import type { Credentials } from './credentials.js';
 import type { Identity } from '../crypto/identity.js';
 import { Download } from './download.js';
 import { asError, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import type { Retry } from './retry.js';
 import type { Role } from './role.js';
 import type { Server, Servers } from './servers.js';

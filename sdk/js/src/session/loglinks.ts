@@ -6,7 +6,7 @@ import type { Login } from '../channelport.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, malformed, relayCode, SottoError } from '../errors.js';
 import type { LogLink, LogReply } from '../logport.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { type Pacer, sleep } from './pacer.js';
 import { refusal } from './refusal.js';
 import { maxBuffered } from '../outbox/sender.js';

@@ -1,6 +1,6 @@
 import { limitOf } from './capabilities.js';
 import { askBytes } from './heartbeat.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import type { Answer } from './requests.js';
 
 /** Lets through so much a second, and so much at once. */

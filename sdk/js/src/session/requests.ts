@@ -2,7 +2,7 @@
 
 import { fromUTF8, utf8 } from '../util/bytes.js';
 import { malformed, relayCodeNamed, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { type Backoff, mayPass, Patience } from '../util/patience.js';
 import { refusal } from './refusal.js';
 import type { Session } from './session.js';

@@ -1,3 +1,4 @@
+import { anySignal } from '../util/abort.js';
 import { onEvents } from '../util/events.js';
 import { sleep } from './pacer.js';
 
@@ -43,7 +44,7 @@ export class Retry {
   async pause(ms: number, signal: AbortSignal): Promise<void> {
     const over = (this.over = new AbortController());
     const stop = onEvents(['online'], () => over.abort());
-    await sleep(ms, AbortSignal.any([over.signal, signal])).catch(() => undefined);
+    await sleep(ms, anySignal([over.signal, signal])).catch(() => undefined);
     stop();
   }
 

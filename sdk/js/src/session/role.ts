@@ -1,3 +1,4 @@
+import { anySignal } from '../util/abort.js';
 import { hex, random } from '../util/bytes.js';
 import { asError, SottoError } from '../errors.js';
 import { sleep } from './pacer.js';
@@ -132,7 +133,7 @@ export class Role {
         channel.addEventListener('message', ({ data }: MessageEvent<ClaimMessage>) => data.claimed === claim && resolve(data));
         channel.postMessage({ claim });
         const silent = new SottoError('timeout', 'the tab that receives messages has not answered; try again, or close that tab');
-        const signal = AbortSignal.any([done.signal, this.life.signal]);
+        const signal = anySignal([done.signal, this.life.signal]);
         sleep(claimTime, signal).then(() => reject(silent), () => reject(new SottoError('closed', 'closed')));
       });
       if (answer.error !== undefined) throw new SottoError(answer.error.code, answer.error.message, answer.error.byRelay);
@@ -173,7 +174,7 @@ export class Role {
   private take(options: LockOptions): Promise<boolean> {
     this.turn.abort();
     this.turn = new AbortController();
-    return hold(this.lock, options, AbortSignal.any([this.turn.signal, this.life.signal]), () => this.stepDown());
+    return hold(this.lock, options, anySignal([this.turn.signal, this.life.signal]), () => this.stepDown());
   }
 
   private stepDown(): void {
@@ -198,7 +199,7 @@ export class Role {
   /** Waits for the lock, and then promotes the client. */
   private async wait(options: LockOptions): Promise<void> {
     const taken = this.take(options);
-    const signal = AbortSignal.any([this.turn.signal, this.life.signal]);
+    const signal = anySignal([this.turn.signal, this.life.signal]);
     void this.watch(signal).catch(() => undefined); // it ends with the turn
     if (!(await taken)) return;
     await this.prepare();

@@ -1,5 +1,6 @@
 // What stands in for a standby session at a relay that has none (spec native.md, "At an earlier relay").
 
+import { anySignal } from '../util/abort.js';
 import { random } from '../util/bytes.js';
 import { encodeControl } from '../crypto/filepart.js';
 import type { Key } from '../crypto/identity.js';
@@ -25,7 +26,7 @@ export async function standBy(sender: Sender, self: Key, promote: () => void, si
 
 /** Asks with an ephemeral message to the identity itself, which concerns no transfer. */
 async function lacksPrimary(sender: Sender, self: Key, session: AbortSignal): Promise<boolean> {
-  const signal = AbortSignal.any([session, AbortSignal.timeout(probeTime)]);
+  const signal = anySignal([session, AbortSignal.timeout(probeTime)]);
   const probe = encodeControl({ op: 'accept', transfer: random(16) });
   try {
     await sender.send(self, probe, { ephemeral: true, signal }, { toIdentity: true });

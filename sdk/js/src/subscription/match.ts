@@ -1,6 +1,6 @@
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { malformed, type SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { type Answer, type Ask, type Requests, textField } from '../session/requests.js';
 
 interface Search {

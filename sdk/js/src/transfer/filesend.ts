@@ -1,13 +1,13 @@
 // Files of any size, on their way out (spec native.md, "Files").
 
 import { sha256 } from '@noble/hashes/sha2.js';
+import { anySignal, untilAborted } from '../util/abort.js';
 import { type Bytes, concat, hex, random } from '../util/bytes.js';
 import { encodeControl, type FileControl, runMarker } from '../crypto/filepart.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, type SottoError } from '../errors.js';
 import { wireName } from './filename.js';
 import { inverted, Reason, reasonControl } from './filereason.js';
-import { untilAborted } from '../outbox/outbox.js';
 import { read, type Route, type SendFileOptions, Sending, type SendPart, UnreadableFile } from './sending.js';
 
 const rememberEnds = 1024;
@@ -28,7 +28,7 @@ export class FileSender {
     o.signal?.throwIfAborted();
     const transfer = concat(random(8), this.runID, runMarker);
     const stop = new AbortController(); // ends what is on its way
-    const signal = o.signal ? AbortSignal.any([o.signal, stop.signal]) : stop.signal;
+    const signal = o.signal ? anySignal([o.signal, stop.signal]) : stop.signal;
     const header = { name, size: file.size, sha256: await sha256Of(file, signal) };
     const sending = new Sending(to, transfer, file, header, this.send, await untilAborted(this.route(to, signal), signal));
     o.onStart?.(hex(transfer));

@@ -1,5 +1,6 @@
 // Waiting for the deadline of a letter.
 
+import { anySignal } from './abort.js';
 import { SottoError } from '../errors.js';
 
 /** The clock is read at least this often, in ms, because timers do not notice when it is set or the device sleeps. */
@@ -29,5 +30,5 @@ export async function beforeDeadline<T>(
   if (Date.now() >= deadline) throw unsent();
   const late = new AbortController();
   const cancel = atDeadline(deadline, () => late.abort(unsent()));
-  return f(signal ? AbortSignal.any([signal, late.signal]) : late.signal).finally(cancel);
+  return f(signal ? anySignal([signal, late.signal]) : late.signal).finally(cancel);
 }

@@ -1,7 +1,7 @@
 // Repeats work after a failure that may pass, such as that of a database.
 
+import { anySignal, untilAborted } from './abort.js';
 import { asError, SottoError } from '../errors.js';
-import { untilAborted } from '../outbox/outbox.js';
 
 const firstPause = 500;
 const maxPause = 16_000;
@@ -32,7 +32,7 @@ export class Backoff {
     this.limit = Math.min(2 * this.limit, maxPause);
     let timer: ReturnType<typeof setTimeout> | undefined;
     const due = new Promise((resolve) => (timer = setTimeout(resolve, ms)));
-    await untilAborted(due, signal ? AbortSignal.any([signal, this.life]) : this.life).catch(() => undefined);
+    await untilAborted(due, signal ? anySignal([signal, this.life]) : this.life).catch(() => undefined);
     clearTimeout(timer);
     this.timeLeft -= ms;
   }

@@ -37,7 +37,7 @@ export async function checkPlatform(alsoNeeded: Record<string, unknown> = {}): P
       throw lacking(`${algorithm} in WebCrypto`);
     });
   }
-  if (typeof AbortSignal.any !== 'function') throw lacking('AbortSignal.any');
+  if (typeof AbortSignal.any !== 'function') throw lacking('AbortSignal.any'); // oxlint-disable-line no-restricted-properties
   if (typeof URL.canParse !== 'function') throw lacking('URL.canParse');
   const missing = Object.keys(alsoNeeded).find((name) => !alsoNeeded[name]);
   if (missing !== undefined) throw lacking(`${missing}, or has turned it off for this site`);

@@ -1,4 +1,4 @@
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 
 /** Lets tasks wait for conditions on a state whose changes are announced. */
 export class Changes {

@@ -9,7 +9,7 @@ import type { Group } from '../groups/group.js';
 import { isJoined } from '../groups/machine/state.js';
 import { checkLog } from '../history/log.js';
 import { readOnlyError } from '../history/readonly.js';
-import { untilAborted } from '../outbox/outbox.js';
+import { untilAborted } from '../util/abort.js';
 import { SharedAwareness } from './awareness.js';
 import { Journal } from './journal.js';
 import { Removals } from './removals.js';

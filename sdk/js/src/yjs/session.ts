@@ -1,5 +1,5 @@
 import * as Y from 'yjs';
-import { onAbort } from '../util/abort.js';
+import { anySignal, onAbort } from '../util/abort.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, SottoError } from '../errors.js';
 import { onEvents } from '../util/events.js';
@@ -79,7 +79,7 @@ export class Session {
     [this.self, this.doc, this.origin, this.removals] = [port.identity.key, doc, origin, removals];
     this.integrity = new Integrity(this, doc, options.journal.unsentFrom);
     this.compactor = new Compactor(this, this.signal);
-    this.uploader = new Uploader(this, this.compactor, AbortSignal.any([this.signal, this.sending.signal]));
+    this.uploader = new Uploader(this, this.compactor, anySignal([this.signal, this.sending.signal]));
     Promise.all([this.followConnection(), this.followLogs(), this.start()]).catch((err: unknown) => {
       if (!this.signal.aborted) options.onEnd(asError(err));
       this.stop(asError(err));
