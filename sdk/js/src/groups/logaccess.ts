@@ -36,7 +36,8 @@ export class LogAccess {
       for (;;) {
         const err = await this.view(link, group).then(() => undefined, asError);
         if (err === undefined) return;
-        await this.overcome(err, group, anySignal([link.signal, signal ?? link.signal]), late.signal).catch((failure: unknown) => {
+        const stop = anySignal([link.signal, signal ?? link.signal]);
+        await this.overcome(err, group, stop, late.signal).catch((failure: unknown) => {
           throw signal?.aborted ? signal.reason : link.signal.aborted ? disconnected() : failure;
         });
       }
