@@ -93,6 +93,9 @@ func TestKeptLives(t *testing.T) {
 
 	// A restore repeats a late letter whose key has been erased.
 	runLives(t, 1, life{seed: 872445570, years: 6, hasReaders: true})
+
+	// Somebody links a device soon after renewing the card, and then stays away.
+	runLives(t, 1, life{seed: 449191204, years: 3, uptime: 10})
 }
 
 func TestMillennium(t *testing.T) {

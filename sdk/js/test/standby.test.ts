@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, before, mock, test } from 'node:test';
-import { base64 } from '../src/util/bytes.js';
+import { base64, fromBase64, view } from '../src/util/bytes.js';
+import { type Card, decodeCard, maxCardLife, sealKeyOf } from '../src/crypto/card.js';
+import { openSealed, seal } from '../src/crypto/seal.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, type ClientOptions, Identity, MemoryStorage, SottoError } from '../src/index.js';
 import { Keyring } from '../src/e2ee/keyring.js';
@@ -178,5 +180,41 @@ test('a secondary client renews a derived card, and leaves a valid one with rand
     now += 31 * 24 * 3600 * 1000;
     const derived = await announce(new MemoryStorage(), true);
     assert.equal(published, month < 3 ? random : derived);
+  }
+});
+
+test('a derived card lasts as long as the one that it replaces, and its keys are tried until after its end', async (t) => {
+  const identity = await Identity.generate();
+  const day = 86_400_000;
+  const period = maxCardLife / 2;
+  const shift = Number(view(identity.public).getBigUint64(0) % BigInt(period));
+  let now = 500 * period + shift - 1000; // the end of a period
+  t.mock.method(Date, 'now', () => now);
+  let published: Card | undefined;
+  const ask = async (verb: string, fields: { card: string }) => {
+    if (verb === 'get_card') return { card: base64(published!.encoded) };
+    const card = await decodeCard(fromBase64(fields.card)!);
+    if (published !== undefined && card.serial < published.serial) throw new SottoError('denied', 'an older card');
+    published = card;
+    return {};
+  };
+  const open = (storage: MemoryStorage) => new Keyring(identity, storage, 'card/', { ask } as unknown as Requests, assert.fail);
+  const announce = async (keyring: Keyring) => {
+    await keyring.announce();
+    keyring.close();
+    return published!;
+  };
+  const random = await announce(open(new Disk()));
+  const derived = await announce(open(new MemoryStorage()));
+  assert.ok(derived.serial > random.serial);
+  assert.equal(derived.notAfter, random.notAfter);
+  assert.deepEqual((await announce(open(new MemoryStorage()))).id, derived.id);
+
+  const id = new Uint8Array(16);
+  const content = { type: 1, data: Uint8Array.of(7) };
+  const { payload, signature } = await seal(identity, sealKeyOf(derived, 3), id, content);
+  for (now of [now, derived.notAfter + 14 * day]) {
+    const keys = await open(new MemoryStorage()).openKeys(derived.id);
+    assert.deepEqual(await openSealed(identity.public, identity.public, id, signature, payload, keys), content);
   }
 });

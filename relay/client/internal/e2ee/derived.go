@@ -39,12 +39,21 @@ func (p period) keys() (*crypto.CardKeys, error) { return p.identity.CardKeys(ui
 
 // card returns the period's card. Its serial is its start, or the given one if that is higher.
 func (p period) card(serial uint64) (ownCard, error) {
+	return derivedCard(p.identity, p.start(), serial)
+}
+
+// derivedCard returns a card with derived keys. One that starts after the beginning of a period has the keys of the next
+// period, so that they are among the neighbors for as long as it is in use.
+func derivedCard(id *crypto.Identity, from time.Time, serial uint64) (ownCard, error) {
+	p := periodAt(id, from)
+	if from.After(p.start()) {
+		p.number++
+	}
 	keys, err := p.keys()
 	if err != nil {
 		return ownCard{}, err
 	}
-	from := p.start()
-	card, err := crypto.NewCard(p.identity, max(serial, uint64(from.UnixMilli())), from, from.Add(cardLife), keys)
+	card, err := crypto.NewCard(id, max(serial, uint64(from.UnixMilli())), from, from.Add(cardLife), keys)
 	if err != nil {
 		return ownCard{}, err
 	}
@@ -74,7 +83,7 @@ func (r *Keyring) derive(now time.Time) error {
 // platforms randomize.
 func (r *Keyring) isDerived(card *crypto.Card) bool {
 	const signed = crypto.CardSize - ed25519.SignatureSize
-	own, err := periodAt(r.identity, card.NotBefore()).card(card.Serial())
+	own, err := derivedCard(r.identity, card.NotBefore(), card.Serial())
 	return err == nil && bytes.Equal(own.card.Bytes()[:signed], card.Bytes()[:signed])
 }
 
@@ -103,17 +112,17 @@ func (r *Keyring) Replacement(theirs *crypto.Card) (*crypto.Card, error) {
 	if isStored || theirs.Identity() != r.identity.Public() || r.isDerived(theirs) {
 		return nil, nil
 	}
-	own, err := periodAt(r.identity, r.now()).card(theirs.Serial() + 1)
+	own, err := r.successor(theirs, theirs.Serial()+1)
 	return own.card, err
 }
 
 // reissue is Supersede for derived cards. It adopts theirs if that has derived keys, and otherwise
-// issues the current derived card under a higher serial.
+// issues a derived card with a higher serial.
 func (r *Keyring) reissue(theirs *crypto.Card) error {
 	now := r.now()
-	own, err := periodAt(r.identity, theirs.NotBefore()).card(theirs.Serial())
+	own, err := derivedCard(r.identity, theirs.NotBefore(), theirs.Serial())
 	if err != nil || own.card.KeyID() != theirs.KeyID() || now.After(halfLife(theirs)) {
-		own, err = periodAt(r.identity, now).card(max(theirs.Serial()+1, uint64(now.UnixMilli())))
+		own, err = r.successor(theirs, max(theirs.Serial()+1, uint64(now.UnixMilli())))
 		if err != nil {
 			return err
 		}
@@ -124,6 +133,14 @@ func (r *Keyring) reissue(theirs *crypto.Card) error {
 	}
 	r.update(func() { r.reissued = &own })
 	return nil
+}
+
+// successor returns a derived card to replace another one. It starts late enough to last as long as that, because
+// contacts would go back to the old card if the relay had none.
+func (r *Keyring) successor(old *crypto.Card, serial uint64) (ownCard, error) {
+	now := r.now()
+	from := max(periodAt(r.identity, now).start().UnixMilli(), min(old.NotBefore().UnixMilli(), now.UnixMilli()))
+	return derivedCard(r.identity, time.UnixMilli(from), serial)
 }
 
 // derivedAs yields the derived keys of a suite under an unknown key id, which may be that of a

@@ -229,9 +229,12 @@ export class Keyring {
     } else if (this.storage.persistent && !this.sharedIdentity) {
       await this.renew(other.serial);
     } else {
-      const { notBefore, notAfter } = this.derived[0]!.card;
-      const secret = await this.identity.cardSecret(BigInt(this.period));
-      this.adopted = await newCard(this.identity, other.serial + 1n, notBefore, notAfter, secret);
+      // It lasts as long as the other card, to which contacts would go back if the relay had none. If it starts
+      // late for that, it has the next period's keys, which are tried for as long as it is in use.
+      const start = this.derived[0]!.card.notBefore;
+      const from = Math.max(start, Math.min(other.notBefore, Date.now()));
+      const secret = await this.identity.cardSecret(BigInt(from > start ? this.period + 1 : this.period));
+      this.adopted = await newCard(this.identity, other.serial + 1n, from, from + maxCardLife, secret);
     }
   }
 
