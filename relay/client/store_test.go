@@ -378,3 +378,15 @@ func TestConcurrently(t *testing.T) {
 		require.ErrorIs(t, b.Handle(t.Context(), take, Concurrently(2)), ErrClosed)
 	})
 }
+
+func TestCancelledSendDoesNotBlameTheStore(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		s := &hungState{State: inbox.NewMemoryState(nil)}
+		a := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.Store = s })
+		s.hungPuts.Store(true)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		_, err := a.Send(ctx, testenv.NumberedIdentity(2).Public(), Text("x"))
+		require.Equal(t, context.Canceled, err)
+	})
+}

@@ -141,8 +141,9 @@ func notFuture(t, now time.Time) time.Time {
 	return t
 }
 
+// wrap marks an error as the store's. A cancellation is the caller's doing, whereas a timeout shows that the store is slow.
 func wrap(err error) error {
-	if err != nil {
+	if err != nil && !errors.Is(err, context.Canceled) {
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	return err
