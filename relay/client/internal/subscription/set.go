@@ -195,12 +195,13 @@ func (s *Set) add(f *Feed) error {
 	if f.key, err = f.currentKey(); err != nil { // under mu, so that Rename sees the feed or the feed sees the new name
 		return err
 	}
+	s.followFormerNames(f) // first, so that the confirmation covers them; makeRoom gives them up if necessary
 	if f.call, err = s.requests.Post(f.key.subscribeRequest(), s.onSubscribed(f)); err != nil {
+		s.setFormer(f, nil)
 		return err
 	}
 	f.alone, s.crowded = s.feeds[f.key] == nil, s.crowded || f.spare
 	s.feeds[f.key] = append(s.feeds[f.key], f)
-	s.followFormerNames(f)
 	return nil
 }
 
