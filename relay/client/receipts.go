@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
@@ -49,10 +50,12 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 }
 
 // isHarmless reports whether the failure of one of the client's own letters needs nothing from the application. A request
-// to join that has expired is repeated, and is then answered again.
+// to join that has expired is repeated, and is then answered again. The relay denies repeats while the client has the pass
+// of another link.
 func isHarmless(id [16]byte, err error) bool {
 	if string(id[:len(invite.Marker)]) == invite.Marker {
-		return errors.Is(err, ErrExpired) || errors.Is(err, ErrUnread)
+		isRepeat := wire.IsQuiet(id)
+		return errors.Is(err, ErrExpired) || errors.Is(err, ErrUnread) || isRepeat && errors.Is(err, ErrDenied)
 	}
 	return roster.IsDispensable(id)
 }

@@ -90,6 +90,7 @@ func TestKeptLives(t *testing.T) {
 	runLives(t, 1, life{seed: 75006, years: 10})
 	runLives(t, 1, life{seed: 930009088, years: 5}) // a new device is alone at a restored relay
 	runLives(t, 1, life{seed: 39449338, years: 4})  // a newcomer leaves before the owner has read its repeated request
+	runLives(t, 1, life{seed: 118, years: 3})       // a request is repeated with the pass of another link
 
 	// A restore repeats a late letter whose key has been erased.
 	runLives(t, 1, life{seed: 872445570, years: 6, hasReaders: true})
