@@ -32,6 +32,21 @@ func (g *group) leadsToItsHost(h *host) bool {
 	return known >= 0 && g.rosters[known].moves == g.current().moves
 }
 
+// mayBeForkedBy reports whether a manager's device could remove a member again who has returned. That takes a relay and a device
+// that know of neither, and a device of the member that knows only of the removal, and so says that it has left. The member
+// must then be added again (spec groups.md, "Limits of the rules").
+func (g *group) mayBeForkedBy(d *device) bool {
+	if d.client == nil || d.at.group != g || !d.world.isManager(d.person) || d.viewOf(g).roster > d.at.roster {
+		return false
+	}
+	known := d.at.roster
+	return slices.ContainsFunc(g.rosters[known].members, func(p *person) bool {
+		absence := slices.IndexFunc(g.rosters[known:], func(r roster) bool { return !r.has(p) })
+		hasMissedReturn := func(other *device) bool { return other.viewOf(g).roster < known+absence }
+		return absence >= 0 && g.current().has(p) && slices.ContainsFunc(p.devices, hasMissedReturn)
+	})
+}
+
 // recordUse records that a device and its relay have the latest roster.
 func (g *group) recordUse(d *device) {
 	v := d.viewOf(g)

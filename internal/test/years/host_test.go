@@ -3,6 +3,7 @@
 package years
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -197,6 +198,8 @@ func (w *world) restoreRelay() {
 			p.disconnect()
 			p.token = familyToken
 		}
+		restored := &h.backup.accounts[p.index] // contacts go on using a card that the relay has lost
+		restored.cardOf = cmp.Or(restored.cardOf, h.accounts[p.index].cardOf)
 	}
 	h.stop()
 	h.volume = *h.backup

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -101,7 +102,7 @@ func (w *world) takeStep() {
 	pick(w, choices...)(w)
 	settle()
 	w.checkWarnings()
-	if w.isGroupLost() {
+	if w.isGroupLost() || slices.ContainsFunc(w.devices(), w.group.mayBeForkedBy) {
 		w.foundGroup()
 	}
 }
