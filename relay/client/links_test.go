@@ -110,6 +110,30 @@ func TestLinkWhileNobodyIsOnlineTogether(t *testing.T) {
 	}
 }
 
+func TestKeyLetterOfAnEndedMembershipDoesNotPreventJoining(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		former := testenv.NumberedIdentity(2).Public()
+		require.NoError(t, owner.Add(t.Context(), former))
+		require.NoError(t, owner.Remove(t.Context(), former))
+		link := owner.newLink(t, LinkOptions{})
+		quiesce()
+		require.NoError(t, owner.Close())
+
+		bob := owner.meet(2, ignoreSignals) // as if another device had read of the removal
+		quiesce()
+		require.True(t, bob.state().HasKey(), "the old letter has arrived")
+		_, err := bob.JoinGroup(t.Context(), link, "Bob")
+		require.NoError(t, err)
+		bob.start()
+		require.ErrorIs(t, bob.outcome(t), context.DeadlineExceeded)
+		require.Len(t, bob.pendingJoins(t), 1)
+
+		owner.start()
+		require.NoError(t, bob.outcome(t))
+		requireTeam(t, owner, bob)
+	})
+}
+
 func TestLinkRefusals(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		alter := func(link *Link, f func(*invite.Link)) *Link {

@@ -16,8 +16,7 @@ const keySize = 16 + 4 + 32
 // Marker begins the ID of a GROUP_KEY letter whose sender keeps a roster.
 const Marker = "rost"
 
-// These extend Marker with a byte that only the sender looks at. HostedMarker begins the IDs of all letters about a hosted
-// group, except signals.
+// These extend Marker by a byte. HostedMarker begins the IDs of all letters about a hosted group, except signals.
 const (
 	UnhostedMarker = Marker + "\x00"
 	HostedMarker   = Marker + "\x01"

@@ -69,6 +69,7 @@ func (r Receiver) decode(l *Incoming) (n Name, e groups.Received, err error) {
 		err = errors.New("it is not sealed")
 	case l.Type == crypto.GroupKeys:
 		in.Kind, in.Marked, owner = groups.KeyLetter, strings.HasPrefix(string(l.ID[:]), roster.Marker), l.From
+		in.Hosted = strings.HasPrefix(string(l.ID[:]), roster.HostedMarker)
 		in.Key, err = crypto.ParseGroupKey(l.Data)
 	case roster.IsEvidence(l.Data):
 		in.Kind = groups.Evidence

@@ -62,10 +62,15 @@ func (j *Joiner) isApplicant() bool {
 	return j.wasApplicant.Load()
 }
 
+// isMember reports whether the client has joined a group, as far as it can tell, and may use the relay.
+func (j *Joiner) isMember(s *groups.State) bool {
+	return s.IsJoined() && !s.IsUnproven() && !j.isApplicant()
+}
+
 // isIn reports whether the client has a group's key, and may use the relay. r is its request, or nil. The key of an earlier
 // membership does not count, unless the relay turns out to list the client after all.
 func (j *Joiner) isIn(v *groupdriver.View, r *invite.Join) bool {
-	return v.HasKey() && !j.isApplicant() && (r == nil || v.Epoch() > r.Left || v.InSync())
+	return v.HasKey() && j.isMember(v.State) && (r == nil || v.Epoch() > r.Left || v.InSync())
 }
 
 // isUnlisted reports whether a comparison has found that the relay does not list the client. A client that was removed while
@@ -109,7 +114,7 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 		r.Left = s.Epoch()
 	case err != nil:
 		return nil, err
-	case s.IsJoined() && !j.isApplicant():
+	case j.isMember(s):
 		return r, nil
 	case s != nil:
 		r.Left = s.Ended
@@ -156,7 +161,7 @@ func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
 			return nil
 		case err != nil:
 			return err
-		case v.IsJoined() && (r == nil || v.Epoch() > r.Left && !j.isApplicant()):
+		case v.IsJoined() && !v.IsUnproven() && (r == nil || v.Epoch() > r.Left && !j.isApplicant()):
 		case r == nil:
 			return ErrCanceled
 		case j.Refusal(r) != nil:
@@ -283,7 +288,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 	var waiting []*invite.Join
 	for _, r := range all {
 		v := j.cfg.Driver.Table.Get(NameOf(&r.Link))
-		if v.IsJoined() && v.Epoch() > r.Left && !j.isApplicant() { // another process may have left
+		if j.isMember(v.State) && v.Epoch() > r.Left { // another process may have left
 			j.report(j.stored.DeleteJoin(j.cfg.Life, r.Link.Owner, r.Link.Group))
 		} else if j.Refusal(r) == nil {
 			waiting = append(waiting, r)

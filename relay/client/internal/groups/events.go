@@ -161,6 +161,7 @@ type Letter struct {
 	Epoch    uint32           // of a signal
 	Key      *crypto.GroupKey // of a KeyLetter, RosterLetter or Supply
 	Marked   bool             // the sender of a KeyLetter keeps a roster
+	Hosted   bool             // a received KeyLetter is about a hosted group
 	Roster   *roster.Roster   // of a RosterLetter or Evidence
 	Removals []roster.Removal // of Evidence
 	Push     bool             // of an outgoing letter: it is the first that tells a newcomer, and causes a push

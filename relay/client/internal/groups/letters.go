@@ -156,6 +156,9 @@ func (m *Machine) takeKey(e Received) error {
 	if l.Key.Epoch() > m.State.KeyEpoch() {
 		m.edit().addKey(l.Key, m.env.Now)
 	}
+	if m.State.Roster == nil && m.State.LacksLogKeys != l.Hosted {
+		m.edit().LacksLogKeys = l.Hosted
+	}
 	if !l.Marked && m.State.Roster != nil { // the group has grown too large for one
 		s = m.edit()
 		s.Roster, s.Members, s.Ledger, s.Unconfirmed = nil, nil, Ledger{}, false

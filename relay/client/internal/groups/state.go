@@ -31,7 +31,7 @@ type State struct {
 	Keys         []Key // in the order of their epochs; may be empty
 	Unconfirmed  bool  // none of them is known to belong to Roster
 	LogKeys      roster.LogKeys
-	LacksLogKeys bool  // the key block may have more
+	LacksLogKeys bool  // the key block may have more; see also IsUnproven
 	BlockDue     int64 // when to fetch the whole key block, or zero
 
 	Ledger Ledger
@@ -87,6 +87,10 @@ func (s *State) HasEnded() bool { return s != nil && s.Ended > 0 }
 
 // IsHosted reports whether the roster names a relay.
 func (s *State) IsHosted() bool { return s != nil && s.Roster != nil && s.Roster.IsHosted() }
+
+// IsUnproven reports whether the client has only a letter with the key of a hosted group, and no roster. The letter may be
+// from a membership that has ended.
+func (s *State) IsUnproven() bool { return s.IsJoined() && s.Roster == nil && s.LacksLogKeys }
 
 // Latest returns the newest key, or nil.
 func (s *State) Latest() *crypto.GroupKey {
