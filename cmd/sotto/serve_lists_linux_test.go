@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/internal/testenv/race"
 )
 
 // longList returns the text of a list whose lines are valid as keys and as tokens.
@@ -50,7 +51,9 @@ func TestLongListTakesLittleMemory(t *testing.T) {
 	require.NoError(t, err)
 	peakKiB, err := strconv.Atoi(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindStringSubmatch(string(status))[1])
 	require.NoError(t, err)
-	assert.Less(t, peakKiB, 256<<10)
+	if !race.Enabled { // the detector's own memory counts too
+		assert.Less(t, peakKiB, 256<<10)
+	}
 }
 
 func TestListThatCannotFitIsRefused(t *testing.T) {
