@@ -13,9 +13,9 @@ import { type Link, type LinkEvents, Links, parseLink } from '../src/links/index
 import { Passes } from '../src/links/passes.js';
 import { type Join, joinName } from '../src/links/rules.js';
 import type { Sender } from '../src/outbox/sender.js';
-import { isQuiet, Type } from '../src/wire/frame.js';
+import { type Frame, isQuiet, Type } from '../src/wire/frame.js';
 import { goClient } from './gomember.js';
-import { agree, recorded } from './groupsetup.js';
+import { agree, filtered, recorded } from './groupsetup.js';
 import { collect, Disk } from './helpers.js';
 import { buildPeer, closeClients, idleClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 import { bytes, root } from './vectors.js';
@@ -92,6 +92,28 @@ test('neither side has to be online with the other, and a link has only its uses
   const listed = (await ann.links.list(ann.client.groups[0]!)).map((s) => ({ ...s, admitted: s.admitted.map((r) => r.name) }));
   assert.deepEqual(listed, [{ link, uses: 1, used: 1, admitted: ['Bob'], status: 'used-up', shared: true }]);
   assert.deepEqual([ann, bob, cat].flatMap((p) => p.errors), []);
+});
+
+test('the key letter of a membership that has ended does not prevent joining', async () => {
+  const ann = await person();
+  const isSignal = (f: Frame) => f.type === Type.sealed && Buffer.from(f.id).toString('latin1').startsWith('grup');
+  const WebSocket = filtered((f, pass) => isSignal(f) || pass(f)); // as if another device had read of the removal
+  let bob = await person({ acceptGroup: () => true, WebSocket });
+  const group = await ann.client.createGroup();
+  await openLog(ann.client, group, 'notes');
+  await bob.client.close();
+  await ann.client.invite(group, bob.key);
+  await ann.client.expel(ann.client.group(group.name), bob.key);
+  const link = await ann.links.create(ann.client.group(group.name));
+  await ann.client.shutdown();
+
+  bob = await person(bob.options);
+  await until(() => bob.client.group(group.name).epoch > 0);
+  const request = await bob.links.join(link);
+  assert.equal((await bob.links.pending()).length, 1);
+  const owner = await person(ann.options);
+  await request.wait();
+  assert.ok(owner.client.group(group.name).members.includes(bob.key));
 });
 
 test('requests wait for approval, and can be declined or end with their link', async () => {

@@ -76,7 +76,9 @@ export async function decodeLetter(peer: Key, id: Bytes, content: Content): Prom
   const [key, rest] = [new GroupKey(data.slice(0, keySize)), data.slice(keySize)];
   if (key.epoch === 0) throw malformed('its key has no epoch');
   if (type === ContentType.groupKey) {
-    return { letter: { kind: 'keyLetter', peer, key, marked: equal(id.subarray(0, 4), rosterMarker) }, group: { owner: peer, id: key.id } };
+    const marked = equal(id.subarray(0, rosterMarker.length), rosterMarker);
+    const hosted = equal(id.subarray(0, hostedMarker.length), hostedMarker);
+    return { letter: { kind: 'keyLetter', peer, key, marked, hosted }, group: { owner: peer, id: key.id } };
   }
   if (rest.length === 32) return { letter: { kind: 'supply', peer, key }, group: { owner: hex(rest), id: key.id } };
   const roster = await decodeRoster(rest);

@@ -7,7 +7,7 @@ import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import { reasonOf } from '../groups/machine/errors.js';
-import { day, epoch, hasKey, hour, isJoined, minute } from '../groups/machine/state.js';
+import { day, epoch, hasKey, hour, isJoined, isUnproven, minute, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
 import { exclusively } from '../session/tabs.js';
 import { compare } from './desk.js';
@@ -24,6 +24,8 @@ export interface PendingJoin {
   /** Forgets the request, or its refusal. The maker is not told. If it still adds this client, that is an invitation like any other. */
   cancel(): Promise<void>;
 }
+
+const hasProvenKey = (state: State | undefined): boolean => hasKey(state) && !isUnproven(state);
 
 export class Joiner {
   /** By group, as the storage had them at the latest review. Undefined before the first. */
@@ -63,13 +65,13 @@ export class Joiner {
     }
     try {
       const isListed = isJoined(this.stateOf(terms.group)) && !this.isApplicant();
-      if (isListed && hasKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
+      if (isListed && hasProvenKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
     } catch (err) {
       // A client that was removed while it was away still has the group, if the signal has expired or went to another relay.
       if (!['removed', 'notHosted', 'otherRelay'].includes(reasonOf(asError(err))!)) throw err;
     }
     const earlier = client.groupKeys.table.get(parseGroupName(terms.group))?.stored;
-    if (hasKey(earlier) && !this.isApplicant()) join.left = epoch(earlier);
+    if (hasProvenKey(earlier) && !this.isApplicant()) join.left = epoch(earlier);
     if (hasExpired) throw new JoinError('expired');
     await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
     await this.share(terms.group, true, signal);
@@ -192,7 +194,7 @@ export class Joiner {
   /** The key of an earlier membership does not count, unless the relay turns out to list the client after all. */
   private hasNewKey({ terms: { group }, left = 0 }: Join): boolean {
     const { state, synced } = this.client.groupKeys.table.get(parseGroupName(group)) ?? {};
-    return hasKey(state) && (epoch(state) > left || synced !== undefined);
+    return hasProvenKey(state) && (epoch(state) > left || synced !== undefined);
   }
 
   private stateOf(group: string) {

@@ -120,6 +120,9 @@ export class Links extends Emitter<LinkEvents> {
     if (client.connected) share();
     this.on('change', () => this.book.inBackground(() => this.passes.sync()));
     client.on('group', review);
+    client.on('groupMembers', (group) => {
+      if (this.joiner.wants(group.name)) void review(); // the roster may arrive after the key
+    });
     for (const event of ['groupMembers', 'groupRemoved'] as const) client.on(event, () => this.emit('change', undefined));
     client.on('disconnected', ({ error, retryIn }) => {
       this.joiner.wake();

@@ -58,6 +58,8 @@ export interface Letter {
   key?: GroupKey;
   /** The sender of a key letter keeps a roster. */
   marked?: boolean;
+  /** A received key letter is about a hosted group. */
+  hosted?: boolean;
   /** Of a roster letter or evidence. */
   roster?: SignedRoster;
   /** Of evidence. */

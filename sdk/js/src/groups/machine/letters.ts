@@ -97,6 +97,8 @@ function takeKey(m: Core, e: Received): SottoError | undefined {
     return groupError('invalidLetter');
   }
   if (key.epoch > keyEpoch(m.state)) addKey(m.edit(), key, m.env.now);
+  const hosted = l.hosted ?? false;
+  if (m.state!.roster === undefined && m.state!.lacksLogKeys !== hosted) m.edit().lacksLogKeys = hosted;
   if (!l.marked && m.state!.roster !== undefined) { // the group has grown too large for one
     Object.assign(m.edit(), { roster: undefined, members: [], ledger: emptyLedger, unconfirmed: false });
   }

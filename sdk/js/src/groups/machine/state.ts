@@ -77,6 +77,9 @@ export const hasEnded = (s: Known): boolean => s !== undefined && s.ended > 0;
 
 export const isHosted = (s: Known): boolean => s?.roster?.relay !== undefined;
 
+/** Reports whether the client has only a letter with a hosted group's key, which may be from a membership that has ended. */
+export const isUnproven = (s: Known): boolean => isJoined(s) && s!.roster === undefined && s!.lacksLogKeys;
+
 export const latest = (s: Known): GroupKey | undefined => s?.keys.at(-1)?.key;
 
 export const keyEpoch = (s: Known): number => latest(s)?.epoch ?? 0;
