@@ -56,6 +56,13 @@ type meeting struct {
 }
 
 func newMeeting(t *testing.T, program string) *meeting {
+	m := newEmptyMeeting(t)
+	m.startReleased(program)
+	return m
+}
+
+// newEmptyMeeting starts only the relay.
+func newEmptyMeeting(t *testing.T) *meeting {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
@@ -64,18 +71,20 @@ func newMeeting(t *testing.T, program string) *meeting {
 		_ = server.Serve(tcp.NewListener(l, brepconn.Framing{}, nil), brep.Dialect{Identity: relayID, Logs: true})
 	}()
 	t.Cleanup(func() { _ = server.Close() })
+	return &meeting{T: t, ctx: ctx, address: l.Addr().String()}
+}
 
-	cmd := exec.CommandContext(ctx, program, l.Addr().String(), fmt.Sprint(releasedPeer))
-	cmd.Stderr = t.Output()
+func (m *meeting) startReleased(program string) {
+	cmd := exec.CommandContext(m.ctx, program, m.address, fmt.Sprint(releasedPeer))
+	cmd.Stderr = m.Output()
 	in, out := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
+	require.NoError(m, cmd.Start())
+	m.Cleanup(func() {
 		_ = in.Close()
-		require.NoError(t, cmd.Wait())
+		require.NoError(m, cmd.Wait())
 	})
-	m := &meeting{t, ctx, l.Addr().String(), in, bufio.NewScanner(out)}
-	require.True(t, m.out.Scan(), "the released client did not log in")
-	return m
+	m.in, m.out = in, bufio.NewScanner(out)
+	require.True(m, m.out.Scan(), "the released client did not log in")
 }
 
 // do gives the released client a command, and returns its answer.
