@@ -32,7 +32,7 @@ func (n *Node) Serve(l transport.Listener, dialect string) error {
 // served with the Node's settings. dialect is as for [Node.Serve].
 //
 // The Policy and the Access see the values of the context that is passed to the function, as they see those of an HTTP
-// request. A test can therefore give client.New a context with what the service's middleware would add.
+// request. A test or the service's own client can therefore give client.New a context with what the middleware would add.
 func (n *Node) Dialer(dialect string) transport.Dialer {
 	d, err := n.dialect(dialect)
 	return func(ctx context.Context) (transport.Conn, error) {

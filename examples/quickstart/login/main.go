@@ -17,7 +17,7 @@ import (
 
 var address = "127.0.0.1:8080"
 
-// sessions stands for your own table of logins, which maps each secret to a user's ID.
+// sessions stands for your database of logins, which maps each secret to a user's ID.
 var sessions sync.Map
 
 type secretKey struct{}
