@@ -37,6 +37,7 @@ func ScanFile(path string, limit int64, visit func(Line) error) error {
 		if limited.N == 0 {
 			return tooLarge(f, limit)
 		}
+		// Each block gets the mark, so that its own first bytes are not taken for one.
 		text, err := decode(slices.Concat([]byte(encoding.mark), blocks.Bytes()), linesBefore)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -58,19 +59,24 @@ func ScanFile(path string, limit int64, visit func(Line) error) error {
 // An encoding has the bytes of a file's byte order mark, and those of its line ends.
 type encoding struct{ mark, lf, cr string }
 
-// readEncoding consumes the byte order mark of UTF-16. That of UTF-8 is left to [Decode].
+var (
+	utf8Encoding = encoding{"\ufeff", "\n", "\r"}
+	encodings    = []encoding{utf8Encoding, {"\xff\xfe", "\n\x00", "\r\x00"}, {"\xfe\xff", "\x00\n", "\x00\r"}}
+)
+
+// readEncoding consumes the byte order mark, if there is one.
 func readEncoding(r *bufio.Reader) (encoding, error) {
-	start, err := r.Peek(2)
+	start, err := r.Peek(len(utf8Encoding.mark))
 	if err != nil && err != io.EOF {
 		return encoding{}, err
 	}
-	for _, e := range []encoding{{"\xff\xfe", "\n\x00", "\r\x00"}, {"\xfe\xff", "\x00\n", "\x00\r"}} {
-		if string(start) == e.mark {
+	for _, e := range encodings {
+		if strings.HasPrefix(string(start), e.mark) {
 			_, err = r.Discard(len(e.mark))
 			return e, err
 		}
 	}
-	return encoding{lf: "\n", cr: "\r"}, nil
+	return utf8Encoding, nil
 }
 
 // splitBlocks is a [bufio.SplitFunc] that returns as many whole lines as there are.

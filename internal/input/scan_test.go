@@ -51,6 +51,10 @@ func FuzzScanFile(f *testing.F) {
 	for _, seed := range []string{"a\r\nb # note\rc", "\xff\xfea\x00\n\x00b\x00", "\xfe\xff\x00a\x00\r\x00", "\ufeffa\n\x00"} {
 		f.Add([]byte(seed))
 	}
+	for _, mark := range []string{"\ufeff", "\xff\xfe", "\xfe\xff"} { // only the file's first bytes tell its encoding
+		f.Add([]byte("\n" + mark + "ab"))
+		f.Add([]byte("\ufeff" + mark + "ab"))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		whole, decodeErr := Decode(data)
 		lines, err := scanAll(t, data)
