@@ -9,6 +9,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -381,5 +383,37 @@ func TestDamagedCompactionIsPaced(t *testing.T) {
 		time.Sleep(10 * damagePause)
 		assert.InDelta(t, 10, db.Damaged(), 5)
 		assert.NoError(t, putTo(db, bob, "x", inbox.Quota{}).Err)
+	})
+}
+
+// A table whose write has failed looks damaged to Pebble, which believes that it has written it.
+func TestCompactionIsPacedAfterAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const tooMany = 100
+		var isBroken atomic.Bool
+		var opens atomic.Int64
+		fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			switch {
+			case !isBroken.Load() || !isTable(op.Path):
+			case op.Kind == errorfs.OpFileWrite:
+				return syscall.EIO
+			case op.Kind == errorfs.OpOpen && opens.Add(1) > tooMany:
+				time.Sleep(damagePause) // or the clock would stand still
+			}
+			return nil
+		}))
+		db := reopen(t, &Options{FS: fs, tune: quiet})
+		require.NoError(t, db.engine.enter()) // a slow reader, which keeps Pebble open
+		for i := range 2 {
+			require.NoError(t, db.State().Put(ctx, "bucket", "key", make([]byte, 4000)))
+			synctest.Wait()
+			isBroken.Store(i == 1)
+			require.NoError(t, db.engine.pebble.Flush())
+		}
+		time.Sleep(10 * damagePause)
+		assert.Greater(t, opens.Load(), int64(5), "the compaction is repeated")
+		assert.Less(t, opens.Load(), int64(tooMany))
+		db.engine.leave(new(error))
+		assert.ErrorIs(t, db.Close(), syscall.EIO)
 	})
 }

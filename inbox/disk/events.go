@@ -62,10 +62,9 @@ func (e *engine) events() *pebble.EventListener {
 			}
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
-			if e.fs.dark.Load() {
-				return // Pebble has read a file that it only believes it has written
+			if !e.fs.dark.Load() { // otherwise Pebble has read a file that it only believes it has written
+				e.damage("damaged file "+info.Path, info.Details)
 			}
-			e.damage("damaged file "+info.Path, info.Details)
 			if retrying.Swap(false) {
 				time.Sleep(damagePause) // not in BackgroundError, which holds Pebble's lock
 			}
