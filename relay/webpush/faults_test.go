@@ -140,6 +140,22 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 	})
 }
 
+func TestShutdownClosesTheConnectionsToServices(t *testing.T) {
+	inWorld(t, false, nil, func(w *world) {
+		conns := make(chan net.Conn, 1)
+		w.nodes[0].Push.(*sender).guard.dial = func(ctx context.Context, _ *net.Dialer, network, address string) (net.Conn, error) {
+			conn, err := w.service.Dial(ctx, network, address)
+			conns <- conn
+			return conn, err
+		}
+		ann, bob := w.person(0), w.person(0).subscribe().logOut()
+		ann.send(bob, "connects")
+		require.NoError(w, w.nodes[0].Shutdown(w.Context()))
+		_, err := (<-conns).Write([]byte("\r\n"))
+		require.Error(w, err)
+	})
+}
+
 // An unreadableState cannot list the subscriptions before a time.
 type unreadableState struct {
 	inbox.State

@@ -91,6 +91,9 @@ func (s *sender) Warning() string {
 
 func (s *sender) PublicKey() string { return s.vapid.publicKey }
 
+// CloseIdleConnections is called when a server stops.
+func (s *sender) CloseIdleConnections() { s.transport.CloseIdleConnections() }
+
 func (s *sender) Check(sub *push.Subscription) error {
 	if _, err := ecdh.P256().NewPublicKey(sub.P256DH); err != nil {
 		return errors.New("p256dh must be an uncompressed P-256 point")

@@ -282,6 +282,7 @@ func (s *Scheduler) Sweep() {
 }
 
 // Stop sends the pushes that wait, whatever their time, and waits a moment for them, or until ctx is done.
+// Then it closes the sender's connections.
 func (s *Scheduler) Stop(ctx context.Context) {
 	s.mu.Lock()
 	s.releaseLetters()
@@ -294,4 +295,7 @@ func (s *Scheduler) Stop(ctx context.Context) {
 	defer cancel()
 	context.AfterFunc(ctx, s.cancel)
 	s.running.Wait()
+	if sender, ok := s.Sender.(interface{ CloseIdleConnections() }); ok {
+		sender.CloseIdleConnections()
+	}
 }
