@@ -358,6 +358,7 @@ export class Client extends Emitter<ClientEvents> {
     const stored = this.outbox.close(why);
     this.sender.encapsulations.close();
     this.inbox.close();
+    for (const wake of this.listening.splice(0)) wake();
     this.filesOut.close(why);
     this.filesIn.close();
     this.keyring.close();
@@ -416,6 +417,7 @@ export class Client extends Emitter<ClientEvents> {
   async close(): Promise<void> {
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
     if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
+    this.inbox.close();
     if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
@@ -1024,13 +1026,13 @@ export class Client extends Emitter<ClientEvents> {
     if (this.listenersOf(name).length === 0) console.warn(`sotto: ${message}`);
   }
 
-  private async deliver(letter: Letter): Promise<'handled' | 'late'> {
+  private async deliver(letter: Letter): Promise<'handled' | 'late' | 'closed'> {
     await this.login; // no message precedes the event `connected`
     const { handlers } = this.work;
     const lacksTime = () => letter.deadline !== undefined && !this.relay.hasTime;
-    while (this.listenersOf('message').length === 0 || handlers.closed.aborted || lacksTime()) {
-      await new Promise<void>((resolve) => this.listening.push(resolve));
-    }
+    const mustWait = () => this.listenersOf('message').length === 0 || handlers.closed.aborted || lacksTime();
+    while (!this.inbox.isClosed && mustWait()) await new Promise<void>((resolve) => this.listening.push(resolve));
+    if (this.inbox.isClosed) return 'closed';
     letter.signal.throwIfAborted();
     if (this.relay.timeUntil(letter.deadline) <= 0) return 'late';
     const callListeners = () => Promise.all(this.listenersOf('message').map(async (f) => f(letter)));

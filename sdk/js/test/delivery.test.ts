@@ -211,3 +211,23 @@ test('a client that closes just after its listener has returned acknowledges the
   await until(() => second.letters.length > 0);
   assert.equal(second.letters[0]!.text, 'two');
 });
+
+test('a letter that waits for the login is left to the next client when this one closes', async (t) => {
+  const [alice, bob] = [await login(), await absent()];
+  await alice.client.send(bob.identity.key, 'one');
+  const first = idleClient(relay, bob);
+  const letters = collect(first, 'message');
+  let endLogin!: () => void;
+  t.mock.method(first.groupKeys, 'publishCard', () => new Promise<void>((resolve) => (endLogin = resolve)));
+  const deliver = t.mock.method(first as unknown as { deliver(): Promise<unknown> }, 'deliver');
+  first.connect().catch(() => undefined);
+  await until(() => deliver.mock.callCount() > 0);
+  await first.close();
+  endLogin();
+  await deliver.mock.calls[0]!.result;
+
+  const second = await login(bob);
+  await alice.client.send(bob.identity.key, 'two');
+  await until(() => second.letters.at(-1)?.text === 'two');
+  assert.deepEqual([letters.length, second.letters.length], [0, 2]);
+});

@@ -329,9 +329,8 @@ export class Inbox {
     return this.waiting > 0 || this.settling.size > 0 || this.options.seen.hasUnwritten;
   }
 
-  /** Hands over no more letters, and waits briefly until those whose listeners have returned are acknowledged. */
+  /** After `close`, waits briefly until the letters whose listeners have returned are acknowledged. */
   async finish(): Promise<void> {
-    this.close();
     await new Promise((resolve) => setTimeout(resolve, 0)); // a listener may have returned just now
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, finishTime);
@@ -341,6 +340,10 @@ export class Inbox {
 
   private async untilSettled(): Promise<void> {
     while (this.settling.size > 0) await Promise.allSettled(this.settling); // a discarded letter goes on to wait for its notice
+  }
+
+  get isClosed(): boolean {
+    return this.lanes.closed;
   }
 
   /** Hands nothing more over. What was not taken stays with the relay. */

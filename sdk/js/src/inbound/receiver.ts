@@ -58,8 +58,8 @@ export interface ReceiverOptions {
   sealedOnly: boolean;
   /** Reports whether this client has sent the message with this id. */
   hasSent(id: Bytes): boolean;
-  /** Calls the listeners, unless the letter is late by the time that they can be called. */
-  onLetter(letter: Letter): Promise<'handled' | 'late'>;
+  /** Calls the listeners, unless the letter is late or the client has closed by the time that they can be called. */
+  onLetter(letter: Letter): Promise<'handled' | 'late' | 'closed'>;
   /** Called before the error is passed on. */
   onListenerFailure(letter: Letter, err: SottoError): void;
   onLateReceipt(from: Key, id: string): void;
@@ -184,7 +184,12 @@ export class Receiver {
     const handling: Handling = { choice: 'take', work: [] };
     this.handlings.set(letter, handling);
     try {
-      if ((await this.options.onLetter(letter)) === 'late') return await this.discardLate(delivery, letter);
+      const result = await this.options.onLetter(letter);
+      if (result === 'late') return await this.discardLate(delivery, letter);
+      if (result === 'closed') {
+        delivery.retryAfter = 0; // so that it is not answered, and the next client gets it
+        return;
+      }
       if (handling.work.length > 0) {
         if (this.handlings.size < maxUnfinished) delivery.proceed?.();
         else this.last = { letter, proceed: delivery.proceed };
