@@ -17,12 +17,10 @@ import (
 // reloadTimeout is how long the other nodes have to confirm a reload.
 const reloadTimeout = 30 * time.Second
 
-// A reloadQuestion is a survey that has the other nodes reload. An earlier release takes it for package admin's
-// question about its counters. It therefore answers at once, but without Reloaded.
+// A reloadQuestion is a survey that has the other nodes reload.
 type reloadQuestion struct {
-	Version  int
-	Counters struct{}
-	Reload   *cluster.NodeID // the node that asks
+	Version int
+	Reload  *cluster.NodeID // the node that asks
 }
 
 type reloadAnswer struct {
@@ -110,10 +108,8 @@ func (r *reloader) elsewhere() (errs []error) {
 	for _, node := range slices.Sorted(maps.Keys(answers)) {
 		var answer reloadAnswer
 		switch {
-		case json.Unmarshal(answers[node], &answer) != nil:
+		case json.Unmarshal(answers[node], &answer) != nil || !answer.Reloaded:
 			errs = append(errs, fmt.Errorf("relay: node %d has not confirmed the reload within %v; try again", node, reloadTimeout))
-		case !answer.Reloaded:
-			errs = append(errs, fmt.Errorf("relay: node %d runs an earlier release; reload it separately, or upgrade it", node))
 		case answer.Error != "":
 			errs = append(errs, fmt.Errorf("relay: the reload has failed on node %d: %s", node, answer.Error))
 		}

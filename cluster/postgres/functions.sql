@@ -1,4 +1,4 @@
--- The functions that change inboxes. They replace those of earlier releases, whose nodes go on calling them.
+-- The functions that change inboxes. They replace those of an existing schema, so their signatures must not change.
 --
 -- While a snapshot is held, as by pg_dump, indexes keep pointing to deleted rows and to the old versions
 -- of updated ones. Two habits keep a statement from visiting them all:
@@ -25,23 +25,19 @@ END $$;
 -- put_entries decides and stores a batch of puts, which must be grouped by inbox. It returns a row
 -- for each put, preceded by one for each entry that the put has removed ('expired' or 'dropped').
 -- The caller holds the locks of the inboxes, and of the senders that have a SenderTotal.
--- Only nodes of earlier releases pass p_simple and the safe size; this one uses insertSimple instead.
 CREATE OR REPLACE FUNCTION put_entries(
 	p_now bigint,
 	p_room bigint, -- bytes until the store is full
 	p_quotas bigint[], -- groups of Messages, Bytes, PerSender, SenderBytes, SenderTotal, DropOldest
-	p_safe_messages bigint, p_safe_bytes bigint, -- an inbox up to this size meets the quotas of all simple puts
+	p_safe_messages bigint, p_safe_bytes bigint, -- unused
+	p_simple boolean[], -- unused
 	-- The others have an element for each put.
-	p_simple boolean[], -- see findSimple; NULL if no put is
 	p_absent integer[], p_connected integer[], -- offsets in p_quotas
 	p_slot integer[], -- the same number for puts with the same pair
 	p_inbox bytea[], p_pair bytea[], p_id bytea[], p_sender bytea[], p_due bigint[], p_header bytea[], p_data bytea[]
 ) RETURNS TABLE (r_put integer, r_outcome text, r_seq bigint, r_size integer, r_header bytea) LANGUAGE plpgsql AS $$
 DECLARE
 	never CONSTANT bigint := 9223372036854775807;
-	v_rest integer[]; -- the puts that must be decided one by one
-	v_fitting integer[];
-	v_seqs bigint[];
 	-- The current inbox. Its row is written after its last put.
 	v_key bytea;
 	v_messages bigint;
@@ -56,42 +52,13 @@ DECLARE
 	v_sender_messages bigint[];
 	v_sender_bytes bigint[];
 	-- The current put.
-	i integer;
 	q integer;
 	v_size integer;
 	v_slot integer;
 	v_count bigint;
 	v_sum bigint;
 BEGIN
-	-- Most inboxes are far from their quotas and get no repeat. One statement serves all of those.
-	IF p_simple IS NULL THEN
-		v_rest := ARRAY (SELECT generate_series(1, cardinality(p_inbox)));
-	ELSE
-		WITH puts AS (
-			SELECT * FROM unnest(p_simple, p_inbox, p_pair, p_id, p_due, p_header, p_data)
-			WITH ORDINALITY p (simple, inbox, pair, id, due, header, data, n)
-		), grown AS (
-			INSERT INTO inboxes AS old
-			SELECT inbox, count(*), sum(length(data)), min(due) FROM puts GROUP BY inbox
-			HAVING count(*) <= p_safe_messages AND sum(length(data)) <= p_safe_bytes
-				AND bool_and(simple AND (SELECT 1 FROM entries WHERE pair = puts.pair AND id = puts.id LIMIT 1) IS NULL)
-			ON CONFLICT (key) DO UPDATE
-			SET messages = old.messages + excluded.messages, bytes = old.bytes + excluded.bytes, next_due = least(old.next_due, excluded.next_due)
-			WHERE old.messages + excluded.messages <= p_safe_messages AND old.bytes + excluded.bytes <= p_safe_bytes
-			RETURNING key
-		), stored AS (
-			INSERT INTO entries (due, size, inbox, pair, id, header, data)
-			SELECT due, length(data), inbox, pair, id, header, data FROM puts WHERE inbox = ANY (ARRAY (TABLE grown)) ORDER BY n
-			RETURNING seq
-		)
-		SELECT ARRAY (SELECT n FROM puts WHERE inbox = ANY (ARRAY (TABLE grown)) ORDER BY n),
-			ARRAY (SELECT n FROM puts WHERE inbox <> ALL (ARRAY (TABLE grown)) ORDER BY n),
-			ARRAY (SELECT seq FROM stored ORDER BY seq)
-		INTO v_fitting, v_rest, v_seqs;
-		RETURN QUERY SELECT n, 'stored', seq, 0, NULL::bytea FROM unnest(v_fitting, v_seqs) s (n, seq);
-	END IF;
-
-	FOREACH i IN ARRAY v_rest LOOP
+	FOR i IN 1 .. cardinality(p_inbox) LOOP
 		IF v_key IS DISTINCT FROM p_inbox[i] THEN
 			v_key := p_inbox[i];
 			SELECT ctid, messages, bytes, next_due, first_seq INTO v_row, v_messages, v_bytes, v_next_due, v_first_seq

@@ -132,8 +132,8 @@ const addFirstSeq = `
 		ALTER TABLE inboxes ADD first_seq bigint NOT NULL DEFAULT 0;
 	END $$;`
 
-// upgradeSchema adds inboxes.first_seq and the functions that maintain it, unless Options.Existing is set. Nodes of
-// earlier releases can use the result, and this one works without it.
+// upgradeSchema adds inboxes.first_seq and the functions that maintain it, unless Options.Existing is set. A node
+// also works without them.
 func (db *DB) upgradeSchema(ctx context.Context, conn *pgx.Conn) error {
 	var upgraded bool
 	err := conn.QueryRow(ctx, `SELECT prosrc LIKE '%first_seq%' FROM pg_proc WHERE oid = 'put_entries'::regproc`).Scan(&upgraded)

@@ -32,7 +32,6 @@ func meshCommand() *cli.Command {
 			},
 			Description: "Lists the key and address of each relay that is currently linked, and of the relay\n" +
 				"itself if it runs with --advertise. Relays that advertise no address are omitted.",
-			// SOTTO_IDENTITY is ignored, because at an older relay this login would end a running recv.
 			Flags:  flags(identityFlag("`FILE` of the identity to ask with, at a relay that admits only listed keys").NoEnv()),
 			Action: cli.Do(parseMeshPeers, probe.MeshPeers),
 		}, {

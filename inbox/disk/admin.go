@@ -16,16 +16,6 @@ import (
 // What follows is for operators, mostly while no relay runs. None of it shows
 // what messages hold. Expired entries that have not been purged are included.
 
-// A Recipient summarizes one inbox, including expired messages that have not been purged.
-//
-// Deprecated: Use [inbox.Recipient].
-type Recipient = inbox.Recipient
-
-// A Message is the metadata of a stored message.
-//
-// Deprecated: Use [inbox.Message].
-type Message = inbox.Message
-
 // Recipients lists all recipients, in order of their addresses.
 func (db *DB) Recipients(ctx context.Context) ([]inbox.Recipient, error) {
 	if err := db.engine.check(ctx); err != nil {

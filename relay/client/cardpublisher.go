@@ -107,7 +107,7 @@ func (p *cardPublisher) keepValid(ctx context.Context) {
 			wait = republishPause(err, failures)
 			failures++
 		}
-		if isRefused(err, frame.CodeUnknownVerb) || !retry.Sleep(ctx, wait) {
+		if !retry.Sleep(ctx, wait) {
 			return
 		}
 	}
@@ -172,7 +172,7 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 			return
 		}
 		again := time.NewTimer(republishPause(err, failures))
-		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
+		if err == nil {
 			again.Stop()
 		} else {
 			p.cfg.Logger.Warn("client: the relay did not accept our card; contacts may use an older one or none", "err", err)

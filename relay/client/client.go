@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/encapsulation"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -92,6 +93,10 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	select {
 	case <-c.link.online:
 		c.awaitReady(ctx)
+		if c.Err() == cause.ErrRelayTooOld {
+			<-c.done
+			return nil, c.Err()
+		}
 		return c, nil
 	case <-c.life.Done():
 		<-c.done
@@ -106,6 +111,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 func (c *Client) awaitReady(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cardPatience)
 	defer cancel()
+	_, _ = c.links.Link(ctx) // the relay's capabilities may end the Client
 	c.cards.awaitFirst(ctx, c.life)
 	if c.cfg.Store == nil && !c.cfg.Secondary {
 		c.groups.driver.CatchUp(ctx)
@@ -168,7 +174,6 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
 		requests: c.requests, attempted: c.link.attempted, shared: encapsulation.NewCache(cfg.Now),
 	}
-	c.link.promotion.sender = c.sender
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
 	c.records, err = openRecords(ctx, c, s)
 	if err != nil {
@@ -185,7 +190,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		ExpectsOthers: func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() },
 	})
 	c.saved = newSavedFiles(cfg.Logger)
-	c.files = transfer.New(c.life, fileLink{c.sender, &c.link.promotion}, cfg.Files.toTransfer(c.saved), cfg.Logger)
+	c.files = transfer.New(c.life, fileLink{c.sender}, cfg.Files.toTransfer(c.saved), cfg.Logger)
 	notices := &noticeWorker{
 		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
 		work: make(chan struct{}, 1),
@@ -264,7 +269,8 @@ func (c *Client) Key() crypto.PublicKey { return c.cfg.Identity.Public() }
 // If the Client rejected the relay, it is or wraps a *handshake.Error,
 // a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
 // it is a *brepconn.RelayError whose Final method returns true, for example with
-// frame.CodeReplaced after a newer login with the same key.
+// frame.CodeReplaced after a newer login with the same key. A Client also ends if its relay is
+// too old for it, with an error that says to upgrade the relay.
 func (c *Client) Err() error { return c.life.Reason() }
 
 // Done returns a channel that is closed when the Client has ended. Err then has the reason.

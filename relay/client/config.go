@@ -126,10 +126,8 @@ type Config struct {
 	//
 	// Secondary makes this an additional session of the Identity. It sends messages and files,
 	// publishes, subscribes and gets its own receipts, but receives no letters, files or group
-	// keys. It neither ends the Client that does, nor is ended by it. At a relay that is too old
-	// for this, it takes over like any other login, and leaves all letters there. While it sends
-	// a file across a mesh to a client of the first release, it may log in as the main session, if
-	// its relay has none.
+	// keys. It neither ends the Client that does, nor is ended by it. At a relay with only handshake v1,
+	// it takes over like any other login.
 	Secondary bool
 
 	// Standby makes this the primary session of the Identity whenever there is no other, and a secondary
@@ -137,9 +135,6 @@ type Config struct {
 	// Letters go only to the Client that has the role; see [Client.IsPrimary] and [Client.ClaimPrimary].
 	// When it loses the role, its unconsumed letters go to the successor, which may therefore also get the
 	// one that is being handled.
-	//
-	// At an earlier relay, the Client asks every 5 to 10 s whether there is a primary session, and logs in
-	// again if there is none. It then ends one that has logged in at that very moment.
 	Standby bool
 
 	// SharedIdentity says that other devices use the Identity too. It implies Standby, unless Secondary is
@@ -188,14 +183,8 @@ type Config struct {
 	// not accepted, further ones come slowly.
 	//
 	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being
-	// opened. If AcceptGroup and Groups are nil, it joins no other.
+	// opened. If AcceptGroup is nil, it joins no other.
 	AcceptGroup func(ctx context.Context, i Invitation) bool
-
-	// Groups reports whether to join a group, like AcceptGroup, and is asked first. It is called for one
-	// group at a time, and must not block, because it may run on the goroutine that reads from the connection.
-	//
-	// Deprecated: Use AcceptGroup, which also learns who has sent the invitation, and may block.
-	Groups func(owner crypto.PublicKey, id crypto.GroupID) bool
 
 	// # Connecting and retrying
 	//

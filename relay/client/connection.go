@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -25,11 +26,10 @@ type reconnector struct {
 	out       *outbox.Outbox
 	pacer     *pacer
 	skew      skew
-	promotion promotion
 	role      *roleState
 
 	attempted chan struct{}         // closed when the first login has succeeded or failed
-	online    chan struct{}         // closed at the first login whose role is known
+	online    chan struct{}         // closed at the first login
 	last      atomic.Pointer[error] // why the latest attempt or session ended
 
 	// Owned by run.
@@ -61,21 +61,20 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 	r.offlineSince = time.Now()
 	return loop.Run(ctx, func() (result retry.Result) {
 		r.out.Expire()
-		r.connector.promote = false
 		conn, err := r.connector.connect(ctx, redirect)
 		permanent := relays.hopeless()
 		if err == nil {
 			result.Connected = time.Now()
 			r.reportLogin()
 			err = r.serve(ctx, conn, template)
-			if until := r.promotion.take(); until != nil && ctx.Err() == nil {
-				err = r.servePromoted(ctx, until, redirect, template)
-			}
 			r.offlineSince = time.Now()
 			// The token has expired, or its permissions have changed. The next login decides.
 			hasToken := r.cfg.Credential != nil || r.cfg.Token != ""
 			permanent = isPermanent(err) && !(hasToken && closedWith(err, frame.CodeNotAuthenticated))
-			if loop.Backoff.IsStable(result.Connected) {
+			if err == cause.ErrRelayTooOld {
+				r.connector.giveUp(err)
+				permanent = relays.hopeless()
+			} else if loop.Backoff.IsStable(result.Connected) {
 				relays.forgetFailures()
 			}
 		}
@@ -99,32 +98,16 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	s.cfg, s.pacer, s.skew, s.relays = r.cfg, r.pacer, &r.skew, r.connector.relays
 	s.transport = r.connector.latest()
 	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)
-	ctx, end := context.WithCancelCause(ctx)
 	granted := r.connector.role
 	s.role, s.receiver.isSecondary = r.role, granted == roleSecondary
-	settle := func() {
-		r.role.set(granted)
-		r.markOnline()
-	}
-	var probing sync.WaitGroup
 	err := s.run(ctx, func() {
 		if granted == roleSecondary && s.isStandby() && time.Since(r.heldRole) < reclaimTime {
 			_, _ = s.requests.Post(claimRequest(), nil) // the relay may not have noticed that the former connection is dead
 		}
-		promotable := granted == roleSecondary && !s.isStandby()
-		if promotable {
-			r.promotion.watch(end)
-		}
-		if promotable && r.cfg.Standby {
-			probing.Go(func() { r.promotion.standBy(ctx, settle) })
-		} else {
-			settle()
-		}
+		r.role.set(granted)
+		r.markOnline()
 		r.markAttempted()
 	})
-	r.promotion.watch(nil)
-	end(nil)
-	probing.Wait()
 	if r.cfg.Standby {
 		s.receiver.in.Surrender() // another session may get these letters now
 	}
@@ -136,24 +119,6 @@ func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s sessio
 	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)
 	if closedWith(err, frame.CodeGoingAway) && slices.Contains(s.link.Features, passwire.ApplicantFeature) {
 		return fmt.Errorf("client: %w, probably as a guest: %w", retry.ErrDeliberate, err)
-	}
-	return err
-}
-
-// servePromoted runs a promoted session. It ends shortly after until is done, or when another
-// program takes over at an earlier relay.
-func (r *reconnector) servePromoted(ctx, until context.Context, redirect *destination, template session) error {
-	r.cfg.Trace.Disconnected(errPromoted, 0)
-	r.connector.promote = true
-	conn, err := r.connector.connect(ctx, redirect)
-	if err != nil {
-		return fmt.Errorf("%w: %v", errDemoted, err) // the next login decides whether it is permanent
-	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	defer context.AfterFunc(until, func() { time.AfterFunc(promotionGrace, end) })()
-	if err = r.serve(ctx, conn, template); ctx.Err() != nil || closedWith(err, frame.CodeReplaced) {
-		return errDemoted
 	}
 	return err
 }

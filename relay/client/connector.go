@@ -28,10 +28,10 @@ const maxIncoming = 128 << 20
 type connector struct {
 	cfg     *Config
 	relays  *relayList
-	warned  bool        // about an unencrypted connection
-	renewAt time.Time   // when to renew the latest token; zero means never
-	promote bool        // see promotion.go
-	role    sessionRole // that the relay has given the latest session
+	chosen  *destination // for the latest session, unless that has followed a redirect
+	warned  bool         // about an unencrypted connection
+	renewAt time.Time    // when to renew the latest token; zero means never
+	role    sessionRole  // that the relay has given the latest session
 
 	mu   sync.Mutex
 	conn transport.Conn // the latest one
@@ -55,6 +55,7 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepco
 	if err != nil {
 		return nil, err
 	}
+	c.chosen = nil
 	if redirect != nil {
 		session, err := c.login(ctx, redirect.Relay)
 		if err != nil {
@@ -68,11 +69,25 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepco
 	}
 	to.failures++ // until the session has lasted
 	session, err := c.login(to.withToken(ctx), to.Relay)
-	warned := to.hopeless
-	if to.hopeless = to.refuses(err); to.hopeless && !warned && !c.relays.hopeless() {
-		c.cfg.Logger.Warn("client: cannot log in at a relay; trying the others", "relay", to.Address, "err", err)
+	c.chosen = to
+	if to.refuses(err) {
+		c.giveUp(err)
+	} else {
+		to.hopeless = false
 	}
 	return session, err
+}
+
+// giveUp notes that the chosen relay has failed permanently.
+func (c *connector) giveUp(err error) {
+	to := c.chosen
+	if to == nil || to.hopeless {
+		return
+	}
+	to.hopeless = true
+	if !c.relays.hopeless() {
+		c.cfg.Logger.Warn("client: cannot log in at a relay; trying the others", "relay", to.Address, "err", err)
+	}
 }
 
 func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, error) {
@@ -94,8 +109,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true,
-		Secondary: (c.cfg.Secondary || c.cfg.Standby) && !c.promote,
-		Standby:   c.cfg.Standby || c.promote, Yielding: !c.cfg.readsLetters(),
+		Secondary: c.cfg.Secondary || c.cfg.Standby, Standby: c.cfg.Standby, Yielding: !c.cfg.readsLetters(),
 		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {

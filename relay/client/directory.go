@@ -54,7 +54,7 @@ func (d *cardDirectory) UntilStalled(ctx context.Context) (context.Context, cont
 func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
 	answer, err := d.requests.Do(ctx, request.Body("get_card", "key", who.String()))
 	switch {
-	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound), isRefused(err, frame.CodeUnknownVerb):
+	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound):
 		return nil, e2ee.ErrNoCard
 	case err != nil:
 		return nil, err
@@ -83,7 +83,7 @@ func (d *cardDirectory) takesStoredFiles(ctx context.Context, to crypto.PublicKe
 func (d *cardDirectory) isLegacy(ctx context.Context, contact crypto.PublicKey) (bool, error) {
 	r, err := d.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
 	switch {
-	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound), isRefused(err, frame.CodeUnknownVerb):
+	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound):
 		return false, nil
 	case err != nil:
 		return false, err

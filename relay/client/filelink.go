@@ -11,10 +11,7 @@ import (
 )
 
 // A fileLink implements transfer.Link with a sender.
-type fileLink struct {
-	s         *sender
-	promotion *promotion
-}
+type fileLink struct{ s *sender }
 
 var partStatus = [...]Status{transfer.Handed: Handed, transfer.Stored: Stored, transfer.Read: Read}
 
@@ -39,10 +36,6 @@ func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
 	_, _ = l.s.sendNotice(to, notice{id: id})
 }
 
-func (l fileLink) IsSecondary() bool { return l.s.cfg.Secondary }
-
-func (l fileLink) Promote(ctx context.Context) { l.promotion.try(ctx, ctx) }
-
 // A sentMessage implements transfer.Sent.
 type sentMessage struct {
 	s   *sender
@@ -58,11 +51,6 @@ func (m sentMessage) Wait(ctx context.Context) (refusal frame.Code, err error) {
 		err = ErrFileStalled
 	}
 	return 0, err
-}
-
-func (m sentMessage) WasRead() bool {
-	r, _ := m.s.out.Await(m.s.life, m.msg) // it is settled
-	return r.Status == outbox.Read
 }
 
 func (m sentMessage) Settled() <-chan struct{} { return m.msg.Settled() }

@@ -138,8 +138,8 @@ func (f wholeFile) ReadAt(p []byte, offset int64) (int, error) {
 // Other failures are reported for single parts, whose IDs share its first four bytes.
 //
 // A file that is larger than the relay's quota for one sender (InboxSenderBytes in
-// [Client.Capabilities]) is sent as by SendFile, and so is any file at an older relay or for
-// a receiver whose card was published by an older client.
+// [Client.Capabilities]) is sent as by SendFile, and so is any file for a receiver whose card does
+// not say that it takes stored files.
 func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f FileSource) (Status, error) {
 	said, err := c.Capabilities(ctx)
 	if err != nil {
@@ -147,7 +147,7 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 	}
 	quota := said.Limits.InboxSenderBytes
 	sealedSize := f.Size + f.Size/25 // padding and headers add less than 4 %
-	mayStore := throttles(said) && (quota == 0 || sealedSize <= quota) && c.cards.directory.takesStoredFiles(ctx, to)
+	mayStore := (quota == 0 || sealedSize <= quota) && c.cards.directory.takesStoredFiles(ctx, to)
 	switch stored, err := c.sendFile(ctx, to, f, mayStore); {
 	case err != nil:
 		return Queued, err

@@ -25,7 +25,7 @@ func (m *teammate) post(n groupdriver.Name, l groups.Letter) {
 }
 
 func TestAdminCannotSignRosterWithoutHost(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.inviteAdmin(t, 2)
 		bad := bob.successor(t, func(r *roster.Roster) { r.Relay, r.KeyBlock, r.Epoch = crypto.PublicKey{}, nil, math.MaxUint32 })
 		bob.post(owner.name, groups.Letter{Kind: groups.Evidence, Peer: owner.key, Roster: bad})
@@ -38,7 +38,7 @@ func TestAdminCannotSignRosterWithoutHost(t *testing.T) {
 }
 
 func TestSignalsDoNotHoldUpRemove(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.inviteAdmin(t, 2)
 		stranger := owner.meet(9)
 		owner.set = editReplies(func(*logs.Reply) { time.Sleep(100 * time.Millisecond) })
@@ -60,7 +60,7 @@ func TestSignalsDoNotHoldUpRemove(t *testing.T) {
 
 func TestOpenInvitationDoesNotBlockTheInbox(t *testing.T) {
 	testenv.Medium(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		asked := make(chan Invitation, 10)
 		carol, friend := owner.meet(3, askUser(asked, nil)), owner.meet(4)
 		require.NoError(t, owner.Add(t.Context(), carol.key))
@@ -78,7 +78,7 @@ func TestOpenInvitationDoesNotBlockTheInbox(t *testing.T) {
 
 func TestSecondaryComparesAgainAfterReconnect(t *testing.T) {
 	for _, lose := range []bool{false, true} {
-		withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 			var drop atomic.Bool
 			bob := owner.inviteAdmin(t, 2)
 			drop.Store(lose)
@@ -107,7 +107,7 @@ func crowdOf(t *testing.T, n int) (crowd []crypto.PublicKey) {
 
 func TestAllOfALargeRemovalAreTold(t *testing.T) {
 	testenv.Medium(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, crowd := owner.invite(t, 2), crowdOf(t, 256)
 		require.NoError(t, owner.Add(t.Context(), crowd...))
 		time.Sleep(time.Minute)
@@ -119,7 +119,7 @@ func TestAllOfALargeRemovalAreTold(t *testing.T) {
 
 func TestOldRosterOfLargeGroupRemovesNobody(t *testing.T) {
 	testenv.Medium(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		eve, crowd := owner.invite(t, 2), crowdOf(t, 255)
 		require.NoError(t, owner.Remove(t.Context()))
 		quiesce()
@@ -138,7 +138,7 @@ func TestOldRosterOfLargeGroupRemovesNobody(t *testing.T) {
 }
 
 func TestRefusedInvitationCostsLittle(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		var got atomic.Int64
 		carol := owner.meet(3, filterIncoming(func(f *frame.Brep) bool { got.Add(int64(len(f.Payload))); return true }))
 		stranger := owner.meet(4)
@@ -159,7 +159,7 @@ func TestRefusedInvitationCostsLittle(t *testing.T) {
 }
 
 func TestFormerMemberCannotInventRemoval(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, eve, carol := owner.inviteAdmin(t, 2), owner.invite(t, 4), owner.meet(3)
 		before := r.rosterEntries(owner.Group)
 		require.NoError(t, owner.Close())

@@ -21,7 +21,7 @@ type AcceptedGroup struct {
 
 // AcceptedGroups returns the hosted groups that the identity has on any of its devices, ordered by owner and ID. The
 // Client need not have fetched them yet; opening a log does that. It waits for a connection, and fails with
-// [ErrNoRecords] at a relay of an earlier release.
+// [ErrNoRecords] if the session has no records.
 func (c *Client) AcceptedGroups(ctx context.Context) ([]AcceptedGroup, error) {
 	listed, err := c.groups.driver.Accepted.List(ctx)
 	var all []AcceptedGroup

@@ -43,7 +43,7 @@ func (r *rig) withholdLastingCards(withholds bool) {
 // device starts another client with the identity of m, and an empty Store of its own. It accepts no invitations.
 func (m *teammate) device(options ...func(*Config)) *teammate {
 	other := &teammate{r: m.r, id: m.id, store: inbox.NewMemoryState(nil), Group: m.Group}
-	other.set = allOf(func(c *Config) { c.Groups = nil }, allOf(options...))
+	other.set = allOf(func(c *Config) { c.AcceptGroup = nil }, allOf(options...))
 	other.start()
 	return other
 }
@@ -73,7 +73,7 @@ func (c rosterHookConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 	return c.Conn.Write(k, msgs)
 }
 
-func acceptAll(c *Config) { c.Groups = func(crypto.PublicKey, crypto.GroupID) bool { return true } }
+func acceptAll(c *Config) { c.AcceptGroup = func(context.Context, Invitation) bool { return true } }
 
 func (m *teammate) host(t *testing.T) {
 	require.NoError(t, m.change(t.Context(), groups.Host))
@@ -88,7 +88,7 @@ func (m *teammate) hasLastingFrame(t *testing.T, member *teammate) bool {
 }
 
 func TestOwnerRecoversGroupWithoutMembers(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, phone *teammate) {
 		phone.host(t)
 		require.NoError(t, phone.Close())
 		laptop := phone.device()
@@ -98,7 +98,7 @@ func TestOwnerRecoversGroupWithoutMembers(t *testing.T) {
 }
 
 func TestNewDeviceDoesNotBringBackAGroupThatItsOwnerHasEnded(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, phone *teammate) {
 		phone.host(t)
 		require.NoError(t, phone.Leave(t.Context()))
 		require.NoError(t, phone.Close())
@@ -108,7 +108,7 @@ func TestNewDeviceDoesNotBringBackAGroupThatItsOwnerHasEnded(t *testing.T) {
 }
 
 func TestGroupOfDeviceLogsIsNotAmongTheGroups(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, browser *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, browser *teammate) {
 		browser.host(t)
 		forDevices := browser.Client.Group(browser.key, crypto.GroupID([]byte("devices1abcdefgh")))
 		require.NoError(t, forDevices.change(t.Context(), groups.Create))
@@ -123,7 +123,7 @@ func TestGroupOfDeviceLogsIsNotAmongTheGroups(t *testing.T) {
 }
 
 func TestMemberRecoversAloneAfterRemovals(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		require.NoError(t, carol.Close())
 		for seed, remover := range []*teammate{owner, bob, bob} {
@@ -141,7 +141,7 @@ func TestMemberRecoversAloneAfterRemovals(t *testing.T) {
 }
 
 func TestKeyBlockIsSealedAgainOnRequest(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		r.withholdLastingCards(true)
 		bob, carol := owner.invite(t, 2), owner.invite(t, 3)
 		owner.host(t)
@@ -162,7 +162,7 @@ func TestKeyBlockIsSealedAgainOnRequest(t *testing.T) {
 }
 
 func TestKeyBlockIsSealedAgainAtAdminsLogin(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		r.withholdLastingCards(true)
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		time.Sleep(2 * time.Minute)
@@ -177,7 +177,7 @@ func TestKeyBlockIsSealedAgainAtAdminsLogin(t *testing.T) {
 }
 
 func TestOwnerResealsARosterThatItFetchesAtItsLogin(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		admin, carol := owner.inviteAdmin(t, 2), owner.meet(3)
 		require.NoError(t, owner.Close())
 		require.NoError(t, carol.Close()) // so that she does not ask for a frame
@@ -200,7 +200,7 @@ func TestOwnerResealsARosterThatItFetchesAtItsLogin(t *testing.T) {
 }
 
 func TestSignerKeepsLastingCards(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		r.withholdLastingCards(true)
 		owner.start()
@@ -210,7 +210,7 @@ func TestSignerKeepsLastingCards(t *testing.T) {
 }
 
 func TestNewSessionOfOwnerSendsNoLetters(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		var letters atomic.Int32
 		counting := filterIncoming(func(f *frame.Brep) bool {
 			if f.Type == frame.TypeSealed {
@@ -240,7 +240,7 @@ func TestNewSessionOfOwnerSendsNoLetters(t *testing.T) {
 
 // The phone's first attempt is outrun by an admin. The laptop's removal comes between its second fetch and its roster.
 func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, laptop *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, laptop *teammate) {
 		bob, carol, dave := laptop.inviteAdmin(t, 2), laptop.inviteAdmin(t, 3), laptop.invite(t, 4)
 		rivals := make(chan func() error, 2)
 		rivals <- func() error { return bob.Add(t.Context(), dave.key) }
@@ -258,9 +258,9 @@ func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 }
 
 func TestStrangersGroupIsNotJoinedByAnyDevice(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, stranger *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, stranger *teammate) {
 		stranger.host(t)
-		phone := stranger.invite(t, 2, func(c *Config) { c.Groups = nil })
+		phone := stranger.invite(t, 2, func(c *Config) { c.AcceptGroup = nil })
 		laptop := phone.device()
 		require.Empty(t, laptop.Groups())
 		accepted, err := laptop.AcceptedGroups(t.Context())
@@ -271,7 +271,7 @@ func TestStrangersGroupIsNotJoinedByAnyDevice(t *testing.T) {
 }
 
 func TestWaitingLettersDoNotMakeANewDeviceAsk(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		shared := func(c *Config) { c.SharedIdentity = true }
 		neverAsked := func(c *Config) {
 			c.AcceptGroup = func(context.Context, Invitation) bool {
@@ -299,7 +299,7 @@ func TestWaitingLettersDoNotMakeANewDeviceAsk(t *testing.T) {
 }
 
 func TestOpenInvitationFollowsThePrimaryRole(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		var openQuestions atomic.Int32
 		neverAnswers := func(c *Config) {
@@ -331,7 +331,7 @@ func TestOpenInvitationFollowsThePrimaryRole(t *testing.T) {
 }
 
 func TestJobFindsGroupByAlias(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		require.ErrorContains(t, owner.SetAlias(t.Context(), "mine"), "hosted")
 		owner.host(t)
 		phone := owner.invite(t, 2)
@@ -368,7 +368,7 @@ func TestDeviceFollowsIntoAndOutOfGroup(t *testing.T) {
 	for name, exit := range exits {
 		for _, isOnline := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, ", online: ", isOnline), func(t *testing.T) {
-				withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+				withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 					owner.host(t)
 					phone := owner.meet(2, shared)
 					laptop := phone.device(shared)
@@ -399,7 +399,7 @@ func TestDeviceFollowsIntoAndOutOfGroup(t *testing.T) {
 }
 
 func TestTwoDevicesChangeAtOnce(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, phone *teammate) {
 		phone.set = shared
 		phone.start()
 		bob, carol, dave, eve := phone.inviteAdmin(t, 2), phone.inviteAdmin(t, 3), phone.invite(t, 4), phone.invite(t, 5)
@@ -435,7 +435,7 @@ func TestBriefSessionGetsKeyThatWasSealedToAnotherDevice(t *testing.T) {
 
 // Nobody but the job logs in, so only it can keep the roster and the record from expiring.
 func TestJobRunsForAYear(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		phone := owner.invite(t, 2)
 		require.NoError(t, phone.SetAlias(t.Context(), "team"))
@@ -454,9 +454,9 @@ func TestJobRunsForAYear(t *testing.T) {
 }
 
 func TestJoiningByLinkWhileAnotherDeviceGetsTheLetters(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
-		laptop := owner.meet(2, shared, func(c *Config) { c.Groups = nil })
+		laptop := owner.meet(2, shared, func(c *Config) { c.AcceptGroup = nil })
 		phone := laptop.device(shared)
 		require.True(t, laptop.IsPrimary())
 		_, err := phone.JoinGroup(t.Context(), owner.newLink(t, LinkOptions{}), "Pat")
@@ -469,10 +469,10 @@ func TestJoiningByLinkWhileAnotherDeviceGetsTheLetters(t *testing.T) {
 
 func TestAnotherDeviceFinishesAJoinByLink(t *testing.T) {
 	for _, isCanceled := range []bool{false, true} {
-		withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 			owner.host(t)
 			link := owner.newLink(t, LinkOptions{})
-			laptop := owner.meet(2, shared, func(c *Config) { c.Groups = nil })
+			laptop := owner.meet(2, shared, func(c *Config) { c.AcceptGroup = nil })
 			phone := laptop.device(shared)
 			require.NoError(t, owner.Close())
 			join, err := phone.JoinGroup(t.Context(), link, "Pat")
@@ -494,11 +494,11 @@ func TestAnotherDeviceFinishesAJoinByLink(t *testing.T) {
 }
 
 func TestRefusedRequestIsNoConsent(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		link := owner.newLink(t, LinkOptions{})
 		require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
-		phone := owner.meet(2, shared, func(c *Config) { c.Groups = nil })
+		phone := owner.meet(2, shared, func(c *Config) { c.AcceptGroup = nil })
 		join, err := phone.JoinGroup(t.Context(), link, "Pat")
 		require.NoError(t, err)
 		_, err = join.Wait(t.Context())

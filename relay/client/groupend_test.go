@@ -4,13 +4,10 @@ import (
 	"bytes"
 	"encoding/hex"
 	"runtime/debug"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
@@ -39,7 +36,7 @@ func clientWithLittleMemory(r *rig) *Client {
 }
 
 func TestEndedGroupCostsNoWork(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		member := owner.invite(t, 2)
 		require.NoError(t, owner.Remove(t.Context(), member.key))
@@ -58,7 +55,7 @@ func TestEndedGroupCostsNoWork(t *testing.T) {
 }
 
 func TestReplayedRosterDoesNotBringBackAnEndedGroup(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		member := owner.invite(t, 2)
 		withMember := r.rosterEntries(owner.Group)
@@ -83,7 +80,7 @@ func TestReplayedRosterDoesNotBringBackAnEndedGroup(t *testing.T) {
 
 func TestLoginRepeatsAnEndThatTheRelayHasLost(t *testing.T) {
 	for _, isNewDevice := range []bool{false, true} {
-		withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+		withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 			owner.host(t)
 			backup := r.rosterEntries(owner.Group)
 			require.NoError(t, owner.Leave(t.Context()))
@@ -99,33 +96,8 @@ func TestLoginRepeatsAnEndThatTheRelayHasLost(t *testing.T) {
 	}
 }
 
-func TestRefusedEndsAreLimitedAtEachLogin(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
-		member := testenv.NumberedIdentity(2).Public()
-		var backup []*inbox.Entry
-		for range 20 {
-			g := hostedGroup(t, owner.Client)
-			require.NoError(t, g.Add(t.Context(), member))
-			backup = append(backup, r.rosterEntries(g)...)
-			require.NoError(t, g.Remove(t.Context(), member))
-			require.NoError(t, g.Leave(t.Context()))
-		}
-		require.NoError(t, owner.Close())
-		r.restartWith(backup)
-		var refusals atomic.Int32
-		owner.set = filterIncoming(func(f *frame.Brep) bool {
-			if bytes.Contains(f.Payload, []byte("the owner cannot leave")) {
-				refusals.Add(1)
-			}
-			return true
-		})
-		owner.start()
-		require.EqualValues(t, 16, refusals.Load())
-	})
-}
-
 func TestEndedGroupsDoNotFillTheStoreInMemory(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, _ *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, _ *teammate) {
 		c := clientWithLittleMemory(r)
 		for range 400 {
 			g, err := c.NewGroup(t.Context())
@@ -136,7 +108,7 @@ func TestEndedGroupsDoNotFillTheStoreInMemory(t *testing.T) {
 }
 
 func TestOtherDeviceHearsOfAnEndAlthoughTheRecordIsFull(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, phone *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, phone *teammate) {
 		require.NoError(t, phone.records.Update(t.Context(), "groups", func([]byte) ([]byte, error) {
 			record := []byte{1}
 			for i := 0; len(record)+55 <= records.MaxData; i++ {

@@ -23,7 +23,7 @@ import (
 // askUser makes a client put its invitations on one channel, and take the answers from the other.
 func askUser(asked chan<- Invitation, answers <-chan bool) func(*Config) {
 	return func(c *Config) {
-		c.Groups, c.AcceptGroup = nil, func(ctx context.Context, i Invitation) bool {
+		c.AcceptGroup = func(ctx context.Context, i Invitation) bool {
 			asked <- i
 			select {
 			case accept := <-answers:
@@ -62,7 +62,7 @@ func TestAcceptGroupMayTakeLong(t *testing.T) {
 }
 
 func TestOneInviterCannotCrowdOutOthers(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		asked := make(chan Invitation, 2*groupdriver.MaxInviterInvitations)
 		carol, stranger := owner.meet(3, askUser(asked, nil)), owner.meet(4)
 		for range groupdriver.MaxInviterInvitations + 5 {
@@ -80,7 +80,7 @@ func TestOneInviterCannotCrowdOutOthers(t *testing.T) {
 }
 
 func TestJoinedGroups(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, joined, ended := owner.invite(t, 2), make(chan crypto.GroupID), make(chan error)
 		go func() {
 			for g, err := range bob.JoinedGroups(t.Context()) {
@@ -116,7 +116,7 @@ func TestJoinedGroups(t *testing.T) {
 }
 
 func TestInvalidListChangesNothing(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		var log bytes.Buffer
 		bob := owner.inviteAdmin(t, 2, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, filterIncoming(func(f *frame.Brep) bool {
 			if f.Type == frame.TypeResponse {
@@ -145,7 +145,7 @@ func withCrowd(t *testing.T, owner *teammate) {
 // A relay may have frames from rosters that it has refused, whose key somebody has who is not on this one.
 func TestKeyFromAnotherRosterOfTheEpoch(t *testing.T) {
 	testenv.Medium(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		var forged atomic.Pointer[[]byte]
 		admin, eve := owner.inviteAdmin(t, 2), owner.invite(t, 4)
 		withCrowd(t, owner)
@@ -175,7 +175,7 @@ func TestKeyFromAnotherRosterOfTheEpoch(t *testing.T) {
 
 func TestMemberFetchesTheWholeBlockLater(t *testing.T) {
 	testenv.Long(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		withCrowd(t, owner)
 		admin, bob := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		require.Empty(t, bob.state().Roster.KeyBlock)

@@ -22,7 +22,7 @@ import (
 // withRecoveredOwner runs f with an owner that has only its identity, and two members who are offline. The last change
 // was by an admin who did not know the owner's lasting card. logKeys are those that the group had.
 func withRecoveredOwner(t *testing.T, f func(t *testing.T, owner, bob, carol *teammate, logKeys roster.LogKeys)) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		r.withholdLastingCards(true)
 		bob, carol, dave := owner.inviteAdmin(t, 2), owner.invite(t, 3), owner.invite(t, 4)
 		require.NoError(t, owner.Close())
@@ -108,7 +108,7 @@ func TestAdminWhoHasLeftIsAddedAgain(t *testing.T) {
 }
 
 func TestSecondaryAddsMemberWhoHasLeft(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		require.NoError(t, owner.Close())
 		require.NoError(t, bob.Close())
@@ -129,13 +129,13 @@ func TestSecondaryAddsMemberWhoHasLeft(t *testing.T) {
 func TestRefusalIsRemembered(t *testing.T) {
 	for name, isPrompted := range map[string]bool{"while being asked": true, "later": false} {
 		t.Run(name, func(t *testing.T) {
-			withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+			withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 				bob := owner.inviteAdmin(t, 2)
 				var asked atomic.Int32
 				var accepts atomic.Bool
 				var carol *teammate
 				carol = owner.meet(3, func(c *Config) {
-					c.Groups = nil
+					c.AcceptGroup = nil
 					c.AcceptGroup = func(ctx context.Context, _ Invitation) bool {
 						if asked.Add(1) == 1 && isPrompted {
 							require.NoError(t, carol.Leave(ctx))
@@ -171,7 +171,7 @@ func TestRefusalIsRemembered(t *testing.T) {
 func TestRefusalRemovesTheKey(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.inviteAdmin(t, 2)
-		carol := owner.invite(t, 3, func(c *Config) { c.Groups = nil })
+		carol := owner.invite(t, 3, func(c *Config) { c.AcceptGroup = nil })
 		require.NoError(t, carol.Leave(t.Context()))
 		quiesce()
 		requireTeam(t, owner, bob)
@@ -213,7 +213,7 @@ func (m *teammate) listed(t *testing.T) []logs.GroupRow {
 }
 
 func TestInvitationsArePaced(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		const invitations = 30
 		bob, stranger := owner.inviteAdmin(t, 2), owner.meet(4)
 		var got, asked atomic.Int64
@@ -221,9 +221,11 @@ func TestInvitationsArePaced(t *testing.T) {
 			got.Add(int64(len(f.Payload)))
 			return true
 		}), func(c *Config) {
-			c.AcceptGroup = func(context.Context, Invitation) bool {
-				asked.Add(1)
-				return false
+			c.AcceptGroup = func(_ context.Context, i Invitation) bool {
+				if i.Owner == stranger.key {
+					asked.Add(1)
+				}
+				return i.Owner == owner.key
 			}
 		})
 		stranger.invitations(t, invitations, roster.MaxMembers, carol.key)
@@ -245,7 +247,7 @@ func TestInvitationsArePaced(t *testing.T) {
 
 func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
 	testenv.Medium(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		carol, stranger := owner.meet(3), owner.meet(4)
 		require.NoError(t, carol.Close())
 		owner.invitations(t, 1, roster.MaxMembers, carol.key)
@@ -264,7 +266,7 @@ func TestFriendsInvitationIsFetchedFirst(t *testing.T) {
 }
 
 func TestAcceptedInvitationsAreNotPaced(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		carol := owner.meet(3)
 		owner.invitations(t, 20, 1, carol.key) // their key blocks alone are ten times the allowance
 		carol.start()

@@ -58,33 +58,31 @@ func TestRemovalReachesEverySession(t *testing.T) {
 			return bob
 		},
 	} {
-		for _, listsGroups := range []bool{false, true} {
-			t.Run(name, func(t *testing.T) {
-				withRelay(t, listsGroups, func(t *testing.T, r *rig, owner *teammate) {
-					bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreSignals)
-					s := session(t, owner, bob)
-					heard, overheard := s.listen(t, "eve", NamesClear), eve.listen(t, "news", NamesClear)
-					s.say(t, "news", "before", NamesClear)
-					eve.say(t, "eve", "before", NamesClear)
-					require.Equal(t, []string{"before"}, texts(t, heard))
+		t.Run(name, func(t *testing.T) {
+			withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+				bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreSignals)
+				s := session(t, owner, bob)
+				heard, overheard := s.listen(t, "eve", NamesClear), eve.listen(t, "news", NamesClear)
+				s.say(t, "news", "before", NamesClear)
+				eve.say(t, "eve", "before", NamesClear)
+				require.Equal(t, []string{"before"}, texts(t, heard))
 
-					require.NoError(t, owner.Remove(t.Context(), eve.key))
-					time.Sleep(time.Millisecond)
-					eve.say(t, "eve", "after", NamesClear)
-					s.say(t, "news", "after", NamesClear)
-					require.Equal(t, []string{"before"}, texts(t, overheard))
-					require.Empty(t, texts(t, heard))
-					require.Equal(t, keysOf(bob), s.Members())
-				})
+				require.NoError(t, owner.Remove(t.Context(), eve.key))
+				time.Sleep(time.Millisecond)
+				eve.say(t, "eve", "after", NamesClear)
+				s.say(t, "news", "after", NamesClear)
+				require.Equal(t, []string{"before"}, texts(t, overheard))
+				require.Empty(t, texts(t, heard))
+				require.Equal(t, keysOf(bob), s.Members())
 			})
-		}
+		})
 	}
 }
 
 func TestFirstPublicationWaitsForTheRoster(t *testing.T) {
 	for name, isSecondary := range map[string]bool{"primary": false, "secondary": true} {
 		t.Run(name, func(t *testing.T) {
-			withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+			withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 				bob, eve := owner.inviteAdmin(t, 2), owner.invite(t, 3, ignoreSignals)
 				require.NoError(t, bob.Block(t.Context(), owner.key))
 				require.NoError(t, bob.Close())
@@ -104,7 +102,7 @@ func TestFirstPublicationWaitsForTheRoster(t *testing.T) {
 }
 
 func TestRemovedSecondaryIsTold(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.inviteAdmin(t, 2)
 		carol := owner.invite(t, 3)
 		require.NoError(t, carol.Close())
@@ -146,7 +144,7 @@ func TestSessionLearnsOfRemovalAfterLogin(t *testing.T) {
 }
 
 func TestFalseNoticesChangeNothing(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		var forged atomic.Pointer[[]byte]
 		var dropped []error
 		bob := owner.inviteAdmin(t, 2, func(c *Config) {

@@ -53,7 +53,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted, HasStore: app.Store != nil,
 		Stored: stored, LastingCards: cards, Moves: moves, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
-		AcceptsAtOnce: app.Groups, Drop: c.count.drop, IsTemporary: isTemporary,
+		Drop: c.count.drop, IsTemporary: isTemporary,
 	}
 	if app.AcceptGroup != nil {
 		cfg.Accepts = func(n groupdriver.Name, inviter crypto.PublicKey) bool {

@@ -4,23 +4,24 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 )
 
 // NewReadOnlyGroup is like [Client.NewGroup], but only the owner and the admins can write to the group's logs, such as its
 // chat and documents. The other members are readers, whose writes fail with [ErrReadOnly]. [Group.SetAdmins] gives and
 // takes the right to write. Readers can still publish in the group's topics and rooms. A group cannot change its kind.
 //
-// It waits for a connection, because the relay has to enforce the rule. If the relay cannot, the error matches
-// [errors.ErrUnsupported], and so does that of [Group.Move] at such a relay.
+// It waits for a connection, because the relay has to enforce the rule. If the relay keeps no logs, the error
+// matches [errors.ErrUnsupported].
 func (c *Client) NewReadOnlyGroup(ctx context.Context) (*Group, error) {
 	link, err := c.links.Link(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("client: creating a read-only group needs a connection to the relay: %w", err)
 	}
-	if err := groupdriver.RequireReaders(link); err != nil {
-		return nil, err
+	if !link.Supported {
+		return nil, link.Explain(logs.Feature, exchange.ErrUnsupported)
 	}
 	return c.newGroup(ctx, roster.WithReaders(randomID()))
 }

@@ -26,19 +26,12 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
-// withRosters runs f with a relay that keeps rosters, and the owner of a new group. It does so twice, because
-// earlier relays neither list groups nor send parts of key blocks.
+// withRosters runs f with a relay that keeps rosters, and the owner of a new group.
 func withRosters(t *testing.T, f func(t *testing.T, r *rig, owner *teammate)) {
-	t.Helper()
-	withRelay(t, false, f)
-	withRelay(t, true, f)
-}
-
-func withRelay(t *testing.T, listsGroups bool, f func(t *testing.T, r *rig, owner *teammate)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.dialect.Logs, r.state, r.listsGroups = true, &withholdingState{State: inbox.NewMemoryState(nil)}, listsGroups
+		r.dialect.Logs, r.state, r.fullStore = true, &withholdingState{State: inbox.NewMemoryState(nil)}, true
 		f(t, r, newOwner(t, r.start()))
 	})
 }
@@ -130,7 +123,7 @@ func TestMembersAndNoticeOfRemoval(t *testing.T) {
 			require.ErrorIs(t, carol.Group.Err(), ErrRemoved)
 			require.Empty(t, carol.Groups())
 		}
-		_, err := carol.Publish(t.Context(), "t", []byte("x"), carol.Writing(NamesClear))
+		_, err := carol.Publish(t.Context(), "t", []byte("x"), carol.writing(NamesClear))
 		require.ErrorIs(t, err, ErrRemoved)
 		requireTeam(t, owner, bob)
 
@@ -228,7 +221,7 @@ func TestSignalsWithoutAuthority(t *testing.T) {
 
 func TestUnwantedInvitationLeavesNothing(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
-		bob, carol := owner.inviteAdmin(t, 2), owner.meet(3, func(c *Config) { c.Groups = nil })
+		bob, carol := owner.inviteAdmin(t, 2), owner.meet(3, func(c *Config) { c.AcceptGroup = nil })
 		require.NoError(t, bob.Add(t.Context(), carol.key))
 		quiesce()
 		require.NotZero(t, carol.Stats().Dropped)
@@ -503,7 +496,7 @@ func TestLetterWithEpochFarAhead(t *testing.T) {
 }
 
 func TestMemberSuppliesLostKey(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		r.withholdLastingCards(true)
 		bob, carol := owner.inviteAdmin(t, 2), owner.invite(t, 3)
 		require.NoError(t, errors.Join(owner.Close(), bob.Close()))
@@ -533,7 +526,7 @@ func TestMemberWithoutUsableCard(t *testing.T) {
 func TestGroupTooLargeForRoster(t *testing.T) {
 	testenv.Medium(t)
 	skipInRace(t)
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		bob := owner.invite(t, 2)
 		var crowd []crypto.PublicKey
 		for range roster.MaxMembers {

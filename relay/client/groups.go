@@ -274,18 +274,13 @@ func (g *Group) Move(ctx context.Context) error {
 // All devices of the identity leave a hosted group together, and none is asked about it until the key is added again.
 func (g *Group) Leave(ctx context.Context) error { return g.change(ctx, groups.Leave) }
 
-// Reading makes a subscription or room behave as described at [GroupTopics.Subscribe]. In a room, it also
-// seals what Room.Send sends.
-//
-// Deprecated: Use [GroupTopics.Subscribe] or [GroupTopics.JoinRoom], from [Group.Topics].
-func (g *Group) Reading(n Names) SubscribeOption {
+// reading makes a subscription or room open only what is sealed for the group. A room also seals what it sends.
+func (g *Group) reading(n Names) SubscribeOption {
 	return func(o *subscribeOptions) { o.sealer = g.sealer(n) }
 }
 
-// Writing seals a publication for the group, as described at [GroupTopics.Publish].
-//
-// Deprecated: Use [GroupTopics.Publish], from [Group.Topics], where no forgotten option can publish in the clear.
-func (g *Group) Writing(n Names) SendOption {
+// writing seals a publication for the group.
+func (g *Group) writing(n Names) SendOption {
 	return func(o *sendOptions) { o.sealer = g.sealer(n) }
 }
 

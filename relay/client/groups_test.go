@@ -20,7 +20,7 @@ import (
 
 func takeFrom(owner *crypto.Identity) func(*Config) {
 	return func(c *Config) {
-		c.Groups = func(k crypto.PublicKey, _ crypto.GroupID) bool { return k == owner.Public() }
+		c.AcceptGroup = func(_ context.Context, i Invitation) bool { return i.Owner == owner.Public() }
 	}
 }
 
@@ -46,7 +46,7 @@ func TestGroup(t *testing.T) {
 		require.Equal(t, []uint32{1, 1, 1, 0}, []uint32{epoch(a), epoch(b), epoch(c), epoch(e)})
 
 		topic := func(c *Client) *Subscription {
-			s, err := c.Subscribe(t.Context(), "home/#", of(c).Reading(NamesClear))
+			s, err := c.Subscribe(t.Context(), "home/#", of(c).reading(NamesClear))
 			require.NoError(t, err)
 			return s
 		}
@@ -54,7 +54,7 @@ func TestGroup(t *testing.T) {
 		es, err := e.Subscribe(t.Context(), "home/#")
 		require.NoError(t, err)
 		publish := func(from *Client, text string) {
-			_, err := from.Publish(t.Context(), "home/door", []byte(text), of(from).Writing(NamesClear))
+			_, err := from.Publish(t.Context(), "home/door", []byte(text), of(from).writing(NamesClear))
 			require.NoError(t, err)
 		}
 		read := func(s *Subscription) string {
@@ -86,9 +86,9 @@ func TestGroup(t *testing.T) {
 		require.Equal(t, "secret", read(bs))
 		require.Equal(t, context.DeadlineExceeded.Error(), read(cs), "has left")
 
-		room, err := b.JoinRoom(t.Context(), "r", of(b).Reading(NamesClear))
+		room, err := b.JoinRoom(t.Context(), "r", of(b).reading(NamesClear))
 		require.NoError(t, err)
-		ar, err := a.JoinRoom(t.Context(), "r", of(a).Reading(NamesClear))
+		ar, err := a.JoinRoom(t.Context(), "r", of(a).reading(NamesClear))
 		require.NoError(t, err)
 		_, err = ar.Send(t.Context(), []byte("hello"))
 		require.NoError(t, err)
@@ -105,7 +105,7 @@ func TestGroup(t *testing.T) {
 		require.ErrorIs(t, of(b).Remove(t.Context(), alice.Public()), ErrNotOwner)
 		require.ErrorIs(t, of(b).Add(t.Context(), carol.Public()), ErrNotOwner)
 		require.ErrorIs(t, of(b).Share(t.Context()), ErrNotOwner)
-		_, err = e.Publish(t.Context(), "home/door", []byte("x"), of(e).Writing(NamesClear))
+		_, err = e.Publish(t.Context(), "home/door", []byte("x"), of(e).writing(NamesClear))
 		require.ErrorIs(t, err, ErrNoGroupKey)
 		forged := b.groups.table.Get(groupdriver.Name{Owner: alice.Public(), ID: g.ID()}).Latest()
 		next, err := forged.Next(time.Now())
@@ -134,7 +134,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		owner, other := testenv.NumberedIdentity(1).Public(), testenv.NumberedIdentity(2).Public()
 		store := inbox.NewMemoryState(nil)
 		c, err := newClient(t.Context(), Config{Identity: testenv.NumberedIdentity(3), Store: store,
-			Groups: func(k crypto.PublicKey, _ crypto.GroupID) bool { return k == owner }}.withDefaults())
+			AcceptGroup: func(_ context.Context, i Invitation) bool { return i.Owner == owner }}.withDefaults())
 		require.NoError(t, err)
 		defer c.life.cancel()
 		first, err := crypto.NewGroup()
@@ -144,6 +144,7 @@ func TestGroupKeysTaken(t *testing.T) {
 		another, err := first.Next(time.Now())
 		require.NoError(t, err)
 		take := func(from crypto.PublicKey, k *crypto.GroupKey, as Protection) error {
+			defer synctest.Wait() // for AcceptGroup
 			return takeLetter(c, &Letter{From: from, Type: crypto.GroupKeys, Data: k.Content().Data, Protection: as})
 		}
 		name := groupdriver.Name{Owner: owner, ID: first.ID()}
@@ -261,7 +262,7 @@ func TestBlindedTopics(t *testing.T) {
 			{NamesFlat, "home/door/lock", true, nil},
 			{NamesBlinded, "home/a#", false, crypto.ErrMalformed},
 		} {
-			s, err := a.Subscribe(t.Context(), o.filter, g.Reading(o.names))
+			s, err := a.Subscribe(t.Context(), o.filter, g.reading(o.names))
 			if o.err != nil {
 				require.ErrorIs(t, err, o.err)
 				continue
@@ -269,7 +270,7 @@ func TestBlindedTopics(t *testing.T) {
 			require.NoError(t, err, o.filter)
 			all, err := a.Subscribe(t.Context(), "#")
 			require.NoError(t, err)
-			_, err = a.Publish(t.Context(), "home/door/lock", []byte("open"), g.Writing(o.names))
+			_, err = a.Publish(t.Context(), "home/door/lock", []byte("open"), g.writing(o.names))
 			require.NoError(t, err)
 			got := func(s *Subscription) (p *Publication, err error) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -343,7 +344,7 @@ func TestGroupRoomEmpty(t *testing.T) {
 		a.cfg.Trace.Dropped = func(_ crypto.PublicKey, err error) { dropped = append(dropped, err) }
 		g, err := a.NewGroup(t.Context())
 		require.NoError(t, err)
-		room, err := a.JoinRoom(t.Context(), "r", g.Reading(NamesClear))
+		room, err := a.JoinRoom(t.Context(), "r", g.reading(NamesClear))
 		require.NoError(t, err)
 		stranger := join(t, e, "r")
 		for _, s := range []string{"", "x"} {
@@ -368,23 +369,6 @@ func TestGroupRoomEmpty(t *testing.T) {
 	})
 }
 
-// TestWritingInRoom checks that Writing seals a message however the room was joined.
-func TestWritingInRoom(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		a, e := r.client(testenv.NumberedIdentity(1), nil), r.client(testenv.NumberedIdentity(4), nil)
-		g, err := a.NewGroup(t.Context())
-		require.NoError(t, err)
-		stranger := join(t, e, "r")
-		_, err = join(t, a, "r").Send(t.Context(), []byte("secret"), g.Writing(NamesClear))
-		require.NoError(t, err)
-		p, err := stranger.feed.Next(t.Context(), e.count.drop)
-		require.NoError(t, err)
-		require.NotContains(t, string(p.Data), "secret")
-		require.NoError(t, g.sealer(NamesClear).Open(p))
-		require.Equal(t, "secret", string(p.Data))
-	})
-}
-
 // TestGroupKeyStoreFails checks that a key that could not be stored is delivered again.
 func TestGroupKeyStoreFails(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
@@ -394,8 +378,12 @@ func TestGroupKeyStoreFails(t *testing.T) {
 		a, b := r.client(alice, nil), r.client(bob, member)
 		g, err := a.NewGroup(t.Context())
 		require.NoError(t, err)
+		carol := testenv.NumberedIdentity(3).Public()
+		require.NoError(t, g.Add(t.Context(), bob.Public(), carol))
+		time.Sleep(time.Second)
+		first, _ := g.Epoch()
 		store.fail.Store(true)
-		require.NoError(t, g.Add(t.Context(), bob.Public()))
+		require.NoError(t, g.Remove(t.Context(), carol))
 		time.Sleep(time.Second)
 		require.NotZero(t, store.failures.Load())
 		require.NoError(t, b.Close())
@@ -404,6 +392,8 @@ func TestGroupKeyStoreFails(t *testing.T) {
 		b = r.client(bob, member)
 		time.Sleep(time.Second)
 		epoch, _ := b.Group(alice.Public(), g.ID()).Epoch()
-		require.EqualValues(t, 1, epoch)
+		latest, _ := g.Epoch()
+		require.Greater(t, latest, first)
+		require.Equal(t, latest, epoch)
 	})
 }

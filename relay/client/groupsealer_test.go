@@ -89,7 +89,7 @@ func TestRemovalEndsSubscriptions(t *testing.T) {
 		owner := newOwner(t, r)
 		bob := owner.invite(t, 2)
 		s, other := bob.listen(t, "door", NamesBlinded), listen(t, bob.Client, "news")
-		room, err := bob.JoinRoom(t.Context(), "r", bob.Reading(NamesClear))
+		room, err := bob.JoinRoom(t.Context(), "r", bob.reading(NamesClear))
 		require.NoError(t, err)
 		require.NoError(t, owner.Remove(t.Context(), bob.key))
 		quiesce()

@@ -18,10 +18,6 @@ const (
 	closeRecord = time.Second // for which Close waits for the identity's record of its groups
 )
 
-// LacksPrimary reports whether the relay confirms that only secondary sessions of this identity are logged in.
-// It returns false after any error. To act on the answer without a race, use Config.Standby instead.
-func (c *Client) LacksPrimary(ctx context.Context) bool { return c.sender.lacksPrimary(ctx) }
-
 // SyncGroups waits until the Client has handled the letters about groups that wait at the relay, such as
 // requests to join, and has no work on its groups in progress. It then waits up to 2 s for the relay to have
 // the resulting letters. A program that runs briefly calls it before Close.

@@ -78,13 +78,13 @@ func (m *teammate) state() *groups.State { return m.groups.table.Get(m.name).Sta
 
 func (m *teammate) say(t *testing.T, topic, text string, n Names) {
 	t.Helper()
-	_, err := m.Publish(t.Context(), topic, []byte(text), m.Writing(n))
+	_, err := m.Publish(t.Context(), topic, []byte(text), m.writing(n))
 	require.NoError(t, err)
 }
 
 func (m *teammate) listen(t *testing.T, filter string, n Names) *Subscription {
 	t.Helper()
-	return listen(t, m.Client, filter, m.Reading(n))
+	return listen(t, m.Client, filter, m.reading(n))
 }
 
 // takeLetter has c handle a letter about a group, and returns the error for which it was dropped, if any.
@@ -167,7 +167,7 @@ func filterIncoming(pass func(*frame.Brep) bool) func(*Config) {
 	}
 }
 
-// ignoreSignals makes a member go on using its keys when it is removed, as a released or hostile one does.
+// ignoreSignals makes a member go on using its keys when it is removed, as a hostile one does.
 var ignoreSignals = filterIncoming(func(f *frame.Brep) bool {
 	return !isNotice(f) && (f.Type != frame.TypeSealed || !strings.HasPrefix(string(f.ID[:]), "grup"))
 })

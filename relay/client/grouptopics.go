@@ -6,8 +6,7 @@ import (
 )
 
 // GroupTopics publishes and subscribes within a [Group]. Its methods are those of the Client, but always seal
-// for the group and drop what is not sealed for it, so no forgotten option can publish in the clear. They
-// ignore the options [Group.Reading] and [Group.Writing].
+// for the group and drop what is not sealed for it, so no forgotten option can publish in the clear.
 //
 // If the Client does not know the group, as after a start without a Store, they first ask the relay for it. Like opening
 // a log, that joins a hosted group which lists the Client, without Config.AcceptGroup. During an outage, a publication with
@@ -30,7 +29,7 @@ func (g *Group) Topics(n Names) *GroupTopics { return &GroupTopics{g, n} }
 // After a login or the relay's notice of a removal, it first waits until the Client has the current roster. Only with
 // [NoWait] while offline does it seal under a key that may be outdated.
 func (t *GroupTopics) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
-	return t.group.client.Publish(ctx, topic, data, append(slices.Clip(options), t.group.Writing(t.names))...)
+	return t.group.client.Publish(ctx, topic, data, append(slices.Clip(options), t.group.writing(t.names))...)
 }
 
 // Subscribe is like [Client.Subscribe], but decrypts the publications that are sealed for the group, and drops
@@ -46,15 +45,9 @@ func (t *GroupTopics) Subscribe(ctx context.Context, filter string, options ...S
 // JoinRoom is like [Client.JoinRoom], but the room receives as described at [GroupTopics.Subscribe], and
 // [Room.Send] always seals for this group. The names of rooms are never hidden.
 func (t *GroupTopics) JoinRoom(ctx context.Context, name string, options ...SubscribeOption) (*Room, error) {
-	room, err := t.group.client.JoinRoom(ctx, name, t.reading(options)...)
-	if err != nil {
-		return nil, err
-	}
-	room.sealerIsFixed = true
-	return room, nil
+	return t.group.client.JoinRoom(ctx, name, t.reading(options)...)
 }
 
-// reading adds the group's option last, where it overrides any other group's.
 func (t *GroupTopics) reading(options []SubscribeOption) []SubscribeOption {
-	return append(slices.Clip(options), t.group.Reading(t.names))
+	return append(slices.Clip(options), t.group.reading(t.names))
 }

@@ -13,23 +13,20 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
-// A topicsScene has two members of a group, another group of the first, and a stranger.
+// A topicsScene has two members of a group and a stranger.
 type topicsScene struct {
 	*testing.T
 	ann, bob, stranger *Client
-	anns, bobs, other  *Group
+	anns, bobs         *Group
 }
 
 func withTopicsScene(t *testing.T, test func(*topicsScene)) {
 	bubble(t, func(t *testing.T, r *rig) {
-		acceptAll := func(c *Config) { c.Groups = func(crypto.PublicKey, crypto.GroupID) bool { return true } }
 		s, bob := &topicsScene{T: t}, testenv.NumberedIdentity(2)
 		s.ann, s.bob = r.client(testenv.NumberedIdentity(1), acceptAll), r.client(bob, acceptAll)
 		s.stranger = r.client(testenv.NumberedIdentity(3), acceptAll)
 		var err error
 		s.anns, err = s.ann.NewGroup(t.Context())
-		require.NoError(t, err)
-		s.other, err = s.ann.NewGroup(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, s.anns.Add(t.Context(), bob.Public()))
 		time.Sleep(time.Second)
@@ -70,10 +67,10 @@ func TestGroupTopicsAlwaysSeal(t *testing.T) {
 			_, err = s.anns.Topics(names).Publish(ctx, "doors/front", []byte("open"), Retain())
 			require.NoError(s, err)
 
-			sub, err := s.bobs.Topics(names).Subscribe(ctx, "doors/+", s.bob.Group(s.other.Owner(), s.other.ID()).Reading(NamesClear))
+			sub, err := s.bobs.Topics(names).Subscribe(ctx, "doors/+")
 			require.NoError(s, err)
 			synctest.Wait() // or the next publication could overtake the retained value
-			options := []SendOption{s.other.Writing(NamesClear), nil}
+			options := []SendOption{NoWait(), nil}
 			_, err = s.anns.Topics(names).Publish(ctx, "doors/back", []byte("opened"), options[:1]...)
 			require.NoError(s, err)
 			assert.Nil(s, options[1], "the caller's slice was changed")
@@ -96,7 +93,7 @@ func TestGroupTopicsAlwaysSeal(t *testing.T) {
 func TestGroupTopicsRoom(t *testing.T) {
 	withTopicsScene(t, func(s *topicsScene) {
 		ctx := s.Context()
-		anns, err := s.anns.Topics(NamesBlinded).JoinRoom(ctx, "hall", s.other.Reading(NamesClear))
+		anns, err := s.anns.Topics(NamesBlinded).JoinRoom(ctx, "hall")
 		require.NoError(s, err)
 		bobs, err := s.bobs.Topics(NamesBlinded).JoinRoom(ctx, "hall")
 		require.NoError(s, err)
@@ -107,7 +104,7 @@ func TestGroupTopicsRoom(t *testing.T) {
 		require.NoError(s, err)
 		_, err = anns.Send(ctx, []byte("open"))
 		require.NoError(s, err)
-		_, err = anns.Send(ctx, []byte("opened"), s.other.Writing(NamesClear))
+		_, err = anns.Send(ctx, []byte("opened"))
 		require.NoError(s, err)
 
 		s.expectSealed(s.received(&strangers.stream), 2)

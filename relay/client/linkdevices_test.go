@@ -102,7 +102,7 @@ func TestRevocationWithoutAConnection(t *testing.T) {
 func TestLinksMoveIntoTheRecord(t *testing.T) {
 	withHost(t, func(t *testing.T, phone *teammate) {
 		var tap recordTap
-		tap.isOld.Store(true)
+		tap.isDenied.Store(true)
 		phone.set = tap.option
 		phone.start()
 		link := phone.newLink(t, LinkOptions{Uses: 2})
@@ -110,7 +110,7 @@ func TestLinksMoveIntoTheRecord(t *testing.T) {
 		require.False(t, phone.linkStatus(t).Shared)
 		require.Zero(t, tap.requests.Load())
 
-		tap.isOld.Store(false)
+		tap.isDenied.Store(false)
 		phone.start()
 		status := phone.device(beSecondary).linkStatus(t)
 		require.Equal(t, []any{link.URL(), 1, true}, []any{status.URL(), status.Used, status.Shared})

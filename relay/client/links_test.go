@@ -24,7 +24,7 @@ import (
 
 // withHost runs f with the owner of a hosted group.
 func withHost(t *testing.T, f func(*testing.T, *teammate)) {
-	withRelay(t, true, func(t *testing.T, _ *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, _ *rig, owner *teammate) {
 		require.NoError(t, owner.change(t.Context(), groups.Host))
 		f(t, owner)
 	})
@@ -44,7 +44,7 @@ func (m *teammate) newLink(t *testing.T, o LinkOptions) *Link {
 // ask starts a client that accepts no invitations, and has it present a link.
 func (m *teammate) ask(t *testing.T, seed byte, link *Link) *teammate {
 	t.Helper()
-	newcomer := m.meet(seed, func(c *Config) { c.Groups = nil })
+	newcomer := m.meet(seed, func(c *Config) { c.AcceptGroup = nil })
 	_, err := newcomer.JoinGroup(t.Context(), link, "Newcomer")
 	require.NoError(t, err)
 	quiesce()
@@ -308,7 +308,7 @@ func TestAdmissionDoesNotFollowARemoval(t *testing.T) {
 }
 
 func TestLinksOfAnotherProcess(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		secondary := func(m *teammate) *Client {
 			return r.client(m.id, func(c *Config) { c.Store, c.Secondary = m.store, true })
 		}
@@ -317,7 +317,7 @@ func TestLinksOfAnotherProcess(t *testing.T) {
 		require.NoError(t, g.change(t.Context(), groups.Host))
 		link, err := g.NewLink(t.Context(), LinkOptions{})
 		require.NoError(t, err)
-		bob := owner.meet(2, func(c *Config) { c.Groups = nil })
+		bob := owner.meet(2, func(c *Config) { c.AcceptGroup = nil })
 		request, err := secondary(bob).JoinGroup(t.Context(), link, "Bob")
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -332,8 +332,6 @@ func TestGroupsOnly(t *testing.T) {
 	testenv.Medium(t)
 	withHost(t, func(t *testing.T, owner *teammate) {
 		link := owner.newLink(t, LinkOptions{})
-		secondary := owner.r.client(owner.id, func(c *Config) { c.Secondary = true })
-		require.False(t, secondary.LacksPrimary(t.Context()))
 		require.NoError(t, owner.Close())
 		bob := owner.meet(2)
 		for range windowLetters + 1 {
@@ -341,7 +339,6 @@ func TestGroupsOnly(t *testing.T) {
 		}
 		_, err := bob.JoinGroup(t.Context(), link, "")
 		require.NoError(t, err)
-		require.True(t, secondary.LacksPrimary(t.Context()))
 
 		brief := owner.r.client(owner.id, func(c *Config) { c.Store, c.GroupsOnly = owner.store, true })
 		require.NoError(t, brief.SyncGroups(t.Context()))
@@ -492,7 +489,7 @@ func TestRetriedInvitationIsNotQuiet(t *testing.T) {
 
 func TestSecondaryReportsNoInvitationAfterAnAbandonedWait(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
-		bob := owner.meet(2, func(c *Config) { c.Groups = nil })
+		bob := owner.meet(2, func(c *Config) { c.AcceptGroup = nil })
 		var dropped atomic.Int32
 		var isSlow atomic.Bool
 		secondary := owner.r.client(bob.id, allOf(filterIncoming(func(f *frame.Brep) bool {
@@ -501,7 +498,7 @@ func TestSecondaryReportsNoInvitationAfterAnAbandonedWait(t *testing.T) {
 			}
 			return !isNotice(f) // which would end the wait early
 		}), func(c *Config) {
-			c.Store, c.Secondary, c.Groups = bob.store, true, nil
+			c.Store, c.Secondary, c.AcceptGroup = bob.store, true, nil
 			c.Trace = &Trace{Dropped: func(crypto.PublicKey, error) { dropped.Add(1) }}
 		}))
 		request, err := secondary.JoinGroup(t.Context(), owner.newLink(t, LinkOptions{}), "")
@@ -523,7 +520,7 @@ func TestSecondaryReportsNoInvitationAfterAnAbandonedWait(t *testing.T) {
 }
 
 func TestInterruptedAdmissionIsReported(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		link := owner.newLink(t, LinkOptions{})
 		var admissions atomic.Int32

@@ -53,14 +53,14 @@ var errDown = errors.New("nobody listens")
 
 // A rig is a relay that can be killed and started again with the same inbox.
 type rig struct {
-	t           testing.TB
-	dialect     brep.Dialect
-	store       inbox.Store // nil: none
-	listsGroups bool        // otherwise the relay acts like an earlier one, and its store has no optional methods
-	state       inbox.State // nil: each start has its own
-	limits      relay.Limits
-	policy      relay.Policy
-	pipes       pipe.Options
+	t         testing.TB
+	dialect   brep.Dialect
+	store     inbox.Store // nil: none
+	fullStore bool        // otherwise the store has no optional methods
+	state     inbox.State // nil: each start has its own
+	limits    relay.Limits
+	policy    relay.Policy
+	pipes     pipe.Options
 
 	mu     sync.Mutex
 	server *relay.Server // nil: down
@@ -77,7 +77,7 @@ func newRig(t testing.TB) *rig {
 
 func (r *rig) start() *rig {
 	s := &relay.Server{Inbox: r.store, State: r.state, Limits: r.limits, Policy: r.policy, Logger: slog.New(slog.DiscardHandler)}
-	if m, ok := r.store.(*inbox.Memory); ok && !r.listsGroups {
+	if m, ok := r.store.(*inbox.Memory); ok && !r.fullStore {
 		s.Inbox = struct{ inbox.Store }{m} // so that dialect.Durable decides
 	}
 	r.mu.Lock()
@@ -157,18 +157,7 @@ func (r *rig) dial(context.Context) (transport.Conn, error) {
 	near, far := r.pipes.New()
 	r.conns = append(r.conns, near)
 	r.server.Speak(r.dialect).HandleConn(far)
-	if r.dialect.Logs && !r.listsGroups {
-		return filteredConn{near, hideGroupList}, nil
-	}
 	return near, nil
-}
-
-// hideGroupList removes the features for listing and leaving groups from a relay's capabilities.
-func hideGroupList(f *frame.Brep) bool {
-	if bytes.Contains(f.Payload, []byte(`"t":"capabilities"`)) {
-		f.Payload = bytes.Replace(f.Payload, []byte(`,"groups","leaving"`), nil, 1)
-	}
-	return true
 }
 
 func (r *rig) dialled() int {

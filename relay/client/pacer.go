@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,8 +17,7 @@ type bucket struct {
 	burst int
 }
 
-// The pace before the relay has reported its limits. It is below the defaults of older relays,
-// which close a connection that exceeds them.
+// The pace before the relay has reported its limits. A relay with only handshake v1 never does.
 var (
 	cautiousMessages = bucket{180, 128}
 	cautiousBytes    = bucket{7 << 20, 16 << 20}
@@ -65,17 +63,10 @@ func (b bucket) applyTo(l *rate.Limiter) {
 	l.SetBurst(burst)
 }
 
-// throttles reports whether a relay slows a connection that is over its rate instead of closing it.
-func throttles(c *frame.Capabilities) bool { return slices.Contains(c.Features, "throttle") }
-
 // adopt takes over a relay's limits, except where the Config has its own rate.
 func (p *pacer) adopt(c *frame.Capabilities) {
 	l := &c.Limits
 	messages, bytes := bucket{l.MessagesPerSecond, l.MessageBurst}, bucket{l.BytesPerSecond, l.ByteBurst}
-	if !throttles(c) {
-		// Leave room for the messages that arrive together after a stall.
-		messages, bytes = bucket{messages.rate * 0.9, messages.burst * 8 / 25}, cautiousBytes
-	}
 	if p.ownMessages.rate <= 0 {
 		p.ownMessages.or(messages).applyTo(p.messages)
 		bucket{l.PublicationsPerSecond, l.PublicationBurst}.applyTo(p.publications)

@@ -12,16 +12,15 @@ import (
 )
 
 func TestPacerAdoptsLimits(t *testing.T) {
-	throttle, limits := []string{"throttle"}, frame.CapabilitiesLimits{MessagesPerSecond: 10, MessageBurst: 1}
+	limits := frame.CapabilitiesLimits{MessagesPerSecond: 10, MessageBurst: 1}
 	for name, o := range map[string]struct {
 		own     Config
 		relay   frame.Capabilities
 		seconds float64
 	}{
-		"unlimited":   {relay: frame.Capabilities{Features: throttle}},
-		"limited":     {relay: frame.Capabilities{Features: throttle, Limits: limits}, seconds: 90},
-		"older relay": {relay: frame.Capabilities{Limits: limits}, seconds: 100},
-		"own rate":    {Config{MessageRate: 100, MessageBurst: 1}, frame.Capabilities{Features: throttle}, 9},
+		"unlimited": {},
+		"limited":   {relay: frame.Capabilities{Limits: limits}, seconds: 90},
+		"own rate":  {Config{MessageRate: 100, MessageBurst: 1}, frame.Capabilities{}, 9},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p, start := newPacer(&o.own), time.Now()

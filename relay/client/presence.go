@@ -2,16 +2,11 @@ package client
 
 import (
 	"context"
-	"errors"
 	"iter"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
-
-// ErrNoPresence means that the relay is too old to support presence.
-var ErrNoPresence = errors.New("client: the relay does not support presence; upgrade it")
 
 // A Presence reports that a key has come online or gone offline or, in a room, that it has joined or
 // left. It is the relay's unsigned word.
@@ -24,17 +19,10 @@ type Presence struct {
 // [Client.Watch] unless they are blocked. A Client is invisible unless Config.Visible is set. The
 // setting is restored after every reconnect.
 //
-// The errors are [ErrNoPresence] and those of [Client.Subscribe]. After an error, the Client is
+// The errors are those of [Client.Subscribe]. After an error, the Client is
 // invisible from its next connection on.
 func (c *Client) SetVisible(ctx context.Context, visible bool) error {
-	return presenceError(c.subs.SetVisible(ctx, visible))
-}
-
-func presenceError(err error) error {
-	if refused, ok := errors.AsType[*RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
-		return ErrNoPresence
-	}
-	return err
+	return c.subs.SetVisible(ctx, visible)
 }
 
 // A Watch follows whether a key is online. It is restored after every reconnect, and keeps the last
@@ -47,11 +35,11 @@ type Watch struct {
 // while it is connected to the same relay, has made itself visible, and has not blocked this
 // identity. By default, a relay allows 1,000 watched keys per Client.
 //
-// The errors are [ErrNoPresence] and those of [Client.Subscribe].
+// The errors are those of [Client.Subscribe].
 func (c *Client) Watch(ctx context.Context, key crypto.PublicKey) (*Watch, error) {
 	s, err := c.subscribe(ctx, subscription.Key{Kind: subscription.Watch, Name: key.String()}, nil)
 	if err != nil {
-		return nil, presenceError(err)
+		return nil, err
 	}
 	return &Watch{s}, nil
 }

@@ -126,32 +126,3 @@ func TestWatchRefusals(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
-
-func TestPresenceAtAnOlderRelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		old := &fakeRelay{t: t, seed: relaySeed, script: func(c *fakeConn) {
-			for {
-				_, data, err := c.Read()
-				if err != nil {
-					return
-				}
-				if f, _ := frame.DecodeBrep(data); f.Type == frame.TypeRequest {
-					request, _ := frame.DecodeResponse(append(f.Payload[:len(f.Payload)-1:len(f.Payload)-1], `,"ok":true}`...))
-					answer := frame.AppendRefusal(nil, request.Req, frame.CodeUnknownVerb, "")
-					if request.Type == "join_room" {
-						answer = frame.AppendResponse(nil, request.Req, frame.AppendJoinedRoom(nil, "r", 3))
-					}
-					_, _ = c.Write(0, [][]byte{(&frame.Brep{Type: frame.TypeResponse, Payload: answer}).Append(nil)})
-				}
-			}
-		}}
-		defer old.running.Wait()
-		c, err := New(t.Context(), &Config{Identity: testenv.NumberedIdentity(1), Dial: old.dial, Visible: true})
-		require.NoError(t, err)
-		defer c.Close()
-		assert.Equal(t, 3, join(t, c, "r").Members())
-		_, err = c.Watch(t.Context(), testenv.NumberedIdentity(2).Public())
-		assert.ErrorIs(t, err, ErrNoPresence)
-		assert.ErrorIs(t, c.SetVisible(t.Context(), true), ErrNoPresence)
-	})
-}

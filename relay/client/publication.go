@@ -78,7 +78,7 @@ func (s *stream) presences(ctx context.Context) iter.Seq2[Presence, error] {
 	return func(yield func(Presence, error) bool) {
 		for {
 			p, err := s.feed.NextPresence(ctx)
-			if !yield(Presence(p), presenceError(err)) || err != nil {
+			if !yield(Presence(p), err) || err != nil {
 				return
 			}
 		}

@@ -26,7 +26,8 @@ const (
 
 // Errors of the methods for records.
 var (
-	// ErrNoRecords means that the relay is of an earlier release, which keeps no records.
+	// ErrNoRecords means that the session has no records, because an invitation's pass has admitted it, or because the
+	// relay speaks only handshake v1.
 	ErrNoRecords = records.ErrUnsupported
 
 	// ErrRecordsFull means that the application's records have reached their limits, or that the relay has no

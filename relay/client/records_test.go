@@ -60,10 +60,10 @@ func readRecord(t *testing.T, c *Client, name string) string {
 	return string(data)
 }
 
-// A recordTap counts a client's requests about records, and can make the relay seem to be of an earlier release.
+// A recordTap counts a client's requests about records, and can make the relay seem to deny them.
 type recordTap struct {
 	requests atomic.Int32
-	isOld    atomic.Bool
+	isDenied atomic.Bool
 
 	beforePut atomic.Pointer[func()] // called once, before the next put_record is sent
 }
@@ -75,8 +75,16 @@ func (tap *recordTap) option(c *Config) {
 		if err != nil {
 			return nil, err
 		}
-		return recordTapConn{conn, tap}, nil
+		return recordTapConn{filteredConn{conn, tap.filter}, tap}, nil
 	}
+}
+
+func (tap *recordTap) filter(f *frame.Brep) bool {
+	if tap.isDenied.Load() {
+		f.Payload = bytes.Replace(f.Payload, []byte(`,"records"`), nil, 1)
+		f.Payload = bytes.Replace(f.Payload, []byte(`"unavailable":{`), []byte(`"unavailable":{"records":"no",`), 1)
+	}
+	return true
 }
 
 type recordTapConn struct {
@@ -97,14 +105,6 @@ func (c recordTapConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 		}
 	}
 	return c.Conn.Write(k, msgs)
-}
-
-func (c recordTapConn) Read() (transport.Kind, []byte, error) {
-	k, msg, err := c.Conn.Read()
-	if c.tap.isOld.Load() {
-		msg = bytes.Replace(msg, []byte(`,"records"`), []byte(`,"unknown"`), 1)
-	}
-	return k, msg, err
 }
 
 func TestConcurrentUpdatesOfARecord(t *testing.T) {
@@ -197,7 +197,7 @@ func TestDivergedRecordsAreMerged(t *testing.T) {
 		add(phone, "a")
 		backup := r.backUpRecords()
 		add(phone, "b")
-		tap.isOld.Store(true) // keeps the phone from restoring
+		tap.isDenied.Store(true) // keeps the phone from restoring
 		r.restartOnState(backup)
 		_, err := phone.ReadRecord(t.Context(), "any")
 		require.ErrorIs(t, err, ErrNoRecords)
@@ -205,7 +205,7 @@ func TestDivergedRecordsAreMerged(t *testing.T) {
 		add(laptop, "c")
 		require.Equal(t, "ac", string(laptop.records.Cached("set")))
 
-		tap.isOld.Store(false)
+		tap.isDenied.Store(false)
 		r.restartOnState(backup)
 		require.Equal(t, "abc", string(phone.records.Cached("set")))
 		require.Equal(t, "abc", string(laptop.records.Cached("set")))

@@ -46,7 +46,7 @@ func words(all []*Publication) (said []string) {
 
 func retain(t *testing.T, c *Client, g *Group, topic, text string, n Names) {
 	t.Helper()
-	_, err := c.Publish(t.Context(), topic, []byte(text), g.Writing(n), Retain())
+	_, err := c.Publish(t.Context(), topic, []byte(text), g.writing(n), Retain())
 	require.NoError(t, err)
 }
 
@@ -94,8 +94,8 @@ func TestRekey(t *testing.T) {
 			retain(t, x.a, x.g, "home/window", "shut", n)
 			retain(t, x.b, x.bg, "home/lamp", "on", n)
 			retain(t, x.a, x.g, "clear", "stays", NamesClear)
-			as, bs := listen(t, x.a, "home/#", x.g.Reading(n)), listen(t, x.b, "home/#", x.bg.Reading(n))
-			cs := listen(t, x.c, "home/#", x.cg.Reading(n))
+			as, bs := listen(t, x.a, "home/#", x.g.reading(n)), listen(t, x.b, "home/#", x.bg.reading(n))
+			cs := listen(t, x.c, "home/#", x.cg.reading(n))
 			es := listen(t, x.eve, "#")
 			require.ElementsMatch(t, []string{"open", "shut", "on"}, words(told(t, bs)))
 			require.Len(t, told(t, as), 3)
@@ -111,7 +111,7 @@ func TestRekey(t *testing.T) {
 			require.NoError(t, x.a.Close())
 			x.start(r)
 			x.g = x.a.Group(x.alice.Public(), x.g.ID())
-			as = listen(t, x.a, "home/#", x.g.Reading(n))
+			as = listen(t, x.a, "home/#", x.g.reading(n))
 			require.Len(t, told(t, as), 3)
 
 			require.NoError(t, x.g.Remove(t.Context(), x.carol.Public()))
@@ -162,7 +162,7 @@ func TestRekeyOffline(t *testing.T) {
 		r.state = inbox.NewMemoryState(nil)
 		r.start()
 		x := newTrio(t, r)
-		bs := listen(t, x.b, "b", x.bg.Reading(NamesBlinded))
+		bs := listen(t, x.b, "b", x.bg.reading(NamesBlinded))
 		retain(t, x.a, x.g, "a", "x", NamesBlinded)
 		retain(t, x.b, x.bg, "b", "y", NamesBlinded)
 		time.Sleep(time.Minute) // until the relay has written it

@@ -25,23 +25,16 @@ func (c *Client) IsPrimary() bool {
 // It waits for a connection, and does nothing if this Client is the primary one. The error is a [*RefusedError]
 // with frame.CodeDenied if the primary session is not a standby one, or if it reads letters and this Client has
 // Config.GroupsOnly. The code is frame.CodeOverloaded if the role has been claimed too often, by default more than
-// 10 times in 20 s, and frame.CodeUnknownVerb if the relay is too old.
+// 10 times in 20 s.
 func (c *Client) ClaimPrimary(ctx context.Context) error {
 	if c.cfg.Secondary {
 		return errors.New("client: a secondary Client cannot become the primary one; set Config.Standby instead")
 	}
-	current, _, err := c.link.role.await(ctx, c.life)
-	if err != nil {
-		return err
-	}
-	_, err = c.requests.Do(ctx, claimRequest())
-	switch {
-	case !isRefused(err, frame.CodeUnknownVerb) && !errors.Is(err, ErrLegacySession):
-		return err
-	case current == rolePrimary:
+	_, err := c.requests.Do(ctx, claimRequest())
+	if errors.Is(err, ErrLegacySession) { // such a session is always the primary one
 		return nil
 	}
-	return fmt.Errorf("client: this relay cannot pass on the primary role; upgrade it, or close the other session: %w", err)
+	return err
 }
 
 // reclaimTime is for how long a Client that has lost its connection takes the primary role back when it has a new one.
@@ -53,7 +46,7 @@ func claimRequest() []byte { return fmt.Appendf(nil, `{"t":%q}`, role.ClaimVerb)
 type sessionRole uint8
 
 const (
-	roleUnknown sessionRole = iota // there is no session, or it has not found out yet
+	roleUnknown sessionRole = iota // there is no session
 	roleSecondary
 	rolePrimary
 )
@@ -167,11 +160,9 @@ func (s *session) followRole(ctx context.Context) {
 		current, changed := s.role.get()
 		during, cancel := untilClosed(ctx, changed)
 		var duties sync.WaitGroup
-		switch {
-		case current == roleUnknown:
-		case current == rolePrimary && s.cfg.readsLetters():
+		if current == rolePrimary && s.cfg.readsLetters() {
 			duties.Go(func() { s.cards.keepPublished(during) })
-		default:
+		} else {
 			duties.Go(func() { s.cards.keepValid(during) })
 		}
 		if current == rolePrimary && !s.cfg.GroupsOnly { // which must not draw the other mail to this relay

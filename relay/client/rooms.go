@@ -14,8 +14,6 @@ type Room struct {
 	name      string
 	sealer    sealer // may be nil
 	publisher *publisher
-
-	sealerIsFixed bool // Send ignores Group.Writing; see GroupTopics
 }
 
 // JoinRoom joins a room and waits for the relay's confirmation. A room exists as long as it
@@ -32,8 +30,7 @@ func (c *Client) JoinRoom(ctx context.Context, name string, options ...Subscribe
 // Name returns the name of the room.
 func (r *Room) Name() string { return r.name }
 
-// Members returns the current number of members, visible or not, including the Client. A relay
-// without presence reports it only when the Client joins.
+// Members returns the current number of members, visible or not, including the Client.
 func (r *Room) Members() int { return r.feed.Members() }
 
 // Present returns the members that have made themselves visible (see [Client.SetVisible]), in
@@ -52,16 +49,13 @@ func (r *Room) Presence(ctx context.Context) iter.Seq2[Presence, error] {
 }
 
 // Send signs data and sends it to all other members. It returns as [Client.Publish] does. The
-// valid options are [NoWait] and [Group.Writing]; the latter is implied if the room was joined
-// with [Group.Reading], and ignored if it was joined through [GroupTopics].
+// only valid option is [NoWait]. The data is sealed if the room was joined through [GroupTopics].
 func (r *Room) Send(ctx context.Context, data []byte, options ...SendOption) (Receipt, error) {
 	if err := r.feed.Err(); err != nil {
 		return Receipt{}, err
 	}
 	o := sendOptionsOf(options)
-	if o.sealer == nil || r.sealerIsFixed {
-		o.sealer = r.sealer
-	}
+	o.sealer = r.sealer
 	return r.publisher.publish(ctx, roomKey(r.name), data, o)
 }
 

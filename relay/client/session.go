@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
@@ -64,6 +65,7 @@ type session struct {
 	renewAt   time.Time     // when to renew the token of the login; zero means never
 	askLimit  bool          // see payloadLimit
 	skewed    chan struct{} // signaled when the local clock is found to be wrong
+	isTooOld  bool          // the relay is, by its capabilities; owned by the goroutine that reads
 }
 
 // run uses the connection until it ends or ctx is done, and returns why. It calls started as soon
@@ -160,6 +162,10 @@ func (s *session) askCapabilities(ctx context.Context) *request.Call {
 		var relayTime int64
 		var quota outbox.Load
 		if caps, err := parseCapabilities(r, err); err == nil {
+			if cause.IsRelayTooOld(caps) {
+				s.isTooOld = true
+				return
+			}
 			relayTime = caps.Time
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)
@@ -330,6 +336,9 @@ func (s *session) read(ctx context.Context) error {
 			}
 		case f.Type == frame.TypeResponse:
 			s.handleResponse(f.Payload)
+			if s.isTooOld {
+				return cause.ErrRelayTooOld
+			}
 		case f.Type == frame.TypeMessage, f.Type == frame.TypeRoomMessage:
 			s.subs.Deliver(&f)
 		case f.Type == frame.TypeLogReply:

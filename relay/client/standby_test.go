@@ -436,47 +436,6 @@ func TestStandbyIsSubjectToTheRelaysRules(t *testing.T) {
 	})
 }
 
-// An earlierConn hides the options of a standby session, so that the relay acts like an earlier release.
-type earlierConn struct{ transport.Conn }
-
-func (c earlierConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
-	if f, _ := frame.DecodeBrep(msgs[0]); f.Type == frame.TypeHandshake {
-		msgs[0][frame.BrepFlagsOffset] &^= frame.FlagLoginStandby | frame.FlagLoginYielding
-	}
-	return c.Conn.Write(k, msgs)
-}
-
-func atEarlierRelay(c *Config) {
-	dial := c.Dial
-	c.Dial = func(ctx context.Context) (transport.Conn, error) {
-		conn, err := dial(ctx)
-		return earlierConn{conn}, err
-	}
-}
-
-func TestStandbyAtAnEarlierRelay(t *testing.T) {
-	atEachSite(t, nil, func(t *testing.T, s *site) {
-		alice, bob := testenv.NumberedIdentity(1), s.device(testenv.NumberedIdentity(2))
-		phone := s.device(alice, shared, atEarlierRelay)
-		require.True(t, phone.IsPrimary())
-		laptop := s.device(alice, shared, atEarlierRelay)
-		dials := s.dials.Load()
-		time.Sleep(time.Minute)
-		requireRoles(t, []bool{true, false}, phone, laptop)
-
-		ordinary := s.device(alice, func(c *Config) { c.Store = nil })
-		time.Sleep(time.Minute)
-		requireRoles(t, []bool{false, false, true}, phone, laptop, ordinary)
-		require.Equal(t, dials+2, s.dials.Load(), "only the replaced device has logged in again")
-
-		require.NoError(t, ordinary.Close())
-		require.NoError(t, phone.Close())
-		send(t, bob, alice, "waiting")
-		require.Equal(t, "waiting", next(t, laptop).Text())
-		requireRoles(t, []bool{true}, laptop)
-	})
-}
-
 func TestSecondaryExcludesStandby(t *testing.T) {
 	_, err := New(t.Context(), &Config{Identity: testenv.NumberedIdentity(1), Dial: newRig(t).dial, Secondary: true, Standby: true})
 	require.ErrorContains(t, err, "either Config.Secondary or Config.Standby")
@@ -560,7 +519,7 @@ func TestJobsKeepACardValid(t *testing.T) {
 }
 
 func TestGroupsOnlySessionIsNotSentOtherLetters(t *testing.T) {
-	withRelay(t, true, func(t *testing.T, r *rig, owner *teammate) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
 		owner.host(t)
 		link := owner.newLink(t, LinkOptions{})
 		require.NoError(t, owner.Close())

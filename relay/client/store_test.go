@@ -175,8 +175,9 @@ func TestJournalDamage(t *testing.T) {
 		require.NoError(t, a.Close())
 		key := keys(t, store, outboxBucket, alice)[0]
 		outbox, seen := outboxBucket+alice.Public().String(), seenBucket+alice.Public().String()
-		good, _, err := store.Get(t.Context(), outbox, key)
+		list, _, err := store.Get(t.Context(), outbox, key)
 		require.NoError(t, err)
+		good := list[1+8+4:] // its only value is a record of version 1
 		bad := 0
 		put := func(bucket, key string, value []byte) {
 			bad++

@@ -11,13 +11,13 @@ import (
 // IsUnknown reports whether the relay, and those linked with it, have neither a card of a contact
 // nor a record of it as a user of handshake v1. The key may then be mistyped, or its owner uses
 // another relay, has not connected yet, or has been forgotten. The answer is the unverified word
-// of the relays, and false if they have no cards at all.
+// of the relays, and false at a relay with only handshake v1.
 func (c *Client) IsUnknown(ctx context.Context, contact crypto.PublicKey) (bool, error) {
 	_, err := c.cards.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
 	switch {
 	case isRefused(err, frame.CodeNotFound):
 		return true, nil
-	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeUnknownVerb):
+	case errors.Is(err, ErrLegacySession):
 		return false, nil
 	}
 	return false, err

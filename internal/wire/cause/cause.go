@@ -74,7 +74,7 @@ func isNotAuthenticated(text string, target error) bool {
 	return target == ErrNotAuthenticated
 }
 
-// IsLostConnection reports whether the reason of a close is no refusal, although earlier relays send it with code 1008.
+// IsLostConnection reports whether the reason of a close with code 1013 blames the connection, and not the relay's load.
 func IsLostConnection(text string) bool {
 	return text == "idle timeout" || text == "message takes too long" || text == "too many control frames"
 }

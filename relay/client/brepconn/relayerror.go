@@ -95,9 +95,6 @@ func lastWords(last *RelayError, err error) error {
 // codeOfClose returns the code that the reason of a close names, else one that
 // fits its close code.
 func codeOfClose(ce *transport.CloseError) (frame.Code, bool) {
-	if cause.IsLostConnection(ce.Reason) {
-		return 0, false
-	}
 	if c := frame.CodeOf(ce.Reason); c != 0 {
 		return c, true
 	}
@@ -111,7 +108,7 @@ func codeOfClose(ce *transport.CloseError) (frame.Code, bool) {
 	case transport.CloseGoingAway:
 		return frame.CodeGoingAway, true
 	case transport.CloseTryLater:
-		return frame.CodeOverloaded, true
+		return frame.CodeOverloaded, !cause.IsLostConnection(ce.Reason)
 	case transport.CloseInternal:
 		return frame.CodeInternal, true
 	}

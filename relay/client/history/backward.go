@@ -14,9 +14,8 @@ import (
 )
 
 const (
-	endOfLog      = math.MaxUint64 // as the bound of a batch; the next seq is zero, which means the same to a relay
-	maxBatch      = 1024           // entries that are asked for, or opened, at once
-	maxBatchBytes = 32 << 20       // that are kept of a log that has to be read from its start
+	endOfLog = math.MaxUint64 // as the bound of a batch; the next seq is zero, which means the same to a relay
+	maxBatch = 1024           // entries that are asked for, or opened, at once
 )
 
 var errBatch = errors.New("history: the relay sent other entries than were asked for")
@@ -29,7 +28,7 @@ func (l *Log) backward(ctx context.Context, w *walk, upTo uint64, n int, err *er
 		for n = min(n, maxBatch); len(b.entries) > 0 || !b.atStart; n = min(2*n, maxBatch) {
 			if len(b.entries) == 0 {
 				*err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-					b = &batch{upTo: upTo, scanned: walk{limits: l.limits}}
+					b = &batch{upTo: upTo}
 					return l.fetch(ctx, link, b, n)
 				})
 				if *err != nil {
@@ -59,22 +58,10 @@ type batch struct {
 	atStart  bool         // the log has no earlier one
 	outlived bool         // see logs.Outlived
 	view     *extension.View
-
-	// These are for a log that has to be read from its start.
-	after   logs.Anchor // see consumer
-	bytes   int
-	scanned walk
 }
 
-// fetch fills a batch, with n entries if the relay can select them.
+// fetch fills a batch, with up to n entries.
 func (l *Log) fetch(ctx context.Context, link *exchange.Link, b *batch, n int) error {
-	if !slices.Contains(link.Features, logs.PagesFeature) {
-		b.loseAnchor()
-		if err := l.feed(ctx, link, b); err != errStopped {
-			return err
-		}
-		return nil
-	}
 	if _, err := l.view(ctx, link, nil); err != nil {
 		return err
 	}
@@ -109,32 +96,4 @@ func (b *batch) isPlausible() bool {
 		last = e.Seq
 	}
 	return last != 0 || b.atStart
-}
-
-func (b *batch) anchor() logs.Anchor { return b.after }
-
-func (b *batch) loseAnchor() { *b = batch{upTo: b.upTo, atStart: true, scanned: b.scanned} }
-
-func (b *batch) readPage(_ context.Context, view *extension.View, page *logs.Reply) error {
-	b.view = view
-	for _, e := range page.Entries {
-		if e.Seq > b.upTo {
-			return errStopped
-		} else if e.Seq <= b.after.Seq {
-			return errBatch
-		}
-		err := b.scanned.count(len(e.Frame))
-		if err != nil {
-			return err
-		}
-		b.after = logs.Anchor{Seq: e.Seq, ID: [16]byte(e.Frame[frame.BrepIDOffset:])}
-		for b.entries, b.bytes = append(b.entries, e), b.bytes+len(e.Frame); b.bytes > maxBatchBytes; {
-			b.bytes -= len(b.entries[0].Frame)
-			b.entries[0], b.entries, b.atStart = logs.Entry{}, b.entries[1:], false
-		}
-	}
-	if page.Flags&logs.CaughtUp != 0 {
-		return errStopped
-	}
-	return nil
 }

@@ -15,8 +15,7 @@ import (
 
 // plainDevice has no Store, and accepts only the groups whose logs it opens.
 func plainDevice(c *client.Config) {
-	//lint:ignore SA1019 the other tests set it
-	c.Store, c.Groups, c.AcceptGroup = nil, nil, nil
+	c.Store, c.AcceptGroup = nil, nil
 }
 
 // join has a new member open the group's log and append to it.

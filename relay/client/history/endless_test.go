@@ -157,10 +157,8 @@ func TestEndlessRelay(t *testing.T) {
 				if relay == "deleted" && way == "Read" {
 					continue // each notice is news to the application
 				}
-				for _, features := range [][]string{{logs.DeleteFeature, logs.PagesFeature}, {logs.DeleteFeature}} {
-					err := read(w.Context(), w.scripted(features, answer))
-					assert.ErrorContains(w, err, "history: the relay", "%s, %s, %v", relay, way, features)
-				}
+				err := read(w.Context(), w.scripted([]string{logs.DeleteFeature}, answer))
+				assert.ErrorContains(w, err, "history: the relay", "%s, %s", relay, way)
 			}
 		}
 	})
@@ -191,7 +189,7 @@ func TestPageHoldsNoContentThatItOmits(t *testing.T) {
 		for name, entry := range entries {
 			before := heapInUse()
 			var held int64
-			s := w.scripted([]string{logs.PagesFeature}, endless(func(s *script, seq uint32) []byte {
+			s := w.scripted(nil, endless(func(s *script, seq uint32) []byte {
 				if s.replies == 19 {
 					held = heapInUse() - before
 				}
@@ -209,7 +207,7 @@ func TestPageHoldsNoContentThatItOmits(t *testing.T) {
 func TestCopiesAndDeletionsWithinTheLimits(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		// Entry 1 is followed by 20 notices, and by 2 and 3, which a writer has stored 20 times.
-		s := w.scripted([]string{logs.PagesFeature}, func(s *script, q logs.Read) logs.Reply {
+		s := w.scripted(nil, func(s *script, q logs.Read) logs.Reply {
 			seq := min(q.After.Seq-1, 61)
 			stored := s.entry(22+uint32(seq%2), trailer{}, []byte{'2' + byte(seq%2)})
 			if seq == 1 {

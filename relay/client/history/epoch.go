@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
@@ -13,14 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
-
-// currentFlag returns the header flag that has a relay refuse an earlier epoch, or zero if it cannot.
-func currentFlag(link *exchange.Link) uint8 {
-	if slices.Contains(link.Features, logs.NoticesFeature) {
-		return logs.FlagCurrent
-	}
-	return 0
-}
 
 // outdated is the refusal of a frame because of its epoch or a move, or because the client has been removed or demoted.
 // A writer also keeps a temporary failure in one, since it holds back the later entries in the same way.
@@ -30,9 +21,8 @@ type outdated struct {
 }
 
 // outdatedBy returns nil unless a reply calls for comparing rosters, after which the frame may be sealed again.
-func outdatedBy(link *exchange.Link, r *logs.Reply, epoch uint32) *outdated {
-	isOtherEpoch := r.Code == frame.CodeExpired && currentFlag(link) != 0
-	if isOtherEpoch || r.Code == frame.CodeNotInRoom || isRefusedForMove(r) || isRefusedAsReader(r) {
+func outdatedBy(r *logs.Reply, epoch uint32) *outdated {
+	if r.Code == frame.CodeExpired || r.Code == frame.CodeNotInRoom || isRefusedForMove(r) || isRefusedAsReader(r) {
 		return &outdated{epoch: epoch, reply: r}
 	}
 	return nil

@@ -199,7 +199,7 @@ func TestEpochsChangeUnderABusyWriter(t *testing.T) {
 
 // answering replaces the script's relay by one that has the feature, and passes each entry and snapshot to a function.
 func (s *script) answering(ctx context.Context, got func(f *frame.Brep, reply func(frame.Code))) {
-	link := &exchange.Link{Context: ctx, Supported: true, MaxPayload: maxBody, Features: []string{logs.NoticesFeature}}
+	link := &exchange.Link{Context: ctx, Supported: true, MaxPayload: maxBody}
 	link.Write = func(_ context.Context, f *frame.Brep) error {
 		reply := func(code frame.Code) {
 			link.Deliver(&frame.Brep{ID: f.ID, Payload: (&logs.Reply{Flags: logs.Last, Code: code}).Append(nil)})

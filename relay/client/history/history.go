@@ -259,13 +259,13 @@ func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep)
 			}
 			f := build(v)
 			if f.Type == frame.TypeSnapshot {
-				f.Flags |= currentFlag(link)
+				f.Flags |= logs.FlagCurrent
 			}
 			reply, err = link.Call(ctx, f)
 			if err != nil {
 				return err
 			}
-			refused = outdatedBy(link, reply, v.Current.Epoch)
+			refused = outdatedBy(reply, v.Current.Epoch)
 			if refused == nil {
 				return refusal(reply)
 			}

@@ -3,7 +3,6 @@ package history
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -172,33 +171,23 @@ func TestMoveIsLifted(t *testing.T) {
 
 func TestAnnounceMoveRepeatsRemovals(t *testing.T) {
 	testenv.Medium(t)
-	for _, isOlder := range []bool{false, true} {
-		inWorld(t, nil, func(w *world) {
-			eve := w.member()
-			require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
-			r := w.relocate()
-			require.NoError(w, w.bob.group().Remove(w.Context(), eve.key()))
-			var want error
-			if isOlder {
-				want = errors.ErrUnsupported
-				r.former.Close()
-				r.former.connect(rewriting(func(f *frame.Brep) {
-					f.Payload = bytes.Replace(f.Payload, []byte(`,"moves"`), nil, 1)
-				}))
-			}
-			removed, err := r.tryAnnounce(newURL)
-			require.ErrorIs(w, err, want)
-			require.Equal(w, []crypto.PublicKey{eve.key()}, removed)
+	inWorld(t, nil, func(w *world) {
+		eve := w.member()
+		require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
+		r := w.relocate()
+		require.NoError(w, w.bob.group().Remove(w.Context(), eve.key()))
+		removed, err := r.tryAnnounce(newURL)
+		require.NoError(w, err)
+		require.Equal(w, []crypto.PublicKey{eve.key()}, removed)
 
-			cat := r.to.member()
-			removed, _ = r.tryAnnounce(newURL)
-			require.Empty(w, removed)
-			require.Equal(w, []crypto.PublicKey{w.bob.key(), cat.key()}, w.ann.group().Members())
-			w.bob.goTo(r.to)
-			w.write(w.bob.open(nil), "one")
-			w.expect(w.ann.open(nil), Cursor{}, "one")
-		})
-	}
+		cat := r.to.member()
+		removed, _ = r.tryAnnounce(newURL)
+		require.Empty(w, removed)
+		require.Equal(w, []crypto.PublicKey{w.bob.key(), cat.key()}, w.ann.group().Members())
+		w.bob.goTo(r.to)
+		w.write(w.bob.open(nil), "one")
+		w.expect(w.ann.open(nil), Cursor{}, "one")
+	})
 }
 
 func TestAnnounceMoveRepeatsDismissals(t *testing.T) {

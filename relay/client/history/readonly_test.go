@@ -1,9 +1,7 @@
 package history
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +11,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
@@ -28,9 +25,6 @@ func (w *world) setWriters(writers ...crypto.PublicKey) {
 	w.Helper()
 	require.NoError(w, w.ann.group().SetAdmins(w.Context(), writers...))
 }
-
-// withoutReaders makes the relay look like one of an earlier release.
-var withoutReaders = rewriting(func(f *frame.Brep) { f.Payload = bytes.Replace(f.Payload, []byte(`,"readers"`), nil, 1) })
 
 func TestAReaderSendsNoWrite(t *testing.T) {
 	inWorld(t, readOnly, func(w *world) {
@@ -255,40 +249,6 @@ func TestCreatingAReadOnlyGroupWaitsForTheRelay(t *testing.T) {
 		time.AfterFunc(time.Minute, plugIn)
 		_, err = w.ann.NewReadOnlyGroup(w.Context())
 		require.NoError(w, err)
-	})
-}
-
-func TestAReadOnlyGroupDoesNotComeToAnEarlierRelay(t *testing.T) {
-	inWorld(t, readOnly, func(w *world) {
-		requireTooOld := func(err error) {
-			w.Helper()
-			require.ErrorIs(w, err, errors.ErrUnsupported)
-			require.ErrorContains(w, err, "upgrade")
-		}
-		w.ann.Close()
-		w.ann.connect(withoutReaders)
-		_, err := w.ann.NewReadOnlyGroup(w.Context())
-		requireTooOld(err)
-		_, err = Open(w.Context(), w.ann.group(), "notes", nil)
-		requireTooOld(err)
-
-		w.write(w.ann.reopen(), "one")
-		w.ann.Close()
-		w.ann.connect(withoutReaders)
-		require.NoError(w, w.ann.group().Remove(w.Context(), w.bob.key()), "the group was there before the downgrade")
-
-		home := w.dialect.Identity
-		stored := w.store
-		w.dialect.Identity = testenv.Identity(w)
-		w.ann.Close()
-		w.restart(newStore(w.T))
-		requireTooOld(w.ann.connect(withoutReaders).group().Move(w.Context()))
-
-		w.dialect.Identity = home
-		w.ann.Close()
-		w.restart(stored)
-		w.write(w.ann.reopen(), "two")
-		w.expect(w.ann.open(nil), Cursor{}, "one two")
 	})
 }
 

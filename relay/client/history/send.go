@@ -184,7 +184,7 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 		if len(body) == entryHeadSize || p.Body[linkSize]&flagQuiet != 0 {
 			f.Flags = logs.FlagQuiet
 		}
-		if t.follows && currentFlag(link) != 0 { // earlier relays would store the flag
+		if t.follows {
 			f.Flags |= logs.FlagFollows
 		}
 		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
@@ -193,7 +193,7 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	default:
 		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
 	}
-	f.Flags |= currentFlag(link)
+	f.Flags |= logs.FlagCurrent
 	w.mu.Lock()
 	p.inDoubt++
 	w.mu.Unlock()
@@ -224,7 +224,7 @@ func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
 		if r.Code != frame.CodeInternal { // after which the store may have it all the same
 			p.inDoubt--
 		}
-		refused := outdatedBy(link, r, w.epoch)
+		refused := outdatedBy(r, w.epoch)
 		if r.Code != 0 && w.log.parts.Retry.Covers(refusal(r)) && w.mayRetry(p) {
 			refused = &outdated{epoch: w.epoch, reply: r}
 		}

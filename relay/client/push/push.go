@@ -54,8 +54,7 @@ type Subscription struct {
 //
 // A device is a Config.Store, and eight of an identity can subscribe. They share Logs and Muted: what a call adds or drops,
 // compared with this device's previous call, is added or dropped for all. Without a Store, a Client with Config.Standby
-// is a new device each time, and one without names no device, as in release b8e068f6. A relay of that release keeps one
-// subscription for the identity.
+// is a new device each time, and one without names no device.
 func Subscribe(ctx context.Context, c *client.Client, s Subscription) error {
 	parts := extension.PartsOf(c)
 	put := pushwire.Put{Endpoint: s.Endpoint, P256DH: s.P256DH, Auth: s.Auth}
@@ -91,8 +90,8 @@ func encodePut(put pushwire.Put) []byte {
 	return body
 }
 
-// Unsubscribe removes this device's subscription, if there is one. If the device has not subscribed since release
-// b8e068f6, it removes the subscription that names no device, except with Config.Standby, where that may be another's.
+// Unsubscribe removes this device's subscription, if there is one. If the device has never subscribed under its own
+// name, it removes the subscription that names no device, except with Config.Standby, where that may be another's.
 func Unsubscribe(ctx context.Context, c *client.Client) error {
 	parts := extension.PartsOf(c)
 	sender := parts.Device.Sender()
@@ -107,12 +106,12 @@ func Unsubscribe(ctx context.Context, c *client.Client) error {
 // the screen of a lost phone, but does not stop anybody who can unlock it.
 //
 // A Client that names no device silences its own subscription too, until it calls [Subscribe] again. The error matches
-// [errors.ErrUnsupported] if the relay is of an earlier release.
+// [errors.ErrUnsupported] if the relay sends no pushes.
 func SilenceOthers(ctx context.Context, c *client.Client) (devices int, err error) {
 	parts := extension.PartsOf(c)
 	response, err := parts.Request(ctx, encodeSender(pushwire.SilenceVerb, parts.Device.Sender()))
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
-		return 0, fmt.Errorf("push: %w: the relay cannot silence devices; ask its operator to upgrade it", errors.ErrUnsupported)
+		return 0, fmt.Errorf("%w (%w)", ErrUnsupported, errors.ErrUnsupported)
 	}
 	if err != nil {
 		return 0, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/transport"
@@ -24,12 +23,6 @@ func (c *ClientConfig) dial(ctx context.Context) (_ transport.Conn, err error) {
 	return c.Dial(ctx)
 }
 
-// temporaryReasons are not refusals, although older relays close with 1008 for them.
-var temporaryReasons = []string{
-	"idle timeout", "message takes too long", "not ready in time", "rate limit exceeded",
-	"over the rate for too long", "too many control frames", "too many fragments",
-}
-
 // admissionTime is how long after connecting a close may still be the relay's verdict on the token.
 const admissionTime = 30 * time.Second
 
@@ -44,8 +37,7 @@ func (c *Client) refusedForGood(err error, began time.Time) error {
 	}
 	closed, ok := errors.AsType[*transport.CloseError](err)
 	again := c.turnedAway
-	c.turnedAway = ok && closed.Code == transport.ClosePolicy && !slices.Contains(temporaryReasons, closed.Reason) &&
-		time.Since(began) < admissionTime
+	c.turnedAway = ok && closed.Code == transport.ClosePolicy && time.Since(began) < admissionTime
 	if !again || !c.turnedAway {
 		return nil
 	}

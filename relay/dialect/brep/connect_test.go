@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -39,7 +40,7 @@ func TestVectorsV1(t *testing.T) {
 				require.Equal(t, vectors.Unhex(t, v.ResponseFrame), answer)
 				write(&frame.Brep{Type: frame.TypeHandshake, Payload: []byte{1}})
 			})
-			c, err := Connect(t.Context(), near, &ClientOptions{Identity: id, AllowLegacy: true})
+			c, err := brepconn.Connect(t.Context(), near, &brepconn.ClientOptions{Identity: id, AllowLegacy: true})
 			require.NoError(t, err)
 			wg.Wait()
 			require.NoError(t, c.Close())
@@ -50,7 +51,7 @@ func TestVectorsV1(t *testing.T) {
 func TestPinned(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		pin := r.Identity.Public()
-		c, err := Connect(t.Context(), r.dial(), &ClientOptions{Identity: testenv.NumberedIdentity(1), Expect: &pin})
+		c, err := brepconn.Connect(t.Context(), r.dial(), &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(1), Expect: &pin})
 		require.NoError(t, err)
 		require.Equal(t, handshake.Relay{Key: pin, Version: 2}, c.Relay())
 	})

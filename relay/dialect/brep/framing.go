@@ -8,8 +8,3 @@ import (
 // Framing returns the framing for stream transports. Frames carry their own length. A stream
 // of another protocol is rejected at its first byte.
 func (Dialect) Framing() transport.Framing { return brepconn.Framing{} }
-
-// Framing is the [transport.Framing] of frames, for both ends of a stream.
-//
-// Deprecated: Use [brepconn.Framing], or [Dialect.Framing] in a server.
-type Framing = brepconn.Framing

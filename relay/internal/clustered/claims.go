@@ -107,9 +107,7 @@ func (cs *Claims) tryToAdd(cl *claim, c *delivery.Claim, opened time.Time) error
 	ageBefore := time.Since(opened)
 	var refusal *msg.Refusal
 	err := cs.update(cl.address, func(all logins, now time.Time) (changed logins) {
-		if c.Standby == standby.None { // to nodes of earlier releases, a standby login must look older than any other
-			own.opened = now.Add(-time.Since(opened)).UnixNano()
-		}
+		own.opened = now.Add(-time.Since(opened)).UnixNano()
 		if changed, refusal = cs.contest(cl.session, c, own, all, now, now.Add(-ageBefore)); refusal != nil {
 			return nil
 		}

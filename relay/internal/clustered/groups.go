@@ -226,7 +226,7 @@ func (gs *Groups) deliver(in *membership.Incoming) {
 	}
 	gs.Groups.Publish(publisher, m, options)
 	if len(reached) > 0 {
-		m.Note = in.Bytes() // older nodes send none
+		m.Note = in.Bytes()
 		observe(m, reached)
 	}
 }

@@ -23,22 +23,19 @@ func newPushes(e *env, locations *Locations) *Pushes {
 		if log := in.Bytes(); len(log) > 0 {
 			m.Log = bytes.Clone(log)
 		}
-		frame := in.Bytes()
+		in.Bytes() // an unused field
+		device := in.ID()
+		m.Seq, m.Source = in.Uint(), in.Uint()
 		if !in.OK() || len(to) != len(push.Key{}) || len(from) != len(to) || m.Log != nil && len(m.Log) != len(to) {
 			return
 		}
 		m.From = push.Key(from)
-		device := in.ID() // the rest is zero if the body ends here, as it does in release b8e068f6
-		m.Seq, m.Source = in.Uint(), in.Uint()
-		if m.Seq == 0 {
-			m.Frame = bytes.Clone(frame)
-		}
 		e.Server.NotifyPush(push.Key(to), device, m, int(count))
 	})
 	return &Pushes{e, locations}
 }
 
-// Forward implements push.Config.Forward. Messages for a device reach only nodes that know devices, since no other announces one.
+// Forward implements push.Config.Forward.
 func (p *Pushes) Forward(to msg.Address, device push.Device, m *push.Message, count int) bool {
 	choose := logins.reader
 	if device != (push.Device{}) {
@@ -49,7 +46,7 @@ func (p *Pushes) Forward(to msg.Address, device push.Device, m *push.Message, co
 		return false
 	}
 	body := membership.Body{}.Text(to.Name).Bytes(m.From[:]).Uint(uint64(count)).Uint(uint64(max(0, time.Since(m.Accepted))))
-	body = body.ID(m.ID).Bytes(m.Log).Bytes(m.Frame).ID(device).Uint(m.Seq).Uint(m.Source)
+	body = body.ID(m.ID).Bytes(m.Log).Bytes(nil).ID(device).Uint(m.Seq).Uint(m.Source)
 	p.bus.SendOrDrop(holder.node, membership.Record{Kind: membership.KindPush, Body: body})
 	return true
 }

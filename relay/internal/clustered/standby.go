@@ -13,8 +13,7 @@ import (
 //
 // The login of a standby session is secondary unless it has the role, or is about to get it. Whoever wants the role
 // marks the holder's login as replaced and waits, as for any takeover. The holder's node then takes the role from
-// the session, and makes the login secondary instead of removing it. Nodes of earlier releases therefore need not
-// know standby sessions.
+// the session, and makes the login secondary instead of removing it.
 //
 // Only a login's own node changes whether it is secondary, and does so under the set's local lock.
 
@@ -86,7 +85,6 @@ func (cs *Claims) yield(cl *claim) {
 	}
 	_ = cs.edit(cl, func(own *login, _ logins, _ time.Time) logins {
 		own.secondary, own.replaced = true, false
-		own.standby = cl.standby // a node of an earlier release drops this field when it replaces a login
 		return nil
 	})
 }

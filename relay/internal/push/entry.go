@@ -24,13 +24,10 @@ type Device = [16]byte
 // A Source is the pseudonym of a network address. Zero has no limit of its own.
 type Source = [8]byte
 
-// The states of a record.
+// The states of a record. Any other, such as "suspended", counts as none.
 const (
 	gone     = "gone"     // its pushes wait until it has another endpoint
 	silenced = "silenced" // by another device of the key; nothing waits for it
-
-	// Only release b8e068f6 writes and obeys this one. A login ends it, for the sake of such nodes in a cluster.
-	suspended = "suspended"
 )
 
 var errUnreadable = errors.New("the stored push subscription is damaged, or was written by a later release")
@@ -45,7 +42,7 @@ type record struct {
 	Renewed int64    `json:"renewed"` // Unix time
 	State   string   `json:"state,omitempty"`
 
-	Admission *Admission `json:"admission,omitempty"` // nil if an earlier release has written the record
+	Admission *Admission `json:"admission,omitempty"` // a stored record may lack it
 
 	Device Device `json:"device,omitzero"`
 
@@ -65,7 +62,7 @@ func (r *record) isSilenced() bool { return r != nil && r.State == silenced }
 // any session of the key renews it.
 func (r *record) getsEntries() bool { return r.Slot == 0 || r.Admission == nil || !r.Admission.NoLogs }
 
-// A place names one of the two entries that a key can have. Release b8e068f6 knows only the one that is not named.
+// A place names one of the two entries that a key can have. The named one has the subscriptions of its devices.
 type place struct {
 	key   Key
 	named bool
@@ -73,7 +70,7 @@ type place struct {
 
 func placesOf(key Key) [2]place { return [2]place{{key, false}, {key, true}} }
 
-// namedSuffix follows the key in the State. Release b8e068f6 skips items whose key has another length than 32.
+// namedSuffix follows the key in the State.
 const namedSuffix = "d"
 
 func (p place) stateKey() string {

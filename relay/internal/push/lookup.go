@@ -54,9 +54,6 @@ type lookup struct {
 }
 
 func (f *finder) find(ctx context.Context, to Key, m *Message) (finding, error) {
-	if m.Seq == 0 {
-		return finding{frame: m.Frame}, nil
-	}
 	at := position{inbox: to, seq: m.Seq}
 	if m.Log != nil {
 		at = position{inbox: Key(m.Log), isLog: true, seq: m.Seq}

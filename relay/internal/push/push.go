@@ -44,11 +44,11 @@ type Message struct {
 	From     Key
 	ID       [16]byte
 	Log      []byte // nil for a letter
-	Seq      uint64 // in the recipient's inbox or the log; zero if it comes from a node of release b8e068f6
+	Seq      uint64 // in the recipient's inbox or the log
 	Source   uint64 // a digest of a letter's network address or an entry's group; zero if that is unknown
 	Accepted time.Time
 
-	// Frame is nil if it is larger than MaxFrame. While a message waits, it has a frame only if Seq is zero.
+	// Frame is nil while the message waits, and if it is larger than MaxFrame.
 	Frame []byte
 
 	Forwarded bool // by another node, which has found the subscriber's session here

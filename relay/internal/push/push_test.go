@@ -156,6 +156,7 @@ func TestUnsubscribingReleasesWhatWaits(t *testing.T) {
 		s := NewScheduler(Config{
 			Table: table, Sender: stuckSender{},
 			Allows:         func(context.Context, Key, *Admission, *Message) (bool, error) { return true, nil },
+			Read:           func(context.Context, Key, *Message) (*inbox.Entry, error) { return new(inbox.Entry), nil },
 			Forward:        func(Key, Device, *Message, int) bool { return false },
 			ReadsElsewhere: func(key Key) bool { return key[0]%4 == 1 }, // so that letters are held
 		})

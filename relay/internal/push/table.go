@@ -351,7 +351,7 @@ func (t *Table) Renew(ctx context.Context, key Key, device Device, a *Admission)
 		return nil
 	}
 	isSameAdmission := a == nil || r.Admission != nil && *r.Admission == *a
-	if isSameAdmission && r.State != suspended && r.age() < renewStep {
+	if isSameAdmission && r.age() < renewStep {
 		return nil
 	}
 	return t.change(ctx, key, func(s *stored) error {
@@ -363,9 +363,6 @@ func (t *Table) Renew(ctx context.Context, key Key, device Device, a *Admission)
 		renewed := *old
 		renewed.Renewed = time.Now().Unix()
 		renewed.Admission = cmp.Or(a, old.Admission)
-		if renewed.State == suspended {
-			renewed.State = ""
-		}
 		*e = (*e).without(func(r *record) bool { return r == old })
 		(*e).Records = append((*e).Records, &renewed)
 		return nil

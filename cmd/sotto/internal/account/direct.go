@@ -73,7 +73,7 @@ func describePath(peer string, p channel.Path) string {
 	}
 	why := packagePrefixes.Replace(fmt.Sprint(p.Err))
 	if errors.Is(p.Err, direct.ErrDeclined) {
-		why = "a direct path needs --direct on the other side too, with a current sotto and no proxy"
+		why = "a direct path needs --direct on the other side too, and no proxy"
 	}
 	return fmt.Sprintf("traffic with %s goes through the relay: %s", peer, why)
 }

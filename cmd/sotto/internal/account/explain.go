@@ -95,6 +95,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return a.explainMismatch(mismatch)
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return fmt.Errorf("%s offers only the old handshake, which does not prove the relay's identity; use another relay, or ask its operator to upgrade", a.Address)
+	case errors.Is(err, cause.ErrRelayTooOld):
+		return fmt.Errorf("the relay at %s is too old for this program; upgrade the relay to release 0536fc56 or later", a.Address)
 	case errors.As(err, new(*handshake.Error)):
 		return fmt.Errorf("cannot log in at %s: %w; check that the URL is that of a relay's brep dialect, usually at /brep", a.Address, err)
 	case errors.Is(err, transport.ErrRejected):
@@ -112,7 +114,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.As(err, &refused):
 		return fmt.Errorf("the relay at %s has refused it: %s", a.Address, strings.TrimPrefix(refused.Error(), "client: refused: "))
 	case errors.As(err, &relayErr) && relayErr.Code == frame.CodeReplaced:
-		return errors.New("another program has logged in with this identity and receives its mail from now on; run only one sotto recv at a time (at an older relay, only one command)")
+		return errors.New("another program has logged in with this identity and receives its mail from now on; run only one sotto recv at a time")
 	case errors.As(err, &relayErr):
 		return fmt.Errorf("the relay at %s ended the connection: %w", a.Address, relayErr)
 	case errors.Is(err, context.DeadlineExceeded) && status.Logins == 0:

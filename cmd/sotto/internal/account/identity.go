@@ -40,7 +40,7 @@ func ShowID(ctx context.Context, o *IDOptions) error {
 	if err != nil {
 		return err
 	}
-	if input.HasIdentity(file) { // earlier releases created such a file
+	if input.HasIdentity(file) {
 		o.Console.Warnf("warning: the file is named like a recovery key, but its name is not read as one; rename it")
 		file = input.MaskSecrets(file)
 	}

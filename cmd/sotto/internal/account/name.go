@@ -115,7 +115,7 @@ func isInvisible(r rune) bool {
 func IsSameName(a, b string) bool { return foldName(a) == foldName(b) }
 
 // foldName returns the same string for names that differ only in case or in their Unicode form. A joiner counts as a space,
-// because earlier releases have stored it as one.
+// because stored names may have a space in its place.
 func foldName(name string) string {
 	name = strings.Join(input.Fields(name), " ")
 	return strings.Map(func(r rune) rune {

@@ -102,7 +102,7 @@ func (o *UseOptions) change(ctx context.Context) error {
 		return err
 	}
 	if o.Direct != nil {
-		values["direct"] = "" // older releases warn of the line, so it is there only when needed
+		values["direct"] = "" // which removes the line
 		if *o.Direct {
 			values["direct"] = "yes"
 		}

@@ -171,15 +171,12 @@ func (s *Stage) Commit(ready func() error) (saved []Saved, err error) {
 	return saved, nil
 }
 
-// Holds reports whether the stage has anything of this transfer, and of an earlier one, that a later one could use.
-func (s *Stage) Holds() (own, earlier bool) {
+// HasData reports whether the stage has anything, of this transfer or an earlier one, that a later one could use.
+func (s *Stage) HasData() bool {
 	if s.link != "" {
-		return s.target.downloaded(s.name) > 0, false
+		return s.target.downloaded(s.name) > 0
 	}
-	if s.tree == nil {
-		return false, false
-	}
-	return s.tree.hasData, s.tree.CanResume()
+	return s.tree != nil && (s.tree.hasData || s.tree.CanResume())
 }
 
 // Leave closes the stage, and leaves it for a later transfer.

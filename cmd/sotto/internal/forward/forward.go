@@ -1,6 +1,5 @@
 // Package forward reads and writes the feed in which an owner names a group's new relay (spec chat.md, "After a move").
-// It serves the owners, members and relays of releases that know no signed moves, and readers who have missed a move and
-// the move back.
+// It serves readers who have missed a move and the move back, and groups whose move was stored without a signed one.
 package forward
 
 import (
@@ -14,7 +13,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
-	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
@@ -79,7 +77,7 @@ func (f Feed) checkLast(ctx context.Context, n int) error {
 			return err
 		}
 		if f.ownersItem(e) != nil {
-			return f.checkEntry(ctx, e)
+			return f.checkEntry(e)
 		}
 	}
 	return nil
@@ -87,9 +85,9 @@ func (f Feed) checkLast(ctx context.Context, n int) error {
 
 // checkEntry returns a *client.MovedError for the owner's forward to another relay. It leaves the decision to a signed move
 // where it can, because only that is lifted by every way of moving back.
-func (f Feed) checkEntry(ctx context.Context, e *history.Entry) error {
+func (f Feed) checkEntry(e *history.Entry) error {
 	to := f.ownersItem(e)
-	if to == nil || to.Relay == "" || to.RelayKey == f.RelayKey || to.Signed && f.relayKeepsMoves(ctx) {
+	if to == nil || to.Relay == "" || to.RelayKey == f.RelayKey || to.Signed {
 		return nil
 	}
 	return &client.MovedError{URL: to.Relay, RelayKey: to.RelayKey}
@@ -113,11 +111,6 @@ func (f Feed) ReturnedFrom(ctx context.Context) (returned Trail, _ error) {
 		}
 	}
 	return returned, nil
-}
-
-func (f Feed) relayKeepsMoves(ctx context.Context) bool {
-	said, err := f.Client.Capabilities(ctx)
-	return err == nil && slices.Contains(said.Features, logs.MovesFeature)
 }
 
 // Await returns a *client.MovedError when a forward or a signed move is stored, or else the error that keeps it from watching.
@@ -151,9 +144,9 @@ func (f Feed) Await(ctx context.Context) error {
 	}
 }
 
-// Write stores a forward, and posts its line. The caller then stores the signed move, if this relay keeps those.
+// Write stores a forward, and posts its line. The caller then stores the signed move.
 func (f Feed) Write(ctx context.Context, room *chat.Chat, to Place) error {
-	err := f.append(ctx, forward{Relay: to.Relay, RelayKey: to.RelayKey, Signed: f.relayKeepsMoves(ctx)})
+	err := f.append(ctx, forward{Relay: to.Relay, RelayKey: to.RelayKey, Signed: true})
 	if err == nil {
 		_, err = room.Post(ctx, MovedLine+to.Relay)
 	}

@@ -82,7 +82,7 @@ func (s *session) handleWaiting(ctx context.Context) error {
 	defer watching.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	watching.Go(func() { // an earlier relay sends all other mail too
+	watching.Go(func() {
 		for seen := int64(0); account.NextPoll(ctx); {
 			if traffic := s.account.Status().Traffic(); traffic-seen > letterProgress {
 				seen = traffic

@@ -155,17 +155,12 @@ func (s *session) advise(err error) {
 	}
 	s.Console.Warnf("give jobs SOTTO_RELAY=%s and SOTTO_RELAY_KEY=%v, any token for that relay, and %s as the group",
 		console.ShellWord(s.record.Relay), s.record.RelayKey, s.record.Group)
-	switch {
-	case err == nil:
+	if err == nil {
 		s.Console.Warnf("the former relay now refuses posts and names the new one, so keep it running for a while")
 		return
-	case errors.Is(err, errors.ErrUnsupported):
-		s.Console.Warnf("the former relay is too old to refuse posts; " +
-			"sotto follows the group, but browsers and bots go on posting there")
-	default:
-		s.Console.Warnf("the move is not recorded at the former relay: %v", err)
-		s.Console.Warnf("run this command again if that relay becomes available; otherwise %s", s.howToFollow())
 	}
+	s.Console.Warnf("the move is not recorded at the former relay: %v", err)
+	s.Console.Warnf("run this command again if that relay becomes available; otherwise %s", s.howToFollow())
 	s.Console.Warnf("removals at the former relay may be lost; check these members, and use sotto group remove %s WHO", s.name())
 	for _, key := range s.group.Members() {
 		s.Console.Warnf("%s: %s", who(s.Book, key, ""), roleOf(s.group, key))
@@ -182,7 +177,7 @@ func (s *session) announce(ctx context.Context, former forward.Place, patience t
 		if !hasMoved(v.group.Err()) && !hasMoved(v.forwards().Check(ctx)) {
 			err := v.forwards().Write(ctx, v.chat, s.here())
 			if err != nil { // the signed move needs no room in a log
-				s.Console.Warnf("earlier releases of sotto may not find the new relay: %s", withoutPackage(err))
+				s.Console.Warnf("the chat at the former relay does not mention the move: %s", withoutPackage(err))
 			}
 		}
 		removed, err := s.group.AnnounceMove(ctx, v.client, s.record.Relay)

@@ -60,11 +60,10 @@ func (s *session) findAlias(ctx context.Context) error {
 	return err
 }
 
-// acceptedGroups returns the groups that the identity has on any machine, or none at an earlier relay.
+// acceptedGroups returns the groups that the identity has on any machine.
 func (s *session) acceptedGroups(ctx context.Context) ([]client.AcceptedGroup, error) {
 	accepted, err := s.client.AcceptedGroups(ctx)
-	s.lacksAliases = errors.Is(err, client.ErrNoRecords)
-	if s.lacksAliases {
+	if errors.Is(err, client.ErrNoRecords) { // an applicant has none
 		return nil, nil
 	}
 	if err != nil {
@@ -132,12 +131,8 @@ func (o *Options) noGroup() error {
 }
 
 func (s *session) notFound() error {
-	switch {
-	case s.hasState():
+	if s.hasState() {
 		return fmt.Errorf("%w; %s", s.noGroup(), mayBeElsewhere)
-	case s.lacksAliases:
-		return fmt.Errorf("the relay at %s is too old to keep the names of your groups; upgrade it, "+
-			"or give the group's OWNER/ID, which sotto group list --json shows where you have joined it", s.account.Address)
 	}
 	return fmt.Errorf("the relay at %s has no group of yours with the name %s; "+
 		"run sotto group list where you have joined it, which shows its name and stores that at the relay, or give its OWNER/ID; "+

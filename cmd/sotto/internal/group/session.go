@@ -23,8 +23,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
 
-const keyIsMissing = "the group's key has not arrived; try again while another member is online, " +
-	"or have the relay, the owner and the admins upgrade sotto, after which the identity is enough"
+const keyIsMissing = "the group's key has not arrived; try again while another member is online"
 
 const mayBeElsewhere = "the group may be at another relay, whose URL you can give with --relay"
 
@@ -82,7 +81,6 @@ type session struct {
 	group   *client.Group // of record
 	chat    *chat.Chat    // of group, once it is open
 
-	lacksAliases bool // the relay is of an earlier release
 }
 
 // A task is what a command does once it has logged in.

@@ -2,7 +2,6 @@ package mail
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -32,9 +30,6 @@ var senderChanges = map[string]func(*client.Client, context.Context, crypto.Publ
 func Block(ctx context.Context, o *BlockOptions) error {
 	return o.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
 		err := senderChanges[o.Command](c, ctx, o.Contact.Key)
-		if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeUnknownVerb {
-			return fmt.Errorf("the relay at %s does not support sotto %s; ask its operator to upgrade", o.Address, o.Command)
-		}
 		if err != nil {
 			return o.Explain(ctx, err)
 		}

@@ -105,7 +105,7 @@ func (s *sender) explainParts(ctx context.Context, it item, err error) error {
 	case refused != nil:
 		return fmt.Errorf("%s: %w", it.name, s.Explain(ctx, account.ExplainDelivery(err)))
 	case account.TimedOut(ctx) && s.Status().Lost == nil:
-		return fmt.Errorf("%s makes no progress: the recipient must be online (sotto recv --follow) if the relay cannot store the file, if either runs an older version, or with --until read"+linkAdvice, it.name)
+		return fmt.Errorf("%s makes no progress: the recipient must be online (sotto recv --follow) if the relay cannot store the file, or with --until read"+linkAdvice, it.name)
 	}
 	return fmt.Errorf("%s: %w", it.name, s.Explain(ctx, account.ExplainDelivery(err)))
 }
@@ -126,7 +126,7 @@ func whyRefused(err error) string {
 	case errors.Is(err, client.ErrFileStalled):
 		return "the recipient has given up waiting for the rest; send it again"
 	}
-	return "the recipient has declined it, or runs an older version that gives no reason; ask them what their program reports"
+	return "the recipient has declined it; ask them what their program reports"
 }
 
 // A watchedFile reports each read. A large file is read once for its checksum before anything is sent,

@@ -180,7 +180,7 @@ func (o *Options) explain(ctx context.Context, err error) error {
 		}
 		return fmt.Errorf("nobody is waiting with this code at %s: check %s; if it has expired or was tried before, ask for a new one", o.Address, check)
 	case errors.Is(err, channel.ErrUnsupported):
-		return fmt.Errorf("the relay at %s is too old for codes; use another relay, or ask its operator to upgrade", o.Address)
+		return fmt.Errorf("the relay at %s offers no channels to this login, and codes need them; use another relay", o.Address)
 	case errors.Is(err, channel.ErrTimeout):
 		return errors.New("the other side has not answered in time: it has ended, or lost its connection; start again with a new code")
 	case errors.Is(err, channel.ErrAborted), errors.Is(err, channel.ErrPeerClosed):

@@ -95,7 +95,7 @@ func (d *doctor) checks() []check {
 		{name: "key", run: (*doctor).checkKey},
 		{name: "live", run: (*doctor).checkLive},
 		{name: "inbox", run: (*doctor).checkInbox, skip: cannotSend},
-		{name: "request", run: (*doctor).checkRequest},
+		{name: "request", run: (*doctor).checkRequest, stop: true},
 		{name: "ack", run: (*doctor).checkAck, skip: cannotSend},
 		{name: "card", run: (*doctor).checkCard},
 		{name: "topic", run: (*doctor).checkTopic},

@@ -24,7 +24,7 @@ func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
 	const remedy = "see sotto admin logs list --by owner or --by source, or give the store more disk space, --limit store-bytes or store-messages"
 	switch {
 	case err != nil:
-		return unanswered("say whether logs have room", "full logs go unnoticed", err)
+		return unanswered("say whether logs have room", err)
 	case room.Relay == logs.Full:
 		return statusFail, "the room for logs or the whole store is full, so new groups are refused, and chats drop their oldest entries or stop", remedy
 	case room.Source == logs.Full:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
@@ -34,11 +35,14 @@ func (d *doctor) checkRequest(ctx context.Context) (status, text, advice string)
 	start := time.Now()
 	answer, err := d.sender.request(ctx, `{"t":"capabilities"}`)
 	if err != nil {
-		return unanswered("tell its capabilities", "clients cannot know its limits", err)
+		return unanswered("tell its capabilities", err)
 	}
 	var capabilities frame.Capabilities
 	if err := json.Unmarshal(answer.Payload, &capabilities); err != nil {
 		return statusFail, "its capabilities are none: " + err.Error(), "is it a sotto relay?"
+	}
+	if cause.IsRelayTooOld(&capabilities) {
+		return statusFail, "it is too old for this program", "upgrade it to release 0536fc56 or later"
 	}
 	d.capabilities = &capabilities
 	return statusOK, fmt.Sprintf("requests are answered in %v; it is version %s, and its load %s", since(start), capabilities.Version, capabilities.LoadTier), ""
@@ -79,7 +83,6 @@ func (d *doctor) checkAck(ctx context.Context) (status, text, advice string) {
 
 // checkCard checks that the relay stores a card, returns it to another client, and erases it.
 func (d *doctor) checkCard(ctx context.Context) (status, text, advice string) {
-	const without = "what is sent to those who are new is not safe from quantum computers"
 	if err := d.logInRecipient(ctx); err != nil {
 		return statusFail, "a second login: " + err.Error(), "see the relay's log"
 	}
@@ -98,17 +101,17 @@ func (d *doctor) checkCard(ctx context.Context) (status, text, advice string) {
 		return statusFail, "by the relay's clock, a new card is not valid", "check the clocks of the relay and of this machine"
 	}
 	if err != nil {
-		return unanswered("keep a card", without, err)
+		return unanswered("keep a card", err)
 	}
 	answer, err := d.recipient.request(ctx, `{"t":"get_card","key":"`+d.sender.id.Public().String()+`"}`)
 	if err != nil {
-		return unanswered("give out a card", without, err)
+		return unanswered("give out a card", err)
 	}
 	if answer.Text("card") != encoded {
 		return statusFail, "a card comes back changed", "the relay lies, or is damaged: use another"
 	}
 	if _, err := d.sender.request(ctx, `{"t":"erase"}`); err != nil {
-		return unanswered("erase what it keeps", "people cannot have it forget them", err)
+		return unanswered("erase what it keeps", err)
 	}
 	return statusOK, "a card is kept, given out and erased", ""
 }
@@ -119,7 +122,7 @@ func (d *doctor) checkTopic(ctx context.Context) (status, text, advice string) {
 		if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Code == frame.CodeDenied && d.HasToken() {
 			return statusWarn, "the token does not permit topics under doctor/", "no harm if it is limited to other topics"
 		}
-		return unanswered(what, "sotto pub and sub do not work", err)
+		return unanswered(what, err)
 	}
 	if err := d.logInRecipient(ctx); err != nil {
 		return fail("let a second client in", err)
@@ -153,12 +156,7 @@ func (d *doctor) checkTopic(ctx context.Context) (status, text, advice string) {
 	return statusOK, fmt.Sprintf("what is published to a topic comes in %v", since(start)), ""
 }
 
-// unanswered returns the result for a request that failed. If the relay is too old to know the
-// request, that is only a warning, and without describes the consequence.
-func unanswered(what, without string, err error) (status, text, advice string) {
-	var refused *client.RefusedError
-	if errors.As(err, &refused) && refused.Code == frame.CodeUnknownVerb {
-		return statusWarn, "it does not know how to " + what, "update it: without that " + without
-	}
+// unanswered returns the result for a request that failed.
+func unanswered(what string, err error) (status, text, advice string) {
 	return statusFail, "it did not " + what + ": " + err.Error(), "see the relay's log; does a policy forbid it?"
 }

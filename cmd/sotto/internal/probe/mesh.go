@@ -66,7 +66,6 @@ func (o *MeshOptions) logIn(ctx context.Context, ask func(context.Context, *Clie
 	if err != nil {
 		return err
 	}
-	// An older relay delivers mail to every session, and it must not be acknowledged.
 	c, err := loginWith(ctx, dial, &brepconn.ClientOptions{Identity: id, Expect: expect, Token: o.Token, Secondary: true, ManualAck: true})
 	if err != nil {
 		return err

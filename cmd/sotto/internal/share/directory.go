@@ -66,7 +66,7 @@ func (d *directory) findLeftovers() (kept int64) {
 		switch {
 		case l.CanResume():
 			d.leftovers = append(d.leftovers, l)
-			if o.Format >= formatRecords && l.Size > 0 {
+			if l.Size > 0 {
 				kept += l.Size + l.Files*archive.PageSize
 				d.console.Warnf("%s of %s arrived earlier; %s", console.InUnits(l.Size), names,
 					d.wording("what the other side confirms is not sent again", "the download continues from there"))
@@ -150,8 +150,7 @@ func (d *directory) close(failed bool) {
 		return
 	}
 	d.releaseLeftovers()
-	// A sender of the tar format cannot resume, but its failure must not cost what another one has sent.
-	if hasData, hasEarlier := d.stage.Holds(); failed && (hasEarlier || hasData && d.offer.Format >= formatRecords) {
+	if failed && d.stage.HasData() {
 		d.stage.Leave()
 		d.console.Warnf("what has arrived is kept in %s; to continue, repeat %s; to discard it, delete that folder",
 			d.stage.Path(), d.wording("both commands with a new code", "this command"))

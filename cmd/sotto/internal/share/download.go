@@ -139,7 +139,7 @@ func (d *downloader) transfer(ctx context.Context) error {
 		name, kind = strings.TrimSuffix(name, ".tar"), kindArchive
 	}
 	name = local.LocalName(cmp.Or(name, "file"))
-	d.offer = &offer{Format: formatRecords, Items: []item{{Name: []byte(name), Kind: kind, Size: d.file.Size, Entries: 1}}}
+	d.offer = &offer{Items: []item{{Name: []byte(name), Kind: kind, Size: d.file.Size, Entries: 1}}}
 	if err := d.decide(ctx, d.offer); err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func fromStart(ctx context.Context, f *os.File, size int64) io.Reader {
 
 func (d *downloader) begin(l *link, o *offer) (archive.Sink, error) {
 	d.notices.open(o)
-	return d.directory.beginTree(d.offer.resumable(), o, func(n notice) error { return l.announce(n, o, 0) })
+	return d.directory.beginTree(d.offer.resumable(), o, func(n notice) error { return l.announce(n, o) })
 }
 
 // unpack stages the items of a verified archive. If they are not the one whose name was shown, it asks again.

@@ -43,7 +43,6 @@ type destination interface {
 type receiver struct {
 	*GetOptions
 	destination destination
-	format      int // of the content
 }
 
 // A slipError is a mistake in the receiver's command, for which the sender need not make a new code.
@@ -75,9 +74,6 @@ func Get(ctx context.Context, o *GetOptions) error {
 			if r.destination.close(err != nil); err != nil {
 				return r.explain(err)
 			}
-			if err := notices.result(); err != nil && r.format != formatRecords { // such a sender would report success
-				return &toldError{err, "its file system cannot store some entries; the rest has arrived"}
-			}
 			r.confirm(l)
 			return nil
 		})
@@ -90,13 +86,11 @@ func Get(ctx context.Context, o *GetOptions) error {
 
 func (r *receiver) explain(err error) error {
 	slip, ok := errors.AsType[*slipError](err)
-	switch {
-	case !ok:
+	if !ok {
 		return explainWrite(r.Dir, err)
-	case r.format == formatRecords:
-		return &laterError{toldError{fmt.Errorf("%s; the code is still valid, so run this again, and %s", slip.reason, slip.remedy), slip.reason}}
 	}
-	return &toldError{fmt.Errorf("%s; ask for a new code, and %s", slip.reason, slip.remedy), slip.reason}
+	told := fmt.Errorf("%s; the code is still valid, so run this again, and %s", slip.reason, slip.remedy)
+	return &laterError{toldError{told, slip.reason}}
 }
 
 func (r *receiver) transfer(c *client.Client, l *link) error {
@@ -108,7 +102,9 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	if err != nil {
 		return err
 	}
-	r.format = min(o.Format, formatRecords)
+	if o.Format < formatRecords {
+		return errFormat
+	}
 	if len(o.Items) == 0 { // a text alone needs neither consent nor a place
 		if _, err := r.receive(c, l, o, plainOutput(nil)); err != nil {
 			return err
@@ -118,7 +114,7 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	if err := r.decide(l.ctx, o); err != nil {
 		return err
 	}
-	sink, err := r.destination.begin(l, func(n notice) error { return l.announce(n, o, r.format) })
+	sink, err := r.destination.begin(l, func(n notice) error { return l.announce(n, o) })
 	if err != nil {
 		return err
 	}
@@ -151,25 +147,22 @@ func (r *receiver) showIncomplete(l *link) {
 // receive accepts the offer, and passes the content to the sink. It returns the size of the stream.
 func (r *receiver) receive(c *client.Client, l *link, o *offer, sink archive.Sink) (int64, error) {
 	l.notices.open(o)
-	content, accept := &contentReader{next: l.next}, []byte{msgAccept}
-	if r.format == formatRecords {
-		accept = append(accept, formatRecords, 0)
-		if tree, ok := sink.(*archive.Tree); ok && tree.CanResume() {
-			accept[2] = 1
-			content.answer = func(hashes []byte) error {
-				lacks, err := lacking(hashes, tree.Has)
-				if err != nil {
-					return err
-				}
-				return l.send(lacks...)
+	content, accept := &contentReader{next: l.next}, []byte{msgAccept, formatRecords, 0}
+	if tree, ok := sink.(*archive.Tree); ok && tree.CanResume() {
+		accept[2] = 1
+		content.answer = func(hashes []byte) error {
+			lacks, err := lacking(hashes, tree.Has)
+			if err != nil {
+				return err
 			}
+			return l.send(lacks...)
 		}
 	}
 	if err := l.send(accept...); err != nil {
 		return 0, err
 	}
 	defer startMeter(r.Options, c, l, o, func(done int64) { _ = l.ch.Send(l.ctx, progressMessage(done)) })()
-	streamed, skipped, err := unpack(o, r.format, content, sink, &l.done)
+	streamed, skipped, err := unpack(o, content, sink, &l.done)
 	if err == nil && skipped && l.notices.missing.Load() == 0 {
 		err = fmt.Errorf("%w: something that was offered is missing", archive.ErrInvalid)
 	}

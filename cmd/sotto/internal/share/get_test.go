@@ -54,18 +54,25 @@ func tarOf(t testing.TB, headers ...tar.Header) []byte {
 	return b.Bytes()
 }
 
-// receive unpacks content into a new folder, and returns the modes of all that is then in its parent.
-func receive(t *testing.T, format int, content []byte) (map[string]fs.FileMode, error) {
+// receive unpacks the content of a link or of a transfer into a new folder, and returns the modes of all that is then in
+// its parent.
+func receive(t *testing.T, isLink bool, content []byte) (map[string]fs.FileMode, error) {
 	parent := t.TempDir()
 	d, tree := beginIn(t, filepath.Join(parent, "target"), offered)
-	_, skipped, result := unpack(offered, format, bytes.NewReader(content), tree, new(atomic.Int64))
+	var skipped bool
+	var result error
+	if isLink {
+		result = archive.ReadTar(bytes.NewReader(content), &guard{sink: tree, done: new(atomic.Int64), coming: offered.Items})
+	} else {
+		_, skipped, result = unpack(offered, bytes.NewReader(content), tree, new(atomic.Int64))
+	}
 	if result == nil && skipped {
 		result = errors.New("skipped")
 	}
 	if result == nil {
 		_, result = d.commit(func() error { return nil })
 	}
-	d.close(result != nil)
+	d.close(false) // or it would keep its hidden folder for another attempt
 	d.target.Close()
 	modes := make(map[string]fs.FileMode)
 	require.NoError(t, filepath.Walk(parent, func(path string, info fs.FileInfo, err error) error {
@@ -127,8 +134,11 @@ func badArchives(t testing.TB) map[string][]byte {
 
 func TestBadArchivesLeaveNothing(t *testing.T) {
 	for name, content := range badArchives(t) {
-		for format, content := range map[int][]byte{0: content, formatRecords: recordsOf(content)} {
-			left, err := receive(t, format, content)
+		for isLink, content := range map[bool][]byte{true: content, false: recordsOf(content)} {
+			if isLink && (name == "missing" || name == "trailing data") { // a link's offer is made from its archive
+				continue
+			}
+			left, err := receive(t, isLink, content)
 			assert.Error(t, err, name)
 			assert.Empty(t, left, name)
 		}
@@ -153,7 +163,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 		require.NoError(t, errors.Join(w.out.record(slices.Concat(records...)), w.EndFile(true), w.Close()))
 		d, tree := beginIn(t, t.TempDir(), o)
 		defer d.close(false)
-		_, _, err := unpack(o, formatRecords, &b, tree, new(atomic.Int64))
+		_, _, err := unpack(o, &b, tree, new(atomic.Int64))
 		return err
 	}
 	assert.NoError(t, try(true, block(1), hole(archive.BlockSize)))
@@ -175,18 +185,18 @@ func TestSetuidIsDropped(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows has no permission bits")
 	}
-	modes, err := receive(t, 0, tarOf(t, dir("d"), file("d/x", 10)))
+	modes, err := receive(t, true, tarOf(t, dir("d"), file("d/x", 10)))
 	require.NoError(t, err)
 	assert.Equal(t, fs.FileMode(0o700), modes["target/d/x"]&^0o077)
 }
 
 func FuzzUnpack(f *testing.F) {
 	for _, content := range [][]byte{tarOf(f, dir("d"), dir("d/e"), file("d/e/x", 10), symlink("d/l", "..")), badArchives(f)["through a link"]} {
-		f.Add(0, content)
-		f.Add(formatRecords, recordsOf(content))
+		f.Add(true, content)
+		f.Add(false, recordsOf(content))
 	}
-	f.Fuzz(func(t *testing.T, format int, content []byte) {
-		left, err := receive(t, format, content)
+	f.Fuzz(func(t *testing.T, isLink bool, content []byte) {
+		left, err := receive(t, isLink, content)
 		assert.Equal(t, err != nil, len(left) == 0)
 		assert.LessOrEqual(t, len(left), 1+4)
 		for path := range left {

@@ -27,14 +27,10 @@ type guard struct {
 
 // unpack reads the content into the sink, and refuses all that the offer does not cover. It returns the size of
 // the stream, and whether an item or a file was skipped.
-func unpack(o *offer, format int, content io.Reader, sink archive.Sink, done *atomic.Int64) (streamed int64, skipped bool, err error) {
+func unpack(o *offer, content io.Reader, sink archive.Sink, done *atomic.Int64) (streamed int64, skipped bool, err error) {
 	archived, stream := o.split()
 	g := &guard{sink: sink, done: done, coming: archived}
-	if format == formatRecords {
-		err = readRecords(content, g)
-	} else {
-		err = archive.ReadTar(content, g)
-	}
+	err = readRecords(content, g)
 	if err != nil {
 		return 0, false, err
 	}

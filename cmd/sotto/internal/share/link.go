@@ -17,7 +17,7 @@ import (
 // The first byte of each message.
 const (
 	msgOffer    = 1 // sender: the offer, in JSON
-	msgAccept   = 2 // receiver: nothing for tar, or else the format and whether it can resume
+	msgAccept   = 2 // receiver: the format, and whether it can resume
 	msgData     = 3 // sender: a part of the content
 	msgProgress = 4 // receiver: the bytes of files that it has written, as u64
 	msgEnd      = 5 // sender: the content is complete

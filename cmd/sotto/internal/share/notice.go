@@ -69,13 +69,14 @@ func (b *noticeBoard) show(n notice) {
 	}
 }
 
-// announce shows a notice on this side and, if it knows them, on the other. It fails if the entry is all
+// announce shows a notice on this side, and on the other unless this is a download. It fails if the entry is all
 // that is offered.
-func (l *link) announce(n notice, o *offer, format int) error {
+func (l *link) announce(n notice, o *offer) error {
 	if len(o.Items) == 1 && len(o.Text) == 0 && string(n.Path) == o.title() && n.Reason != "" {
 		return fmt.Errorf("cannot transfer %s: %s", n.Path, n.Reason)
 	}
-	if l.notices.show(n); format != formatRecords {
+	l.notices.show(n)
+	if l.ch == nil {
 		return nil
 	}
 	body, _ := json.Marshal(n) // it cannot fail

@@ -14,9 +14,13 @@ import (
 
 const offerVersion = 1
 
-// formatRecords is the format of the content that can resume and leave entries out. It is used if both
-// sides know it. Otherwise, the content is a tar archive.
+// formatRecords is the format of the content, which both sides must know.
 const formatRecords = 2
+
+var errFormat = &toldError{
+	errors.New("the other side's sotto is too old; upgrade it, and start again with a new code"),
+	"this sotto is too old for the other side; upgrade it",
+}
 
 // maxTotal bounds the bytes of an offer, with a page for each entry, so that no sum overflows.
 const maxTotal = 1 << 60

@@ -77,7 +77,7 @@ func copyOnce(t *testing.T, source, target string, limit int) (arrived int, err 
 			return err
 		},
 	}
-	if _, _, err = unpack(&s.offer, formatRecords, content, tree, new(atomic.Int64)); err == nil {
+	if _, _, err = unpack(&s.offer, content, tree, new(atomic.Int64)); err == nil {
 		_, err = d.commit(func() error { return nil })
 	}
 	close(cut)

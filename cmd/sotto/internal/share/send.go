@@ -36,7 +36,6 @@ type SendOptions struct {
 type sender struct {
 	*SendOptions
 	*sources
-	format  int  // of the content
 	resumes bool // the receiver has files of an earlier transfer
 }
 
@@ -125,7 +124,7 @@ func (s *sender) transfer(c *client.Client, l *link) error {
 		_, err = l.expect(msgDone)
 	}
 	if stop(); err != nil {
-		if s.format == formatRecords && l.done.Load() > 0 && len(s.listings) > 0 {
+		if l.done.Load() > 0 && len(s.listings) > 0 {
 			s.Console.Warnf("to continue, repeat both commands with a new code; what the other side has kept is not sent again")
 		}
 		if allSent && !errors.As(err, new(*peerError)) {
@@ -162,20 +161,11 @@ func (s *sender) propose(l *link) error {
 		return err
 	}
 	l.notices.open(&s.offer)
-	switch {
-	case len(body) >= 2 && body[0] == formatRecords:
-		s.format, s.resumes = formatRecords, body[1]&1 != 0
-	case len(body) != 0:
-		return errProtocol
-	case len(s.problems) > 0:
-		return tooOld(s.problems[0])
+	if len(body) < 2 || body[0] != formatRecords {
+		return errFormat
 	}
+	s.resumes = body[1]&1 != 0
 	return nil
-}
-
-// tooOld is the error for an entry of which a receiver of the tar format would not learn that it is missing.
-func tooOld(n notice) error {
-	return fmt.Errorf("cannot transfer %s: %s; the receiver's sotto is too old to go on without it, so upgrade that, or share again with --exclude", n.Path, n.Reason)
 }
 
 // report prints a step of the transfer. size is left out if it is negative.
@@ -193,30 +183,17 @@ func report(o *meet.Options, step, text string, size int64) {
 
 // sendContent returns the size of the stream.
 func (s *sender) sendContent(l *link) (streamed int64, err error) {
-	w := newContentWriter(l.send, nil)
-	if s.format == formatRecords {
-		w.compressor = newCompressor(l.rateLimit)
-	}
-	var sink closingSink = &recordWriter{out: directOutput{w}}
-	switch {
-	case s.format != formatRecords:
-		sink = archive.NewTarWriter(w)
-	case s.resumes:
-		sink = &recordWriter{out: &resumingOutput{content: w, answer: l.nextLacks}}
+	w := newContentWriter(l.send, newCompressor(l.rateLimit))
+	sink := &recordWriter{out: directOutput{w}}
+	if s.resumes {
+		sink.out = &resumingOutput{content: w, answer: l.nextLacks}
 	}
 	advise := sync.OnceFunc(func() { s.Console.Warnf("to send a file that keeps growing, share a copy of it") })
-	packer := archive.Packer{Exclude: s.exclude, Recheck: s.format == formatRecords, LeftOut: func(path string, why error) error {
+	packer := archive.Packer{Exclude: s.exclude, Recheck: true, LeftOut: func(path string, why error) error {
 		if why == archive.ErrGrown || why == archive.ErrAppended {
 			defer advise()
 		}
-		switch {
-		case s.format == formatRecords, why == archive.ErrSpecial, why == archive.ErrVanished && strings.Contains(path, "/"):
-			return l.announce(leftOut(path, why), &s.offer, s.format)
-		case why == archive.ErrAppended: // tar cannot drop it
-			s.Console.Warnf("%s grew while it was being read; the other side gets it without the new part", path)
-			return nil
-		}
-		return tooOld(leftOut(path, why))
+		return l.announce(leftOut(path, why), &s.offer)
 	}}
 	watcher := &linkWatcher{Sink: sink, console: s.Console}
 	for i, listing := range s.listings {
@@ -233,11 +210,6 @@ func (s *sender) sendContent(l *link) (streamed int64, err error) {
 		}
 	}
 	return streamed, l.send(msgEnd)
-}
-
-type closingSink interface {
-	archive.Sink
-	io.Closer
 }
 
 // A linkWatcher warns once of links whose targets are not within their item.

@@ -208,7 +208,7 @@ func (u *uploader) print(ref files.Ref, id string, relay *frame.Capabilities) (e
 	if u.JSON {
 		line := map[string]any{"type": "link", "link": url, "size": ref.Size(),
 			"expires": ref.Expires().UTC(), "code": ref.Token().String(), "revoke": u.revokeCommand(ref)}
-		if u.isPrivate(relay) {
+		if isPrivate(relay) {
 			line["outsiders"] = u.admitsOutsiders(relay)
 		}
 		if id != "" {
@@ -241,7 +241,7 @@ func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, n
 		u.Console.Warnf("the link works only with sotto get; a browser needs a ws:// or wss:// relay that runs with --file-links")
 	}
 	switch {
-	case !u.isPrivate(relay):
+	case !isPrivate(relay):
 	case u.admitsOutsiders(relay):
 		u.Console.Warnf("anybody who has the link can download the file, also without access to the relay")
 	case slices.Contains(relay.Features, fileframe.PublicFeature):
@@ -258,10 +258,9 @@ func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, n
 	u.Console.Warnf("to erase the file earlier, run this, and keep its code private: %s", u.revokeCommand(ref))
 }
 
-// isPrivate reports whether not everybody can log in at the relay. Of an older one, only the user's token suggests that.
-func (u *uploader) isPrivate(relay *frame.Capabilities) bool {
-	isOlder := !slices.Contains(relay.Features, fileframe.PublicFeature) && relay.Unavailable[fileframe.PublicFeature] == ""
-	return slices.Contains(relay.Features, fileframe.PrivateFilesFeature) || isOlder && u.HasToken()
+// isPrivate reports whether not everybody can log in at the relay.
+func isPrivate(relay *frame.Capabilities) bool {
+	return slices.Contains(relay.Features, fileframe.PrivateFilesFeature)
 }
 
 func (u *uploader) admitsOutsiders(relay *frame.Capabilities) bool {

@@ -68,7 +68,7 @@ func (o *Options) explainChannel(ctx context.Context, err error) error {
 	refused, _ := errors.AsType[*client.RefusedError](err)
 	switch lost := o.Status().Lost; {
 	case errors.Is(err, channel.ErrUnsupported):
-		return fmt.Errorf("the relay at %s does not support channels; use another relay, or ask its operator to upgrade", o.Address)
+		return fmt.Errorf("the relay at %s offers no channels to this login; use another relay", o.Address)
 	case errors.Is(err, channel.ErrBusy):
 		return fmt.Errorf("the peer stayed at its limit of connections for all of --timeout (sotto expose allows %d per key and %d in all); close some, or raise --timeout", maxExposedPerKey, maxExposed)
 	case errors.Is(err, channel.ErrRestarted):

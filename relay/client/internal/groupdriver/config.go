@@ -49,9 +49,8 @@ type Config struct {
 	Subscriptions *subscription.Set
 	Records       *records.Table
 
-	// These are the application's Config.AcceptGroup and Config.Groups. Each may be nil.
-	Accepts       func(n Name, inviter crypto.PublicKey) bool
-	AcceptsAtOnce func(owner crypto.PublicKey, id crypto.GroupID) bool
+	// Accepts is the application's Config.AcceptGroup, and may be nil.
+	Accepts func(n Name, inviter crypto.PublicKey) bool
 
 	// Drop counts and reports a message that is discarded.
 	Drop func(from crypto.PublicKey, why error)

@@ -34,7 +34,7 @@ type consent struct {
 
 // isPossible reports whether the application may accept an invitation.
 func (c *consent) isPossible() bool {
-	return c.cfg.AcceptsAtOnce != nil || c.cfg.Accepts != nil || c.links.HasRequests() || c.accepted.hasRequests()
+	return c.cfg.Accepts != nil || c.links.HasRequests() || c.accepted.hasRequests()
 }
 
 // grant consents to joining a group that the application is using, until the result is called.
@@ -60,8 +60,6 @@ func (c *consent) decide(n Name, inviter crypto.PublicKey, later func(func()), a
 	why := ErrUnasked
 	switch {
 	case isGranted, c.links.HasRequest(n), c.accepted.includes(n), c.accepted.isRequested(n):
-		return true, true
-	case c.cfg.AcceptsAtOnce != nil && c.cfg.AcceptsAtOnce(n.Owner, n.ID):
 		return true, true
 	case c.cfg.Accepts == nil && c.cfg.Secondary: // it gets no letters, so this roster has outlasted the call that fetched it
 		return false, true

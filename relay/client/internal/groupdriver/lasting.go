@@ -44,7 +44,7 @@ func (l *lastingCards) known(ctx context.Context, keys []crypto.PublicKey) cardS
 // the relay could as well withhold them. link may be nil.
 func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []crypto.PublicKey) cardSet {
 	found := l.known(ctx, keys)
-	if link == nil || !slices.Contains(link.Features, logs.LastingFeature) {
+	if link == nil || !link.Supported {
 		return found
 	}
 	missing := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return found[k] != nil })

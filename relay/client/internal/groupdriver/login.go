@@ -24,9 +24,6 @@ const maxListPages = 64
 // maxListRepeats ends the repeats after about a quarter of an hour, since a policy may refuse a group with a plain error.
 const maxListRepeats = 9
 
-// maxEndFailures limits the requests at each login to an earlier relay, which refuses to end any group.
-const maxEndFailures = 16
-
 // A Login tells the groups of the client's connections, and of the relay's list of its groups.
 type Login struct {
 	driver *Driver
@@ -69,8 +66,8 @@ func (l Login) publishCard(session context.Context, relay crypto.PublicKey, fail
 
 // Connected is called when the relay has said what it can do. relayTime is in milliseconds, or zero.
 func (l Login) Connected(link *exchange.Link, relayTime int64) {
-	d, hasList := l.driver, slices.Contains(link.Features, logs.GroupsFeature)
-	lists := hasList && link.Supported && !d.cfg.Secondary
+	d := l.driver
+	lists := link.Supported && !d.cfg.Secondary
 	d.Clock.set(relayTime)
 	d.update(func() bool {
 		if link.Context.Err() != nil {
@@ -79,8 +76,7 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 		d.link = link
 		d.env = groups.Env{
 			Login: d.env.Login, Status: groups.Online, Relay: link.Relay,
-			Logs: link.Supported, Parts: hasList, Leaving: slices.Contains(link.Features, logs.LeavingFeature), Listing: lists,
-			WhyNoLogs: link.Unavailable[logs.Feature],
+			Logs: link.Supported, Listing: lists, WhyNoLogs: link.Unavailable[logs.Feature],
 		}
 		return true
 	})
@@ -205,7 +201,7 @@ func (l Login) list(link *exchange.Link) error {
 			break
 		}
 	}
-	// An earlier relay tells no ranks, and a short session must not always leave out the same invitations.
+	// A short session must not always leave out the same invitations of a rank.
 	rand.Shuffle(len(invitations), func(i, j int) { invitations[i], invitations[j] = invitations[j], invitations[i] })
 	slices.SortStableFunc(invitations, func(a, b logs.GroupRow) int { return cmp.Compare(a.Rank, b.Rank) })
 	for _, row := range invitations {
@@ -225,14 +221,8 @@ func (l Login) hasEndedOwn(n Name) bool {
 
 // repeatEnds tells the relay of ended groups that it still lists.
 func (l Login) repeatEnds(link *exchange.Link, names []Name) {
-	failures := 0
 	for _, n := range names {
-		if !l.driver.Rosters.leave(link, n.Address(), math.MaxUint32) {
-			failures++
-		}
-		if failures == maxEndFailures {
-			return
-		}
+		l.driver.Rosters.leave(link, n.Address(), math.MaxUint32)
 	}
 }
 

@@ -15,12 +15,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-var (
-	errNoMoves = fmt.Errorf("client: the former relay is too old to keep a move, so members can still post there; "+
-		"tell them the new address (%w)", errors.ErrUnsupported)
-	errSuperseded = errors.New("client: the move is outdated, because the owner has since signed a later roster " +
-		"at the former relay; connect there to get that, and move the group again")
-)
+var errSuperseded = errors.New("client: the move is outdated, because the owner has since signed a later roster " +
+	"at the former relay; connect there to get that, and move the group again")
 
 // fetchMove returns the relay's move of a group, or nil if that has just been lifted.
 func (s *RosterService) fetchMove(link *exchange.Link, address logs.Group) (*groups.Forward, error) {
@@ -139,8 +135,8 @@ func (a *announcement) run(ctx context.Context, link *exchange.Link) error {
 }
 
 func (a *announcement) put(ctx context.Context, link *exchange.Link, m *roster.Move) error {
-	if !slices.Contains(link.Features, logs.MovesFeature) {
-		return errNoMoves
+	if !link.Supported {
+		return link.Explain(logs.Feature, exchange.ErrUnsupported)
 	}
 	_, err := a.former.cfg.Requests.Do(ctx, logs.EncodeMove(logs.PutMoveVerb, m.Sign(a.former.cfg.Identity)))
 	if err != nil {

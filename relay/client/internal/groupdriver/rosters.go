@@ -32,7 +32,7 @@ type RosterService struct {
 	slots Lock // one for each fetch
 
 	// needsFrame is called with a new roster of a group that the client uses, if its frame there is not sealed to its
-	// lasting card, although the relay keeps those.
+	// lasting card.
 	needsFrame func(*roster.Roster)
 }
 
@@ -52,7 +52,7 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	read := logs.Read{Log: address.Roster(), Mode: logs.Part}
 	if f.Whole {
 		read.Mode = logs.Follow
-	} else if f.Invitation && slices.Contains(link.Features, logs.LeavingFeature) {
+	} else if f.Invitation {
 		read.Mode = logs.Invitation
 	}
 	if f.Have != nil {
@@ -106,12 +106,11 @@ func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys [
 }
 
 // leave tells the relay that the client has left a group. If that fails, the next login repeats it.
-func (s *RosterService) leave(link *exchange.Link, address logs.Group, epoch uint32) (ok bool) {
+func (s *RosterService) leave(link *exchange.Link, address logs.Group, epoch uint32) {
 	_, err := s.cfg.Requests.Do(link.Context, logs.LeaveRequest(address, epoch))
 	if err != nil {
 		s.cfg.Logger.Debug("client: the relay has not recorded that a group was left", "err", err) // it may have no roster
 	}
-	return err == nil
 }
 
 // open verifies the reply to a Fetch, and takes the keys from it.
@@ -138,7 +137,7 @@ func (s *RosterService) open(link *exchange.Link, address logs.Group, f groups.F
 	case r.Address() != address || r.Relay != link.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.cfg.Identity.Public()):
 		return groups.Fetched{Err: ErrRelayRoster}
 	}
-	if f.Joined && slices.Contains(link.Features, logs.LastingFeature) && !s.hasLastingFrame(r, part) {
+	if f.Joined && !s.hasLastingFrame(r, part) {
 		s.needsFrame(r)
 	}
 	if f.Whole {
@@ -235,9 +234,6 @@ func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
 
 // Sign performs that effect. link may be nil.
 func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.Sign) (signed groups.Signed) {
-	if err := checkNewHost(link, e); err != nil {
-		return groups.Signed{Err: err}
-	}
 	r := e.Draft
 	if signed.Key = e.Key; e.Key == nil {
 		secret := make([]byte, 32)

@@ -134,7 +134,7 @@ func (m *Machine) late() {
 // wantsBlock reports whether the client keeps the whole key block of each roster.
 func (m *Machine) wantsBlock() bool {
 	s := m.State
-	return m.owns() || !m.env.Parts || s.IsJoined() && s.Roster != nil && (s.IsAdmin(m.Self) || len(s.Members) <= smallGroup)
+	return m.owns() || s.IsJoined() && s.Roster != nil && (s.IsAdmin(m.Self) || len(s.Members) <= smallGroup)
 }
 
 func (m *Machine) lacksBlock() bool { return m.wantsBlock() && len(m.State.Roster.KeyBlock) == 0 }
@@ -147,7 +147,7 @@ func (m *Machine) fetch() bool {
 	}
 	isHere := s.IsHosted() && s.Roster.Relay == m.env.Relay
 	if !c.checked && !m.env.Listing && c.finished >= c.needed { // the first comparison after a login
-		mayBeHere := isHere || s.IsHosted() && (!m.env.Parts || m.Secondary) // or else the list would have shown a move
+		mayBeHere := isHere || s.IsHosted() && m.Secondary // or else the list would have shown a move
 		if c.checked = !mayBeHere || !m.env.Logs; !c.checked && (!m.Secondary || m.isRead) {
 			c.request()
 		}
@@ -175,7 +175,7 @@ func (m *Machine) fetch() bool {
 	isAsked := slices.ContainsFunc(m.waiting, func(w waiter) bool { return w.op != 0 })
 	for _, call := range m.calls {
 		isAsked = isAsked || !call.isLetter()
-		if call.op == Add && m.env.Leaving {
+		if call.op == Add {
 			f.Adding = append(f.Adding, without(call.keys, f.Adding)...)
 		}
 	}

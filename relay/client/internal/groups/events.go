@@ -16,8 +16,6 @@ type Env struct {
 	// These are set while the client is Online.
 	Relay   crypto.PublicKey
 	Logs    bool // the relay keeps rosters
-	Parts   bool // it can send a part of a key block
-	Leaving bool // it remembers who has left
 	Listing bool // its list of the client's groups is on its way
 
 	WhyNoLogs string // the relay's reason if Logs is false, or empty

@@ -96,7 +96,7 @@ func (m *Machine) refuse(offer Event) {
 // tellRelay has the relay remember that the client has left, so that none of the identity's devices is invited
 // again. After an admin's removal it must not, since the owner may overrule that.
 func (m *Machine) tellRelay() {
-	if m.env.Leaving && m.State.EndedAdmins == 0 {
+	if m.env.Logs && m.State.EndedAdmins == 0 {
 		m.mail.left = m.State.Ended
 		m.mail.leftDuring = m.job
 	}

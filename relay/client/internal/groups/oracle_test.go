@@ -147,7 +147,7 @@ func (o *oracle) published(r *roster.Roster) {
 
 // replaces checks that the owner's devices do not overtake each other at a relay that has lost nothing.
 func (o *oracle) replaces(r, old *roster.Roster) {
-	if old == nil || r.Previous == old.ID || !o.w.relay.notifies || o.wasHostile || o.lostRosters || o.lostStorage {
+	if old == nil || r.Previous == old.ID || o.wasHostile || o.lostRosters || o.lostStorage {
 		return
 	}
 	if old.Signer == r.Signer && o.rosters[old.ID].device != o.rosters[r.ID].device {
@@ -245,7 +245,7 @@ func (o *oracle) stepped(c *client, before *State, e Event, out Output) {
 	}
 	for _, effect := range out.Effects {
 		f, isFetch := effect.(Fetch)
-		if isFetch && f.Whole && f.Have == nil && o.w.relay.lists && len(s.Members) > smallGroup && !s.IsAdmin(c.key) && !o.wasHostile && !o.lostStorage && !o.lostRosters {
+		if isFetch && f.Whole && f.Have == nil && len(s.Members) > smallGroup && !s.IsAdmin(c.key) && !o.wasHostile && !o.lostStorage && !o.lostRosters {
 			if o.w.now-o.lastBlock[c] < hour && !o.faults && o.fighter == nil {
 				fail(7, "%v downloads whole key blocks too often", c.key)
 			}

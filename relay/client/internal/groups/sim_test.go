@@ -97,9 +97,8 @@ type madeCall struct {
 
 func newScenario(w *world) *scenario {
 	s := &scenario{world: w}
-	w.relay = relay{key: crypto.PublicKey{255}, lists: w.chance(85), left: make(map[crypto.PublicKey]uint32)}
-	w.relay.notifies = w.relay.lists && w.chance(80)
-	if w.relay.notifies && w.chance(70) {
+	w.relay = relay{key: crypto.PublicKey{255}, left: make(map[crypto.PublicKey]uint32)}
+	if w.chance(70) {
 		w.records = make(map[crypto.PublicKey]Membership)
 	}
 	w.oracle = oracle{
@@ -110,10 +109,10 @@ func newScenario(w *world) *scenario {
 	var members []crypto.PublicKey
 	for i := range 3 + w.IntN(6) {
 		c := &client{key: keyNumber(i + 1)}
-		if i > 2 && w.chance(30) {
-			c.role = pick(w, []role{stubborn, released})
+		if i > 2 && w.chance(15) {
+			c.role = stubborn
 		}
-		c.lasting = w.records != nil && c.role != released && w.chance(60)
+		c.lasting = w.records != nil && w.chance(60)
 		if w.chance(10) {
 			c.skew = pick(w, []int64{-365 * day, 365 * day})
 		}
@@ -181,7 +180,7 @@ func (s *scenario) act() {
 	case n >= 120:
 		s.changeAdminsAtOnce(other)
 	case n >= 115:
-		s.find(other.key).lasting = s.records != nil && other.role != released
+		s.find(other.key).lasting = s.records != nil
 		s.reseal(admin)
 	case n >= 108 && len(s.seconds) > 0:
 		s.useSecondary(pick(s.world, s.seconds))
@@ -361,12 +360,10 @@ func (s *scenario) turnHostile(*client) {
 }
 
 func (s *scenario) loseStorage(c *client) {
-	if c.role != released {
-		card := s.next()
-		for _, d := range s.allDevices() {
-			if d.key == c.key {
-				d.card = card
-			}
+	card := s.next()
+	for _, d := range s.allDevices() {
+		if d.key == c.key {
+			d.card = card
 		}
 	}
 	c.backup = backup{}
@@ -374,11 +371,9 @@ func (s *scenario) loseStorage(c *client) {
 }
 
 func (s *scenario) restoreStorage(c *client) {
-	if c.role != released {
-		s.note("the storage of %v becomes %v", c.key, c.backup.state)
-		c.stored, s.oracle.knows[c], c.outbox, s.oracle.lostStorage = c.backup.state, c.backup.knows, nil, true
-		s.crash(c)
-	}
+	s.note("the storage of %v becomes %v", c.key, c.backup.state)
+	c.stored, s.oracle.knows[c], c.outbox, s.oracle.lostStorage = c.backup.state, c.backup.knows, nil, true
+	s.crash(c)
 }
 
 // fight has the owner remove an admin that resists, and that afterwards tells the others that they are removed.
@@ -457,13 +452,13 @@ func (s *scenario) heal() {
 // checkSessions checks, when all are at rest, that each online session knows of the relay's roster.
 func (s *scenario) checkSessions() {
 	r := s.relay.current
-	if !s.relay.notifies || r == nil || r.Relay != s.relay.key || s.oracle.wasHostile {
+	if r == nil || r.Relay != s.relay.key || s.oracle.wasHostile {
 		return
 	}
 	for _, c := range s.sessions() {
 		m := c.machine
 		switch {
-		case c.role == released || c.env.Status != Online || !c.stored.IsJoined() || !c.stored.IsHosted() || m.Holding():
+		case c.env.Status != Online || !c.stored.IsJoined() || !c.stored.IsHosted() || m.Holding():
 		case r.Has(c.key) && order(c.stored.Roster, r) < 0:
 			fail(4, "%v is online with %v, and the relay has %v", c.key, c.stored.Roster, r)
 		case !r.Has(c.key) && s.oracle.toldOfRemoval[c] == c.env.Login && m.Err() != ErrRemoved:
@@ -481,7 +476,7 @@ func (s *scenario) checkOutcome() {
 		}
 	}
 	if !state.IsJoined() {
-		if r := s.relay.current; r != nil && r.Relay == s.relay.key && s.relay.lists {
+		if r := s.relay.current; r != nil && r.Relay == s.relay.key {
 			fail(5, "the owner has not got its group back")
 		}
 		return
@@ -517,8 +512,7 @@ func (s *scenario) isReachable(c *client, final *signedRoster) bool {
 	if !final.IsHosted() { // it depends on letters, and on the owner's storage
 		return !o.lostStorage && (!o.lostLetters || !c.stored.IsJoined() && s.wasNeverJoined(c))
 	}
-	// Only the list of groups leads a client to a roster that it has not heard of.
-	return s.relay.lists || c.stored.IsHosted() && c.stored.Roster.Relay == s.relay.key
+	return true
 }
 
 func (s *scenario) wasNeverJoined(c *client) bool { return c.stored == nil }
@@ -539,10 +533,6 @@ func (s *scenario) checkMembers(final *signedRoster) {
 				fail(4, "a device of %v has not followed another out of the group", c.key)
 			}
 		case state == nil && s.hasLeft(c.key): // and has lost its signal with its storage
-		case c.role == released:
-			if !o.lostLetters && !o.lostStorage && !o.wasHostile && !s.wasFoughtOver(c) && c.releasedKey != key {
-				fail(4, "the released client %v has %v", c.key, c.releasedKey)
-			}
 		case !s.isReachable(c, final):
 		case o.wasHostile && !final.IsHosted() && state.IsHosted() && state.Err() == nil && state.Latest() == key:
 			// It was shown a roster that the relay had refused, and keeps that until the owner's next change.
@@ -566,7 +556,7 @@ func (s *scenario) hasRecorded(k crypto.PublicKey) bool {
 // checkRecovery checks that an identity is enough to get the group back, with nobody else online.
 func (s *scenario) checkRecovery(final *signedRoster) {
 	c := pick(s.world, s.clients)
-	if !final.IsHosted() || !final.Has(c.key) || c.stored.Err() != nil || s.owner().stored.Err() != nil || c.role == released || s.records == nil {
+	if !final.IsHosted() || !final.Has(c.key) || c.stored.Err() != nil || s.owner().stored.Err() != nil || s.records == nil {
 		return
 	}
 	c.lasting = true
@@ -583,11 +573,6 @@ func (s *scenario) checkRecovery(final *signedRoster) {
 	if c.stored.Err() != nil || len(without(had, c.stored.LogKeys)) > 0 {
 		fail(5, "%v has not got the group back by itself: %v", c.key, c.stored)
 	}
-}
-
-// wasFoughtOver reports whether a released client holds the key of an epoch that has been overruled.
-func (s *scenario) wasFoughtOver(c *client) bool {
-	return c.releasedKey != nil && c.releasedKey.Epoch() >= s.owner().stored.KeyEpoch()
 }
 
 // mayBeLost reports whether a successful addition has a reason to have had no lasting effect.

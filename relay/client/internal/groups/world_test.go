@@ -37,14 +37,12 @@ type world struct {
 }
 
 type relay struct {
-	key      crypto.PublicKey
-	lists    bool // it has the list of groups, and sends parts
-	notifies bool // it also sends notices, and remembers who has left
-	left     map[crypto.PublicKey]uint32
-	hostile  bool
-	current  *roster.Roster
-	past     []*roster.Roster // that it has had
-	offered  []*roster.Roster // including those that it has refused
+	key     crypto.PublicKey
+	left    map[crypto.PublicKey]uint32
+	hostile bool
+	current *roster.Roster
+	past    []*roster.Roster // that it has had
+	offered []*roster.Roster // including those that it has refused
 }
 
 type block struct {
@@ -72,7 +70,6 @@ type role uint8
 const (
 	honest   role = iota
 	stubborn      // ignores its removal, and so keeps its keys
-	released      // takes nothing but the owner's key letters
 )
 
 type client struct {
@@ -101,8 +98,6 @@ type client struct {
 	outbox []letter
 	inbox  []*letter
 	calls  map[int]func(Done)
-
-	releasedKey *crypto.GroupKey
 
 	lastFetch int // fetches are numbered as they begin
 	leftAfter int // the last one that began before a notice of leaving that has reached the relay
@@ -167,9 +162,6 @@ func (w *world) start(c *client) {
 
 // step feeds a machine an event, and performs the effects.
 func (w *world) step(c *client, e Event) {
-	if c.role == released {
-		return
-	}
 	m, before := c.machine, c.machine.State
 	if c.env.Now = w.now + c.skew; c.env.RelayNow > 0 {
 		c.env.RelayNow = w.now
@@ -291,11 +283,9 @@ func (w *world) runTask(c *client) {
 }
 
 func (w *world) call(c *client, call Call, done func(Done)) {
-	if c.role != released {
-		call.Token = w.next()
-		c.calls[call.Token], c.machine.Owner, c.machine.ID = done, w.owner().key, groupID
-		w.step(c, call)
-	}
+	call.Token = w.next()
+	c.calls[call.Token], c.machine.Owner, c.machine.ID = done, w.owner().key, groupID
+	w.step(c, call)
 }
 
 func (w *world) connect(c *client) {
@@ -317,7 +307,7 @@ func (w *world) connect(c *client) {
 	onThisConnection(func() {
 		c.env = Env{
 			Login: login, Status: Online, RelayNow: w.now, Relay: w.relay.key,
-			Logs: true, Parts: w.relay.lists, Leaving: w.relay.notifies, Listing: w.relay.lists && !c.secondary,
+			Logs: true, Listing: !c.secondary,
 		}
 		onThisConnection(func() {
 			if r := w.shownTo(c); r != nil && c.env.Listing {
@@ -363,7 +353,7 @@ func (w *world) hasLeft(k crypto.PublicKey) bool {
 func (w *world) notify(old *roster.Roster) {
 	r := w.relay.current
 	for _, c := range w.sessions() {
-		if w.relay.notifies && c.env.Status != Offline && (r.Has(c.key) || old != nil && old.Has(c.key)) {
+		if c.env.Status != Offline && (r.Has(c.key) || old != nil && old.Has(c.key)) {
 			c.notice = r
 		}
 	}
@@ -443,7 +433,7 @@ func (w *world) submit(e Submit) error {
 		return roster.ErrEpoch
 	case old != nil && !r.Replaces(old, e.Repair):
 		return ErrOutrun
-	case old != nil && e.Basis != 0 && relay.notifies && !r.Overrules(old, e.Basis):
+	case old != nil && e.Basis != 0 && !r.Overrules(old, e.Basis):
 		return ErrOutrun
 	}
 	w.oracle.published(r)
@@ -541,10 +531,6 @@ func (w *world) deliver(c *client) bool {
 	switch {
 	case l.Key != nil && l.card != c.card, c.role == stubborn && l.Kind == RemovedSignal:
 		acknowledge()
-	case c.role == released:
-		if acknowledge(); l.Kind == KeyLetter && (c.releasedKey == nil || l.Key.Epoch() > c.releasedKey.Epoch()) {
-			c.releasedKey = l.Key
-		}
 	default:
 		e := Received{Token: w.next(), Letter: l.Letter}
 		if l.Kind == RosterLetter {
@@ -571,7 +557,7 @@ func (w *world) isAccepted(c *client) bool {
 
 // syncRecord does what a driver does with the identity's record of groups, and reports whether anything was due.
 func (w *world) syncRecord(c *client) bool {
-	if w.records == nil || c.env.Status != Online || c.role == released {
+	if w.records == nil || c.env.Status != Online {
 		return false
 	}
 	recorded, isRecorded := w.records[c.key]

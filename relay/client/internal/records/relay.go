@@ -15,8 +15,8 @@ import (
 const requestNumberSize = 32
 
 var (
-	// ErrUnsupported means that the relay keeps no records.
-	ErrUnsupported = errors.New("client: the relay keeps no records of identities; upgrade it to a newer version of sotto")
+	// ErrUnsupported means that the relay offers the session no records.
+	ErrUnsupported = errors.New("client: the relay offers no records to this session; they need a full login with handshake v2")
 
 	// ErrFull is wrapped by every *FullError.
 	ErrFull = errors.New("client: there is no room for the record")
@@ -54,9 +54,6 @@ func (t *Table) connection(ctx context.Context) (*exchange.Link, error) {
 
 func (t *Table) ask(ctx context.Context, body []byte) (*recordwire.Message, error) {
 	response, err := t.cfg.Requests.Do(ctx, body)
-	if t.cfg.RefusalCode(err) == frame.CodeUnknownVerb { // the request was repeated at another relay
-		return nil, ErrUnsupported
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -39,11 +39,8 @@ type Entry struct {
 	Frame    frame.Brep
 }
 
-// encodeEntries returns a record. It has version 1 if possible, which earlier releases can read.
+// encodeEntries returns a record of version 2.
 func encodeEntries(entries []*Entry) []byte {
-	if len(entries) == 1 && entries[0].Deadline.IsZero() {
-		return entries[0].encode()
-	}
 	size := 1
 	for _, e := range entries {
 		size += 8 + 4 + journalHead + e.Frame.Size()
@@ -51,7 +48,8 @@ func encodeEntries(entries []*Entry) []byte {
 	w := recordWriter{append(make([]byte, 0, size), listVersion)}
 	for _, e := range entries {
 		w.time(max(e.Deadline.UnixMilli(), 0))
-		w.bytes(e.encode())
+		w.uint32(uint32(journalHead + e.Frame.Size()))
+		w.b = e.appendTo(w.b)
 	}
 	return w.b
 }
@@ -77,8 +75,9 @@ func decodeEntries(item inbox.Item, sender crypto.PublicKey) (entries []*Entry, 
 	return entries, nil
 }
 
-func (e *Entry) encode() []byte {
-	b := append(make([]byte, 0, journalHead+e.Frame.Size()), journalVersion)
+// appendTo appends a value of version 1.
+func (e *Entry) appendTo(b []byte) []byte {
+	b = append(b, journalVersion)
 	b = append(b, e.To[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.Made.UnixMilli()))
 	return e.Frame.Append(append(b, e.Until))

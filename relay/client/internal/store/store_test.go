@@ -78,7 +78,7 @@ func TestJournalKeepsOrderAndSkipsUnknownVersions(t *testing.T) {
 		}
 	}
 	j.Close()
-	newer := want[0].encode()
+	newer := want[0].appendTo(nil)
 	newer[0] = listVersion + 1
 	s.put(t, OutboxBucket, numberKey(1<<63), newer)
 
@@ -92,9 +92,9 @@ func TestJournalKeepsOrderAndSkipsUnknownVersions(t *testing.T) {
 
 // FuzzJournal checks that every record that decodes is encoded to the same bytes.
 func FuzzJournal(f *testing.F) {
-	f.Add(numberKey(1), newEntry(f, 1, frame.TypeSealed, UntilHanded).encode())
-	f.Add(numberKey(1), newEntry(f, 1, frame.TypeData, UntilRead).encode())
-	f.Add(numberKey(1), newEntry(f, 1, frame.TypeSignedData, UntilStored).encode())
+	f.Add(numberKey(1), newEntry(f, 1, frame.TypeSealed, UntilHanded).appendTo(nil))
+	f.Add(numberKey(1), newEntry(f, 1, frame.TypeData, UntilRead).appendTo(nil))
+	f.Add(numberKey(1), newEntry(f, 1, frame.TypeSignedData, UntilStored).appendTo(nil))
 	sender := testenv.NumberedIdentity(1).Public()
 	f.Fuzz(func(t *testing.T, key string, value []byte) {
 		e, err := decodeEntry(inbox.Item{Key: key, Value: value}, sender)
@@ -102,7 +102,7 @@ func FuzzJournal(f *testing.F) {
 			return
 		}
 		require.Equal(t, key, numberKey(e.Number))
-		require.Equal(t, value, e.encode())
+		require.Equal(t, value, e.appendTo(nil))
 	})
 }
 

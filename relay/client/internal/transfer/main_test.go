@@ -107,9 +107,6 @@ func (n *node) SendControl(ctx context.Context, to Peer, c crypto.Content) (Sent
 
 func (n *node) SendDiscarded(Peer, [16]byte) { n.t.Error("a notice was sent, but no file was stored") }
 
-func (n *node) IsSecondary() bool       { return false }
-func (n *node) Promote(context.Context) {}
-
 // A delivery is one message: a Sent for its sender, and a Session for its recipient.
 type delivery struct {
 	settled chan struct{}
@@ -118,7 +115,6 @@ type delivery struct {
 
 func (d *delivery) settle()                  { d.once.Do(func() { close(d.settled) }) }
 func (d *delivery) Settled() <-chan struct{} { return d.settled }
-func (d *delivery) WasRead() bool            { return false }
 func (d *delivery) Flush()                   {}
 func (d *delivery) Ack(*frame.Brep)          { d.settle() }
 func (d *delivery) Skip(*frame.Brep)         {}

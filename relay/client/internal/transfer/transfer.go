@@ -56,12 +56,6 @@ type Link interface {
 
 	// SendDiscarded tells a sender, who may have left, that its file was deleted unread.
 	SendDiscarded(to Peer, transfer [16]byte)
-
-	// IsSecondary reports whether this is a secondary session, which older peers cannot answer.
-	IsSecondary() bool
-
-	// Promote makes it the primary session until ctx is done, if it is a secondary one and can. That is a reconnect.
-	Promote(ctx context.Context)
 }
 
 // PartOptions say how a part is sent.
@@ -91,9 +85,6 @@ type Sent interface {
 	// Wait waits for the requested receipt, and returns ErrStalled if it will not come. If ctx is
 	// done first, it withdraws the message. If the relay refused it, refusal has the reason.
 	Wait(ctx context.Context) (refusal frame.Code, err error)
-
-	// WasRead reports whether the receipt that Wait has got is the read receipt.
-	WasRead() bool
 
 	// Settled returns a channel that is closed when Wait would not block.
 	Settled() <-chan struct{}

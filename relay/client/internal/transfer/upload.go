@@ -31,9 +31,6 @@ const (
 
 	// reminderAfterReconnect replaces reminderBackoff when a reply may have been lost.
 	reminderAfterReconnect = 5 * time.Second
-
-	// answerDelay is how long after its read receipt the answer to an offer counts as lost.
-	answerDelay = 2 * time.Second
 )
 
 // reminderBackoff is how long a receiver may be silent before the offer is sent again. Its
@@ -72,14 +69,10 @@ type upload struct {
 	unsure    bool          // a reply may have been lost
 	reminding bool          // the receiver has not read the latest reminder
 	reminded  chan struct{} // receives when it has
-
-	answered   bool             // the receiver has said something since the latest offer
-	unanswered <-chan time.Time // fires answerDelay after the receiver has read that offer
 }
 
 type partResult struct {
 	index   int64
-	read    bool
 	refusal frame.Code
 	err     error
 }
@@ -150,7 +143,6 @@ func (u *upload) run(ctx context.Context) error {
 		}
 		select {
 		case <-u.feedback.changed:
-			u.answered = true
 			u.deposit.startAfter(depositAfterSilence)
 		case <-u.deposit.due():
 			u.deposit.active = true
@@ -160,9 +152,7 @@ func (u *upload) run(ctx context.Context) error {
 			u.unsure = false
 			err = u.remind(ctx)
 		case <-u.reminded:
-			u.reminding, u.unanswered = false, time.After(answerDelay)
-		case <-u.unanswered:
-			u.handleUnanswered(ctx)
+			u.reminding = false
 		case slot <- struct{}{}:
 			err = u.sendNext(ctx)
 		case r := <-u.results:
@@ -184,18 +174,6 @@ func (u *upload) run(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// handleUnanswered is called when the receiver has read an offer and had time to answer. If nothing
-// has come, its answers cannot reach us, and it may have refused the file: that must not be stored.
-func (u *upload) handleUnanswered(ctx context.Context) {
-	if u.answered {
-		return
-	}
-	if !u.deposit.isActive() {
-		u.deposit = nil
-	}
-	u.waiters.Go(func() { u.link.Promote(ctx) })
 }
 
 // withRefusal adds to err what the upload was waiting for, if that was the relay.
@@ -234,8 +212,6 @@ func (u *upload) sendNext(ctx context.Context) error {
 	o := PartOptions{IDPrefix: u.idPrefix(index), Quiet: index > 0, After: u.queued}
 	if u.deposit != nil {
 		o.Until, o.StoreFirst = Stored, index == 0 || u.deposit.active
-	} else if index == 0 && u.link.IsSecondary() {
-		o.Until, u.answered = Read, false
 	}
 	queued := make(chan struct{})
 	u.queued = queued
@@ -250,7 +226,6 @@ func (u *upload) sendNext(ctx context.Context) error {
 		}
 		if r.err = err; err == nil {
 			r.refusal, r.err = sent.Wait(ctx)
-			r.read = sent.WasRead()
 		}
 		free()
 		select {
@@ -269,9 +244,6 @@ func (u *upload) handleResult(r partResult) error {
 	}
 	switch d := u.deposit; {
 	case r.err == nil:
-		if r.index == 0 && r.read {
-			u.unanswered = time.After(answerDelay)
-		}
 		if r.index == 0 && d.due() == nil {
 			d.startAfter(depositAfterOffer)
 		}
@@ -305,7 +277,7 @@ func (u *upload) remind(ctx context.Context) error {
 		return err
 	}
 	u.reminders++
-	u.reminding, u.answered, u.unanswered = true, false, nil
+	u.reminding = true
 	u.feedback.expectRewind()
 	u.waiters.Go(func() {
 		_, _ = sent.Wait(ctx) // the transfer does not depend on it
