@@ -1,7 +1,6 @@
 package crypto
 
 import (
-	"strings"
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/internal/files"
@@ -17,6 +16,10 @@ const (
 	Text ContentType = 1 // UTF-8
 	JSON ContentType = 2 // a JSON text; not checked here
 	File ContentType = 3 // a name and any bytes
+
+	// These carry a large file, and occur only in SEALED frames (spec native.md, "Files").
+	FilePart    ContentType = 4
+	FileControl ContentType = 5
 )
 
 // A Content is what one client tells another, in the clear.
@@ -62,20 +65,12 @@ func ParseContent(b []byte) (Content, error) {
 			return Content{}, ErrMalformed
 		}
 		n := 1 + int(c.Data[0])
-		c.Name, c.Data = receivedName(string(c.Data[1:n])), c.Data[n:]
+		c.Name, c.Data = files.ReceivedName(string(c.Data[1:n])), c.Data[n:]
 	}
 	if err := c.check(); err != nil {
 		return Content{}, err
 	}
 	return c, nil
-}
-
-// receivedName escapes a name that its sender did not. A path stays as it is, to be refused.
-func receivedName(name string) string {
-	if strings.Contains(name, `\`) || len(name) > 255 {
-		return name
-	}
-	return files.EscapeName(name)
 }
 
 func (c Content) check() error {
@@ -92,10 +87,9 @@ func (c Content) check() error {
 // directory on any system: 1 to 255 bytes of UTF-8 without separators (/ and \)
 // and control characters, not "." or "..".
 //
-// The answer is the same everywhere, and older recipients refuse all other
-// names. So names that Windows takes for something else are refused too:
-// those with a colon (a drive or a stream), those that end in a dot or a space
-// (which it drops), and its devices with or without an extension ("nul.txt").
+// The answer is the same everywhere, so names that Windows takes for something
+// else are refused too: those with a colon (a drive or a stream), those that end in a
+// dot or a space (which it drops), and its devices with or without an extension ("nul.txt").
 // A name that begins with a dot or looks like another is safe in this sense;
 // what is shown to people and what may be overwritten is for the caller to mind.
 func SafeFileName(name string) bool {

@@ -292,7 +292,7 @@ func TestGroupRefusal(t *testing.T) {
 	assert.Contains(t, bob.exits(cli.ExitFailed, "group leave", ann.address+"/"+strings.Repeat("0", 32)).errOut, "no such group")
 }
 
-// withoutLastingCards keeps a client from looking up lasting cards, like an admin of an earlier release.
+// withoutLastingCards keeps a client from looking up lasting cards.
 type withoutLastingCards struct{ transport.Conn }
 
 func (c withoutLastingCards) Write(kind transport.Kind, messages [][]byte) (int, error) {

@@ -22,8 +22,8 @@ import (
 // Open opens the store in dir, creating it if necessary. o may be nil. If the store is
 // already open, in this process or another, Open fails immediately. Errors name the path
 // and suggest a remedy. A damaged store is never treated as empty; see Options.Quarantine.
-// An existing store opens even if the disk is full. Logs that an earlier release has written
-// are converted, after which that release refuses the store. The caller must close the DB.
+// An existing store opens even if the disk is full. The logs in a store of version 1
+// are converted, which gives it version 2. The caller must close the DB.
 //
 // If the store was last open over a day ago, the clock may be wrong. Open logs that, and
 // for an hour expired entries are only hidden, not erased.

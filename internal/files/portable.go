@@ -103,3 +103,11 @@ func isWindowsDevice(name string) bool {
 	}
 	return isPort && utf8.RuneCountInString(digit) == 1 && strings.Contains("0123456789¹²³", digit)
 }
+
+// ReceivedName escapes a name that its sender did not. A path stays as it is, to be refused.
+func ReceivedName(name string) string {
+	if strings.Contains(name, `\`) || len(name) > 255 {
+		return name
+	}
+	return EscapeName(name)
+}

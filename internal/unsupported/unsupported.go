@@ -10,7 +10,7 @@ import (
 // maxReason is how many bytes of a relay's reason are shown.
 const maxReason = 300
 
-// unknownCause stands in for the reason that relays up to release b8e068f6 do not give.
+// unknownCause stands in for the reason if the relay has given none.
 const unknownCause = "that may be turned off, or the relay may need a newer version of sotto"
 
 type featureError struct {

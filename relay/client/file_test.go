@@ -24,13 +24,14 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 	"github.com/sotto-relay/sotto/transport"
 )
 
 const (
-	part      = crypto.MaxPartSize
+	part      = filepart.MaxPartSize
 	firstPart = transfer.FirstPartSize
 )
 
@@ -339,7 +340,7 @@ func TestFileRefused(t *testing.T) {
 
 		for name, f := range map[string]FileSource{
 			"a/b": source("a/b", nil), "": source("", nil),
-			"size": {Name: "a", Size: -1}, "too large": {Name: "a", Size: crypto.MaxTransferSize + 1},
+			"size": {Name: "a", Size: -1}, "too large": {Name: "a", Size: filepart.MaxFileSize + 1},
 			"short": {Name: "a", Size: 5, Content: bytes.NewReader([]byte("four"))},
 		} {
 			require.Error(t, a.SendFile(t.Context(), bob.Public(), f), name)
@@ -412,8 +413,8 @@ func TestFileCancelled(t *testing.T) {
 						last, _ := b.last()
 						require.Equal(t, ErrFileRefused, last.Err)
 					default:
-						for _, ctl := range []crypto.TransferControl{
-							{Op: crypto.TransferAccept}, {Op: crypto.TransferHave, Have: 200}, {Op: crypto.TransferCancel},
+						for _, ctl := range []filepart.Control{
+							{Op: filepart.Accept}, {Op: filepart.Have, Have: 200}, {Op: filepart.Cancel},
 						} {
 							ctl.Transfer = f.Transfer
 							for _, to := range []*crypto.Identity{alice, bob} {
@@ -490,13 +491,13 @@ func TestFilePieces(t *testing.T) {
 }
 
 // parts returns a file in parts.
-func parts(name string, data []byte) []crypto.TransferPart {
+func parts(name string, data []byte) []filepart.Part {
 	first := min(len(data), firstPart)
-	all := []crypto.TransferPart{{
-		Header: &crypto.TransferHeader{Name: name, Size: int64(len(data)), SHA256: sha256.Sum256(data)}, Data: data[:first],
+	all := []filepart.Part{{
+		Header: &filepart.Header{Name: name, Size: int64(len(data)), SHA256: sha256.Sum256(data)}, Data: data[:first],
 	}}
 	for chunk := range slices.Chunk(data[first:], part) {
-		all = append(all, crypto.TransferPart{Index: uint32(len(all)), Data: chunk})
+		all = append(all, filepart.Part{Index: uint32(len(all)), Data: chunk})
 	}
 	all[len(all)-1].Last = true
 	return all

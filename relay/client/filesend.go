@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -169,7 +170,7 @@ func (c *Client) sendFile(ctx context.Context, to crypto.PublicKey, f FileSource
 	}
 	f.Name = wireName(f.Name)
 	switch {
-	case f.Size < 0 || f.Size > crypto.MaxTransferSize:
+	case f.Size < 0 || f.Size > filepart.MaxFileSize:
 		return false, ErrTooLarge
 	case !crypto.SafeFileName(f.Name):
 		return false, fmt.Errorf("client: invalid file name: %w", crypto.ErrMalformed)

@@ -31,8 +31,7 @@ func (e *MovedError) Unwrap() error { return ErrGroupElsewhere }
 // entry. Only authors and the owner can still delete entries there. Moving the group back ends this.
 //
 // AnnounceMove then repeats the removals that were made at the former relay and that the move has missed, and returns
-// those members, even with an error. If that relay is too old to keep a move, the error matches [errors.ErrUnsupported],
-// and the removals have been repeated all the same. It can be called again, also to correct the URL.
+// those members, even with an error. It can be called again, also to correct the URL.
 //
 // Those who have joined at the new relay are spared only if Move was called with this Config.Store, or on this Client.
 func (g *Group) AnnounceMove(ctx context.Context, former *Client, url string) (removed []crypto.PublicKey, err error) {

@@ -173,7 +173,7 @@ func (g *Group) Err() error {
 }
 
 // Members returns the members other than the owner. Only the owner knows them until the roster has
-// arrived, if the group has over 256 members, or if the owner's client is too old to keep a roster.
+// arrived, or if the group has over 256 members.
 func (g *Group) Members() []crypto.PublicKey {
 	s := g.parts.table.Get(g.name).State
 	if s == nil {
@@ -225,7 +225,7 @@ func (g *Group) call(op groups.Op, keys []crypto.PublicKey) groups.Call {
 }
 
 // AcceptingLoss returns a handle for the same group whose changes go ahead although the Client lacks the current
-// key, as a new device does if the relay or an admin is of an earlier release, and no other member is online. Such a
+// key, as a new device does if the roster has no key for its lasting card, and no other member is online. Such a
 // change starts a new epoch, and the entries whose keys the Client lacks are lost to it and to all later members, for good.
 //
 // On any other handle, a change of a hosted group waits 10 s for another member to supply the key, and then fails

@@ -28,8 +28,7 @@ type Letter struct {
 	Suite      crypto.Suite // zero unless sealed; only crypto.SuiteXWing is post-quantum
 
 	// Time is when the relay accepted the letter, if it has waited there, and otherwise when it
-	// arrived. It is never later than the arrival. The relay's time is its unverified word, and an
-	// older relay does not tell it.
+	// arrived. It is never later than the arrival. The relay's time is its unverified word.
 	Time time.Time
 
 	// Deadline is that of the sender's option [Deadline], or zero. It had not passed when the letter was handed over.

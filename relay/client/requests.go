@@ -31,7 +31,6 @@ func (c *Client) Unblock(ctx context.Context, key crypto.PublicKey) error {
 // Reserve names a contact for whom the relay keeps room in this identity's inbox, however much
 // strangers send. Each of up to 256 contacts has a sender's usual quota, and together they have the
 // size of a whole inbox. It lasts until Unreserve is called. The relay learns the list.
-// One that does not support it refuses with frame.CodeUnknownVerb.
 func (c *Client) Reserve(ctx context.Context, contact crypto.PublicKey) error {
 	_, err := c.requests.Do(ctx, request.Body("reserve", "key", contact.String()))
 	return err

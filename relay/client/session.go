@@ -322,7 +322,7 @@ func (s *session) read(ctx context.Context) error {
 			return err
 		case f.IsChannel():
 			s.channels.Deliver(&f)
-			inbound.AckUnread(s.conn, &f) // in case an older relay has stored it
+			inbound.AckUnread(s.conn, &f) // if a relay has stored it, it takes a place in the window
 		case isLetter(f.Type):
 			s.receiver.receive(s.conn, &f, since)
 		case f.Type == frame.TypeWaited && len(f.Payload) == 8:

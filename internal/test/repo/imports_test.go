@@ -128,7 +128,7 @@ var allowed = []struct {
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
 	{[]string{"relay/client/internal/endpoint"}, []string{"frame", "crypto", "relay/client/internal/request"}},
 	{[]string{"internal/wire/logs", "internal/wire/roster", "relay/client/internal/exchange"}, []string{"frame"}},
-	{[]string{"internal/wire/roster", "relay/client/internal/exchange"}, []string{"crypto"}},
+	{[]string{"internal/wire/filepart", "internal/wire/roster", "relay/client/internal/exchange"}, []string{"crypto"}},
 	{[]string{"relay/client/internal/extension"}, []string{"crypto", "relay/client/internal/endpoint", "relay/client/internal/exchange", "relay/client/internal/store"}},
 	{[]string{"relay/client/channel"}, []string{"frame", "crypto", "relay/client", "relay/client/internal/endpoint", "relay/client/internal/extension", "relay/client/channel/internal/"}},
 	{[]string{"relay/client/channel/internal/routing"}, []string{"crypto", "relay/client"}},
@@ -243,6 +243,7 @@ func init() {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
 	linked["internal/brepstore"], linked["internal/wire/roster"] = linked["crypto"], linked["crypto"]
+	linked["internal/wire/filepart"] = linked["crypto"]
 }
 
 // memoryModules find the memory limit. They come with package inbox, in addition to linked.

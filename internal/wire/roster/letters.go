@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
@@ -69,7 +70,7 @@ type Removal struct {
 }
 
 // Evidence returns a letter that shows an admin a roster, and removals that it bears out. The letter begins
-// like a key of epoch zero, which earlier releases reject.
+// like a key of epoch zero, which no group has.
 func Evidence(r *Roster, removals []Removal) crypto.Content {
 	b := binary.BigEndian.AppendUint16(slices.Concat(r.Admins.Group[:], make([]byte, 4)), uint16(len(removals)))
 	for _, removal := range removals {
@@ -115,7 +116,7 @@ const (
 
 const signalMarker = "grup"
 
-// A Signal is a message about a group, in the form of a file control that released clients ignore.
+// A Signal is a message about a group, in the form of a file control.
 type Signal struct {
 	Kind  SignalKind
 	Group logs.Group
@@ -124,7 +125,7 @@ type Signal struct {
 
 // Encode returns how the message's ID must begin, and its content.
 func (s Signal) Encode() (idPrefix []byte, content crypto.Content) {
-	return append([]byte(signalMarker), byte(s.Kind)), crypto.TransferControl{Transfer: s.Group, Op: crypto.TransferHave, Have: s.Epoch}.Content()
+	return append([]byte(signalMarker), byte(s.Kind)), filepart.Control{Transfer: s.Group, Op: filepart.Have, Have: s.Epoch}.Content()
 }
 
 // ParseSignal returns the signal in a message, if it is one. Its kind may be unknown.
@@ -132,6 +133,6 @@ func ParseSignal(id [16]byte, content crypto.Content) (s Signal, ok bool) {
 	if content.Type != crypto.FileControl || string(id[:len(signalMarker)]) != signalMarker {
 		return Signal{}, false
 	}
-	c, err := crypto.ParseTransferControl(content.Data)
-	return Signal{SignalKind(id[len(signalMarker)]), c.Transfer, c.Have}, err == nil && c.Op == crypto.TransferHave
+	c, err := filepart.ParseControl(content.Data)
+	return Signal{SignalKind(id[len(signalMarker)]), c.Transfer, c.Have}, err == nil && c.Op == filepart.Have
 }

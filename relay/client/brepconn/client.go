@@ -31,8 +31,7 @@ type ClientOptions struct {
 	AllowLegacy bool
 
 	// Token is an access token for a private relay. It is sent in the handshake, encrypted, if the
-	// relay asks for it (spec brep.md, "Presenting a token"). Older relays take a token only with
-	// the connection; see transport.WithToken.
+	// relay asks for it (spec brep.md, "Presenting a token").
 	Token string
 
 	// HandshakeTimeout limits the duration of the handshake. The default is 10 s.
@@ -53,8 +52,7 @@ type ClientOptions struct {
 
 	// Standby asks for a session that is the primary one whenever there is no other (spec native.md,
 	// "Standby sessions"). If the relay grants it, Client.Relay has handshake.FeatureStandby. Set Secondary
-	// too, or an earlier relay treats the login as an ordinary one. With Yielding, the session leaves
-	// the role to standby sessions without that option.
+	// too. With Yielding, the session leaves the role to standby sessions without that option.
 	Standby, Yielding bool
 
 	// SmallFrames asks the relay to keep messages with more than 4 MiB of payload in the inbox. A

@@ -106,8 +106,7 @@ func (w *writer) serve(ctx context.Context, link *endpoint.Link) {
 		if buf == nil {
 			buf = make([]byte, frame.MaxChannelPayload)
 		}
-		// An older relay would take the frame for a letter, and any relay ends a session for one that
-		// is too large.
+		// A relay ends the session for a frame that is too large.
 		payload := s.next(buf, link)
 		if payload != nil && link.Supported && len(payload) <= link.MaxPayload && link.Send(ctx, payload) != nil {
 			<-ctx.Done() // the connection is ending

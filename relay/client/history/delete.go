@@ -36,7 +36,7 @@ var (
 // is withdrawn at once, its Wait fails with [context.Canceled], and readers get nothing. Call Delete again if it was
 // interrupted. If the relay or its store cannot delete, the error matches [errors.ErrUnsupported], and says why.
 //
-// The relay finds most entries directly. Delete has to read the log back to those of earlier releases, or of members who
+// The relay finds most entries directly. Delete has to read the log back to entries without a trailer, or of members who
 // left before this client joined, and all of it for one that is gone, so pass many IDs in one call.
 func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	if l.id.Kind() != logs.KindFeed {
@@ -172,7 +172,7 @@ func (l *Log) sealDeletion(v *extension.View, target []byte, notice *frame.Brep,
 		if decodeLink(previous).number != 0 {
 			t[fieldPrevious] = previous
 		}
-		if author != self { // readers of earlier releases take all of these for one entry of the admin's
+		if author != self { // spec logs.md, "Deleting"
 			head := decodeLink(body)
 			t[fieldReplaces] = replacesField(author, &head)
 			copy(body, []byte{11: 1}) // the run zero, and the number 1

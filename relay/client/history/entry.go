@@ -86,7 +86,7 @@ const (
 	fieldCount
 )
 
-// A trailer follows the body of an entry, where readers of earlier releases see only padding. Each field is
+// A trailer follows the body of an entry, in its padding. Each field is
 // empty or absent if it does not apply.
 type trailer [fieldCount][]byte
 

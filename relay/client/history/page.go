@@ -41,8 +41,8 @@ type trail struct {
 func (l *Log) newTrail() trail { return trail{deleted: new(sync.Map), walk: walk{limits: l.limits}} }
 
 // Latest returns the last n entries of a feed, where n is 0 to 10,000. To follow the log from there, pass the
-// page's cursor to Read. It waits and fails as Read does. A relay of an earlier release sends the whole log
-// for each page. It fails if it has to pass over 131,072 entries that it cannot show, or over 1 GiB.
+// page's cursor to Read. It waits and fails as Read does. It also fails if it has to pass
+// over 131,072 entries that it cannot show, or over 1 GiB.
 func (l *Log) Latest(ctx context.Context, n int) (*Page, error) {
 	return l.page(ctx, n, logs.Anchor{Seq: endOfLog}, l.newTrail())
 }

@@ -28,8 +28,8 @@ func (s *session) StandbyRank() standby.Rank {
 	return standby.Reading
 }
 
-// IsLocalOnly implements standby.Session. A yielding session without the option for a secondary one has been promoted, in order
-// to get the answers to a file from another relay.
+// IsLocalOnly implements standby.Session. A yielding session that lacks the option for a secondary one is waiting for
+// the answer to a file, which may come from another relay. The Go client of 0536fc56 logs in like that.
 func (s *session) IsLocalOnly() bool {
 	return s.StandbyRank() == standby.Yielding && s.options&frame.FlagLoginSecondary != 0
 }
@@ -74,7 +74,6 @@ func (h requestHandler) claimPrimary(_ context.Context, q *request) error {
 const maxGroupLetter = 32 << 10
 
 // mayBeAboutGroups selects the letters for a yielding session, which would have to download the others only to skip them.
-// The first release answers a file with ordinary letters, of which the session gets copies; see Observes.
 func mayBeAboutGroups(m *relay.Message) bool {
 	if len(m.Data) > maxGroupLetter {
 		return false

@@ -194,7 +194,7 @@ func (c *cleaner) deleteIfGone(ctx context.Context, bucket string, id fileframe.
 	})
 }
 
-// sweepBucket deletes the marks or notes that a failure or an older release has left behind.
+// sweepBucket deletes the marks or notes whose files are gone.
 func (c *cleaner) sweepBucket(bucket string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
 	defer cancel()

@@ -8,13 +8,12 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
-// linkBucket has a mark for each file that was uploaded as a link. Marks are kept apart from the records, because
-// releases up to b8e068f6 cannot read a longer record, and may run in the same cluster.
+// linkBucket has a mark for each file that was uploaded as a link.
 const linkBucket = "file-links"
 
 const markVersion = 1
 
-// linkMark returns the mark of a complete file. Older releases leave a mark behind when they delete its file, so it
+// linkMark returns the mark of a complete file. A mark can outlast its file, so it
 // has the expiry, and does not fit a later file with the same id.
 func (r record) linkMark() []byte {
 	return binary.BigEndian.AppendUint64([]byte{markVersion}, uint64(r.expires))

@@ -8,8 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
-// noteBucket has a note for each file that was uploaded to a private relay. Like marks, notes are kept apart from the
-// records, so that earlier releases can still read those.
+// noteBucket has a note for each file that was uploaded to a private relay.
 const noteBucket = "file-uploaders"
 
 const noteVersion, noteSize = 1, 1 + 32 + 8

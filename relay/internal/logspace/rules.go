@@ -71,7 +71,7 @@ type grant struct {
 }
 
 func (r rules) decide(d demand) (g grant) {
-	// A log can be larger than its room: after a race for the last credit, or if an earlier release has written to it.
+	// A log can be larger than its room: after a race for the last credit, or if it was stored without a room.
 	recorded := d.record.Room()
 	room, need, payer := max(recorded, d.size), d.size+d.cost, Source{}
 	if recorded > 0 {

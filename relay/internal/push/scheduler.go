@@ -29,8 +29,8 @@ type Config struct {
 	Table  *Table
 	Sender Sender
 
-	// Allows reports whether a key may be told of a message now. The Admission is nil if an earlier release has stored the
-	// subscription.
+	// Allows reports whether a key may be told of a message now. The Admission is nil if the stored subscription
+	// lacks one.
 	Allows func(ctx context.Context, to Key, a *Admission, m *Message) (bool, error)
 
 	// Read returns the entry that is stored under the number of a message, or nil.

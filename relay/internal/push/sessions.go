@@ -97,7 +97,7 @@ func (s *Scheduler) holder(key Key, r *record) Session {
 			primary = nil
 		}
 	}
-	// Released clients name no device, and have no standby sessions.
+	// A client that names no device has no standby session.
 	if r.Slot == 0 && primary != nil && !primary.IsStandby() {
 		return primary
 	}

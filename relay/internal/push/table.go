@@ -148,7 +148,7 @@ func (t *Table) recipients(p place, m *Message) (all []*record) {
 		unnamed = t.get(place{key: p.key})
 	}
 	for _, r := range e.Records {
-		// A device that has since subscribed through an earlier client or node must not get each push twice.
+		// A device that has since subscribed without its name must not get each push twice.
 		isReplaced := unnamed.withEndpoint(r.Endpoint) != nil
 		if !isReplaced && !r.isSilenced() && (m.Log == nil || r.getsEntries()) {
 			all = append(all, r)

@@ -32,7 +32,7 @@ type index struct {
 	Renewed int64                   `json:"renewed"` // Unix time
 	Records map[recordwire.ID]entry `json:"records"`
 
-	// Releases up to d6342203 ignore these, and drop them when they write the index.
+	// A stored index may lack these.
 	Network Source `json:"network,omitzero"`
 	Created int64  `json:"created,omitzero"` // Unix time
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// resolvePath returns the path that a flag's value stands for. Earlier releases took quotes, comments
-// and ~ as part of the name. What they saved under such a name stays in use, because switching would
+// resolvePath returns the path that a flag's value stands for. Data may have been saved under a
+// name that includes the quotes, a comment or ~. Data under such a name stays in use, because switching would
 // lose a store, a key or pins.
 func (c *Context) resolvePath(f Flag, s Setting) (string, error) {
 	path, err := s.Text()

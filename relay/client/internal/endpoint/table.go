@@ -18,7 +18,7 @@ import (
 
 var (
 	// ErrUnsupported is channel.ErrUnsupported.
-	ErrUnsupported = errors.New("channel: the relay does not support channels; it needs a newer version of sotto")
+	ErrUnsupported = errors.New("channel: the relay offers no channels to this session; they need a full login with handshake v2")
 
 	// ErrInUse means that the client has already bound the endpoint.
 	ErrInUse = errors.New("this client is already listening for it")

@@ -96,7 +96,7 @@ func (d *Desk) queue(l *deskLetter) {
 func (d *Desk) SyncPasses(ctx context.Context) error { return d.passes.sync(ctx) }
 
 // keepRelayCurrent shares the links after each login and then keeps their passes up to date, until the client ends. That also
-// moves the links of earlier releases into the record.
+// moves the links that only the Store has into the record.
 func (d *Desk) keepRelayCurrent() {
 	for {
 		link, err := d.cfg.Connections.Link(d.cfg.Life)

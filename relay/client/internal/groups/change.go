@@ -142,7 +142,7 @@ func (m *Machine) serveCall() bool {
 }
 
 // mayHaveLeft reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay
-// knows that, unless it or the key's client is of an earlier release. An admin also acts on a member's signal
+// knows that, if the key's client could tell it. An admin also acts on a member's signal
 // before it adds the key, but not on that of another admin.
 func (m *Machine) mayHaveLeft(k crypto.PublicKey) bool {
 	return slices.Contains(m.sync.left, k) || !m.owns() && k != m.Self && slices.Contains(m.State.Admins(), k)
@@ -197,7 +197,7 @@ func (m *Machine) repair() bool {
 	isAdmin := s.IsAdmin(m.Self)
 	switch {
 	case !s.IsHosted() && (c.verdict != behind || s.Roster == nil):
-		lacksRoster := s.Roster == nil && len(s.Members) <= roster.MaxMembers // an earlier release has made the group
+		lacksRoster := s.Roster == nil && len(s.Members) <= roster.MaxMembers // the group was stored without one
 		if !isAdmin || m.Secondary || !lacksRoster && !s.needsRepair() && s.HasKey() {
 			return false
 		}

@@ -180,7 +180,7 @@ func (m *Machine) takeRosterLetter(e Received) {
 	switch s := m.State; {
 	case s.accepts(r):
 		logKeys := e.LogKeys
-		if key.Epoch() != r.Epoch { // an earlier release may send that
+		if key.Epoch() != r.Epoch { // a stored letter may have such a key
 			key, logKeys = nil, nil
 		}
 		if r.IsHosted() && !s.IsHosted() { // the letter may be old

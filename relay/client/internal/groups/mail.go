@@ -117,7 +117,7 @@ func (m *Machine) isToAnnounce(before *State, r *roster.Roster) bool {
 }
 
 // announce notes who must be told of the difference from an earlier state. That is the duty of whoever has
-// signed the roster, and of the owner, from whom alone released members take keys.
+// signed the roster, and of the owner, from whom alone members take key letters.
 func (m *Machine) announce(before *State) {
 	s := m.State
 	isNew := idOf(s.Roster) != idOf(before.Roster)

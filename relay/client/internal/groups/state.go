@@ -301,7 +301,7 @@ func (s *State) mayRejoin(self crypto.PublicKey, r *roster.Roster) bool {
 	return self != s.Owner && Membership{since(m, r), r.Admins.Serial, s.Ended, s.EndedAdmins}.IsActive()
 }
 
-// Upgrade completes a State that an earlier release has stored, with its removed keys and whether it may have
+// Upgrade completes a State from a record of an earlier version, with its removed keys and whether it may have
 // failed to tell the members of a change. Removals had no epoch then, and get that of the latest key.
 func (s *State) Upgrade(removed []crypto.PublicKey, untold bool) {
 	if s.HasEnded() {

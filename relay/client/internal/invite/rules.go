@@ -56,7 +56,7 @@ type Terms struct {
 	Link
 	Page          string
 	Uses          int
-	Epoch, Admins uint32 // the group's epoch and admin serial when the link was made; only earlier releases use the serial
+	Epoch, Admins uint32 // the group's epoch and admin serial when the link was made; the serial is only stored
 	Revoked       bool
 	Copied        bool `json:",omitempty"` // another device of the identity made the link
 }

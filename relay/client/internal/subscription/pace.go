@@ -35,7 +35,7 @@ func (s *Set) checkPace() {
 	}
 	if fast != p.fast {
 		p.fast = fast
-		_, _ = s.requests.Post(fmt.Appendf(nil, `{"t":"set_pace","fast":%t}`, fast), nil) // an older relay refuses it
+		_, _ = s.requests.Post(fmt.Appendf(nil, `{"t":"set_pace","fast":%t}`, fast), nil)
 	}
 }
 

@@ -91,7 +91,7 @@ func (s *Set) Connect() <-chan struct{} {
 		}
 	}
 	if s.visible.Load() {
-		restore(visibilityRequest(true), func(*frame.Response, error) {}) // an older relay refuses it
+		restore(visibilityRequest(true), func(*frame.Response, error) {})
 	}
 	for k, feeds := range s.feeds {
 		if k.Kind != Watch {

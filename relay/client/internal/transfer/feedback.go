@@ -3,7 +3,7 @@ package transfer
 import (
 	"sync"
 
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // maxRewinds is how often a receiver may go back without making progress in between.
@@ -31,16 +31,16 @@ func newFeedback() *feedback {
 
 // update processes a control message from the receiver. A repeated or lower position means that
 // the receiver has lost what followed: the offer in a restart, or parts in a power cut.
-func (f *feedback) update(c *crypto.TransferControl) {
+func (f *feedback) update(c *filepart.Control) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	have := int64(c.Have)
 	switch {
-	case c.Op == crypto.TransferCancel:
+	case c.Op == filepart.Cancel:
 		f.cancelled = true
-	case c.Op == crypto.TransferAccept && !f.accepted:
+	case c.Op == filepart.Accept && !f.accepted:
 		f.accepted = true
-	case c.Op == crypto.TransferAccept:
+	case c.Op == filepart.Accept:
 		f.accepted, f.have, f.rewind = false, -1, true
 		f.rewinds++
 	case have > f.have:

@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -28,7 +28,7 @@ type outcome struct {
 }
 
 // headerSum hashes a header, so that the store does not contain file names.
-func headerSum(h *crypto.TransferHeader) [32]byte {
+func headerSum(h *filepart.Header) [32]byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(h.Size))
 	return sha256.Sum256(append(append(b, h.SHA256[:]...), h.Name...))
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -33,7 +33,7 @@ func TestHistory(t *testing.T) {
 		}
 		k := func(n int) key { return key{from, [16]byte{byte(n), byte(n >> 8)}} }
 		complete := func(n int) outcome {
-			return outcome{complete: true, lastPart: uint32(n), headerSum: headerSum(&crypto.TransferHeader{Name: strconv.Itoa(n), Size: 9})}
+			return outcome{complete: true, lastPart: uint32(n), headerSum: headerSum(&filepart.Header{Name: strconv.Itoa(n), Size: 9})}
 		}
 		h := open()
 		for n := range maxOutcomes + 10 {

@@ -1,7 +1,7 @@
 package transfer
 
 import (
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // A layout divides a file into parts. All parts between the first and the last are full, so each
@@ -13,7 +13,7 @@ type layout struct {
 
 // parts returns the number of parts.
 func (l layout) parts() int64 {
-	return 1 + (l.size-l.first+crypto.MaxPartSize-1)/crypto.MaxPartSize
+	return 1 + (l.size-l.first+filepart.MaxPartSize-1)/filepart.MaxPartSize
 }
 
 // offset returns where a part begins, or the size of the file for an index beyond the last.
@@ -21,7 +21,7 @@ func (l layout) offset(index int64) int64 {
 	if index == 0 {
 		return 0
 	}
-	return min(l.first+(index-1)*crypto.MaxPartSize, l.size)
+	return min(l.first+(index-1)*filepart.MaxPartSize, l.size)
 }
 
 // length returns the length of a part, or zero for an index beyond the last.
@@ -35,11 +35,11 @@ func (l layout) whole(n int64) int64 {
 	case n == l.size:
 		return l.parts()
 	}
-	return 1 + (n-l.first)/crypto.MaxPartSize
+	return 1 + (n-l.first)/filepart.MaxPartSize
 }
 
 // fits reports whether a part's index, length and Last flag agree with the layout.
-func (l layout) fits(p *crypto.TransferPart) bool {
+func (l layout) fits(p *filepart.Part) bool {
 	i := int64(p.Index)
 	return l.first <= l.size && i < l.parts() && len(p.Data) == l.length(i) && p.Last == (i == l.parts()-1)
 }

@@ -21,12 +21,13 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const part = crypto.MaxPartSize
+const part = filepart.MaxPartSize
 
 // A network delivers messages between Managers at once, without a relay or encryption.
 type network struct {
@@ -161,14 +162,14 @@ func (h *hand) begin() {
 }
 
 // part sends a part, and waits until it has been handled.
-func (h *hand) part(p crypto.TransferPart) {
+func (h *hand) part(p filepart.Part) {
 	p.Transfer = h.id
 	c, err := p.Content()
 	require.NoError(h.t, err)
 	h.deliver(c)
 }
 
-func (h *hand) control(c crypto.TransferControl) {
+func (h *hand) control(c filepart.Control) {
 	c.Transfer = h.id
 	h.deliver(c.Content())
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // TestPartialNames: which names files get, and what becomes of hidden ones.
@@ -63,7 +64,7 @@ func TestPartialNames(t *testing.T) {
 
 // TestLayout: the sums of parts.
 func TestLayout(t *testing.T) {
-	for _, size := range []int64{0, 1, part, 2*part + 1, 10 * part, crypto.MaxTransferSize} {
+	for _, size := range []int64{0, 1, part, 2*part + 1, 10 * part, filepart.MaxFileSize} {
 		for _, first := range []int64{0, 1, FirstPartSize, part} {
 			if first > size {
 				continue

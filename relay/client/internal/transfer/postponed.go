@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 const (
@@ -44,7 +44,7 @@ func (r *receiver) postpone(d *download, why error) {
 	r.undecided[p] = true
 	r.deactivate(d, outcome{postponed: p})
 	r.sendReason(d, why)
-	r.sendOp(d.sender, d.key, crypto.TransferCancel)
+	r.sendOp(d.sender, d.key, filepart.Cancel)
 	if d.stored.whole || len(r.undecided) > maxOutcomes {
 		r.reportStaying(p)
 	}

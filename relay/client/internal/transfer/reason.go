@@ -6,13 +6,12 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // A reason tells the other side why a transfer is about to be cancelled (spec native.md, "Files").
-// It travels as a position of the transfer with the inverted ID, because older clients ignore those
-// for unknown transfers, but report an unknown operation as an error.
+// It travels as a position of the transfer with the inverted ID (spec native.md, "Files").
 type reason uint32
 
 const (
@@ -54,8 +53,8 @@ func (r reason) explain(err error) error {
 	return err
 }
 
-func (r reason) control(transfer [16]byte) crypto.TransferControl {
-	return crypto.TransferControl{Transfer: inverted(transfer), Op: crypto.TransferHave, Have: uint32(r)}
+func (r reason) control(transfer [16]byte) filepart.Control {
+	return filepart.Control{Transfer: inverted(transfer), Op: filepart.Have, Have: uint32(r)}
 }
 
 func inverted(id [16]byte) [16]byte {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // A receiver handles incoming transfers on one goroutine. Others pass it work through jobs.
@@ -41,7 +41,7 @@ type receiver struct {
 type download struct {
 	key    key
 	sender Peer // of the latest offer
-	header crypto.TransferHeader
+	header filepart.Header
 	layout layout
 	time   time.Time   // of the first offer
 	stored *storedFile // nil unless the sender may leave the file at the relay
@@ -122,7 +122,7 @@ func (r *receiver) run() {
 	}
 }
 
-func (r *receiver) handlePart(m *Message, p *crypto.TransferPart) {
+func (r *receiver) handlePart(m *Message, p *filepart.Part) {
 	k := key{m.Header.Sender, p.Transfer}
 	switch d := r.active[k]; {
 	case d == nil && p.Header == nil:
@@ -153,7 +153,7 @@ func (r *receiver) handleStray(k key, m *Message, last bool) {
 		return
 	}
 	if !known { // ask for the offer, once
-		r.sendOp(m.sender(), k, crypto.TransferAccept)
+		r.sendOp(m.sender(), k, filepart.Accept)
 	}
 	if (m.isStored() || o.stored) && !o.reported {
 		o.reported = true
@@ -163,7 +163,7 @@ func (r *receiver) handleStray(k key, m *Message, last bool) {
 }
 
 // handleOffer checks part 0 of a new transfer, and passes it to the policy.
-func (r *receiver) handleOffer(k key, m *Message, p *crypto.TransferPart) {
+func (r *receiver) handleOffer(k key, m *Message, p *filepart.Part) {
 	d := &download{
 		key: k, sender: m.sender(), header: *p.Header, layout: layout{p.Header.Size, int64(len(p.Data))},
 		firstPart: p.Data, offer: m, time: m.Time, cancelPolicy: func() {}, progressed: time.Now(),
@@ -183,7 +183,7 @@ func (r *receiver) handleOffer(k key, m *Message, p *crypto.TransferPart) {
 		m.ack()
 		r.history.set(k, outcome{offer: m.Header.ID})
 		r.sendReason(d, ErrDamaged)
-		r.sendOp(d.sender, k, crypto.TransferCancel)
+		r.sendOp(d.sender, k, filepart.Cancel)
 	case r.takeOver(d) || r.makeRoom(k.peer):
 		r.askPolicy(d)
 	default:
@@ -224,7 +224,7 @@ func (r *receiver) askPolicy(d *download) {
 
 // handleRepeatedOffer handles part 0 of an active transfer. Either the relay has delivered it
 // again, or the sender wants to know the position.
-func (r *receiver) handleRepeatedOffer(d *download, m *Message, p *crypto.TransferPart) {
+func (r *receiver) handleRepeatedOffer(d *download, m *Message, p *filepart.Part) {
 	if *p.Header != d.header || int64(len(p.Data)) != d.layout.first {
 		m.ack()
 		r.fail(d, ErrDamaged)
@@ -270,10 +270,10 @@ func (r *receiver) accept(d *download, file *partial) {
 	case err != nil:
 		r.postpone(d, err)
 	case d.next == 0:
-		r.sendOp(d.sender, d.key, crypto.TransferAccept)
+		r.sendOp(d.sender, d.key, filepart.Accept)
 		r.write(d, d.firstPart)
 	default:
-		r.sendOp(d.sender, d.key, crypto.TransferAccept)
+		r.sendOp(d.sender, d.key, filepart.Accept)
 		r.progress(d)
 	}
 	d.firstPart = nil
@@ -285,7 +285,7 @@ func (r *receiver) accept(d *download, file *partial) {
 }
 
 // handleData handles a part after the first, of an accepted transfer.
-func (r *receiver) handleData(d *download, m *Message, p *crypto.TransferPart) {
+func (r *receiver) handleData(d *download, m *Message, p *filepart.Part) {
 	defer r.release(d.key, m)
 	switch i := int64(p.Index); {
 	case !d.layout.fits(p):
@@ -367,7 +367,7 @@ func (r *receiver) fail(d *download, why error) {
 		r.link.SendDiscarded(d.sender, d.key.id)
 	}
 	r.abandon(d, why, o)
-	r.sendOp(d.sender, d.key, crypto.TransferCancel)
+	r.sendOp(d.sender, d.key, filepart.Cancel)
 }
 
 // abandon removes a transfer's partial file and reports the final event.

@@ -15,18 +15,19 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // parts returns a file in parts.
-func parts(name string, data []byte) []crypto.TransferPart {
+func parts(name string, data []byte) []filepart.Part {
 	l := layout{int64(len(data)), min(int64(len(data)), FirstPartSize)}
-	var all []crypto.TransferPart
+	var all []filepart.Part
 	for i := range l.parts() {
-		all = append(all, crypto.TransferPart{
+		all = append(all, filepart.Part{
 			Index: uint32(i), Last: i == l.parts()-1, Data: data[l.offset(i):][:l.length(i)],
 		})
 	}
-	all[0].Header = &crypto.TransferHeader{Name: name, Size: l.size, SHA256: sha256.Sum256(data)}
+	all[0].Header = &filepart.Header{Name: name, Size: l.size, SHA256: sha256.Sum256(data)}
 	return all
 }
 
@@ -36,27 +37,27 @@ func TestFileLies(t *testing.T) {
 	testenv.Medium(t)
 	skipInRace(t)
 	data := content(3 * part)
-	edit := func(change func(p []crypto.TransferPart)) []crypto.TransferPart {
+	edit := func(change func(p []filepart.Part)) []filepart.Part {
 		p := parts("a", data)
 		change(p)
 		return p
 	}
 	other := *parts("b", data)[0].Header
-	for name, p := range map[string][]crypto.TransferPart{
-		"other bytes":          edit(func(p []crypto.TransferPart) { p[1].Data = bytes.Repeat([]byte{1}, part) }),
-		"other sum":            edit(func(p []crypto.TransferPart) { p[0].Header.SHA256[0]++ }),
-		"longer than its name": edit(func(p []crypto.TransferPart) { p[0].Header.Size-- }),
-		"shorter":              edit(func(p []crypto.TransferPart) { p[0].Header.Size++ }),
-		"more than the size":   edit(func(p []crypto.TransferPart) { p[0].Header.Size = 3 }),
-		"ends early":           edit(func(p []crypto.TransferPart) { p[1].Last = true }),
-		"does not end":         edit(func(p []crypto.TransferPart) { p[3].Last = false }),
-		"all in the first":     edit(func(p []crypto.TransferPart) { p[0].Last = true }),
-		"short part":           edit(func(p []crypto.TransferPart) { p[2].Data = p[2].Data[1:] }),
-		"empty part":           edit(func(p []crypto.TransferPart) { p[1].Data = nil }),
-		"beyond the end":       edit(func(p []crypto.TransferPart) { p[2].Index = 9 }),
-		"far beyond":           edit(func(p []crypto.TransferPart) { p[2].Index = 1<<32 - 1 }),
-		"two offers":           edit(func(p []crypto.TransferPart) { p[2] = p[0]; p[2].Header = &other }),
-		"two beginnings":       edit(func(p []crypto.TransferPart) { p[2] = p[0]; p[2].Data = p[2].Data[1:] }),
+	for name, p := range map[string][]filepart.Part{
+		"other bytes":          edit(func(p []filepart.Part) { p[1].Data = bytes.Repeat([]byte{1}, part) }),
+		"other sum":            edit(func(p []filepart.Part) { p[0].Header.SHA256[0]++ }),
+		"longer than its name": edit(func(p []filepart.Part) { p[0].Header.Size-- }),
+		"shorter":              edit(func(p []filepart.Part) { p[0].Header.Size++ }),
+		"more than the size":   edit(func(p []filepart.Part) { p[0].Header.Size = 3 }),
+		"ends early":           edit(func(p []filepart.Part) { p[1].Last = true }),
+		"does not end":         edit(func(p []filepart.Part) { p[3].Last = false }),
+		"all in the first":     edit(func(p []filepart.Part) { p[0].Last = true }),
+		"short part":           edit(func(p []filepart.Part) { p[2].Data = p[2].Data[1:] }),
+		"empty part":           edit(func(p []filepart.Part) { p[1].Data = nil }),
+		"beyond the end":       edit(func(p []filepart.Part) { p[2].Index = 9 }),
+		"far beyond":           edit(func(p []filepart.Part) { p[2].Index = 1<<32 - 1 }),
+		"two offers":           edit(func(p []filepart.Part) { p[2] = p[0]; p[2].Header = &other }),
+		"two beginnings":       edit(func(p []filepart.Part) { p[2] = p[0]; p[2].Data = p[2].Data[1:] }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, r *network) {
@@ -128,7 +129,7 @@ func TestFileOrder(t *testing.T) {
 		alice.begin()
 		alice.part(p[3])
 		require.EqualValues(t, len(p)-1, alice.have)
-		alice.control(crypto.TransferControl{Op: crypto.TransferCancel})
+		alice.control(filepart.Control{Op: filepart.Cancel})
 		require.Len(t, b.saved(), 2)
 
 		// A part of nothing: begin again, once.
@@ -219,7 +220,7 @@ func TestFileCancelFlood(t *testing.T) {
 		}
 		h := r.hand(t, testenv.NumberedIdentity(1), bob.Public())
 		for range 10 {
-			h.control(crypto.TransferControl{Op: crypto.TransferCancel})
+			h.control(filepart.Control{Op: filepart.Cancel})
 		}
 		require.LessOrEqual(t, len(b.in.jobs.jobs), maxJobs+1)
 	})
@@ -239,7 +240,7 @@ func TestFileStrays(t *testing.T) {
 		h := r.hand(t, testenv.NumberedIdentity(3), bob.Public())
 		for n := range maxOutcomes + 1 {
 			h.id = [16]byte{byte(n), byte(n >> 8)}
-			h.part(crypto.TransferPart{Index: 5})
+			h.part(filepart.Part{Index: 5})
 		}
 		require.NoError(t, a.sendFile(t.Context(), bob.Public(), f))
 		require.Equal(t, []string{"a"}, b.saved())

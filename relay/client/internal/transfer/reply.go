@@ -3,8 +3,8 @@ package transfer
 import (
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // A control message that the relay refuses is retried for about an hour and a half. The number of
@@ -24,7 +24,7 @@ const (
 // A reply is a control message from the receiver to a sender.
 type reply struct {
 	to      Peer
-	control crypto.TransferControl
+	control filepart.Control
 	retries int
 }
 
@@ -36,13 +36,13 @@ func (r *receiver) sendReason(d *download, why error) {
 }
 
 // sendOp sends an accept or a cancel.
-func (r *receiver) sendOp(to Peer, k key, op crypto.TransferOp) {
-	r.sendReply(reply{to: to, control: crypto.TransferControl{Transfer: k.id, Op: op}})
+func (r *receiver) sendOp(to Peer, k key, op filepart.Op) {
+	r.sendReply(reply{to: to, control: filepart.Control{Transfer: k.id, Op: op}})
 }
 
 // sendHave tells a sender the index of the latest part that was written.
 func (r *receiver) sendHave(to Peer, k key, index uint32) Sent {
-	return r.sendReply(reply{to: to, control: crypto.TransferControl{Transfer: k.id, Op: crypto.TransferHave, Have: index}})
+	return r.sendReply(reply{to: to, control: filepart.Control{Transfer: k.id, Op: filepart.Have, Have: index}})
 }
 
 // sendReply sends a reply, and retries it in the background after a temporary refusal. It returns
@@ -73,7 +73,7 @@ func (r *receiver) sendReply(re reply) Sent {
 // retryReply sends a refused reply again, unless it reports an outdated position.
 func (r *receiver) retryReply(re reply) {
 	d := r.active[key{re.to.Key, re.control.Transfer}]
-	if re.control.Op == crypto.TransferHave && d != nil && d.next != int64(re.control.Have)+1 {
+	if re.control.Op == filepart.Have && d != nil && d.next != int64(re.control.Have)+1 {
 		return
 	}
 	re.retries++

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // MaxInFlight is how many parts, of all files together, may lack a receipt from the relay. Other
@@ -80,7 +81,7 @@ func (s *sender) sendCancel(k key, unreadable bool) {
 	if unreadable {
 		_, _ = s.link.SendControl(ctx, Peer{Key: k.peer}, reasonChanged.control(k.id).Content())
 	}
-	control := crypto.TransferControl{Transfer: k.id, Op: crypto.TransferCancel}
+	control := filepart.Control{Transfer: k.id, Op: filepart.Cancel}
 	sent, err := s.link.SendControl(ctx, Peer{Key: k.peer}, control.Content())
 	if err != nil {
 		return // the receiver will time out

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // TestFileSender: a sender goes back when it is told to, but not for ever, and is
@@ -35,20 +36,20 @@ func TestFileSender(t *testing.T) {
 			return wait
 		}
 		wait := send()
-		h.control(crypto.TransferControl{Op: crypto.TransferAccept})
+		h.control(filepart.Control{Op: filepart.Accept})
 		require.Equal(t, end(16), p.latest(), "a window from nothing")
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 10})
+		h.control(filepart.Control{Op: filepart.Have, Have: 10})
 		require.Equal(t, end(27), p.latest())
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 4})
+		h.control(filepart.Control{Op: filepart.Have, Have: 4})
 		require.Equal(t, end(21), p.latest())
-		h.control(crypto.TransferControl{Op: crypto.TransferAccept})
+		h.control(filepart.Control{Op: filepart.Accept})
 		require.EqualValues(t, FirstPartSize, p.latest(), "the offer again, and no more")
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 30})
+		h.control(filepart.Control{Op: filepart.Have, Have: 30})
 		require.Equal(t, end(41), p.latest())
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 1 << 31})
+		h.control(filepart.Control{Op: filepart.Have, Have: 1 << 31})
 		require.NoError(t, wait(), "it says that it has all")
 
-		for _, say := range []crypto.TransferControl{{Op: crypto.TransferAccept}, {Op: crypto.TransferHave, Have: 3}} {
+		for _, say := range []filepart.Control{{Op: filepart.Accept}, {Op: filepart.Have, Have: 3}} {
 			wait = send()
 			for range 2 + maxRewinds + maxRewinds {
 				h.control(say)
@@ -57,9 +58,9 @@ func TestFileSender(t *testing.T) {
 		}
 
 		wait = send()
-		h.control(crypto.TransferControl{Op: crypto.TransferAccept})
+		h.control(filepart.Control{Op: filepart.Accept})
 		time.Sleep(6 * 24 * time.Hour)
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 10})
+		h.control(filepart.Control{Op: filepart.Have, Have: 10})
 		time.Sleep(6 * 24 * time.Hour)
 		before := time.Now()
 		require.Equal(t, ErrStalled, wait())
@@ -79,7 +80,7 @@ func TestFileReminder(t *testing.T) {
 		p := &probe{ReaderAt: bytes.NewReader(data)}
 		wait := background(t.Context(), a, bob.Public(), Source{Name: "a", Size: int64(len(data)), Content: p, Transfer: h.id})
 		synctest.Wait()
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 3})
+		h.control(filepart.Control{Op: filepart.Have, Have: 3})
 		window := layout{int64(len(data)), FirstPartSize}.offset(20)
 		require.Equal(t, window, p.latest())
 		time.Sleep(reminderBackoff.Min - time.Second)
@@ -89,10 +90,10 @@ func TestFileReminder(t *testing.T) {
 		sent := a.sent.Load()
 		time.Sleep(24 * time.Hour)
 		require.LessOrEqual(t, a.sent.Load(), sent)
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 3})
+		h.control(filepart.Control{Op: filepart.Have, Have: 3})
 		require.Equal(t, window, p.latest(), "once more what followed")
 		require.Zero(t, a.out.active[key{bob.Public(), h.id}].rewinds)
-		h.control(crypto.TransferControl{Op: crypto.TransferHave, Have: 100})
+		h.control(filepart.Control{Op: filepart.Have, Have: 100})
 		require.NoError(t, wait())
 	})
 }

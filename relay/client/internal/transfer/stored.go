@@ -3,7 +3,7 @@ package transfer
 import (
 	"time"
 
-	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 // This file has the receiver's side of spec native.md, "Files for an absent recipient". The sender
@@ -13,7 +13,7 @@ const (
 	// Parts that wait for the policy fill the relay's window, so they are held only briefly, and
 	// only up to twice its size.
 	holdEarly = 5 * time.Second
-	maxEarly  = 16 << 20 / crypto.MaxPartSize
+	maxEarly  = 16 << 20 / filepart.MaxPartSize
 
 	// maxSkipped is how many parts of one file can be deleted at once if its sender cancels it.
 	maxSkipped = 256
@@ -32,7 +32,7 @@ type storedFile struct {
 
 type earlyPart struct {
 	message *Message
-	part    *crypto.TransferPart
+	part    *filepart.Part
 }
 
 func (s *storedFile) takeEarly() []earlyPart {
@@ -86,7 +86,7 @@ func (d *download) maySeemSent() bool {
 }
 
 // handleStoredPart handles a part after the first.
-func (r *receiver) handleStoredPart(d *download, m *Message, p *crypto.TransferPart) {
+func (r *receiver) handleStoredPart(d *download, m *Message, p *filepart.Part) {
 	s := d.stored
 	s.begun, s.whole = true, s.whole || p.Last && m.isStored()
 	switch {

@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -161,23 +162,23 @@ func (m *Manager) Run() { m.in.run() }
 // it returns an error, the Manager acknowledges or skips the message.
 func (m *Manager) Take(msg *Message, content crypto.Content) error {
 	if content.Type == crypto.FilePart {
-		part, err := crypto.ParseTransferPart(content.Data)
+		part, err := filepart.ParsePart(content.Data)
 		if err != nil {
 			return err
 		}
 		return m.in.jobs.tryPost(len(part.Data), func() { m.in.handlePart(msg, &part) })
 	}
-	control, err := crypto.ParseTransferControl(content.Data)
+	control, err := filepart.ParseControl(content.Data)
 	if err != nil {
 		return err
 	}
 	k := key{msg.Header.Sender, control.Transfer}
 	if f := m.out.lookup(k); f != nil {
 		f.update(&control)
-	} else if control.Op == crypto.TransferHave {
+	} else if control.Op == filepart.Have {
 		m.takeReason(key{k.peer, inverted(k.id)}, reason(control.Have))
 	}
-	if control.Op != crypto.TransferCancel {
+	if control.Op != filepart.Cancel {
 		msg.ack()
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
 const (
@@ -79,7 +80,7 @@ type partResult struct {
 
 // hash computes the SHA-256 of the source, and the checksums of its parts.
 func (u *upload) hash(ctx context.Context) error {
-	h, buf := sha256.New(), make([]byte, min(u.source.Size, crypto.MaxPartSize))
+	h, buf := sha256.New(), make([]byte, min(u.source.Size, filepart.MaxPartSize))
 	for index := range u.layout.parts() {
 		data := buf[:u.layout.length(index)]
 		if err := cmp.Or(ctx.Err(), u.read(data, index)); err != nil {
@@ -305,9 +306,9 @@ func (u *upload) idPrefix(index int64) []byte {
 
 // readPart returns the content of a part. Its data is read directly behind its encoded head.
 func (u *upload) readPart(index int64) (crypto.Content, error) {
-	p := crypto.TransferPart{Transfer: u.source.Transfer, Index: uint32(index), Last: index == u.layout.parts()-1}
+	p := filepart.Part{Transfer: u.source.Transfer, Index: uint32(index), Last: index == u.layout.parts()-1}
 	if index == 0 {
-		p.Header = &crypto.TransferHeader{Name: u.source.Name, Size: u.source.Size, SHA256: u.sum}
+		p.Header = &filepart.Header{Name: u.source.Name, Size: u.source.Size, SHA256: u.sum}
 	}
 	content, err := p.Content()
 	if err != nil {

@@ -56,7 +56,7 @@ func (s *Session) catalog(ctx context.Context, address logs.Group) error {
 	return s.putState(ctx, catalogBucket, key, nil, true)
 }
 
-// catalogUsed adds a group whose roster an earlier release has stored, or whose key the State has lost. It checks once
+// catalogUsed adds a group that the catalog lacks although its roster is stored. It checks once
 // for each roster that is loaded, unless the State fails.
 func (s *Session) catalogUsed(g *group) {
 	if g.cataloged.Load() {

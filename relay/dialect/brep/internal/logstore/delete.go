@@ -18,8 +18,7 @@ const (
 	maxAdminReplacement = 9 << 10
 )
 
-// kindDeletion takes the place of a feed's kind in the announcement that entries have been replaced. Nodes of
-// earlier releases ignore it.
+// kindDeletion takes the place of a feed's kind in the announcement that entries have been replaced.
 const kindDeletion = 0x80 | logs.KindFeed
 
 var (

@@ -47,7 +47,7 @@ type mark struct {
 	leftIn uint32 // the epoch up to which the member has left, or zero if it has used the group
 }
 
-// decodeMark takes a value of an unknown version for a use, as earlier releases do, so that it is kept.
+// decodeMark takes a value of an unknown version for a use, so that it is kept.
 func decodeMark(value []byte) mark {
 	if len(value) != 1+4 || value[0] != leftMarkVersion {
 		return mark{}

@@ -13,11 +13,10 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
-// This file implements spec logs.md, "Moves". A move has an inbox of its own, which earlier releases never read. The
+// This file implements spec logs.md, "Moves". A move has an inbox of its own. The
 // roster is stored again after it, so the check for a new roster also finds a new move.
 
-// flagNoMove marks the store's entry of a roster for which no move has to be looked up. Earlier releases do not set it,
-// so a roster that one of their nodes accepts does not hide a move.
+// flagNoMove marks the store's entry of a roster for which no move has to be looked up.
 const flagNoMove = 1
 
 // moveLease is how long a node of a cluster may confirm appends after it has found that a group has no move. Readers are
@@ -64,7 +63,7 @@ func (g *group) loadMove(ctx context.Context, r *storedRoster) error {
 		return nil
 	}
 	r.move = &storedMove{Move: m, encoded: e.Data, settled: time.Now().Add(moveLease)}
-	if e.Expires.Before(r.expires) { // an earlier release has renewed only the roster
+	if e.Expires.Before(r.expires) { // only the roster has been renewed
 		r.expires = e.Expires
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 )
 
 // kindRemoval is the kind in the announcement that a key has been taken off a roster: group ‖ kind ‖ keyPrefix.
-// Only the node that has replaced a roster knows the old one. Nodes of earlier releases ignore this kind.
+// Only the node that has replaced a roster knows the old one.
 const kindRemoval = 0x80 | logs.KindRoster
 
 // maxBacklog is how many announcements may wait for their rosters to be read.

@@ -43,7 +43,7 @@ var (
 	errReadOnly     = &relay.Refusal{Code: relay.CodeDenied, Reason: reason.ReadOnly}
 	errDemotion     = &relay.Refusal{
 		Code:   relay.CodeDenied,
-		Reason: "demoting an admin of a read-only group must start a new epoch; upgrade sotto on this device",
+		Reason: "demoting an admin of a read-only group must start a new epoch",
 	}
 )
 

@@ -1,4 +1,4 @@
-package crypto
+package filepart
 
 import (
 	"bytes"
@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
 )
 
 const (
@@ -15,12 +17,12 @@ const (
 	partZero    = transferHex + "\x00\x00\x00\x00\x01" + "\x00\x65" + headerJSON + "hello"
 )
 
-func TestTransferPartRoundTrip(t *testing.T) {
+func TestPartRoundTrip(t *testing.T) {
 	require.Len(t, headerJSON, 0x65)
 	id := [16]byte([]byte(transferHex))
-	header := &TransferHeader{Name: "a.txt", Size: 5, SHA256: [32]byte{31: 0xff}}
+	header := &Header{Name: "a.txt", Size: 5, SHA256: [32]byte{31: 0xff}}
 	full := strings.Repeat("x", MaxPartSize)
-	for wire, p := range map[string]TransferPart{
+	for wire, p := range map[string]Part{
 		partZero:                                    {Transfer: id, Last: true, Header: header, Data: []byte("hello")},
 		transferHex + "\x00\x00\x00\x01\x00some":    {Transfer: id, Index: 1, Data: []byte("some")},
 		transferHex + "\xff\xff\xff\xff\x01":        {Transfer: id, Index: 1<<32 - 1, Last: true, Data: []byte{}},
@@ -28,15 +30,15 @@ func TestTransferPartRoundTrip(t *testing.T) {
 	} {
 		c, err := p.Content()
 		require.NoError(t, err)
-		require.Equal(t, FilePart, c.Type)
+		require.Equal(t, crypto.FilePart, c.Type)
 		require.Equal(t, wire, string(c.Data))
-		got, err := ParseTransferPart(c.Data)
+		got, err := ParsePart(c.Data)
 		require.NoError(t, err)
 		require.Equal(t, p, got)
 	}
 }
 
-func TestTransferPartRefused(t *testing.T) {
+func TestPartRefused(t *testing.T) {
 	head := transferHex + "\x00\x00\x00\x00\x00"
 	withHeader := func(json string) string {
 		return head + string([]byte{byte(len(json) >> 8), byte(len(json))}) + json
@@ -67,36 +69,36 @@ func TestTransferPartRefused(t *testing.T) {
 		}
 	}
 	for name, wire := range wires {
-		_, err := ParseTransferPart([]byte(wire))
-		require.ErrorIs(t, err, ErrMalformed, name)
+		_, err := ParsePart([]byte(wire))
+		require.ErrorIs(t, err, crypto.ErrMalformed, name)
 	}
-	_, err := ParseTransferPart([]byte(withHeader(strings.Replace(headerJSON, `5`, `1125899906580480,"more":[]`, 1))))
+	_, err := ParsePart([]byte(withHeader(strings.Replace(headerJSON, `5`, `1125899906580480,"more":[]`, 1))))
 	require.NoError(t, err, "the largest size, and a member of later versions")
 
-	for name, p := range map[string]TransferPart{
+	for name, p := range map[string]Part{
 		"0 without header":  {},
-		"header elsewhere":  {Index: 1, Header: &TransferHeader{Name: "a"}},
-		"name":              {Header: &TransferHeader{Name: "a/b"}},
-		"size":              {Header: &TransferHeader{Name: "a", Size: MaxTransferSize + 1}},
+		"header elsewhere":  {Index: 1, Header: &Header{Name: "a"}},
+		"name":              {Header: &Header{Name: "a/b"}},
+		"size":              {Header: &Header{Name: "a", Size: MaxFileSize + 1}},
 		"too long":          {Index: 1, Data: make([]byte, MaxPartSize+1)},
-		"too long a part 0": {Header: &TransferHeader{Name: "a"}, Data: make([]byte, MaxPartSize)},
+		"too long a part 0": {Header: &Header{Name: "a"}, Data: make([]byte, MaxPartSize)},
 	} {
 		_, err := p.Content()
-		require.ErrorIs(t, err, ErrMalformed, name)
+		require.ErrorIs(t, err, crypto.ErrMalformed, name)
 	}
 }
 
-func TestTransferControl(t *testing.T) {
+func TestControl(t *testing.T) {
 	id := [16]byte([]byte(transferHex))
-	for wire, c := range map[string]TransferControl{
-		transferHex + "\x01":                 {Transfer: id, Op: TransferAccept},
-		transferHex + "\x02\x00\x00\x01\x02": {Transfer: id, Op: TransferHave, Have: 258},
-		transferHex + "\x03":                 {Transfer: id, Op: TransferCancel},
+	for wire, c := range map[string]Control{
+		transferHex + "\x01":                 {Transfer: id, Op: Accept},
+		transferHex + "\x02\x00\x00\x01\x02": {Transfer: id, Op: Have, Have: 258},
+		transferHex + "\x03":                 {Transfer: id, Op: Cancel},
 	} {
 		content := c.Content()
-		require.Equal(t, FileControl, content.Type)
+		require.Equal(t, crypto.FileControl, content.Type)
 		require.Equal(t, wire, string(content.Data))
-		got, err := ParseTransferControl([]byte(wire))
+		got, err := ParseControl([]byte(wire))
 		require.NoError(t, err)
 		require.Equal(t, c, got)
 	}
@@ -104,16 +106,16 @@ func TestTransferControl(t *testing.T) {
 		"", transferHex, transferHex + "\x00", transferHex + "\x04", transferHex + "\x01\x00", transferHex + "\x03\x00\x00\x00\x00",
 		transferHex + "\x02", transferHex + "\x02\x00\x00\x01", transferHex + "\x02\x00\x00\x00\x00\x01",
 	} {
-		_, err := ParseTransferControl([]byte(wire))
-		require.ErrorIs(t, err, ErrMalformed, "%q", wire)
+		_, err := ParseControl([]byte(wire))
+		require.ErrorIs(t, err, crypto.ErrMalformed, "%q", wire)
 	}
 }
 
-func FuzzParseTransferPart(f *testing.F) {
+func FuzzParsePart(f *testing.F) {
 	f.Add([]byte(partZero))
 	f.Add([]byte(transferHex + "\x00\x00\x00\x01\x00some"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		p, err := ParseTransferPart(b)
+		p, err := ParsePart(b)
 		if err != nil {
 			return
 		}
@@ -125,17 +127,17 @@ func FuzzParseTransferPart(f *testing.F) {
 			return
 		}
 		require.NoError(t, err)
-		again, err := ParseTransferPart(c.Data)
+		again, err := ParsePart(c.Data)
 		require.NoError(t, err)
 		require.Equal(t, p, again)
 	})
 }
 
-func FuzzParseTransferControl(f *testing.F) {
+func FuzzParseControl(f *testing.F) {
 	f.Add([]byte(transferHex + "\x01"))
 	f.Add([]byte(transferHex + "\x02\x00\x00\x00\x07"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if c, err := ParseTransferControl(b); err == nil {
+		if c, err := ParseControl(b); err == nil {
 			require.Equal(t, b, c.Content().Data)
 		}
 	})

@@ -1,4 +1,6 @@
-package crypto
+// Package filepart encodes the contents of the types crypto.FilePart and crypto.FileControl, which carry a large file
+// (spec native.md, "Files").
+package filepart
 
 import (
 	"encoding/binary"
@@ -6,13 +8,9 @@ import (
 	"encoding/json"
 	"math"
 	"unicode/utf8"
-)
 
-// The contents that carry a large file (native.md, "Sealing" and "Files"). They
-// occur in SEALED only.
-const (
-	FilePart    ContentType = 4 // see [TransferPart]
-	FileControl ContentType = 5 // see [TransferControl]
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 const (
@@ -20,47 +18,47 @@ const (
 	// among them.
 	MaxPartSize = 256 << 10
 
-	// MaxTransferSize is the size of the largest file: indexes end there.
-	MaxTransferSize = math.MaxUint32 * MaxPartSize
+	// MaxFileSize is the size of the largest file: indexes end there.
+	MaxFileSize = math.MaxUint32 * MaxPartSize
 )
 
-// A TransferPart is some of a file: the transfer (16), the index of the part (4,
+// A Part is some of a file: the transfer (16), the index of the part (4,
 // big-endian, from 0), flags (1; bit 0: the last part), and the bytes. Those of
 // part 0 begin with the length (2) and the text of the header, a JSON object:
 //
 //	{"name":"a.txt","size":5,"sha256":"<64 hex digits>"}
 //
 // Other members are passed over.
-type TransferPart struct {
+type Part struct {
 	Transfer [16]byte // random; of the sender's choice
 	Index    uint32
 	Last     bool
-	Header   *TransferHeader // of part 0, otherwise nil
+	Header   *Header // of part 0, otherwise nil
 	Data     []byte          // of the file
 }
 
-// A TransferHeader says what a file is.
-type TransferHeader struct {
-	Name   string // [SafeFileName] holds
-	Size   int64  // in bytes, at most MaxTransferSize
+// A Header says what a file is.
+type Header struct {
+	Name   string // [crypto.SafeFileName] holds
+	Size   int64  // in bytes, at most MaxFileSize
 	SHA256 [32]byte
 }
 
-// A TransferControl is the answer to parts, or the end of a transfer from either
-// side: the transfer (16), the operation (1), and for TransferHave the index (4).
-type TransferControl struct {
+// A Control is the answer to parts, or the end of a transfer from either
+// side: the transfer (16), the operation (1), and for Have the index (4).
+type Control struct {
 	Transfer [16]byte
-	Op       TransferOp
-	Have     uint32 // for TransferHave, otherwise zero
+	Op       Op
+	Have     uint32 // for Have, otherwise zero
 }
 
-// A TransferOp is what a TransferControl says.
-type TransferOp uint8
+// An Op is what a Control says.
+type Op uint8
 
 const (
-	TransferAccept TransferOp = 1 // the file may come
-	TransferHave   TransferOp = 2 // the parts up to Have, and that one, have come
-	TransferCancel TransferOp = 3 // the transfer is over
+	Accept Op = 1 // the file may come
+	Have   Op = 2 // the parts up to Have, and that one, have come
+	Cancel Op = 3 // the transfer is over
 )
 
 const (
@@ -76,9 +74,9 @@ type headerText struct {
 	SHA256 string `json:"sha256"`
 }
 
-// Content returns the part as what is sealed. A part that [ParseTransferPart]
-// would refuse is [ErrMalformed].
-func (p *TransferPart) Content() (Content, error) {
+// Content returns the part as what is sealed. A part that [ParsePart]
+// would refuse is [crypto.ErrMalformed].
+func (p *Part) Content() (crypto.Content, error) {
 	b := make([]byte, 0, partHead+len(p.Data)+512)
 	b = append(b, p.Transfer[:]...)
 	b = binary.BigEndian.AppendUint32(b, p.Index)
@@ -90,26 +88,26 @@ func (p *TransferPart) Content() (Content, error) {
 	if h := p.Header; h != nil {
 		text, err := json.Marshal(headerText{h.Name, h.Size, hex.EncodeToString(h.SHA256[:])})
 		if err != nil || len(text) > math.MaxUint16 {
-			return Content{}, ErrMalformed
+			return crypto.Content{}, crypto.ErrMalformed
 		}
 		b = binary.BigEndian.AppendUint16(b, uint16(len(text)))
 		b = append(b, text...)
 	}
 	b = append(b, p.Data...)
 	if (p.Header != nil) != (p.Index == 0) || len(b)-partHead > MaxPartSize || p.Header != nil && !p.Header.isValid() {
-		return Content{}, ErrMalformed
+		return crypto.Content{}, crypto.ErrMalformed
 	}
-	return Content{Type: FilePart, Data: b}, nil
+	return crypto.Content{Type: crypto.FilePart, Data: b}, nil
 }
 
-// ParseTransferPart reads the Data of a Content of type FilePart. The part's Data
+// ParsePart reads the Data of a Content of type crypto.FilePart. The part's Data
 // is a piece of it. Unknown flags, too many bytes, and a header that is none, has
-// a name that is a path or a size that cannot be are [ErrMalformed].
-func ParseTransferPart(b []byte) (TransferPart, error) {
+// a name that is a path or a size that cannot be are [crypto.ErrMalformed].
+func ParsePart(b []byte) (Part, error) {
 	if len(b) < partHead || len(b)-partHead > MaxPartSize || b[partHead-1]&^partLast != 0 {
-		return TransferPart{}, ErrMalformed
+		return Part{}, crypto.ErrMalformed
 	}
-	p := TransferPart{
+	p := Part{
 		Transfer: [16]byte(b),
 		Index:    binary.BigEndian.Uint32(b[16:]),
 		Last:     b[partHead-1] == partLast,
@@ -119,67 +117,67 @@ func ParseTransferPart(b []byte) (TransferPart, error) {
 		return p, nil
 	}
 	if len(p.Data) < 2 || len(p.Data) < 2+int(binary.BigEndian.Uint16(p.Data)) {
-		return TransferPart{}, ErrMalformed
+		return Part{}, crypto.ErrMalformed
 	}
 	n := 2 + int(binary.BigEndian.Uint16(p.Data))
-	h, err := parseTransferHeader(p.Data[2:n])
+	h, err := parseHeader(p.Data[2:n])
 	if err != nil {
-		return TransferPart{}, err
+		return Part{}, err
 	}
 	p.Header, p.Data = h, p.Data[n:]
 	return p, nil
 }
 
-func parseTransferHeader(text []byte) (*TransferHeader, error) {
+func parseHeader(text []byte) (*Header, error) {
 	// A map, as names would match in any case in a struct.
 	var members map[string]json.RawMessage
 	if !utf8.Valid(text) || json.Unmarshal(text, &members) != nil {
-		return nil, ErrMalformed
+		return nil, crypto.ErrMalformed
 	}
-	h := TransferHeader{Size: -1} // so that null is no size
+	h := Header{Size: -1} // so that null is no size
 	var sum string
 	for name, v := range map[string]any{"name": &h.Name, "size": &h.Size, "sha256": &sum} {
 		if json.Unmarshal(members[name], v) != nil {
-			return nil, ErrMalformed
+			return nil, crypto.ErrMalformed
 		}
 	}
-	h.Name = receivedName(h.Name)
+	h.Name = files.ReceivedName(h.Name)
 	b, err := hex.DecodeString(sum)
 	if err != nil || len(b) != len(h.SHA256) || !h.isValid() {
-		return nil, ErrMalformed
+		return nil, crypto.ErrMalformed
 	}
 	h.SHA256 = [32]byte(b)
 	return &h, nil
 }
 
-func (h *TransferHeader) isValid() bool {
-	return SafeFileName(h.Name) && h.Size >= 0 && h.Size <= MaxTransferSize
+func (h *Header) isValid() bool {
+	return crypto.SafeFileName(h.Name) && h.Size >= 0 && h.Size <= MaxFileSize
 }
 
 // Content returns the control as what is sealed.
-func (c TransferControl) Content() Content {
+func (c Control) Content() crypto.Content {
 	b := append(make([]byte, 0, controlHead+4), c.Transfer[:]...)
 	b = append(b, byte(c.Op))
-	if c.Op == TransferHave {
+	if c.Op == Have {
 		b = binary.BigEndian.AppendUint32(b, c.Have)
 	}
-	return Content{Type: FileControl, Data: b}
+	return crypto.Content{Type: crypto.FileControl, Data: b}
 }
 
-// ParseTransferControl reads the Data of a Content of type FileControl. An unknown
-// operation and a wrong length are [ErrMalformed].
-func ParseTransferControl(b []byte) (TransferControl, error) {
+// ParseControl reads the Data of a Content of type crypto.FileControl. An unknown
+// operation and a wrong length are [crypto.ErrMalformed].
+func ParseControl(b []byte) (Control, error) {
 	if len(b) < controlHead {
-		return TransferControl{}, ErrMalformed
+		return Control{}, crypto.ErrMalformed
 	}
-	c := TransferControl{Transfer: [16]byte(b), Op: TransferOp(b[16])}
+	c := Control{Transfer: [16]byte(b), Op: Op(b[16])}
 	rest := b[controlHead:]
 	switch {
-	case c.Op == TransferHave && len(rest) == 4:
+	case c.Op == Have && len(rest) == 4:
 		c.Have = binary.BigEndian.Uint32(rest)
-	case (c.Op == TransferAccept || c.Op == TransferCancel) && len(rest) == 0:
+	case (c.Op == Accept || c.Op == Cancel) && len(rest) == 0:
 	default:
-		return TransferControl{}, ErrMalformed
+		return Control{}, crypto.ErrMalformed
 	}
 	return c, nil
 }
