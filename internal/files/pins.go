@@ -29,6 +29,9 @@ func (f *Pins) Read() (string, error) {
 
 func (f *Pins) read() (string, fs.FileInfo, error) {
 	text, info, err := input.ReadFileAndInfo(f.Path, f.MaxBytes)
+	if err == nil {
+		err = input.CheckFile(f.Path, text)
+	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", nil, fmt.Errorf("%s: %w", f.Label, err)
 	}

@@ -2,7 +2,6 @@ package input
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,11 +10,8 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"unicode/utf16"
+	"unicode/utf8"
 )
-
-// ErrEncoding is returned for a file that is binary, or in an unsupported or mixed encoding.
-var ErrEncoding = errors.New("not UTF-8 or UTF-16 text; check the path, or save the file as UTF-8")
 
 // ErrTooLarge is returned for a file that exceeds the caller's limit.
 var ErrTooLarge = errors.New("file is too large")
@@ -24,10 +20,14 @@ var ErrTooLarge = errors.New("file is too large")
 // the file.
 func ReadFile(path string, limit int64) (string, error) {
 	text, _, err := ReadFileAndInfo(path, limit)
-	return text, err
+	if err != nil {
+		return "", err
+	}
+	return text, CheckFile(path, text)
 }
 
 // ReadFileAndInfo is like [ReadFile], and also describes the file that it has read, whatever path names by then.
+// It keeps invalid UTF-8, so the caller uses [CheckFile] unless the file may have paths that sotto has stored.
 func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 	f, err := Open(path)
 	if err != nil {
@@ -65,7 +65,11 @@ func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error
 		return "", fmt.Errorf("%s: other users have access to it (mode %04o); %s, "+
 			"and treat the key as exposed if they may have read it%s", path, mode, HowToRestrict(path), fsGroupAdvice(path, mode))
 	}
-	return read(f, limit)
+	text, err := read(f, limit)
+	if err != nil {
+		return "", err
+	}
+	return text, CheckFile(path, text)
 }
 
 // isOnlyForGroup reports whether a mode gives no access beyond the owner, except to the group for reading and writing.
@@ -102,7 +106,7 @@ func HowToRestrict(path string) string {
 func ReadPEM(path string) ([]byte, error) {
 	text, err := ReadFile(path, 16<<20)
 	if errors.Is(err, ErrEncoding) {
-		return nil, fmt.Errorf("%s: not a PEM file; convert DER or PKCS #12 files with openssl", path)
+		return nil, fmt.Errorf("%w, or with openssl to PEM if it is DER or PKCS #12", err)
 	}
 	return PEM(text), err
 }
@@ -124,20 +128,19 @@ func read(f *os.File, limit int64) (string, error) {
 		return "", tooLarge(f, limit)
 	}
 	// Pipes and devices have no size. Of one that is not text, the beginning is enough to refuse it.
-	r := io.LimitReader(f, limit+1)
+	limited := &io.LimitedReader{R: f, N: limit + 1}
+	r := NewReader(limited)
 	data, err := io.ReadAll(io.LimitReader(r, sampleBytes))
-	if len(data) == sampleBytes {
-		if _, notText := Decode(data); notText == nil {
-			data, err = io.ReadAll(io.MultiReader(bytes.NewReader(data), r))
-		}
+	if err == nil && bytes.IndexByte(data, 0) < 0 {
+		data, err = io.ReadAll(io.MultiReader(bytes.NewReader(data), r))
 	}
 	if err != nil {
 		return "", err
 	}
-	if int64(len(data)) > limit {
+	if limited.N == 0 {
 		return "", tooLarge(f, limit)
 	}
-	text, err := Decode(data)
+	text, err := endLines(data, 0)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", f.Name(), err)
 	}
@@ -154,35 +157,52 @@ func tooLarge(f *os.File, limit int64) error {
 	return fmt.Errorf("%s: %w (more than %d bytes); check the path", f.Name(), ErrTooLarge, limit)
 }
 
-const sampleBytes = 64 << 10 // even, for UTF-16
+const sampleBytes = 64 << 10
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// Decode returns the text of a file without a byte order mark, and with "\n" at the end of every
-// line. UTF-16 requires a byte order mark. Invalid UTF-8 is kept: comments and paths may contain it.
-func Decode(data []byte) (string, error) { return decode(data, 0) }
-
-// decode is Decode for a part of a file that follows some lines.
-func decode(data []byte, linesBefore int) (string, error) {
-	text := string(data)
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(data) < 2 || order.Uint16(data) != 0xfeff {
-			continue
-		}
-		units := make([]uint16, (len(data)+1)/2)
-		if binary.Read(bytes.NewReader(data), order, units) != nil {
-			return "", ErrEncoding
-		}
-		text = string(utf16.Decode(units))
+// Decode returns the text of a file as [NewReader] converts it, with "\n" at the end of every line. It refuses NUL bytes,
+// and invalid UTF-8 outside of comments.
+func Decode(data []byte) (string, error) {
+	data, err := io.ReadAll(NewReader(bytes.NewReader(data)))
+	if err != nil {
+		return "", err
 	}
-	text = lineEnds.Replace(strings.TrimPrefix(text, "\ufeff"))
+	text, err := endLines(data, 0)
+	if err != nil {
+		return "", err
+	}
+	return text, checkLines(text)
+}
+
+// endLines ends every line with "\n" and refuses NUL bytes, in a converted part of a file that follows some lines.
+func endLines(data []byte, linesBefore int) (string, error) {
+	text := lineEnds.Replace(string(data))
 	if before, _, found := strings.Cut(text, "\x00"); found {
-		return "", fmt.Errorf("line %d: %w", linesBefore+strings.Count(before, "\n")+1, ErrEncoding)
+		return "", EncodingError(linesBefore + strings.Count(before, "\n") + 1)
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
 	return text, nil
+}
+
+// CheckFile returns an error if the text of the file at path has invalid UTF-8 outside of comments.
+func CheckFile(path, text string) error {
+	if err := checkLines(text); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// checkLines ignores comments. A name in one must not make the reload of a list fail, which would keep revoked keys valid.
+func checkLines(text string) error {
+	for line := range Lines(text) {
+		if !utf8.ValidString(line.Text) {
+			return EncodingError(line.Number)
+		}
+	}
+	return nil
 }
 
 // A Line is a line of a text file that is neither blank nor a comment.

@@ -106,8 +106,13 @@ func TestPairing(t *testing.T) {
 
 func TestText(t *testing.T) {
 	check(t, func(s string) (string, error) { return Decode([]byte(s)) }, map[string]string{
-		"a\né\n": "a\né|\ufeffa\r\né\r\n|a\ré\r|\xff\xfea\x00\n\x00\xe9\x00|\xfe\xff\x00a\x00\n\x00\xe9",
-	}, map[string]string{"save the file as UTF-8": "a\x00|\xff\xfea", "line 2": "a\nb\x00"})
+		"a\né\n":        "a\né|\ufeffa\r\né\r\n|a\ré\r|\xff\xfea\x00\n\x00\xe9\x00|\xfe\xff\x00a\x00\n\x00\xe9",
+		"a # caf\xe9\n": "a # caf\xe9|\ufeffa # caf\xe9",
+		"\uFFFD\n":      "\uFFFD|\ufeff\uFFFD",
+	}, map[string]string{
+		"iconv":  "a\x00|\xff\xfea|\xff\xfe#\x00a|\xff\xfe\x00\xd8a\x00",
+		"line 2": "a\nb\x00|a\rcaf\xe9|\ufeffa\r\ncaf\xe9",
+	})
 	assert.Equal(t, []Line{{3, "a#b", "\u200b a#b\u00a0# c"}}, slices.Collect(Lines(" # x\n\u00a0\n\u200b a#b\u00a0# c\n")))
 }
 

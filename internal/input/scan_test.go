@@ -69,6 +69,7 @@ func TestScanFileRefusals(t *testing.T) {
 	start := strings.Repeat("#\n", sampleBytes)
 	for rest, want := range map[string]string{
 		"\x00":                              fmt.Sprintf("line %d: not UTF-8", sampleBytes+1),
+		"# caf\xe9\ncaf\xe9":                fmt.Sprintf("line %d: not UTF-8", sampleBytes+2),
 		strings.Repeat("x", maxLineBytes+1): fmt.Sprintf("line %d is longer", sampleBytes+1),
 		strings.Repeat("\n", 4<<20):         "too large",
 	} {

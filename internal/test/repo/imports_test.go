@@ -249,12 +249,16 @@ func init() {
 // memoryModules find the memory limit. They come with package inbox, in addition to linked.
 var memoryModules = []string{"github.com/KimMachineGun/automemlimit", "github.com/pbnjay/memory"}
 
+// textModule decodes UTF-16. It comes with package internal/input, in addition to linked.
+const textModule = "golang.org/x/text"
+
 // owners says who alone may import a module. Spaces separate several packages.
 var owners = map[string]string{
 	"github.com/gorilla/websocket":     "transport/ws",
 	"github.com/cockroachdb/pebble/v2": "inbox/disk",
 	"golang.org/x/net/proxy":           "transport/ws",
 	"golang.org/x/net/ipv4":            "transport/udp",
+	"golang.org/x/text/encoding":       "internal/input",
 	"golang.org/x/sys":                 "transport/udp relay/client/channel/direct cmd/sotto/internal/archive internal/terminal",
 	"github.com/nats-io/nats.go":       "cluster/nats",
 	"github.com/jackc/pgx/v5":          "cluster/postgres",
@@ -433,6 +437,10 @@ func TestLinked(t *testing.T) {
 		want := linked[name]
 		if name == "internal/memlimit" || slices.Contains(p.Deps, module+"inbox") || name == "inbox" {
 			want = slices.Concat(want, memoryModules)
+		}
+		readsText := name == "internal/input" || slices.Contains(p.Deps, module+"internal/input")
+		if readsText && !slices.Contains(want, textModule) {
+			want = slices.Concat(want, []string{textModule})
 		}
 		assert.ElementsMatch(t, want, mods, "modules that %s links", name)
 	}
