@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -60,4 +61,27 @@ func TestChatOnTerminal(t *testing.T) {
 			assert.Equal(t, before, after)
 		})
 	}
+}
+
+func TestChatRefusesAnotherEncodingOnTerminal(t *testing.T) {
+	t.Parallel()
+	keyboard, tty, err := pty.Open()
+	require.NoError(t, err)
+	defer keyboard.Close()
+	defer tty.Close()
+	var screen syncBuffer
+	go func() { _, _ = io.Copy(&screen, keyboard) }()
+	home(t)
+	relay := runRelay(t)
+	other := chat(t, relay.url, "lobby")
+	cmd := process(t, t.TempDir(), nil, "chat", "--relay", relay.url, "lobby")
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
+	require.NoError(t, cmd.Start())
+	other.wants(&screen, "> $")
+
+	fmt.Fprint(keyboard, windows1251+"\rhello\r/quit\r")
+	other.wants(&other.out, ": hello\n")
+	assert.Equal(t, 1, strings.Count(other.out.String(), "\n"))
+	assert.EqualError(t, cmd.Wait(), "exit status 1")
+	other.wants(&screen, "line 1: not UTF-8")
 }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // This file reads the arguments that can stand for standard input.
@@ -23,6 +25,14 @@ func messageText(cmd *cli.Context) (text string, isStdin bool) {
 		return "", true
 	}
 	return cmd.String("message"), false
+}
+
+// checkTextFlag refuses a value that is not UTF-8, with the same exit code as for standard input.
+func checkTextFlag(cmd *cli.Context, name string) error {
+	if err := input.CheckText(cmd.String(name)); err != nil {
+		return cli.Failure(fmt.Errorf("--%s: %w", name, err))
+	}
+	return nil
 }
 
 // parseFiles checks the FILE arguments of send and post, and the --name that is given to them.
@@ -43,6 +53,8 @@ func parseFiles(paths []string, name string, textIsStdin bool) ([]string, error)
 		return nil, errors.New("--name requires exactly one FILE, or - for standard input")
 	case strings.Contains(name, "/") || name == "." || name == "..":
 		return nil, fmt.Errorf("--name must be a file name without a directory, not %q", name)
+	case !utf8.ValidString(name):
+		return nil, fmt.Errorf("--name: %w", input.ErrEncoding)
 	}
 	return paths, nil
 }

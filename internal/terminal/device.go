@@ -12,6 +12,9 @@ const (
 	typeAhead = 64 << 10 // bytes
 )
 
+// invalidByte is a noncharacter that stands for a byte which is not UTF-8, while term.Terminal has the line.
+const invalidByte = '\uFFFF'
+
 // A device is the terminal as term.Terminal sees it. It reads ahead, so that Ctrl-C works while the
 // program is busy with an earlier line.
 type device struct {
@@ -24,7 +27,7 @@ type device struct {
 func (d *device) readKeys(in io.Reader, interrupt func()) {
 	defer close(d.keys)
 	for keys := bufio.NewReader(in); ; {
-		key, _, err := keys.ReadRune()
+		key, size, err := keys.ReadRune()
 		switch {
 		case err != nil:
 			return
@@ -33,7 +36,9 @@ func (d *device) readKeys(in io.Reader, interrupt func()) {
 			return
 		case key == '\t': // term.Terminal would drop it, joining pasted words
 			key = ' '
-		case key == utf8.RuneError: // and this too
+		case key == utf8.RuneError && size == 1:
+			key = invalidByte
+		case key == utf8.RuneError: // term.Terminal would drop it
 			key = '?'
 		}
 		for _, b := range utf8.AppendRune(nil, key) {

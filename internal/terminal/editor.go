@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -88,6 +89,7 @@ func (e *Editor) Read(p []byte) (int, error) {
 			e.Close()
 			return 0, err
 		}
+		line = strings.ReplaceAll(line, string(invalidByte), "\xff") // so that the caller can refuse the line
 		e.unread.WriteString(line + "\n")
 	}
 	return e.unread.Read(p)

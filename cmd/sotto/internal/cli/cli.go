@@ -134,6 +134,9 @@ func (c *Context) run(ctx context.Context) error {
 	}
 }
 
+// Failure marks an error of an Action as one that is not due to wrong usage.
+func Failure(err error) error { return failure{err} }
+
 // A failure is an error that is not due to wrong usage.
 type failure struct{ error }
 

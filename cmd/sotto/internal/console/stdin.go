@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/terminal"
 )
 
@@ -50,15 +51,25 @@ func (c *Console) Confirming(ctx context.Context, r io.Reader) io.Reader {
 	})
 }
 
+func (c *Console) decodedStdin(ctx context.Context) io.Reader {
+	return input.NewReader(c.Confirming(ctx, c.Stdin))
+}
+
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// ReadStdin returns standard input without its final LF or CRLF. A read cannot be interrupted, so if
-// ctx ends first, the read continues until the program exits.
+// ReadStdin returns the text of standard input without its final LF or CRLF, and refuses other data. A read cannot be
+// interrupted, so if ctx ends first, the read continues until the program exits.
 func (c *Console) ReadStdin(ctx context.Context) (string, error) {
 	text, err := c.ReadStdinUpTo(ctx, MaxMessage)
-	return TrimLineBreak(text), err
+	if err != nil {
+		return "", err
+	}
+	if err := input.CheckText(text); err != nil {
+		return "", fmt.Errorf("standard input: %w", err)
+	}
+	return TrimLineBreak(text), nil
 }
 
 // TrimLineBreak returns text without its final LF or CRLF.
@@ -70,7 +81,8 @@ func TrimLineBreak(text string) string {
 	return text
 }
 
-// ReadStdinUpTo is like ReadStdin, with a limit in bytes instead of MaxMessage, and keeps the final line break.
+// ReadStdinUpTo is like ReadStdin, with a limit in bytes instead of MaxMessage. It keeps the final line break,
+// and leaves it to the caller to check that the result is text.
 func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) {
 	type result struct {
 		text []byte
@@ -78,7 +90,7 @@ func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) 
 	}
 	read := make(chan result, 1)
 	go func() {
-		text, err := io.ReadAll(io.LimitReader(c.Confirming(ctx, c.Stdin), int64(limit)+1))
+		text, err := io.ReadAll(io.LimitReader(c.decodedStdin(ctx), int64(limit)+1))
 		read <- result{text, err}
 	}()
 	var r result
@@ -106,7 +118,8 @@ type Line struct {
 }
 
 // Lines reads standard input line by line, until it or ctx ends. As with ReadStdin, a read may outlast
-// ctx. A line that a signal or an error has cut short is dropped.
+// ctx. A line that a signal or an error has cut short is dropped. A caller that sends the lines checks them with
+// [input.IsText].
 func (c *Console) Lines(ctx context.Context) <-chan Line {
 	lines := make(chan Line)
 	give := func(l Line) bool {
@@ -119,7 +132,7 @@ func (c *Console) Lines(ctx context.Context) <-chan Line {
 	}
 	go func() {
 		defer close(lines)
-		s := bufio.NewScanner(c.Confirming(ctx, c.Stdin))
+		s := bufio.NewScanner(c.decodedStdin(ctx))
 		s.Buffer(nil, MaxMessage)
 		isSkipping := false // the rest of a long line
 		s.Split(func(data []byte, atEnd bool) (int, []byte, error) {
@@ -147,6 +160,31 @@ func (c *Console) Lines(ctx context.Context) <-chan Line {
 		}
 	}()
 	return lines
+}
+
+// RefusedLines reports the lines of standard input that are not sent, because they are not UTF-8. It is not safe for
+// concurrent use.
+type RefusedLines struct {
+	Console *Console
+
+	first, count int
+}
+
+// Add warns of a line at once, since the input may never end.
+func (r *RefusedLines) Add(line int) {
+	if r.count == 0 {
+		r.first = line
+	}
+	r.count++
+	r.Console.Warnf("warning: line %d is not UTF-8 and was not sent; convert the input with iconv", line)
+}
+
+// Err returns the error with which the command ends, or nil if no line was refused.
+func (r *RefusedLines) Err() error {
+	if r.count == 0 {
+		return nil
+	}
+	return fmt.Errorf("standard input: %w (lines that were not sent: %d)", input.EncodingError(r.first), r.count)
 }
 
 // ErrTooLarge is wrapped by the errors of TooLarge.

@@ -101,7 +101,7 @@ var (
 // IsLikeRecoveryKey reports whether a text is meant as a recovery key, even if it is damaged.
 func IsLikeRecoveryKey(text string) bool { return startOfKey.MatchString(text) }
 
-// readPipedKey returns standard input, in whichever encoding an editor has saved it.
+// readPipedKey returns the text of standard input.
 func (o *Options) readPipedKey(ctx context.Context) (string, error) {
 	const limit = 64 << 10
 	var data []byte
@@ -120,8 +120,11 @@ func (o *Options) readPipedKey(ctx context.Context) (string, error) {
 		}
 	}
 	text, err := input.Decode(data)
-	if err != nil || len(data) > limit {
+	if len(data) > limit {
 		return "", errors.New("standard input is not a recovery key, which is one line of text")
+	}
+	if err != nil {
+		return "", fmt.Errorf("standard input is not a recovery key: %w", err)
 	}
 	return text, nil
 }

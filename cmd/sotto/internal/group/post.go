@@ -12,7 +12,9 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/output"
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // PostOptions holds the arguments of sotto post.
@@ -117,7 +119,7 @@ func (o *PostOptions) checkFile(path string) error {
 func (o *PostOptions) postLines(ctx context.Context, p *poster) error {
 	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
-	lines := queueLines(ctx, output.NewReader(p.inputs.stdin(ctx)), abandon)
+	lines := queueLines(ctx, p.inputs, abandon)
 	var unqueued []string
 	err := p.run(ctx, func(ctx context.Context) error {
 		watched, stop := inBackground(ctx, p.forwards().Await)
@@ -173,16 +175,20 @@ func (o *PostOptions) postTextAndFiles(ctx context.Context, p *poster) (err erro
 	message := text{start: o.Text}
 	var piped io.Reader
 	var report *output.Reader
+	refused := &console.RefusedLines{Console: o.Console}
 	switch {
 	case o.ReadsText:
-		report = output.NewReader(p.inputs.stdin(ctx))
+		report = output.NewReader(p.inputs.stdin(ctx), refused.Add)
 		message, err = readText(report)
-		if err == errNoInput && report.Omitted() > 0 {
-			err = errBinaryInput
+		if err == errNoInput {
+			err = explainEmptyInput(report, refused)
 		}
 		if err == errBinaryInput && o.Subject != "" {
 			p.omit(err)
 			err = nil
+		}
+		if errors.Is(err, input.ErrEncoding) && o.Subject != "" {
+			err = nil // checkOmitted reports it once the subject is posted
 		}
 	case o.ReadsInput():
 		piped, err = awaitContent(p.inputs.stdin(ctx))
@@ -206,7 +212,7 @@ func (o *PostOptions) postTextAndFiles(ctx context.Context, p *poster) (err erro
 		p.giveBack(message.start)
 	}
 	if err == nil && report != nil {
-		return checkOmitted(report)
+		return checkOmitted(report, refused)
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,8 @@ const (
 
 var (
 	errNoInput     = errors.New("nothing was posted, because standard input has no text; with --quiet, that is no error")
-	errBinaryInput = errors.New("standard input is binary data, not text; post it as a file, with sotto post GROUP - --name NAME")
+	errBinaryInput = errors.New("standard input is binary data, not text; post it as a file, with sotto post GROUP - --name NAME, " +
+		"or convert it with iconv if it is UTF-16 without a byte order mark")
 )
 
 // inputs opens the inputs whose writers may take their time. Waiting for one does not count against --timeout, and can be
@@ -108,8 +110,19 @@ func explainInput(err error) error {
 	return fmt.Errorf("cannot read standard input: %w", err)
 }
 
+// explainEmptyInput returns the reason why r has yielded no text.
+func explainEmptyInput(r *output.Reader, refused *console.RefusedLines) error {
+	if r.Omitted() > 0 {
+		return errBinaryInput
+	}
+	return cmp.Or(refused.Err(), errNoInput)
+}
+
 // checkOmitted returns an error if r has left something out.
-func checkOmitted(r *output.Reader) error {
+func checkOmitted(r *output.Reader, refused *console.RefusedLines) error {
+	if err := refused.Err(); err != nil {
+		return err
+	}
 	if r.Omitted() == 0 {
 		return nil
 	}
@@ -124,21 +137,21 @@ type lineQueue struct {
 	err   error       // set before slots is closed
 }
 
-// queueLines reads the lines of r in the background, except for blank ones. If r ends or fails before the first line,
-// it calls abandon.
-func queueLines(ctx context.Context, r *output.Reader, abandon context.CancelCauseFunc) *lineQueue {
+// queueLines reads the lines of standard input in the background, except for blank ones. If that ends or fails before the
+// first line, it calls abandon.
+func queueLines(ctx context.Context, in *inputs, abandon context.CancelCauseFunc) *lineQueue {
 	q := &lineQueue{slots: make(chan string, queueSlots)}
+	refused := &console.RefusedLines{Console: in.console}
+	r := output.NewReader(in.stdin(ctx), refused.Add)
 	go func() {
 		count, err := q.fill(ctx, r)
 		switch {
 		case err != io.EOF:
 			q.err = explainInput(err)
 		case count > 0:
-			q.err = checkOmitted(r)
-		case r.Omitted() > 0:
-			q.err = errBinaryInput
+			q.err = checkOmitted(r, refused)
 		default:
-			q.err = errNoInput
+			q.err = explainEmptyInput(r, refused)
 		}
 		if count == 0 {
 			abandon(q.err)

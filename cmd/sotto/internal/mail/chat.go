@@ -1,12 +1,12 @@
 package mail
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
@@ -27,11 +27,17 @@ type ChatOptions struct {
 }
 
 // Chat sends the lines of standard input to a room, and prints what its other members send.
-func Chat(ctx context.Context, o *ChatOptions) error { return (&chat{ChatOptions: o}).run(ctx) }
+func Chat(ctx context.Context, o *ChatOptions) error {
+	ch := &chat{ChatOptions: o, refused: console.RefusedLines{Console: o.Console}}
+	err := ch.run(ctx)
+	return cmp.Or(err, ch.refused.Err())
+}
 
 type chat struct {
 	*ChatOptions
-	key *crypto.GroupKey // nil if messages are not sealed
+	key     *crypto.GroupKey // nil if messages are not sealed
+	read    int              // lines of the input
+	refused console.RefusedLines
 }
 
 func (ch *chat) run(ctx context.Context) error {
@@ -83,6 +89,7 @@ func (ch *chat) join(ctx context.Context, c *client.Client) error {
 			if !more || isChatCommand(l.Text, "/quit") {
 				return nil
 			}
+			ch.read++
 			if err := ch.handleLine(ctx, room, l); err != nil {
 				return err
 			}
@@ -114,8 +121,8 @@ func (ch *chat) handleLine(ctx context.Context, room *client.Room, l console.Lin
 		return fmt.Errorf("standard input: %w", l.Err)
 	case l.Text == "":
 		return nil
-	case !utf8.ValidString(l.Text):
-		ch.Console.Warnf("that line is not UTF-8 and was not sent; check the terminal's encoding")
+	case !input.IsText(l.Text):
+		ch.refused.Add(ch.read)
 		return nil
 	case isChatCommand(l.Text, "/who"):
 		ch.Console.Warnf("in the room with %s", others(room))

@@ -101,8 +101,11 @@ func (s *sender) load(ctx context.Context) (items []item, _ error) {
 			text = console.TrimLineBreak(text)
 		}
 		switch {
+		case errors.Is(err, output.ErrBinary):
+			return nil, errors.New("the text is binary data; send it as a file, with sotto send TO -, " +
+				"or convert it with iconv if it is UTF-16 without a byte order mark")
 		case err != nil:
-			return nil, errors.New("the text is binary data; send it as a file, with sotto send TO -")
+			return nil, fmt.Errorf("the text was not sent: %w", err)
 		case text == "":
 			return nil, errors.New("the text is empty, so nothing was sent; give text with -m or on standard input")
 		}

@@ -1,7 +1,7 @@
 // Package output turns what programs print into plain text, for commands that send it to people.
 //
-// It converts other encodings to UTF-8, removes the escape sequences of terminals, and keeps of a progress line only what a
-// terminal would show in the end. Whatever is not clearly binary yields text.
+// It removes the escape sequences of terminals, and keeps of a progress line only what a terminal would show in the end.
+// It leaves out and reports the lines that are binary data or not UTF-8.
 package output
 
 import (
@@ -9,8 +9,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
 )
 
 var (
@@ -26,15 +24,13 @@ var (
 	nulls = regexp.MustCompile(`\x00+`)
 )
 
-// cleanLine returns the text of a line that has no line break.
+// cleanLine returns the text of a line of UTF-8 that has no line break.
 func cleanLine(line string) string {
 	if isPlain(line) {
 		return line
 	}
-	if strings.Count(line, "\x00")*3 >= len(line) { // UTF-16 that was appended to other text, or a hole in a log file
-		line = strings.ReplaceAll(strings.TrimPrefix(line, "\xff\xfe"), "\x00", "")
-	}
-	line = nulls.ReplaceAllString(repair(line), " ")
+	line = strings.TrimLeft(line, "\x00") // a hole in a log file
+	line = nulls.ReplaceAllString(line, " ")
 	line = escapeSequence.ReplaceAllString(toLineStart.ReplaceAllString(line, "\r"), "")
 	visible := ""
 	for part := range strings.SplitSeq(line, "\r") {
@@ -70,39 +66,6 @@ func applyControls(text string) string {
 	}
 	return string(shown)
 }
-
-// repair returns valid UTF-8. It reads stray bytes as Windows-1252, which includes Latin-1, except for the remains of a
-// character that head or tail has cut. Those become U+FFFD.
-func repair(line string) string {
-	if utf8.ValidString(line) {
-		return line
-	}
-	hasUTF8 := strings.ContainsFunc(line, func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError })
-	var b strings.Builder
-	if hasUTF8 && !utf8.RuneStart(line[0]) {
-		b.WriteRune(utf8.RuneError)
-		for i := 1; i < utf8.UTFMax && !utf8.RuneStart(line[0]); i++ {
-			line = line[1:]
-		}
-	}
-	for line != "" {
-		r, size := utf8.DecodeRuneInString(line)
-		switch {
-		case r != utf8.RuneError || size > 1:
-		case !utf8.FullRuneInString(line) && (hasUTF8 || len(line) > 1 || isCommonLeadByte(line[0])):
-			size = len(line)
-		default:
-			r = charmap.Windows1252.DecodeByte(line[0])
-		}
-		b.WriteRune(r)
-		line = line[size:]
-	}
-	return b.String()
-}
-
-// isCommonLeadByte reports whether b often begins a character in UTF-8 (accents, punctuation and emoji), and rarely ends a
-// line in Latin-1.
-func isCommonLeadByte(b byte) bool { return b == 0xc2 || b == 0xc3 || b == 0xe2 || b == 0xf0 }
 
 // isBinary reports whether data is clearly not text in any encoding. About a tenth of the bytes of compressed data are control
 // characters that text does not use, and other formats have runs of zeros.

@@ -38,16 +38,9 @@ var texts = []struct{ name, input, want string }{
 	{"plain", "a\tb\n\n  größe 😀\r\nend", "a\tb\n\n  größe 😀\r\nend"},
 	{"one byte", "x", "x"},
 	{"byte order marks", "\uFEFFone\n\uFEFFtwo\n", "one\ntwo\n"},
-	{"Latin-1", "caf\xe9\nM\xfcller \x80 5\n\xbfqu\xe9?", "café\nMüller € 5\n¿qué?"},
-	{"Latin-1 within UTF-8", "✗ caf\xe9.txt", "✗ café.txt"},
-	{"cut by head", "caf\xc3\nprice \xe2\x82\n日本\xe8", "caf\uFFFD\nprice \uFFFD\n日本\uFFFD"},
-	{"cut by tail", "\x97\xa5本", "\uFFFD本"},
+	{"replacement character", "caf\uFFFD\n", "caf\uFFFD\n"},
 	{"UTF-16", wide("\uFEFFgröße 😀\r\n上\r\n", false), "größe 😀\r\n上\r\n"},
 	{"UTF-16, big-endian", wide("\uFEFFgröße\n", true), "größe\n"},
-	{"UTF-16 without a mark", wide("größe\r\nok\r\n", false), "größe\r\nok\r\n"},
-	{"UTF-16, cut", wide("\uFEFFfail", false)[:9], "fai\uFFFD"},
-	{"UTF-16 after UTF-8", "the log of the first step, which is longer\n" + wide("\uFEFFtwo\r\nthree", false),
-		"the log of the first step, which is longer\ntwo\nthree"},
 	{"colours", "\x1b[1;31mFAIL\x1b[0m \x1b[38:5:9mx\x1b(B\x1b[m\n", "FAIL x\n"},
 	{"cut colour", "FAIL\x1b[3", "FAIL"},
 	{"hyperlink and title", "\x1b]0;title\a\x1b]8;;http://a\x1b\\name\x1b]8;;\x1b\\\n", "name\n"},
@@ -63,16 +56,49 @@ var texts = []struct{ name, input, want string }{
 	{"like a signature", "BM server down\nGIF89a is broken\n", "BM server down\nGIF89a is broken\n"},
 }
 
+// newReader returns a Reader for an input of which no line is to be refused.
+func newReader(t *testing.T, r io.Reader) *Reader {
+	return NewReader(r, func(line int) { t.Errorf("line %d was refused", line) })
+}
+
 func TestText(t *testing.T) {
 	for _, c := range texts {
-		got, err := Text(c.input)
+		got, err := io.ReadAll(newReader(t, strings.NewReader(c.input)))
 		assert.NoError(t, err, c.name)
-		assert.Equal(t, c.want, got, c.name)
+		assert.Equal(t, c.want, string(got), c.name)
+	}
+}
+
+var otherEncodings = []struct {
+	name, input, want string
+	refused           []int
+}{
+	{"Latin-1", "caf\xe9\nok\n\xbfqu\xe9?", "ok\n", []int{1, 3}},
+	{"Latin-1 within UTF-8", "✗ caf\xe9.txt", "", []int{1}},
+	{"Latin-1 after a mark", "\uFEFFok\r\ncaf\xe9\r\n", "ok\r\n", []int{2}},
+	{"carriage returns as breaks", "one\rcaf\xe9\rthree\r", "one\nthree\n", []int{2}},
+	{"cut by head", "ok\n日本\xe8", "ok\n", []int{2}},
+	{"cut by tail", "\x97\xa5本\nok", "ok", []int{1}},
+	{"UTF-16 without a mark", wide("größe\r\nok\r\n", false), "", []int{1, 2, 3}},
+	{"UTF-16 without a mark, big-endian", wide("a\n上\n", true), "", []int{1, 2, 3}},
+	{"UTF-16, cut", wide("\uFEFFfail", false)[:9], "", []int{1}},
+	{"half of a surrogate pair", "\xff\xfe\x3d\xd8" + wide("\nok", false), "ok", []int{1}},
+	{"UTF-16 after UTF-8", "step one\n" + wide("\uFEFFtwo\r\nthree", false), "step one\n", []int{2, 3}},
+	{"UTF-32", "\xff\xfe\x00\x00" + wide(wide("not UTF-16", false), false), "", []int{1}},
+}
+
+func TestOtherEncodingsAreRefused(t *testing.T) {
+	for _, c := range otherEncodings {
+		var refused []int
+		got, err := io.ReadAll(NewReader(strings.NewReader(c.input), func(line int) { refused = append(refused, line) }))
+		assert.NoError(t, err, c.name)
+		assert.Equal(t, c.want, string(got), c.name)
+		assert.Equal(t, c.refused, refused, c.name)
 	}
 }
 
 func TestUTF16ThatArrivesInPieces(t *testing.T) {
-	got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(wide("\uFEFFa😀\n", false)))))
+	got, err := io.ReadAll(newReader(t, iotest.OneByteReader(strings.NewReader(wide("\uFEFFa😀\n", false)))))
 	require.NoError(t, err)
 	assert.Equal(t, "a😀\n", string(got))
 }
@@ -93,13 +119,13 @@ func TestBinaryIsRefused(t *testing.T) {
 	for name, input := range map[string]string{
 		"gzip": compressed.String(), "tar": archive.String(), "png": picture.String(), "pdf": "%PDF-1.4\n1 0 obj\n", "noise": noise(1, 4000),
 	} {
-		_, err := NewReader(strings.NewReader(input)).Next()
+		_, err := newReader(t, strings.NewReader(input)).Next()
 		assert.ErrorIs(t, err, ErrBinary, name)
 	}
 }
 
 func TestBinaryWithinTextIsLeftOut(t *testing.T) {
-	r := NewReader(strings.NewReader("core dump:\n" + noise(2, 100_000) + "\n\x1b[31mthe end\n"))
+	r := NewReader(strings.NewReader("core dump:\n"+noise(2, 100_000)+"\n\x1b[31mthe end\n"), func(int) {})
 	text, err := io.ReadAll(r)
 	require.NoError(t, err)
 	assert.True(t, strings.HasPrefix(string(text), "core dump:\n"))
@@ -110,7 +136,7 @@ func TestBinaryWithinTextIsLeftOut(t *testing.T) {
 
 func TestLongLineComesInParts(t *testing.T) {
 	line := strings.Repeat("€", MaxLine/2)
-	r := NewReader(strings.NewReader(line + "\n"))
+	r := newReader(t, strings.NewReader(line+"\n"))
 	first, err := r.Next()
 	require.NoError(t, err)
 	second, err := r.Next()
@@ -133,7 +159,7 @@ func TestLongTextWithCarriageReturnsAsBreaks(t *testing.T) {
 }
 
 func TestLineThatAnErrorHasCutIsDropped(t *testing.T) {
-	got, err := io.ReadAll(NewReader(io.MultiReader(strings.NewReader("whole\nhal"), iotest.ErrReader(io.ErrClosedPipe))))
+	got, err := io.ReadAll(newReader(t, io.MultiReader(strings.NewReader("whole\nhal"), iotest.ErrReader(io.ErrClosedPipe))))
 	assert.ErrorIs(t, err, io.ErrClosedPipe)
 	assert.Equal(t, "whole\n", string(got))
 }
@@ -142,8 +168,11 @@ func FuzzReader(f *testing.F) {
 	for _, c := range texts {
 		f.Add(c.input)
 	}
+	for _, c := range otherEncodings {
+		f.Add(c.input)
+	}
 	f.Fuzz(func(t *testing.T, input string) {
-		r := NewReader(strings.NewReader(input))
+		r := NewReader(strings.NewReader(input), func(int) {})
 		for {
 			l, err := r.Next()
 			if err == io.EOF || err == ErrBinary {
@@ -151,6 +180,7 @@ func FuzzReader(f *testing.F) {
 			}
 			require.NoError(t, err)
 			require.True(t, utf8.ValidString(l.Text), "%q", l.Text)
+			require.True(t, strings.Contains(input, "\uFFFD") || !strings.Contains(l.Text, "\uFFFD"), "%q", l.Text)
 			require.False(t, strings.ContainsFunc(l.Text, func(r rune) bool { return unicode.IsControl(r) && r != '\t' }), "%q", l.Text)
 		}
 	})

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 const (
@@ -28,6 +30,10 @@ type Reader struct {
 	source  io.Reader
 	scanner *bufio.Scanner // nil before the first read
 
+	refuse     func(line int)
+	breaks     int  // the number of line breaks so far
+	refusesAll bool // the input is UTF-16 without a mark, which line feeds can split into pieces that look like text
+
 	isInBinary bool
 	omitted    int
 
@@ -37,8 +43,11 @@ type Reader struct {
 	unread string // see Read
 }
 
-// NewReader returns a Reader that reads from r only as far as it is asked to.
-func NewReader(r io.Reader) *Reader { return &Reader{source: r} }
+// NewReader returns a Reader that reads from r only as far as it is asked to, and converts it with [input.NewReader].
+// It leaves out each line that is not UTF-8, and calls refuse with its number.
+func NewReader(r io.Reader, refuse func(line int)) *Reader {
+	return &Reader{source: input.NewReader(r), refuse: refuse}
+}
 
 // Omitted returns the number of lines that were left out, because they are binary data within a text.
 func (r *Reader) Omitted() int { return r.omitted }
@@ -47,7 +56,7 @@ func (r *Reader) Omitted() int { return r.omitted }
 // has cut short is dropped.
 func (r *Reader) Next() (Line, error) {
 	if r.scanner == nil {
-		source, err := decoded(r.source)
+		source, err := checkStart(r.source)
 		if err != nil {
 			return Line{}, err
 		}
@@ -56,18 +65,30 @@ func (r *Reader) Next() (Line, error) {
 		r.scanner.Split(r.split)
 	}
 	for r.scanner.Scan() {
-		l := cutBreak(r.scanner.Text())
+		raw := r.scanner.Text()
+		l := cutBreak(raw)
+		number := r.breaks + 1
+		if l.Break != "" {
+			r.breaks++
+		}
+		if number == 1 && hasStrayNulls(raw) {
+			r.refusesAll = true
+		}
 		if r.isInBinary {
 			text := escapeSequence.ReplaceAllString(l.Text, "")
 			r.isInBinary = len(text) < shortestAfterBinary || !isPlain(text)
 		} else {
 			r.isInBinary = isBinary(l.Text)
 		}
-		if !r.isInBinary {
+		switch {
+		case r.isInBinary:
+			r.omitted++
+		case r.refusesAll, hasStrayNulls(raw), !utf8.ValidString(raw):
+			r.refuse(number)
+		default:
 			l.Text = cleanLine(l.Text)
 			return l, nil
 		}
-		r.omitted++
 	}
 	if err := r.scanner.Err(); err != nil {
 		return Line{}, err
@@ -142,24 +163,35 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Text returns all of an input that is in memory. If any of it is binary, the error is ErrBinary.
-func Text(input string) (string, error) {
-	r := NewReader(strings.NewReader(input))
+// Text returns all of an argument, or of an input that [input.NewReader] has converted. If any of it is binary, the error
+// is ErrBinary. Otherwise it names the first line that is not UTF-8, if there is one.
+func Text(s string) (string, error) {
+	var refusal error
+	r := &Reader{source: strings.NewReader(s), refuse: func(line int) {
+		if refusal == nil {
+			refusal = input.EncodingError(line)
+		}
+	}}
 	text, err := io.ReadAll(r)
-	if err == nil && r.Omitted() > 0 {
+	switch {
+	case err != nil:
+		return "", err
+	case r.Omitted() > 0:
 		return "", ErrBinary
+	case refusal != nil:
+		return "", refusal
 	}
-	return string(text), err
+	return string(text), nil
 }
 
-// garbled matches a colour, a progress line, or a zero byte of UTF-16.
+// garbled matches a colour, a progress line, or a NUL byte.
 var garbled = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]|\r[^\n]|\x00`)
 
 // TextIfGarbled is like Text, but leaves UTF-8 alone unless it was clearly printed for a terminal. It is for a text that may be
 // meant for another program.
-func TextIfGarbled(input string) (string, error) {
-	if utf8.ValidString(input) && (!strings.ContainsAny(input, "\x1b\r\x00") || !garbled.MatchString(input)) {
-		return input, nil
+func TextIfGarbled(s string) (string, error) {
+	if utf8.ValidString(s) && (!strings.ContainsAny(s, "\x1b\r\x00") || !garbled.MatchString(s)) {
+		return s, nil
 	}
-	return Text(input)
+	return Text(s)
 }
