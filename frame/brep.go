@@ -40,6 +40,10 @@ var (
 	errBrepLength = malformed("payload length does not match the size of the frame")
 )
 
+// EntryOverhead is how much longer a message becomes when a relay passes it from an inbox to another relay, in a frame of
+// ENTRY. The size limit of a link must allow for it.
+const EntryOverhead = BrepHeaderSize + 8 + 8
+
 // A Brep is one frame of the brep dialect.
 type Brep struct {
 	Type      Type

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
@@ -31,7 +32,7 @@ func (r *rogue) forward(f *frame.Brep) {
 // handOver sends f as stored mail.
 func (r *rogue) handOver(f *frame.Brep) {
 	r.say(frame.TypeMail, f.Payload[:32])
-	r.say(frame.TypeEntry, (&frame.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
+	r.say(frame.TypeEntry, (&linkframe.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
 	synctest.Wait()
 }
 
@@ -41,7 +42,7 @@ func (r *rogue) readers() (keys []crypto.PublicKey) {
 	synctest.Wait()
 	for len(r.in) > 0 {
 		if f := <-r.in; f.Type == frame.TypeReceipt {
-			lr, err := frame.DecodeLinkReceipt(f.Payload)
+			lr, err := linkframe.DecodeLinkReceipt(f.Payload)
 			require.NoError(r.t, err)
 			if lr.Status == frame.ReceiptAcknowledged {
 				keys = append(keys, lr.Recipient)

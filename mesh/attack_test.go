@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -41,7 +42,7 @@ func TestClaimAttached(t *testing.T) {
 					case f := <-r.in:
 						switch f.Type {
 						case frame.TypeWhere:
-							r.say(frame.TypeAt, (&frame.At{Client: bob.id.Public()}).Append(nil))
+							r.say(frame.TypeAt, (&linkframe.At{Client: bob.id.Public()}).Append(nil))
 						case frame.TypeNodeInfo:
 							if n, err := frame.DecodeNodeInfo(f.Payload); err == nil && n.Subtype == frame.NodeInfoQueryClient {
 								r.queryResponse(bob.id.Public(), true, r.id.Public())
@@ -137,7 +138,7 @@ func TestFetchLeft(t *testing.T) {
 		alice.text(bob, "one")
 		assert.Equal(t, []string{"one:2"}, alice.hears(25*time.Second))
 		r := a.rogue(evil)
-		fetch := frame.Fetch{Attachment: old, Max: 10}
+		fetch := linkframe.Fetch{Attachment: old, Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		r.silent(frame.TypeEntry, 30*time.Second)
 		w.part("")

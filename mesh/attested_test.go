@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 )
 
@@ -36,7 +37,7 @@ func TestClaimAfterRestart(t *testing.T) {
 		synctest.Wait() // until there is the link
 		alice.text(bob, "one")
 		r.gets(frame.TypeWhere)
-		r.say(frame.TypeAt, (&frame.At{Client: bob.Public()}).Append(nil))
+		r.say(frame.TypeAt, (&linkframe.At{Client: bob.Public()}).Append(nil))
 		r.queryResponse(r.asked(), true, r.id.Public())
 		r.silent(frame.TypeData, 10*time.Second)
 		assert.Equal(t, []string{"one"}, a.login(bob).hears(time.Second))

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
@@ -143,7 +144,7 @@ func TestBadCardAnswers(t *testing.T) {
 		good, forged := newCard(t, bob, 5, time.Now()), newCard(t, bob, 9, time.Now())
 		forged[len(forged)-70] ^= 1
 		answer := func(r *rogue, card []byte) {
-			c, err := frame.DecodeLinkCard(r.gets(frame.TypeCardQuery).Payload)
+			c, err := linkframe.DecodeLinkCard(r.gets(frame.TypeCardQuery).Payload)
 			require.NoError(t, err)
 			c.Card = card
 			r.say(frame.TypeCardAnswer, c.Append(nil))

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -402,7 +403,7 @@ func TestRefusedUntilHeard(t *testing.T) {
 			var ping frame.Brep
 			for i := range 2 {
 				f := r.gets(frame.TypeReceipt)
-				got, err := frame.DecodeLinkReceipt(f.Payload)
+				got, err := linkframe.DecodeLinkReceipt(f.Payload)
 				assert.NoError(t, err)
 				assert.Equal(t, frame.ReceiptRefused, got.Status)
 				assert.Equal(t, code, got.Code)

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/mesh/internal/channels"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
@@ -300,14 +301,14 @@ func TestRelayWithoutChannels(t *testing.T) {
 		f := channelFrame(frame.ChannelRecord, bob, 2, ann.id, 1, 0, 8)
 		f.ID, f.Flags = textID("letter"), frame.FlagStore
 		old.write(f)
-		receipt, err := frame.DecodeLinkReceipt(old.gets(frame.TypeReceipt).Payload)
+		receipt, err := linkframe.DecodeLinkReceipt(old.gets(frame.TypeReceipt).Payload)
 		require.NoError(t, err)
 		require.Equal(t, frame.CodeDenied, receipt.Code)
 
 		key := ann.id.Public()
 		old.say(frame.TypeMail, key[:])
 		old.gets(frame.TypeFetch)
-		old.say(frame.TypeEntry, (&frame.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
+		old.say(frame.TypeEntry, (&linkframe.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
 		old.gets(frame.TypeDone)
 		require.Empty(t, ann.hears(time.Second))
 		require.Zero(t, a.stored())

@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/mesh/internal/cards"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -60,11 +61,11 @@ func (m *Mesh) Accept(p *relay.Port, peer handshake.Peer) error {
 // valid for more than 70 minutes), CodeDenied (wrong client or relay), CodeOverloaded
 // (before Run) or CodeNotFound (after Stop).
 func (m *Mesh) Attach(client crypto.PublicKey, statement []byte) error {
-	if len(statement) != len(frame.Attachment{}) {
+	if len(statement) != len(linkframe.Attachment{}) {
 		return &relay.Refusal{Code: relay.CodeMalformed, Reason: "not an attachment"}
 	}
 	now := time.Now()
-	a, err := locate.Verify((*frame.Attachment)(statement), now)
+	a, err := locate.Verify((*linkframe.Attachment)(statement), now)
 	switch {
 	case errors.Is(err, locate.ErrValidity):
 		return &relay.Refusal{Code: relay.CodeExpired, Reason: "attachment is outside its validity period; check the system clock"}

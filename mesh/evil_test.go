@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
@@ -44,7 +45,7 @@ func TestFalseAnswers(t *testing.T) {
 		bob, alice := testenv.NumberedIdentity(2), a.attach(testenv.NumberedIdentity(1))
 		// Unasked.
 		r.queryResponse(bob.Public(), true, r.id.Public())
-		at := frame.At{Client: bob.Public(), Places: []frame.Place{{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour))}}}
+		at := linkframe.At{Client: bob.Public(), Places: []linkframe.Place{{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour))}}}
 		r.say(frame.TypeAt, at.Append(nil))
 		time.Sleep(time.Second)
 		alice.text(bob, "one")
@@ -53,9 +54,9 @@ func TestFalseAnswers(t *testing.T) {
 		// For another client, by a false statement, for another relay.
 		at.Client = testenv.NumberedIdentity(3).Public()
 		r.say(frame.TypeAt, at.Append(nil))
-		at = frame.At{Client: bob.Public(), Places: []frame.Place{{Attachment: forged(bob, r.id, time.Now())}}}
+		at = linkframe.At{Client: bob.Public(), Places: []linkframe.Place{{Attachment: forged(bob, r.id, time.Now())}}}
 		r.say(frame.TypeAt, at.Append(nil))
-		s.say(frame.TypeAt, (&frame.At{Client: bob.Public()}).Append(nil))
+		s.say(frame.TypeAt, (&linkframe.At{Client: bob.Public()}).Append(nil))
 		assert.Equal(t, bob.Public(), r.asked())
 		assert.Equal(t, bob.Public(), s.asked())
 		r.queryResponse(bob.Public(), true, s.id.Public()) // not its own: as good as no
@@ -91,7 +92,7 @@ func TestFalseAnswers(t *testing.T) {
 func (r *rogue) asked2(t *testing.T, client crypto.PublicKey, s *rogue) {
 	for _, r := range []*rogue{r, s} {
 		r.gets(frame.TypeWhere)
-		r.say(frame.TypeAt, (&frame.At{Client: client}).Append(nil))
+		r.say(frame.TypeAt, (&linkframe.At{Client: client}).Append(nil))
 	}
 	assert.Equal(t, client, r.asked())
 }
@@ -115,7 +116,7 @@ func TestFalseClaim(t *testing.T) {
 			synctest.Wait() // both wait for where he is
 			for range 2 {   // it is asked once more
 				r.gets(frame.TypeWhere)
-				r.say(frame.TypeAt, (&frame.At{Client: bob.Public()}).Append(nil))
+				r.say(frame.TypeAt, (&linkframe.At{Client: bob.Public()}).Append(nil))
 				r.asked()
 				r.queryResponse(bob.Public(), true, r.id.Public())
 				for range 2 {
@@ -143,7 +144,7 @@ func TestSealedNeedsAttachment(t *testing.T) {
 		synctest.Wait()
 		claim := func() {
 			r.gets(frame.TypeWhere)
-			r.say(frame.TypeAt, (&frame.At{Client: bob.Public()}).Append(nil))
+			r.say(frame.TypeAt, (&linkframe.At{Client: bob.Public()}).Append(nil))
 			r.queryResponse(r.asked(), true, r.id.Public())
 		}
 		alice.text(bob, "clear")
@@ -199,7 +200,7 @@ func TestForgedFrames(t *testing.T) {
 		alice, bob := a.attach(testenv.NumberedIdentity(1)), a.attach(testenv.NumberedIdentity(2))
 		far := testenv.NumberedIdentity(3)
 		r.data(alice.id, bob.id, "forged") // she is here
-		lr, err := frame.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
+		lr, err := linkframe.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
 		require.NoError(t, err)
 		assert.Equal(t, frame.CodeSpoofedSender, lr.Code)
 		assert.Empty(t, bob.hears(time.Second))
@@ -209,7 +210,7 @@ func TestForgedFrames(t *testing.T) {
 		// The copy gets the receipt that the message has by then, and bob may be quicker than it.
 		handed, read := frame.ReceiptHandedOver, frame.ReceiptAcknowledged
 		for _, statuses := range [][]frame.ReceiptStatus{{handed}, {handed, read}, {read}} {
-			lr, err := frame.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
+			lr, err := linkframe.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
 			require.NoError(t, err)
 			assert.Equal(t, far.Public(), crypto.PublicKey(lr.Sender))
 			assert.Contains(t, statuses, lr.Status)
@@ -218,7 +219,7 @@ func TestForgedFrames(t *testing.T) {
 		r.write(&frame.Brep{Type: frame.TypeData, ID: textID("hops"), Flags: frame.FlagHops, Sender: far.Public(), Payload: append(key[:], "hops"...)})
 		r.data(far, testenv.NumberedIdentity(4), "nobody")
 		for _, code := range []frame.Code{frame.CodeHopLimit, frame.CodeNotHere} {
-			lr, err := frame.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
+			lr, err := linkframe.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
 			require.NoError(t, err)
 			assert.Equal(t, code, lr.Code)
 		}
@@ -229,7 +230,7 @@ func TestForgedFrames(t *testing.T) {
 		bob.send(frame.TypeRequest, [16]byte{}, 0, []byte(`{"t":"block","req":2,"key":"`+far.String()+`"}`))
 		require.Contains(t, bob.response(), `"ok":true`)
 		r.data(far, bob.id, "blocked")
-		lr, err = frame.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
+		lr, err = linkframe.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
 		require.NoError(t, err)
 		assert.Equal(t, frame.CodeDenied, lr.Code)
 		w.balanced()
@@ -285,7 +286,7 @@ func TestFlood(t *testing.T) {
 		time.Sleep(time.Minute)
 		assert.True(t, r.isGone())
 		s := a.rogue(testenv.NumberedIdentity(151))
-		h := frame.Here{Attachment: forged(testenv.NumberedIdentity(2), s.id, time.Now())}
+		h := linkframe.Here{Attachment: forged(testenv.NumberedIdentity(2), s.id, time.Now())}
 		for range 5 {
 			s.say(frame.TypeHere, h.Append(nil))
 		}
@@ -303,12 +304,12 @@ func TestHere(t *testing.T) {
 		places := func() (n int) {
 			key := bob.Public()
 			s.say(frame.TypeWhere, key[:])
-			at, err := frame.DecodeAt(s.gets(frame.TypeAt).Payload)
+			at, err := linkframe.DecodeAt(s.gets(frame.TypeAt).Payload)
 			require.NoError(t, err)
 			return len(at.Places)
 		}
 		assert.Zero(t, places())
-		h := frame.Here{Attachment: crypto.Attach(bob, s.id.Public(), time.Now().Add(time.Hour))}
+		h := linkframe.Here{Attachment: crypto.Attach(bob, s.id.Public(), time.Now().Add(time.Hour))}
 		r.say(frame.TypeHere, h.Append(nil)) // for another
 		time.Sleep(time.Second)
 		assert.Zero(t, places())
@@ -316,7 +317,7 @@ func TestHere(t *testing.T) {
 		assert.Equal(t, 1, places())
 		s.here(bob)
 		assert.Equal(t, 2, places())
-		gone := frame.Here{Attachment: crypto.Attach(bob, s.id.Public(), time.Now().Add(time.Hour)), Gone: true}
+		gone := linkframe.Here{Attachment: crypto.Attach(bob, s.id.Public(), time.Now().Add(time.Hour)), Gone: true}
 		s.say(frame.TypeHere, gone.Append(nil))
 		time.Sleep(time.Second)
 		assert.Equal(t, 1, places())
@@ -401,7 +402,7 @@ func TestSealedOnly(t *testing.T) {
 		bob, far := a.attach(testenv.NumberedIdentity(2)), testenv.NumberedIdentity(3)
 		r := a.rogue(testenv.NumberedIdentity(151))
 		r.data(far, bob.id, "in the clear")
-		lr, err := frame.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
+		lr, err := linkframe.DecodeLinkReceipt(r.gets(frame.TypeReceipt).Payload)
 		require.NoError(t, err)
 		assert.Equal(t, frame.CodeDenied, lr.Code)
 		key := bob.id.Public()
@@ -428,7 +429,7 @@ func TestSameID(t *testing.T) {
 		s.say(frame.TypeMail, key[:])
 		s.gets(frame.TypeFetch)
 		f.Payload = append(key[:], "from an inbox"...)
-		s.say(frame.TypeEntry, (&frame.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
+		s.say(frame.TypeEntry, (&linkframe.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
 		assert.Equal(t, []string{"from an inbox"}, bob.hears(time.Second))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 )
 
 // Whatever another relay says, the relay goes on, and its counters agree. The input is
@@ -32,7 +33,7 @@ func FuzzLink(f *testing.F) {
 	add(frame.Brep{Type: frame.TypeAt, Payload: append(append(key[:], 1), append(attach[:], 0)...)})
 	add(frame.Brep{Type: frame.TypeNodeInfo, Payload: []byte{2}}, frame.Brep{Type: frame.TypeNodeInfo, Payload: append([]byte{5}, key[:]...)})
 	inner := frame.Brep{Type: frame.TypeData, Payload: key[:]}
-	add(frame.Brep{Type: frame.TypeEntry, Payload: (&frame.Entry{Number: 1, Frame: inner.Append(nil)}).Append(nil)})
+	add(frame.Brep{Type: frame.TypeEntry, Payload: (&linkframe.Entry{Number: 1, Frame: inner.Append(nil)}).Append(nil)})
 	query := append(append(make([]byte, 8), key[:]...), make([]byte, 17)...)
 	record := frame.Channel{Recipient: key, Kind: frame.ChannelRecord, Body: make([]byte, 8)}
 	add(frame.Brep{Type: frame.TypeEndpointQuery, Payload: query}, frame.Brep{Type: frame.TypeEndpointAnswer, Payload: query},

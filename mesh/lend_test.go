@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 )
 
 // A slow store takes a second to say what there is.
@@ -38,7 +39,7 @@ func TestHomeWhileLending(t *testing.T) {
 		alice.text(bob, "one")
 		time.Sleep(time.Minute)
 		r := a.rogue(testenv.NumberedIdentity(152))
-		fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+		fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		r.gets(frame.TypeEntry)
 		time.Sleep(handoff.LeaseTimeout/4 + time.Second/2) // the inbox is looked at again
@@ -59,17 +60,17 @@ func TestLease(t *testing.T) {
 		alice.text(bob, "other")
 		time.Sleep(time.Minute)
 		r := a.rogue(testenv.NumberedIdentity(152))
-		fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+		fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		texts := map[string]int{}
 		for len(texts) < 2 || texts["poison"] < handoff.MaxAttempts {
-			e, err := frame.DecodeEntry(r.gets(frame.TypeEntry).Payload)
+			e, err := linkframe.DecodeEntry(r.gets(frame.TypeEntry).Payload)
 			require.NoError(t, err)
 			f, err := frame.DecodeBrep(e.Frame)
 			require.NoError(t, err)
 			text := string(f.Payload[32:])
 			if texts[text]++; text == "other" {
-				r.say(frame.TypeDone, frame.AppendEntryNumbers(nil, e.Number))
+				r.say(frame.TypeDone, linkframe.AppendEntryNumbers(nil, e.Number))
 			}
 		}
 		r.silent(frame.TypeEntry, 3*time.Minute)
@@ -91,7 +92,7 @@ func TestNewAttachmentRenewsAttempts(t *testing.T) {
 		time.Sleep(time.Minute)
 		r := a.rogue(testenv.NumberedIdentity(152))
 		for range 2 {
-			fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+			fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 			r.say(frame.TypeFetch, fetch.Append(nil))
 			for range handoff.MaxAttempts {
 				r.gets(frame.TypeEntry)
@@ -110,7 +111,7 @@ func TestLeaseHome(t *testing.T) {
 		alice.text(bob, "one")
 		time.Sleep(time.Minute)
 		r := a.rogue(testenv.NumberedIdentity(152))
-		fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+		fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		r.gets(frame.TypeEntry)
 		assert.Equal(t, []string{"one"}, a.login(bob).hears(time.Second), "it does not wait for the lease")

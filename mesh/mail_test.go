@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/transport"
@@ -241,7 +242,7 @@ func TestMailRefused(t *testing.T) {
 			"with another's sign": forged(bob, evil, now),
 		} {
 			r := a.rogue(evil)
-			fetch := frame.Fetch{Attachment: statement, Max: 10}
+			fetch := linkframe.Fetch{Attachment: statement, Max: 10}
 			r.say(frame.TypeFetch, fetch.Append(nil))
 			r.silent(frame.TypeEntry, time.Minute)
 			_ = r.conn.Close(0, "")
@@ -249,15 +250,15 @@ func TestMailRefused(t *testing.T) {
 			assert.Equal(t, 1, a.stored(), name)
 		}
 		r := a.rogue(evil)
-		fetch := frame.Fetch{Attachment: crypto.Attach(bob, evil.Public(), time.Now().Add(time.Hour)), Max: 10}
+		fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, evil.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
-		e, err := frame.DecodeEntry(r.gets(frame.TypeEntry).Payload)
+		e, err := linkframe.DecodeEntry(r.gets(frame.TypeEntry).Payload)
 		require.NoError(t, err)
 		// DONE for what was not lent deletes nothing.
-		r.say(frame.TypeDone, frame.AppendEntryNumbers(nil, e.Number+1, 0, 1<<63))
+		r.say(frame.TypeDone, linkframe.AppendEntryNumbers(nil, e.Number+1, 0, 1<<63))
 		time.Sleep(time.Second)
 		assert.Equal(t, 1, a.stored())
-		r.say(frame.TypeDone, frame.AppendEntryNumbers(nil, e.Number))
+		r.say(frame.TypeDone, linkframe.AppendEntryNumbers(nil, e.Number))
 		time.Sleep(time.Second)
 		assert.Zero(t, a.stored())
 		w.balanced()
@@ -281,20 +282,20 @@ func TestMailUnasked(t *testing.T) {
 		r := a.rogue(testenv.NumberedIdentity(152))
 		key := bob.id.Public()
 		inner := frame.Brep{Type: frame.TypeData, ID: textID("x"), Sender: testenv.NumberedIdentity(1).Public(), Payload: append(key[:], 'x')}
-		entry := frame.Entry{Number: 7, Frame: inner.Append(nil)}
+		entry := linkframe.Entry{Number: 7, Frame: inner.Append(nil)}
 		r.say(frame.TypeEntry, entry.Append(nil))
 		assert.Empty(t, bob.hears(time.Second))
 		r.say(frame.TypeMail, key[:])
-		fetch, err := frame.DecodeFetch(r.gets(frame.TypeFetch).Payload)
+		fetch, err := linkframe.DecodeFetch(r.gets(frame.TypeFetch).Payload)
 		require.NoError(t, err)
 		assert.EqualValues(t, handoff.FetchBatch, fetch.Max)
 		r.say(frame.TypeEntry, entry.Append(nil))
 		assert.Equal(t, []string{"x"}, bob.hears(time.Second))
-		assert.Equal(t, frame.AppendEntryNumbers(nil, 7), r.gets(frame.TypeDone).Payload)
+		assert.Equal(t, linkframe.AppendEntryNumbers(nil, 7), r.gets(frame.TypeDone).Payload)
 		// The same again is answered, and not delivered again.
 		entry.Number = 8
 		r.say(frame.TypeEntry, entry.Append(nil))
-		assert.Equal(t, frame.AppendEntryNumbers(nil, 8), r.gets(frame.TypeDone).Payload)
+		assert.Equal(t, linkframe.AppendEntryNumbers(nil, 8), r.gets(frame.TypeDone).Payload)
 		assert.Empty(t, bob.hears(time.Second))
 		w.balanced()
 	})
@@ -312,7 +313,7 @@ func TestMailOnItsWayWhenItsClientLeaves(t *testing.T) {
 		time.Sleep(time.Second)
 		inner := frame.Brep{Type: frame.TypeData, Sender: testenv.NumberedIdentity(1).Public(), Payload: append(key[:], 'x')}
 		for i := range uint64(handoff.FetchBatch) {
-			entry := frame.Entry{Number: i + 1, Frame: inner.Append(nil)}
+			entry := linkframe.Entry{Number: i + 1, Frame: inner.Append(nil)}
 			holder.say(frame.TypeEntry, entry.Append(nil))
 		}
 		holder.silent(frame.TypeDone, time.Second)
@@ -333,7 +334,7 @@ func TestMailToldAgain(t *testing.T) {
 		alice.text(bob, "one")
 		key := bob.Public()
 		assert.Equal(t, key[:], owner.gets(frame.TypeMail).Payload)
-		fetch := frame.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+		fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		r.gets(frame.TypeEntry)
 		owner.silent(frame.TypeMail, time.Second)
@@ -401,7 +402,7 @@ func TestNotDurable(t *testing.T) {
 		assert.Equal(t, []string{"one:1"}, alice.hears(time.Second))
 		alice.text(testenv.NumberedIdentity(3), "two")
 		time.Sleep(time.Minute)
-		fetch := frame.Fetch{Attachment: crypto.Attach(testenv.NumberedIdentity(3), r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+		fetch := linkframe.Fetch{Attachment: crypto.Attach(testenv.NumberedIdentity(3), r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
 		r.silent(frame.TypeEntry, time.Minute)
 		assert.Equal(t, 1, a.stored())
@@ -469,7 +470,7 @@ func TestReminded(t *testing.T) {
 		alice, bob := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2).Public()
 		told := func() {
 			t.Helper()
-			h, err := frame.DecodeHere(r.gets(frame.TypeHere).Payload)
+			h, err := linkframe.DecodeHere(r.gets(frame.TypeHere).Payload)
 			require.NoError(t, err)
 			assert.False(t, h.Gone)
 		}
@@ -505,10 +506,10 @@ func TestMailHiddenByOwners(t *testing.T) {
 		there.silent(frame.TypeMail, 0)
 		alice.text(bob, "two")
 		synctest.Wait()
-		p := frame.Place{Attachment: crypto.Attach(bob, there.id.Public(), time.Now().Add(time.Hour))}
+		p := linkframe.Place{Attachment: crypto.Attach(bob, there.id.Public(), time.Now().Add(time.Hour))}
 		for _, r := range crowd {
 			if slices.Contains(told, r.id.Public()) {
-				r.say(frame.TypeAt, (&frame.At{Client: bob.Public(), Places: []frame.Place{p}}).Append(nil))
+				r.say(frame.TypeAt, (&linkframe.At{Client: bob.Public(), Places: []linkframe.Place{p}}).Append(nil))
 			}
 		}
 		key := bob.Public()
@@ -559,7 +560,7 @@ func TestHomeBeforeMail(t *testing.T) {
 		alice.text(id, "one")
 		settle()
 		r.here(id)
-		f := frame.Fetch{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
+		f := linkframe.Fetch{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, f.Append(nil))
 		e := r.gets(frame.TypeEntry)
 		r.gets(frame.TypeEntry) // and is not answered

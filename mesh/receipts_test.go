@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -99,7 +100,7 @@ func TestUnsignedReceiptFromStranger(t *testing.T) {
 		r, alice := a.rogue(testenv.NumberedIdentity(151)), a.attach(testenv.NumberedIdentity(1))
 		for status := frame.ReceiptHandedOver; status <= frame.ReceiptExpired; status++ {
 			forged := frame.Receipt{ID: [16]byte{byte(status)}, Status: status, Recipient: testenv.NumberedIdentity(2).Public()}
-			r.say(frame.TypeReceipt, (&frame.LinkReceipt{Sender: alice.id.Public(), Receipt: forged}).Append(nil))
+			r.say(frame.TypeReceipt, (&linkframe.LinkReceipt{Sender: alice.id.Public(), Receipt: forged}).Append(nil))
 		}
 		assert.Empty(t, alice.hears(time.Second))
 	})
@@ -113,12 +114,12 @@ func TestExpiryOfForgery(t *testing.T) {
 		bob.mute.Store(true)
 		forged := dataFrame(testenv.NumberedIdentity(1), bob.id, "forged")
 		evil.say(frame.TypeMail, forged.Payload[:32])
-		evil.say(frame.TypeEntry, (&frame.Entry{Number: 1, Expires: time.Now().Add(time.Minute), Frame: forged.Append(nil)}).Append(nil))
+		evil.say(frame.TypeEntry, (&linkframe.Entry{Number: 1, Expires: time.Now().Add(time.Minute), Frame: forged.Append(nil)}).Append(nil))
 		synctest.Wait()
 		honest.handOver(dataFrame(testenv.NumberedIdentity(1), bob.id, "genuine"))
 		bob.close()
 
-		r, err := frame.DecodeLinkReceipt(evil.gets(frame.TypeReceipt).Payload)
+		r, err := linkframe.DecodeLinkReceipt(evil.gets(frame.TypeReceipt).Payload)
 		require.NoError(t, err)
 		assert.Equal(t, frame.ReceiptExpired, r.Status)
 		assert.Equal(t, forged.ID, r.ID)

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -134,14 +135,14 @@ func (r *rogue) silent(t frame.Type, within time.Duration) {
 
 // here says that a client is at the rogue.
 func (r *rogue) here(id *crypto.Identity) {
-	h := frame.Here{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Hour))}
+	h := linkframe.Here{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Hour))}
 	r.say(frame.TypeHere, h.Append(nil))
 	synctest.Wait()
 }
 
 // receipt answers a message.
 func (r *rogue) receipt(f *frame.Brep, status frame.ReceiptStatus, code frame.Code) {
-	lr := frame.LinkReceipt{Sender: f.Sender, Receipt: frame.Receipt{ID: f.ID, Status: status, Code: code}}
+	lr := linkframe.LinkReceipt{Sender: f.Sender, Receipt: frame.Receipt{ID: f.ID, Status: status, Code: code}}
 	r.say(frame.TypeReceipt, lr.Append(nil))
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
@@ -87,8 +88,8 @@ func TestOwnersDiffer(t *testing.T) {
 				bob, alice := testenv.NumberedIdentity(2), a.login(testenv.NumberedIdentity(1))
 				at := func(r *rogue, ends time.Duration) {
 					r.gets(frame.TypeWhere)
-					p := frame.Place{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(ends))}
-					r.say(frame.TypeAt, (&frame.At{Client: bob.Public(), Places: []frame.Place{p}}).Append(nil))
+					p := linkframe.Place{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(ends))}
+					r.say(frame.TypeAt, (&linkframe.At{Client: bob.Public(), Places: []linkframe.Place{p}}).Append(nil))
 					synctest.Wait()
 				}
 				began := time.Now()

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
@@ -292,7 +293,7 @@ func TestManyPlaces(t *testing.T) {
 		id := testenv.NumberedIdentity(2)
 		for i := range locate.MaxAttachments + 4 {
 			r := a.rogue(testenv.NumberedIdentity(byte(100 + i)))
-			h := frame.Here{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Duration(10+i)*time.Minute))}
+			h := linkframe.Here{Attachment: crypto.Attach(id, r.id.Public(), time.Now().Add(time.Duration(10+i)*time.Minute))}
 			r.say(frame.TypeHere, h.Append(nil))
 			synctest.Wait()
 		}

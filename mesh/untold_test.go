@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -73,7 +74,7 @@ func TestMailPassedOn(t *testing.T) {
 		assert.NotContains(t, o.linkedWith(), "c")
 		key := bob.id.Public()
 		toOwner.say(frame.TypeMail, key[:])
-		f, err := frame.DecodeFetch(toPlace.gets(frame.TypeFetch).Payload)
+		f, err := linkframe.DecodeFetch(toPlace.gets(frame.TypeFetch).Payload)
 		assert.NoError(t, err)
 		a, err := locate.Verify(&f.Attachment, time.Now())
 		require.NoError(t, err)

@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
@@ -112,18 +113,18 @@ func (x *Exchange) Find(local Verified, done func(brepstore.CardRecord), now tim
 			relays = append(relays, l.Key)
 		}
 	}
-	x.start(&lookup{best: local, done: done}, frame.LinkCard{Client: local.client}, relays, now)
+	x.start(&lookup{best: local, done: done}, linkframe.LinkCard{Client: local.client}, relays, now)
 }
 
 // Share gives a client's owners a copy of the local card, or withdraws the copy if erased is set.
 // It queues a call of done with the newest card that they know.
 func (x *Exchange) Share(local Verified, erased bool, done func(brepstore.CardRecord), now time.Time) {
-	query := frame.LinkCard{Client: local.client, Card: local.Card, StoredFiles: local.StoredFiles, Erased: erased}
+	query := linkframe.LinkCard{Client: local.client, Card: local.Card, StoredFiles: local.StoredFiles, Erased: erased}
 	x.start(&lookup{best: local, done: done}, query, locate.Owners(local.client, x.members.Keys()), now)
 }
 
 // start sends a query to the given relays, once to each.
-func (x *Exchange) start(k *lookup, query frame.LinkCard, relays []crypto.PublicKey, now time.Time) {
+func (x *Exchange) start(k *lookup, query linkframe.LinkCard, relays []crypto.PublicKey, now time.Time) {
 	if len(x.lookups) >= maxLookups {
 		x.exec.Later(func() { k.done(k.best.CardRecord) })
 		return
@@ -214,7 +215,7 @@ func (r *Receiver) Handle(ctx context.Context, f *frame.Brep, now time.Time) err
 		r.link.Ignore("too many cards")
 		return nil
 	}
-	c, err := frame.DecodeLinkCard(f.Payload)
+	c, err := linkframe.DecodeLinkCard(f.Payload)
 	if err != nil {
 		return err
 	}
@@ -233,7 +234,7 @@ func (r *Receiver) Handle(ctx context.Context, f *frame.Brep, now time.Time) err
 }
 
 // answer answers a query with the newest card known here, unless the query already has that.
-func (r *Receiver) answer(ctx context.Context, query *frame.LinkCard, theirs Verified, now time.Time) {
+func (r *Receiver) answer(ctx context.Context, query *linkframe.LinkCard, theirs Verified, now time.Time) {
 	x := r.exchange
 	local, err := brepstore.LoadCard(ctx, r.state, query.Client)
 	if err != nil {
@@ -245,7 +246,7 @@ func (r *Receiver) answer(ctx context.Context, query *frame.LinkCard, theirs Ver
 	defer x.exec.Unlock()
 	r.link.Touch(now)
 	best.merge(x.updateCopy(theirs, query.Erased, now))
-	answer := frame.LinkCard{Number: query.Number, Client: query.Client}
+	answer := linkframe.LinkCard{Number: query.Number, Client: query.Client}
 	if theirs.Card == nil || best.serial > theirs.serial {
 		answer.Card, answer.StoredFiles, answer.Legacy = best.Card, best.StoredFiles, best.Legacy
 	}

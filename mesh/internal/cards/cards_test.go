@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/meshtest"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
@@ -24,7 +25,7 @@ func newCard(t *testing.T, id *crypto.Identity, number uint64) []byte {
 	return card.Bytes()
 }
 
-func receive(t *testing.T, x *Exchange, l *peering.Link, typ frame.Type, c frame.LinkCard) {
+func receive(t *testing.T, x *Exchange, l *peering.Link, typ frame.Type, c linkframe.LinkCard) {
 	f := frame.Brep{Type: typ, Payload: c.Append(nil)}
 	require.NoError(t, x.NewReceiver(l, inbox.NewMemoryState(nil)).Handle(t.Context(), &f, time.Now()))
 }
@@ -44,7 +45,7 @@ func TestFindReturnsTheNewestValidCard(t *testing.T) {
 	n.Do(func() { x.Find(local, func(r brepstore.CardRecord) { results = append(results, r.Card) }, time.Now()) })
 	for l, card := range answers {
 		assert.Equal(t, []frame.Type{frame.TypeCardQuery}, n.SentTypes(l.Key))
-		receive(t, x, l, frame.TypeCardAnswer, frame.LinkCard{Number: x.lastNumber, Client: bob.Public(), Card: card})
+		receive(t, x, l, frame.TypeCardAnswer, linkframe.LinkCard{Number: x.lastNumber, Client: bob.Public(), Card: card})
 	}
 	n.Exec.Drain()
 	assert.Empty(t, results)
@@ -56,17 +57,17 @@ func TestOnlyItsSourceErasesACopy(t *testing.T) {
 	n, bob := meshtest.NewNetwork(t), testenv.NumberedIdentity(1)
 	x := New(n.Self, n.Exec, n, n)
 	home, other, card := n.AddLink(meshtest.Key(1)), n.AddLink(meshtest.Key(2)), newCard(t, bob, 1)
-	query := func(l *peering.Link, c frame.LinkCard) []byte {
+	query := func(l *peering.Link, c linkframe.LinkCard) []byte {
 		c.Client = bob.Public()
 		receive(t, x, l, frame.TypeCardQuery, c)
 		sent := n.Sent(l.Key)
 		require.Len(t, sent, 1)
-		answer, err := frame.DecodeLinkCard(sent[0].Payload)
+		answer, err := linkframe.DecodeLinkCard(sent[0].Payload)
 		require.NoError(t, err)
 		return answer.Card
 	}
-	assert.Empty(t, query(home, frame.LinkCard{Card: card}), "it has that card already")
-	assert.Equal(t, card, query(other, frame.LinkCard{Erased: true}))
-	assert.Empty(t, query(home, frame.LinkCard{Erased: true}))
-	assert.Empty(t, query(other, frame.LinkCard{}))
+	assert.Empty(t, query(home, linkframe.LinkCard{Card: card}), "it has that card already")
+	assert.Equal(t, card, query(other, linkframe.LinkCard{Erased: true}))
+	assert.Empty(t, query(home, linkframe.LinkCard{Erased: true}))
+	assert.Empty(t, query(other, linkframe.LinkCard{}))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -51,7 +52,7 @@ func (ds *departures) add(key deliveryKey, l *peering.Link, status frame.Receipt
 
 // accept passes on a receipt if it comes from the relay that its message was sent to and says
 // something new. It reports whether that is the case.
-func (ds *departures) accept(l *peering.Link, r *frame.LinkReceipt, now time.Time) bool {
+func (ds *departures) accept(l *peering.Link, r *linkframe.LinkReceipt, now time.Time) bool {
 	key := messageKey{r.Sender, r.ID}
 	d, ok := ds.sent.Get(key, now)
 	if !ok || d.relay != l.Key || r.Status <= d.status {
@@ -72,7 +73,7 @@ func (ds *departures) accept(l *peering.Link, r *frame.LinkReceipt, now time.Tim
 
 // acceptSigned passes on a read receipt from any relay, if its sender is here and the recipient
 // has signed it. It takes the lock.
-func (ds *departures) acceptSigned(r *frame.LinkReceipt, now time.Time) {
+func (ds *departures) acceptSigned(r *linkframe.LinkReceipt, now time.Time) {
 	if r.Status != frame.ReceiptAcknowledged || !ds.cfg.online(r.Sender) ||
 		crypto.Verify(r.Recipient, wire.AckProof(r.Sender, r.ID), &r.Signature) != nil {
 		return
@@ -87,7 +88,7 @@ func (ds *departures) acceptSigned(r *frame.LinkReceipt, now time.Time) {
 }
 
 // notify tells the sender of a message, which may be at yet another relay, about a receipt.
-func (ds *departures) notify(r *frame.LinkReceipt, recipient crypto.PublicKey) {
+func (ds *departures) notify(r *linkframe.LinkReceipt, recipient crypto.PublicKey) {
 	n := relay.Notice{Peer: locate.AddressOf(recipient), ID: r.ID, Flags: frame.FlagReceipt}
 	switch r.Status {
 	case frame.ReceiptStored:

@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
@@ -73,7 +74,7 @@ func (fr *Fetcher) Fetch(a *locate.Attachment, holder crypto.PublicKey, now time
 	if c.byHolder[holder] == nil && len(c.byHolder) >= MaxFetches {
 		fr.withdraw(a.Client, c.worstHolder())
 	}
-	request := frame.Fetch{Attachment: a.Signed, Max: FetchBatch}
+	request := linkframe.Fetch{Attachment: a.Signed, Max: FetchBatch}
 	sent := fr.cfg.Network.Send(holder, frame.Brep{Type: frame.TypeFetch, Sender: fr.cfg.Self, Payload: request.Append(nil)}, now)
 	c.byHolder[holder] = &fetch{credit: FetchBatch, sent: sent, active: now}
 }

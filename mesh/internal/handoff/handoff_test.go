@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/meshtest"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
@@ -90,9 +91,9 @@ func (r *rig) receive(id byte) []frame.Brep {
 	return r.Sent(r.link.Key)
 }
 
-func (r *rig) receipt(sent []frame.Brep) frame.LinkReceipt {
+func (r *rig) receipt(sent []frame.Brep) linkframe.LinkReceipt {
 	require.NotEmpty(r.t, sent)
-	receipt, err := frame.DecodeLinkReceipt(sent[0].Payload)
+	receipt, err := linkframe.DecodeLinkReceipt(sent[0].Payload)
 	require.NoError(r.t, err)
 	return receipt
 }
@@ -138,12 +139,12 @@ func TestEntriesNeedAFetch(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.outcome = relay.Outcome{Status: relay.Stored}
 		entry := func(id byte) []frame.Type {
-			e := frame.Entry{Number: uint64(id), Frame: r.message(id).Append(nil)}
+			e := linkframe.Entry{Number: uint64(id), Frame: r.message(id).Append(nil)}
 			require.NoError(t, r.in.HandleEntry(e.Append(nil), time.Now()))
 			return r.SentTypes(r.link.Key)
 		}
 		assert.Empty(t, entry(1))
-		signed := frame.Attachment(crypto.Attach(r.bob, r.Self, time.Now().Add(time.Hour)))
+		signed := linkframe.Attachment(crypto.Attach(r.bob, r.Self, time.Now().Add(time.Hour)))
 		a, err := locate.Verify(&signed, time.Now())
 		require.NoError(t, err)
 		r.Do(func() { r.Fetcher.Fetch(a, r.link.Key, time.Now()) })
@@ -157,7 +158,7 @@ func TestEntriesNeedAFetch(t *testing.T) {
 // An entry stays in the inbox until DONE, and its lease ends however the transfer does.
 func TestTransfer(t *testing.T) {
 	done := func(r *rig, ls *Leases) {
-		require.NoError(r.t, ls.HandleDone(frame.AppendEntryNumbers(nil, 1), time.Now()))
+		require.NoError(r.t, ls.HandleDone(linkframe.AppendEntryNumbers(nil, 1), time.Now()))
 	}
 	for name, c := range map[string]struct {
 		end   func(*rig, *Leases)
@@ -178,7 +179,7 @@ func TestTransfer(t *testing.T) {
 				synctest.Wait()
 				r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
 				ls := r.Lender.NewLeases(r.link)
-				fetch := frame.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
+				fetch := linkframe.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
 				require.NoError(t, ls.HandleFetch(fetch.Append(nil), time.Now()))
 				synctest.Wait()
 				require.Equal(t, []frame.Type{frame.TypeMail, frame.TypeEntry}, r.SentTypes(r.link.Key))
@@ -207,7 +208,7 @@ func (r *rig) storeThree() []byte {
 	}
 	synctest.Wait()
 	r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
-	fetch := frame.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
+	fetch := linkframe.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
 	return fetch.Append(nil)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -175,7 +176,7 @@ const unaskedMail = "mail that nobody asked for"
 // HandleEntry handles ENTRY: a message that the other relay has stored for a client that is now
 // here. It is answered with DONE once it is in our inbox.
 func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
-	e, err := frame.DecodeEntry(payload)
+	e, err := linkframe.DecodeEntry(payload)
 	if err != nil {
 		return err
 	}
@@ -265,7 +266,7 @@ func (in *Inbound) entrySettled(number uint64, key deliveryKey, o relay.Outcome)
 		}
 		in.answer(key, denied) // or the holder would offer it again, ahead of other senders' mail
 	}
-	in.link.Send(frame.TypeDone, frame.AppendEntryNumbers(nil, number))
+	in.link.Send(frame.TypeDone, linkframe.AppendEntryNumbers(nil, number))
 }
 
 // Settled takes the outcome of a message or an entry that was pending. The note holds the sender's
@@ -305,6 +306,6 @@ func (in *Inbound) answer(key deliveryKey, r frame.Receipt) {
 	if r.Code != 0 {
 		r.Reason = r.Code.String()
 	}
-	lr := frame.LinkReceipt{Sender: key.sender, Receipt: r}
+	lr := linkframe.LinkReceipt{Sender: key.sender, Receipt: r}
 	in.link.Reply(frame.TypeReceipt, lr.Append(nil))
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
@@ -134,7 +134,7 @@ func (ls *Leases) remove(x *lease) {
 
 // HandleFetch handles FETCH from the relay where a client has attached.
 func (ls *Leases) HandleFetch(payload []byte, now time.Time) error {
-	f, err := frame.DecodeFetch(payload)
+	f, err := linkframe.DecodeFetch(payload)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (ls *Leases) HandleDone(payload []byte, now time.Time) error {
 	defer ls.lender.cfg.Exec.Unlock()
 	ls.link.Touch(now)
 	for {
-		number, rest, err := frame.DecodeEntryNumber(payload)
+		number, rest, err := linkframe.DecodeEntryNumber(payload)
 		if err != nil {
 			return err
 		}

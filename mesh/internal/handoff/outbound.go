@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -176,7 +177,7 @@ func (o *Outbound) reroute(first *item, now time.Time) {
 
 // HandleReceipt handles RECEIPT.
 func (o *Outbound) HandleReceipt(payload []byte, now time.Time) error {
-	receipt, err := frame.DecodeLinkReceipt(payload)
+	receipt, err := linkframe.DecodeLinkReceipt(payload)
 	if err != nil {
 		return err
 	}
@@ -193,7 +194,7 @@ func (o *Outbound) HandleReceipt(payload []byte, now time.Time) error {
 
 // acknowledge settles the message in the window that a receipt is for. It reports whether there
 // was one and the receipt has nothing more to tell its sender.
-func (o *Outbound) acknowledge(receipt *frame.LinkReceipt, now time.Time) (done bool) {
+func (o *Outbound) acknowledge(receipt *linkframe.LinkReceipt, now time.Time) (done bool) {
 	r := o.router
 	it := o.window.acknowledge(messageKey{receipt.Sender, receipt.ID}, now)
 	if it == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -135,7 +136,7 @@ func (rr *ReceiptRoutes) Send(r Receipt, now time.Time) {
 
 // A Receipt is a later receipt for a message whose sender may be at another relay.
 type Receipt struct {
-	frame.LinkReceipt
+	linkframe.LinkReceipt
 	recipient crypto.PublicKey // of the message
 }
 
@@ -176,7 +177,7 @@ func (rr *ReceiptRoutes) send(to crypto.PublicKey, payload []byte, now time.Time
 
 // noteSent keeps a read receipt for Lost. A refusal is not kept, since its repeat could be taken for that of a later attempt.
 func (rr *ReceiptRoutes) noteSent(to crypto.PublicKey, payload []byte, now time.Time) {
-	if r, err := frame.DecodeLinkReceipt(payload); err != nil || r.Status != frame.ReceiptAcknowledged {
+	if r, err := linkframe.DecodeLinkReceipt(payload); err != nil || r.Status != frame.ReceiptAcknowledged {
 		return
 	}
 	sent, _ := rr.inDoubt.Get(to, now)

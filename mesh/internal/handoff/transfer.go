@@ -9,6 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
@@ -213,7 +214,7 @@ func (t *transfer) send(e *inbox.Entry, now time.Time) (sent bool, err error) {
 		}
 		t.lender.arrivals.leased(key, now)
 	}
-	entry := frame.Entry{Number: t.leases.add(t, e, now).number, Expires: e.Expires, Frame: withHeader(e.Data, flags+oneHop, id)}
+	entry := linkframe.Entry{Number: t.leases.add(t, e, now).number, Expires: e.Expires, Frame: withHeader(e.Data, flags+oneHop, id)}
 	l.Touch(now)
 	l.Send(frame.TypeEntry, entry.Append(nil))
 	return true, nil

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 )
 
 const (
@@ -24,11 +24,11 @@ var ErrValidity = errors.New("mesh: attachment is outside its validity period; c
 // to a relay. If a client has several, the one that ends last counts.
 type Attachment struct {
 	crypto.Attachment
-	Signed frame.Attachment
+	Signed linkframe.Attachment
 }
 
 // Verify decodes an attachment and checks its signature and validity period.
-func Verify(signed *frame.Attachment, now time.Time) (*Attachment, error) {
+func Verify(signed *linkframe.Attachment, now time.Time) (*Attachment, error) {
 	a, err := crypto.ParseAttachment(signed[:])
 	if err != nil {
 		return nil, err

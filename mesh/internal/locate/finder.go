@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
@@ -196,7 +197,7 @@ func (f *Finder) offer(a *Attachment, now time.Time) {
 
 // HandleAt handles AT: an owner's answer, or the attachment that precedes an answer to a query.
 func (f *Finder) HandleAt(l *peering.Link, payload []byte, now time.Time) error {
-	at, err := frame.DecodeAt(payload)
+	at, err := linkframe.DecodeAt(payload)
 	if err != nil {
 		return err
 	}
@@ -232,7 +233,7 @@ func (f *Finder) HandleAt(l *peering.Link, payload []byte, now time.Time) error 
 
 // verifyPlaces returns the valid attachment to another relay that ends last, and that relay's
 // address. It runs without the lock.
-func (f *Finder) verifyPlaces(l *peering.Link, client crypto.PublicKey, places []frame.Place, now time.Time) (best *Attachment, address string) {
+func (f *Finder) verifyPlaces(l *peering.Link, client crypto.PublicKey, places []linkframe.Place, now time.Time) (best *Attachment, address string) {
 	for _, p := range places[:min(len(places), MaxAttachments)] {
 		switch a, err := Verify(&p.Attachment, now); {
 		case errors.Is(err, ErrValidity):

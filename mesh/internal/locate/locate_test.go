@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/meshtest"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
@@ -53,16 +54,16 @@ func (r *rig) Missing(time.Time)              { r.results = append(r.results, Lo
 func (r *rig) link(n byte) *peering.Link      { return r.AddLink(testenv.NumberedIdentity(n).Public()) }
 
 func (r *rig) attachment(to crypto.PublicKey, lasts time.Duration) *Attachment {
-	signed := frame.Attachment(crypto.Attach(r.client, to, time.Now().Add(lasts)))
+	signed := linkframe.Attachment(crypto.Attach(r.client, to, time.Now().Add(lasts)))
 	a, err := Verify(&signed, time.Now())
 	require.NoError(r.t, err)
 	return a
 }
 
 func (r *rig) answerAt(l *peering.Link, attachments ...*Attachment) {
-	at := frame.At{Client: r.client.Public()}
+	at := linkframe.At{Client: r.client.Public()}
 	for _, a := range attachments {
-		at.Places = append(at.Places, frame.Place{Attachment: a.Signed})
+		at.Places = append(at.Places, linkframe.Place{Attachment: a.Signed})
 	}
 	require.NoError(r.t, r.Finder.HandleAt(l, at.Append(nil), time.Now()))
 }

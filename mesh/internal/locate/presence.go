@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
@@ -80,7 +81,7 @@ func (p *Presence) AnswerQuery(l *peering.Link, client crypto.PublicKey) error {
 	if p.cfg.Server.HasReceiver(AddressOf(client)) {
 		answer.Found, answer.Relay = true, p.cfg.Self
 		if a := p.Get(client); a != nil {
-			at := frame.At{Client: client, Places: []frame.Place{{Attachment: a.Signed, Address: p.cfg.Network.Address(p.cfg.Self)}}}
+			at := linkframe.At{Client: client, Places: []linkframe.Place{{Attachment: a.Signed, Address: p.cfg.Network.Address(p.cfg.Self)}}}
 			l.Reply(frame.TypeAt, at.Append(nil))
 		}
 	}
@@ -144,6 +145,6 @@ func (p *Presence) forgetTold(relayKey crypto.PublicKey) (clients []crypto.Publi
 }
 
 func hereFrame(a *Attachment, gone bool) frame.Brep {
-	here := frame.Here{Attachment: a.Signed, Gone: gone}
+	here := linkframe.Here{Attachment: a.Signed, Gone: gone}
 	return frame.Brep{Type: frame.TypeHere, Sender: a.Relay, Payload: here.Append(nil)}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 )
 
@@ -21,7 +22,7 @@ type Rendezvous struct {
 
 // HandleHere handles HERE, which the relay of a client sends to its owners.
 func (r *Rendezvous) HandleHere(l *peering.Link, payload []byte, now time.Time) error {
-	here, err := frame.DecodeHere(payload)
+	here, err := linkframe.DecodeHere(payload)
 	if err != nil {
 		return err
 	}
@@ -58,15 +59,15 @@ func (r *Rendezvous) HandleHere(l *peering.Link, payload []byte, now time.Time) 
 
 // HandleWhere answers WHERE.
 func (r *Rendezvous) HandleWhere(l *peering.Link, payload []byte, now time.Time) error {
-	client, err := frame.DecodeClientKey(payload)
+	client, err := linkframe.DecodeClientKey(payload)
 	if err != nil {
 		return err
 	}
-	answer := frame.At{Client: client}
+	answer := linkframe.At{Client: client}
 	r.cfg.Exec.Lock()
 	l.Touch(now)
 	for _, a := range r.registry.Attachments(client, now) {
-		answer.Places = append(answer.Places, frame.Place{Attachment: a.Signed, Address: r.cfg.Network.Address(a.Relay)})
+		answer.Places = append(answer.Places, linkframe.Place{Attachment: a.Signed, Address: r.cfg.Network.Address(a.Relay)})
 	}
 	r.cfg.Exec.Unlock()
 	l.Reply(frame.TypeAt, answer.Append(nil))
@@ -75,7 +76,7 @@ func (r *Rendezvous) HandleWhere(l *peering.Link, payload []byte, now time.Time)
 
 // HandleMail handles MAIL, which comes from the holder of the mail or is passed on by an owner.
 func (r *Rendezvous) HandleMail(l *peering.Link, f *frame.Brep, now time.Time) error {
-	client, err := frame.DecodeClientKey(f.Payload)
+	client, err := linkframe.DecodeClientKey(f.Payload)
 	if err != nil {
 		return err
 	}

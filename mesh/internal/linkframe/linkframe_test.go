@@ -1,4 +1,4 @@
-package frame
+package linkframe
 
 import (
 	"bytes"
@@ -8,9 +8,16 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
 )
 
-var attach136 = strings.Repeat("t", 136)
+var (
+	attach136 = strings.Repeat("t", 136)
+	keyA      = strings.Repeat("a", 32)
+	keyB      = strings.Repeat("b", 32)
+	id16      = strings.Repeat("i", 16)
+)
 
 func attachment() Attachment { return Attachment([]byte(attach136)) }
 
@@ -62,7 +69,7 @@ func TestMeshPayloads(t *testing.T) {
 		{"FETCH", &Fetch{attachment(), 0x01020304}, attach136 + "\x01\x02\x03\x04"},
 		{"ENTRY", &Entry{Number: 258, Frame: []byte("frame")}, "\x00\x00\x00\x00\x00\x00\x01\x02" + strings.Repeat("\x00", 8) + "frame"},
 		{"ENTRY", &Entry{1, at, nil}, "\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x01\x9a\xd2\x0f\x28\x00"},
-		{"RECEIPT", &LinkReceipt{[32]byte([]byte(keyB)), Receipt{ID: [16]byte([]byte(id16)), Status: ReceiptStored}}, keyB + id16 + "\x02"},
+		{"RECEIPT", &LinkReceipt{[32]byte([]byte(keyB)), frame.Receipt{ID: [16]byte([]byte(id16)), Status: frame.ReceiptStored}}, keyB + id16 + "\x02"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			assert.Equal(t, "x"+c.want, string(c.value.Append([]byte("x"))))
@@ -72,6 +79,8 @@ func TestMeshPayloads(t *testing.T) {
 		})
 	}
 	assert.Equal(t, "\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02", string(AppendEntryNumbers(nil, 1, 2)))
+
+	assert.Len(t, new(Entry).Append(nil), frame.EntryOverhead-frame.BrepHeaderSize)
 
 	e, err := DecodeEntry((&Entry{Number: 1, Expires: at, Frame: []byte("f")}).Append(nil))
 	require.NoError(t, err)
@@ -105,7 +114,7 @@ func TestMeshMalformed(t *testing.T) {
 		{"RECEIPT", keyA[1:]}, {"RECEIPT", keyA}, {"RECEIPT", keyA + id16 + "\x00"},
 	} {
 		_, err := meshCodecs[c.name]([]byte(c.encoded))
-		assert.ErrorIs(t, err, ErrMalformed, "%s %q", c.name, c.encoded)
+		assert.ErrorIs(t, err, frame.ErrMalformed, "%s %q", c.name, c.encoded)
 	}
 }
 
@@ -121,7 +130,7 @@ func FuzzMeshPayloads(f *testing.F) {
 		for name, decode := range meshCodecs {
 			got, err := decode(b)
 			if err != nil {
-				require.ErrorIs(t, err, ErrMalformed, name)
+				require.ErrorIs(t, err, frame.ErrMalformed, name)
 				continue
 			}
 			require.Equal(t, before, got, name)

@@ -1,10 +1,12 @@
-package frame
+package linkframe
 
 import (
 	"bytes"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
 )
 
 func FuzzDecodeLinkCard(f *testing.F) {
@@ -15,7 +17,7 @@ func FuzzDecodeLinkCard(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := DecodeLinkCard(b)
 		if len(b) < 41 {
-			require.ErrorIs(t, err, ErrMalformed)
+			require.ErrorIs(t, err, frame.ErrMalformed)
 			return
 		}
 		require.NoError(t, err)

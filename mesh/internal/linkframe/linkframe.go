@@ -1,9 +1,15 @@
-package frame
+// Package linkframe has the codecs of the payloads that only relays send to each other. Like package frame, it checks only
+// their layout, and its errors wrap frame.ErrMalformed.
+package linkframe
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math"
 	"time"
+	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/frame"
 )
 
 // Payloads of the frames between relays (spec mesh.md, "Frames"). r is a relay.
@@ -50,6 +56,8 @@ var (
 	errLinkReceipt = malformed("RECEIPT of a relay is too short")
 )
 
+func malformed(detail string) error { return fmt.Errorf("%w: %s", frame.ErrMalformed, detail) }
+
 // DecodeHere decodes the payload of HERE.
 func DecodeHere(b []byte) (Here, error) {
 	var h Here
@@ -91,7 +99,7 @@ func (a *At) Append(dst []byte) []byte {
 	for i := range places {
 		p := &places[i]
 		address := p.Address
-		if !validAddress(address) {
+		if len(address) > math.MaxUint8 || !utf8.ValidString(address) {
 			address = ""
 		}
 		dst = append(dst, p.Attachment[:]...)
@@ -130,6 +138,15 @@ func DecodeAt(b []byte) (At, error) {
 	return a, nil
 }
 
+// cutAddress takes a length byte and an address off b.
+func cutAddress(b []byte) (address, rest []byte, ok bool) {
+	if len(b) == 0 || len(b)-1 < int(b[0]) {
+		return nil, nil, false
+	}
+	end := 1 + int(b[0])
+	return b[1:end], b[end:], utf8.Valid(b[1:end])
+}
+
 // A Fetch is the payload of FETCH: the wish for a client's mail.
 type Fetch struct {
 	Attachment Attachment
@@ -160,9 +177,6 @@ type Entry struct {
 }
 
 const entryHead = 8 + 8
-
-// EntryOverhead is how much longer than the frame in it a frame of ENTRY is.
-const EntryOverhead = BrepHeaderSize + entryHead
 
 // Append appends the encoded payload to dst and returns the extended slice.
 func (e *Entry) Append(dst []byte) []byte {
@@ -211,7 +225,7 @@ func DecodeEntryNumber(b []byte) (entry uint64, rest []byte, err error) {
 // A LinkReceipt is the payload of RECEIPT between relays.
 type LinkReceipt struct {
 	Sender [32]byte // of the message that it is about
-	Receipt
+	frame.Receipt
 }
 
 // Append appends the encoded payload to dst and returns the extended slice.
@@ -226,7 +240,7 @@ func DecodeLinkReceipt(b []byte) (LinkReceipt, error) {
 	if len(b) < len(r.Sender) {
 		return LinkReceipt{}, errLinkReceipt
 	}
-	receipt, err := DecodeReceipt(b[len(r.Sender):])
+	receipt, err := frame.DecodeReceipt(b[len(r.Sender):])
 	if err != nil {
 		return LinkReceipt{}, err
 	}

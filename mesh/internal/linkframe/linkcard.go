@@ -1,8 +1,10 @@
-package frame
+package linkframe
 
 import (
 	"encoding/binary"
 	"fmt"
+
+	"github.com/sotto-relay/sotto/frame"
 )
 
 // A LinkCard is the payload of CARD_QUERY and CARD_ANSWER (spec mesh.md, "Cards"):
@@ -30,11 +32,11 @@ func (c *LinkCard) Append(dst []byte) []byte {
 }
 
 // DecodeLinkCard decodes a payload, ignoring unknown flags. Card refers to b. The error wraps
-// ErrMalformed.
+// frame.ErrMalformed.
 func DecodeLinkCard(b []byte) (LinkCard, error) {
 	const flagsOffset = 8 + 32
 	if len(b) <= flagsOffset {
-		return LinkCard{}, fmt.Errorf("%w: card payload is too short", ErrMalformed)
+		return LinkCard{}, fmt.Errorf("%w: card payload is too short", frame.ErrMalformed)
 	}
 	flags := b[flagsOffset]
 	return LinkCard{
