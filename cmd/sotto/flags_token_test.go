@@ -61,7 +61,12 @@ func startGuarded(t *testing.T, p relay.Policy) *guardedRelay {
 }
 
 func startForMembers(t *testing.T) *guardedRelay {
-	return startGuarded(t, policy.Tokens(policy.StaticTokens(map[string]policy.Authorization{memberToken: {}})))
+	return startGuarded(t, policy.Tokens(func(_ context.Context, token string) (policy.Authorization, error) {
+		if token != memberToken {
+			return policy.Authorization{}, policy.ErrInvalidToken
+		}
+		return policy.Authorization{}, nil
+	}))
 }
 
 // requests returns the headers of the requests since the last call.

@@ -119,7 +119,12 @@ func TestCredential(t *testing.T) {
 func TestCredentialEnds(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		r.stop()
-		r.policy = policy.Tokens(policy.StaticTokens(map[string]policy.Authorization{"good": {}}))
+		r.policy = policy.Tokens(func(_ context.Context, token string) (policy.Authorization, error) {
+			if token != "good" {
+				return policy.Authorization{}, policy.ErrInvalidToken
+			}
+			return policy.Authorization{}, nil
+		})
 		r.start()
 		token, failures := "", 3
 		config := &Config{

@@ -1,11 +1,10 @@
-// Package policy has policies ready to use as relay.Server.Policy: a set of keys
-// ([AllowKeys], [KeyFile]), tokens ([Tokens], [StaticTokens]), everybody ([Open]),
-// and several at once ([All]).
+// Package policy has policies ready to use as relay.Server.Policy: a file of keys
+// ([KeyFile]), and tokens that the program verifies ([Tokens]).
 //
 // They decide who may claim an address, which is where a session of a dialect
 // with names logs in. A dialect without names claims none, so these policies let
 // everybody use it; package access closes those entrances too. What sessions send,
-// publish and join is left to functions of the program's own, put together with these by All.
+// publish and join is left to the program, which sets the other functions of the policy.
 //
 // It is no store of accounts and issues no tokens; it ends no sessions either: a
 // program that revokes something calls relay.Server.Kick.

@@ -2,6 +2,7 @@ package policy_test
 
 import (
 	"context"
+	"crypto/subtle"
 	"fmt"
 	"log"
 
@@ -37,16 +38,19 @@ func ExampleKeyFile() {
 }
 
 // Only with a token, and never to more than a kilobyte.
-func ExampleAll() {
-	p := policy.All(
-		policy.Tokens(policy.StaticTokens(map[string]policy.Authorization{"c2VjcmV0IHNlY3JldCBzZQ": {}})),
-		relay.Policy{Send: func(_ context.Context, m relay.SendInfo) error {
-			if m.Size > 1024 {
-				return &relay.Refusal{Code: relay.CodeTooLarge}
-			}
-			return nil
-		}},
-	)
+func ExampleTokens() {
+	p := policy.Tokens(func(_ context.Context, token string) (policy.Authorization, error) {
+		if subtle.ConstantTimeCompare([]byte(token), []byte("c2VjcmV0IHNlY3JldCBzZQ")) == 0 {
+			return policy.Authorization{}, policy.ErrInvalidToken
+		}
+		return policy.Authorization{}, nil
+	})
+	p.Send = func(_ context.Context, m relay.SendInfo) error {
+		if m.Size > 1024 {
+			return &relay.Refusal{Code: relay.CodeTooLarge}
+		}
+		return nil
+	}
 	_, err := p.Claim(context.Background(), relay.ClaimInfo{Token: "a guess"})
 	fmt.Println(relay.AsRefusal(err).Sentence())
 	fmt.Println(p.Send(context.Background(), relay.SendInfo{Size: 4096}))

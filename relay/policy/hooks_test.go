@@ -17,10 +17,10 @@ import (
 // logins returns policies that ask f, by the question; claiming has Tokens ask it.
 func logins(f func() error) map[string]relay.Policy {
 	return map[string]relay.Policy{
-		"connect": policy.All(relay.Policy{Connect: func(context.Context, relay.ConnInfo) error { return f() }}, policy.Open()),
-		"claim": policy.All(policy.Open(), policy.Tokens(func(context.Context, string) (policy.Authorization, error) {
+		"connect": {Connect: func(context.Context, relay.ConnInfo) error { return f() }},
+		"claim": policy.Tokens(func(context.Context, string) (policy.Authorization, error) {
 			return policy.Authorization{}, f()
-		})),
+		}),
 	}
 }
 
@@ -126,7 +126,7 @@ func TestPanic(t *testing.T) {
 }
 
 func TestKickAndBlock(t *testing.T) {
-	bubble(t, policy.Open(), func(t *testing.T, r *rig) {
+	bubble(t, relay.Policy{}, func(t *testing.T, r *rig) {
 		alice, bob := r.login("alice"), r.login("bob")
 		assert.Equal(t, 1, r.Kick(relay.Match{Address: address("bob")}, &relay.Refusal{Code: relay.CodeDenied, Reason: "revoked"}))
 		bob.expectEnd("denied: revoked", transport.ClosePolicy)
@@ -166,7 +166,10 @@ func TestSend(t *testing.T) {
 		}
 		return nil
 	}
-	p := policy.All(policy.Tokens(issued), relay.Policy{Send: sending}, relay.Policy{Publish: sending, Join: joining})
+	p := policy.Tokens(issued)
+	p.Send = sending
+	p.Publish = sending
+	p.Join = joining
 	for verb, refused := range map[string]string{"send": "no denied: denied", "pub": "no denied: not to carol"} {
 		t.Run(verb, func(t *testing.T) {
 			bubble(t, p, func(t *testing.T, r *rig) {

@@ -46,9 +46,9 @@ func OpenKeyFile(path string) (*KeyFile, error) {
 	return f, nil
 }
 
-// Policy returns the policy that lets the holders of the keys log in, as
-// [AllowKeys] does, and follows the file as it is read again. Sessions that have
-// logged in stay; see Reload.
+// Policy returns the policy that lets the holders of the keys log in, and nobody
+// else: any other address is refused with relay.CodeDenied, and gets no pushes.
+// It follows the file as it is read again. Sessions that have logged in stay; see Reload.
 func (f *KeyFile) Policy() relay.Policy {
 	return allow(func() keySet { return *f.keys.Load() })
 }

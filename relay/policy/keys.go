@@ -7,18 +7,6 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// AllowKeys returns the policy that lets the holders of these Ed25519 keys log
-// in, and nobody else: an address that is not one of them, or no key at all, is
-// refused with relay.CodeDenied, and gets no pushes. Without keys it lets nobody in.
-// For a set that changes see [KeyFile].
-func AllowKeys(keys ...crypto.PublicKey) relay.Policy {
-	set := make(keySet, len(keys))
-	for _, k := range keys {
-		set[k] = struct{}{}
-	}
-	return allow(func() keySet { return set })
-}
-
 // A keySet is not changed once it is in use.
 type keySet map[crypto.PublicKey]struct{}
 

@@ -31,9 +31,22 @@ func ask(t testing.TB, p relay.Policy, k crypto.PublicKey) error {
 	return err
 }
 
-func TestAllowKeys(t *testing.T) {
+// allowKeys returns the policy of a file with these keys.
+func allowKeys(t *testing.T, keys ...crypto.PublicKey) relay.Policy {
+	var text strings.Builder
+	for _, k := range keys {
+		text.WriteString(k.String() + "\n")
+	}
+	path := filepath.Join(t.TempDir(), "keys")
+	require.NoError(t, os.WriteFile(path, []byte(text.String()), 0o600))
+	file, err := policy.OpenKeyFile(path)
+	require.NoError(t, err)
+	return file.Policy()
+}
+
+func TestKeyPolicy(t *testing.T) {
 	a, b, c := key(t, 1), key(t, 2), key(t, 3)
-	p := policy.AllowKeys(a, b, a)
+	p := allowKeys(t, a, b, a)
 	assert.NoError(t, ask(t, p, a))
 	assert.NoError(t, ask(t, p, b))
 	for name, addr := range map[string]relay.Address{
@@ -47,14 +60,14 @@ func TestAllowKeys(t *testing.T) {
 		_, err := p.Claim(t.Context(), relay.ClaimInfo{Address: addr})
 		assert.Equal(t, "denied: this key may not log in here", line(err), name)
 	}
-	assert.Error(t, ask(t, policy.AllowKeys(), a))
+	assert.Error(t, ask(t, allowKeys(t), a))
 }
 
-// TestAllowKeysOverBrep: a key that is not allowed is told so, and that it need
+// TestKeyPolicyOverBrep: a key that is not allowed is told so, and that it need
 // not try again.
-func TestAllowKeysOverBrep(t *testing.T) {
+func TestKeyPolicyOverBrep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		srv := &relay.Server{Policy: policy.AllowKeys(key(t, 1)), Logger: slog.New(slog.DiscardHandler)}
+		srv := &relay.Server{Policy: allowKeys(t, key(t, 1)), Logger: slog.New(slog.DiscardHandler)}
 		defer srv.Close()
 		dialect := brep.Dialect{Identity: testenv.NumberedIdentity(200)}
 		c, err := brepconn.Connect(t.Context(), srv.Dial(dialect), &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(1)})

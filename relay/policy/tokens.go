@@ -2,8 +2,6 @@ package policy
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"time"
 
@@ -69,33 +67,4 @@ func Tokens(verify Verifier) relay.Policy {
 
 func notAuthenticated(reason string, err error) *relay.Refusal {
 	return &relay.Refusal{Code: relay.CodeNotAuthenticated, Reason: reason, Err: err}
-}
-
-// StaticTokens returns the Verifier of a fixed set of tokens. It keeps only their
-// SHA-256 hashes, and compares a token's with all of them in constant time, so
-// neither its time nor a dump of it tells how close a guess was. That is linear:
-// meant for hundreds, not for a database. Tokens are secrets to be drawn at random,
-// of 16 bytes at least: the hash is a fast one.
-//
-// An empty token is never valid. The map is copied.
-func StaticTokens(tokens map[string]Authorization) Verifier {
-	type known struct {
-		hash [sha256.Size]byte
-		auth Authorization
-	}
-	set := make([]known, 0, len(tokens))
-	for token, auth := range tokens {
-		set = append(set, known{sha256.Sum256([]byte(token)), auth})
-	}
-	return func(_ context.Context, token string) (Authorization, error) {
-		hash := sha256.Sum256([]byte(token))
-		found := -1
-		for i := range set {
-			found = subtle.ConstantTimeSelect(subtle.ConstantTimeCompare(hash[:], set[i].hash[:]), i, found)
-		}
-		if found < 0 || token == "" {
-			return Authorization{}, ErrInvalidToken
-		}
-		return set[found].auth, nil
-	}
 }

@@ -164,32 +164,11 @@ func TestExpiry(t *testing.T) {
 	})
 }
 
-func TestStaticTokens(t *testing.T) {
-	end := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	tokens := map[string]policy.Authorization{
-		"first token":  {Address: address("alice"), Expires: end},
-		"second token": {Expires: end.Add(1)},
-		"third token":  {Expires: end.Add(2)},
-		"":             {},
-	}
-	verify := policy.StaticTokens(tokens)
-	for token, want := range map[string]policy.Authorization{
-		"first token":  tokens["first token"],
-		"second token": tokens["second token"],
-		"third token":  tokens["third token"],
-	} {
-		got, err := verify(t.Context(), token)
-		assert.NoError(t, err)
-		assert.Equal(t, want, got)
-	}
-	for _, token := range []string{"", "first", "first token ", "First token", "fourth token", "\x00"} {
-		got, err := verify(t.Context(), token)
-		assert.Equal(t, policy.ErrInvalidToken, err, token)
-		assert.Zero(t, got)
-	}
-	delete(tokens, "first token")
-	_, err := verify(t.Context(), "first token")
-	assert.NoError(t, err, "the map is copied")
-	_, err = policy.StaticTokens(nil)(t.Context(), "first token")
-	assert.ErrorIs(t, err, policy.ErrInvalidToken)
+func TestTokensGrantThePrincipal(t *testing.T) {
+	p := policy.Tokens(func(context.Context, string) (policy.Authorization, error) {
+		return policy.Authorization{Principal: "ann"}, nil
+	})
+	grant, err := p.Claim(t.Context(), relay.ClaimInfo{Token: "secret"})
+	assert.NoError(t, err)
+	assert.Equal(t, "ann", grant.Principal)
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -171,7 +173,8 @@ func TestTokenWithoutLogsEndsPushesOfEntries(t *testing.T) {
 }
 
 func TestPrivateServerWarnsWithoutAPolicyForPushes(t *testing.T) {
-	for warns, rules := range map[bool]relay.Policy{true: policy.Open(), false: policy.AllowKeys()} {
+	allow := func(context.Context, relay.PushInfo) error { return nil }
+	for warns, rules := range map[bool]relay.Policy{true: {}, false: {Push: allow}} {
 		var log bytes.Buffer
 		inWorld(t, false, func(s *relay.Server) {
 			admitByToken(s)
@@ -184,7 +187,11 @@ func TestPrivateServerWarnsWithoutAPolicyForPushes(t *testing.T) {
 func TestKeyThatIsNoLongerAllowedGetsNoPushes(t *testing.T) {
 	inWorld(t, false, nil, func(w *world) {
 		ann, bob, cat := w.person(0).logOut(), w.person(0).subscribe().logOut(), w.person(0).subscribe().logOut()
-		w.configure = func(s *relay.Server) { s.Policy = policy.All(policy.AllowKeys(ann.key, cat.key)) }
+		path := filepath.Join(w.TempDir(), "keys")
+		require.NoError(w, os.WriteFile(path, fmt.Appendf(nil, "%v\n%v\n", ann.key, cat.key), 0o600))
+		keys, err := policy.OpenKeyFile(path)
+		require.NoError(w, err)
+		w.configure = func(s *relay.Server) { s.Policy = keys.Policy() }
 		w.restart()
 		ann.logIn().send(bob, "hello")
 		ann.send(cat, "hello")

@@ -34,6 +34,15 @@ func startPrivate(t *testing.T, verify policy.Verifier) []string {
 	return n.URLs()
 }
 
+func onlyToken(valid string) policy.Verifier {
+	return func(_ context.Context, token string) (policy.Authorization, error) {
+		if token != valid {
+			return policy.Authorization{}, policy.ErrInvalidToken
+		}
+		return policy.Authorization{}, nil
+	}
+}
+
 func requireNotAuthenticated(t *testing.T, err error) {
 	t.Helper()
 	refusal, ok := errors.AsType[*brepconn.RelayError](err)
@@ -43,7 +52,7 @@ func requireNotAuthenticated(t *testing.T, err error) {
 
 func TestToken(t *testing.T) {
 	token := strings.Repeat("x", handshake.MaxToken)
-	for _, url := range startPrivate(t, policy.StaticTokens(map[string]policy.Authorization{token: {}})) {
+	for _, url := range startPrivate(t, onlyToken(token)) {
 		c, err := Connect(t.Context(), url, testenv.Identity(t), &Options{Token: token + "\n"})
 		require.NoError(t, err, url)
 		require.NoError(t, c.Close())
@@ -117,7 +126,7 @@ func TestTokenStaysWithItsRelay(t *testing.T) {
 	require.ErrorIs(t, err, transport.ErrUnauthorized)
 	assert.Equal(t, "Bearer token", proxied.Load())
 
-	for _, url := range startPrivate(t, policy.StaticTokens(map[string]policy.Authorization{"token": {}})) {
+	for _, url := range startPrivate(t, onlyToken("token")) {
 		other, err := Config(url, nil, nil)
 		require.NoError(t, err)
 		config.Relays, config.BackoffMin = []client.Relay{{Address: url, Dial: other.Dial}}, time.Millisecond
