@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/manage"
+	"github.com/sotto-relay/sotto/internal/adminsocket"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
@@ -250,7 +251,7 @@ var errNoAdminOnWindows = errors.New("sotto admin does not work on Windows, " +
 // parseAdmin reads the flags of any subcommand. Those of the other subcommands are zero.
 func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 	a = &manage.Admin{
-		Report: parseReport(cmd), Console: cmd.Console, Relay: admin.Client{Socket: cmd.String("admin")},
+		Report: parseReport(cmd), Console: cmd.Console, Relay: adminsocket.Client{Socket: cmd.String("admin")},
 		Since:  optional[string](cmd, "since"),
 		Before: optional[string](cmd, "before"), To: optional[string](cmd, "to"),
 		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"),

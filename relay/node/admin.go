@@ -3,6 +3,7 @@ package node
 import (
 	"sync"
 
+	"github.com/sotto-relay/sotto/internal/adminsocket"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
@@ -10,11 +11,11 @@ import (
 func (n *Node) Admin() *admin.Admin { return n.admin }
 
 // openAdminSocket returns nil if c asks for no socket.
-func openAdminSocket(c *Config) (*admin.Socket, error) {
+func openAdminSocket(c *Config) (*adminsocket.Socket, error) {
 	if c.AdminSocket == "" {
 		return nil, nil
 	}
-	return admin.Listen(c.AdminSocket)
+	return adminsocket.Listen(c.AdminSocket)
 }
 
 // startAdmin is called once the Node has its server and listeners.
@@ -31,7 +32,7 @@ func (n *Node) startAdmin(c *Config, hits *limitHits) {
 		return counts
 	}})
 	if n.adminSocket != nil {
-		n.start("the admin socket", func() error { return n.adminSocket.Serve(n.admin) })
+		n.start("the admin socket", func() error { return n.adminSocket.Serve(n.admin, n.log) })
 	}
 }
 

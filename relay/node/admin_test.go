@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cluster/clustertest"
+	"github.com/sotto-relay/sotto/internal/adminsocket"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
@@ -68,7 +69,7 @@ func TestAdminSocketOutlastsTheDrain(t *testing.T) {
 
 	duringDrain := make(chan error, 1)
 	n := start(t, Config{AdminSocket: "admin", Trace: &relay.Trace{Closed: func(relay.ConnInfo, *relay.Refusal) {
-		_, err := admin.Client{Socket: "admin"}.Sessions(t.Context(), admin.SessionQuery{})
+		_, err := adminsocket.Client{Socket: "admin"}.Sessions(t.Context(), admin.SessionQuery{})
 		duringDrain <- err
 	}}})
 	login(t, wsURL(mount(t, "/", n.Handler())), testenv.Identity(t))

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/adminsocket"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
@@ -30,7 +31,7 @@ type Node struct {
 	handler      http.Handler
 	listeners    []*listener
 	admin        *admin.Admin
-	adminSocket  *admin.Socket // nil if there is none
+	adminSocket  *adminsocket.Socket // nil if there is none
 	drainTimeout time.Duration
 	log          *slog.Logger
 

@@ -74,6 +74,7 @@ var allowed = []struct {
 	{[]string{"relay/dialect/jsonmsg"}, []string{"relay/internal/host"}},
 	{[]string{"transport/transporttest"}, []string{"frame"}},
 	{[]string{"relay/node"}, []string{"relay/admin"}},
+	{[]string{"internal/adminsocket"}, []string{"relay", "relay/admin", "inbox", "crypto"}},
 	{[]string{"relay/node"}, []string{"relay/internal/host", "relay/internal/publicfiles"}},
 	{[]string{"relay/internal/publicfiles"}, []string{"relay", "crypto", "relay/internal/host", "relay/internal/filestore"}},
 	{[]string{"relay/internal/brepletter"}, []string{"relay", "frame", "relay/internal/push"}},
@@ -224,6 +225,7 @@ func init() {
 	linked["relay/internal/admit"], linked["relay/internal/delivery"] = linked["relay"], linked["relay"]
 	linked["relay/internal/clustered"], linked["relay/internal/wake"] = linked["relay"], linked["relay"]
 	linked["relay/webhook"], linked["relay/admin"] = linked["relay/policy"], linked["relay/policy"]
+	linked["internal/adminsocket"] = linked["relay/admin"]
 	linked["relay/access"] = append([]string{"github.com/go-jose/go-jose/v4"}, linked["relay/policy"]...)
 	linked["relay/webpush"], linked["relay/internal/push"], linked["relay/client/push"] = linked["relay/policy"], linked["relay"], linked["relay/client"]
 	linked["relay/internal/host"], linked["relay/internal/brepletter"] = linked["relay"], linked["relay"]

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/adminsocket"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
@@ -23,7 +24,7 @@ import (
 type Admin struct {
 	Report
 	Console *console.Console
-	Relay   admin.Client
+	Relay   adminsocket.Client
 	Timeout time.Duration
 	Arg     *string // WHO, TO, ID or DIR; nil if there is none
 	Max     int     // rows of a list

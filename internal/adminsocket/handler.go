@@ -1,4 +1,4 @@
-package admin
+package adminsocket
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/admin"
 )
 
 // Each operation is a POST to /v1/NAME with its argument in JSON. The response is the result in JSON with
@@ -22,26 +23,26 @@ const (
 )
 
 type uploadsRequest struct {
-	Filter UploadFilter
+	Filter admin.UploadFilter
 	Max    int
 }
 
 type banRequest struct {
-	Target   Target
+	Target   admin.Target
 	Duration time.Duration
 }
 
-// handler serves the operations to a [Client]. It authenticates nobody.
-func (a *Admin) handler() http.Handler {
+// newHandler serves the operations of a to a [Client]. It authenticates nobody.
+func newHandler(a *admin.Admin) http.Handler {
 	mux := http.NewServeMux()
 	route(mux, "sessions", a.Sessions)
 	route(mux, "kick", a.Kick)
-	route(mux, "ban", func(ctx context.Context, r banRequest) (Banned, error) { return a.Ban(ctx, r.Target, r.Duration) })
+	route(mux, "ban", func(ctx context.Context, r banRequest) (admin.Banned, error) { return a.Ban(ctx, r.Target, r.Duration) })
 	route(mux, "unban", a.Unban)
 	route(mux, "bans", func(ctx context.Context, _ struct{}) ([]relay.Ban, error) { return a.Bans(ctx) })
 	route(mux, "discard-bans", func(ctx context.Context, _ struct{}) (int, error) { return a.DiscardUnreadableBans(ctx) })
 	route(mux, "free-alias", a.FreeAlias)
-	route(mux, "guests", func(ctx context.Context, _ struct{}) ([]Guest, error) { return a.Guests(ctx) })
+	route(mux, "guests", func(ctx context.Context, _ struct{}) ([]admin.Guest, error) { return a.Guests(ctx) })
 	route(mux, "remove-guest", func(ctx context.Context, key crypto.PublicKey) (struct{}, error) {
 		return struct{}{}, a.RemoveGuest(ctx, key)
 	})
@@ -57,13 +58,13 @@ func (a *Admin) handler() http.Handler {
 	route(mux, "erase-log", a.EraseLog)
 	route(mux, "files", a.Files)
 	route(mux, "erase-files", a.EraseFiles)
-	route(mux, "uploads", func(ctx context.Context, r uploadsRequest) (UploadList, error) {
+	route(mux, "uploads", func(ctx context.Context, r uploadsRequest) (admin.UploadList, error) {
 		return a.Uploads(ctx, r.Filter, r.Max)
 	})
 	route(mux, "erase-uploads", a.EraseUploads)
 	route(mux, "records", a.Records)
 	route(mux, "erase-records", a.EraseRecords)
-	route(mux, "sample", func(ctx context.Context, _ struct{}) (Sample, error) { return a.Sample(ctx) })
+	route(mux, "sample", func(ctx context.Context, _ struct{}) (admin.Sample, error) { return a.Sample(ctx) })
 	route(mux, "count-damaged-files", func(ctx context.Context, _ struct{}) (int, error) { return a.CountDamagedFiles(ctx) })
 	route(mux, "backs-up-files", func(context.Context, struct{}) (bool, error) { return a.BacksUpFiles(), nil })
 	route(mux, "backup", func(ctx context.Context, dir []byte) (struct{}, error) { // a path need not be UTF-8

@@ -1,10 +1,11 @@
 //go:build unix
 
-package admin_test
+package adminsocket
 
 import (
 	"context"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -12,16 +13,30 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
-func listen(t *testing.T, path string, a *admin.Admin) *admin.Socket {
-	s, err := admin.Listen(path)
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func newServer(t *testing.T) *relay.Server {
+	srv := &relay.Server{Logger: slog.New(slog.DiscardHandler)}
+	t.Cleanup(func() { _ = srv.Close() })
+	return srv
+}
+
+type backupFunc func(ctx context.Context, dir string) error
+
+func (f backupFunc) Backup(ctx context.Context, dir string) error { return f(ctx, dir) }
+
+func listen(t *testing.T, path string, a *admin.Admin) *Socket {
+	s, err := Listen(path)
 	require.NoError(t, err)
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(a) }()
+	go func() { served <- s.Serve(a, slog.New(slog.DiscardHandler)) }()
 	t.Cleanup(func() {
 		s.Close()
 		assert.NoError(t, <-served)
@@ -31,15 +46,16 @@ func listen(t *testing.T, path string, a *admin.Admin) *admin.Socket {
 
 func TestSocket(t *testing.T) {
 	t.Chdir(t.TempDir())
-	r := start(t, new(relay.Server))
+	a := admin.New(admin.Config{Server: newServer(t)})
+	eve := admin.Target{Address: relay.Address{Realm: relay.RealmJSON, Name: "\xffeve"}}
 	callFails := func(path, want string) {
 		t.Helper()
-		_, err := admin.Client{Socket: path}.Bans(t.Context())
+		_, err := Client{Socket: path}.Bans(t.Context())
 		assert.ErrorContains(t, err, want)
 	}
 	listenFails := func(path, want string) {
 		t.Helper()
-		_, err := admin.Listen(path)
+		_, err := Listen(path)
 		assert.ErrorContains(t, err, want)
 	}
 
@@ -51,21 +67,21 @@ func TestSocket(t *testing.T) {
 	require.NoError(t, crashed.Close())
 	callFails(path, "no longer running")
 
-	s := listen(t, path, r.Admin)
+	s := listen(t, path, a)
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	assert.Equal(t, fs.ModeSocket|0o600, info.Mode())
 	listenFails(path, "is in use")
-	_, err = admin.Client{Socket: path}.Ban(t.Context(), name("\xffeve"), 0)
+	_, err = Client{Socket: path}.Ban(t.Context(), eve, 0)
 	require.NoError(t, err)
-	bans, err := admin.Client{Socket: path}.Bans(t.Context())
+	bans, err := Client{Socket: path}.Bans(t.Context())
 	require.NoError(t, err)
 	require.Len(t, bans, 1)
-	assert.Equal(t, name("\xffeve").Address, bans[0].Address)
+	assert.Equal(t, eve.Address, bans[0].Address)
 	s.Close()
 	assert.NoFileExists(t, path)
 
-	s = listen(t, "file", r.Admin)
+	s = listen(t, "file", a)
 	require.NoError(t, os.WriteFile("new", []byte("precious"), 0o600))
 	require.NoError(t, os.Rename("new", "file"))
 	s.Close()
@@ -80,14 +96,15 @@ func TestSocket(t *testing.T) {
 
 func TestCloseInterruptsBackup(t *testing.T) {
 	t.Chdir(t.TempDir())
-	r, began := start(t, new(relay.Server)), make(chan struct{})
-	s := listen(t, "admin", admin.New(admin.Config{Server: r.srv, Identity: r.id, Store: backupFunc(func(ctx context.Context, _ string) error {
+	began := make(chan struct{})
+	store := backupFunc(func(ctx context.Context, _ string) error {
 		close(began)
 		<-ctx.Done()
 		return ctx.Err()
-	})}))
+	})
+	s := listen(t, "admin", admin.New(admin.Config{Server: newServer(t), Identity: testenv.Identity(t), Store: store}))
 	result := make(chan error, 1)
-	go func() { result <- admin.Client{Socket: "admin"}.Backup(t.Context(), "backup") }()
+	go func() { result <- Client{Socket: "admin"}.Backup(t.Context(), "backup") }()
 	<-began
 	s.Close()
 	assert.NoDirExists(t, "backup")

@@ -1,4 +1,6 @@
-package admin
+// Package adminsocket connects sotto admin to a running relay. A [Socket] offers the operations of package admin to local
+// programs, and a [Client] calls them there.
+package adminsocket
 
 import (
 	"context"
@@ -14,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/sotto-relay/sotto/relay/admin"
 )
 
 const (
@@ -59,9 +63,9 @@ func Listen(path string) (*Socket, error) {
 
 // Serve offers the operations of a until the Socket is closed, and then returns nil. It may be called
 // only once.
-func (s *Socket) Serve(a *Admin) error {
-	handler := a.handler()
-	s.server.ErrorLog = slog.NewLogLogger(a.log.Handler(), slog.LevelWarn)
+func (s *Socket) Serve(a *admin.Admin, log *slog.Logger) error {
+	handler := newHandler(a)
+	s.server.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelWarn)
 	s.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.active.RLock()
 		defer s.active.RUnlock()

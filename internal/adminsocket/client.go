@@ -1,4 +1,4 @@
-package admin
+package adminsocket
 
 import (
 	"bytes"
@@ -19,142 +19,138 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/admin"
 )
 
-// A Client calls the methods of an [Admin] through its socket. It connects for each call, so it need not
+// A Client calls the methods of an [admin.Admin] through its socket. It connects for each call, so it need not
 // be closed, and may be used concurrently. If the relay is too old for a method, the error matches [errors.ErrUnsupported].
 type Client struct {
 	Socket string // the path
 }
 
-// Sessions calls [Admin.Sessions].
-func (c Client) Sessions(ctx context.Context, q SessionQuery) (SessionList, error) {
-	return call[SessionList](ctx, c, "sessions", q)
+// Sessions calls [admin.Admin.Sessions].
+func (c Client) Sessions(ctx context.Context, q admin.SessionQuery) (admin.SessionList, error) {
+	return call[admin.SessionList](ctx, c, "sessions", q)
 }
 
-// Kick calls [Admin.Kick].
-func (c Client) Kick(ctx context.Context, t Target) (Kicked, error) {
-	return call[Kicked](ctx, c, "kick", t)
+// Kick calls [admin.Admin.Kick].
+func (c Client) Kick(ctx context.Context, t admin.Target) (admin.Kicked, error) {
+	return call[admin.Kicked](ctx, c, "kick", t)
 }
 
-// Ban calls [Admin.Ban].
-func (c Client) Ban(ctx context.Context, t Target, d time.Duration) (Banned, error) {
-	return call[Banned](ctx, c, "ban", banRequest{t, d})
+// Ban calls [admin.Admin.Ban].
+func (c Client) Ban(ctx context.Context, t admin.Target, d time.Duration) (admin.Banned, error) {
+	return call[admin.Banned](ctx, c, "ban", banRequest{t, d})
 }
 
-// Unban calls [Admin.Unban].
-func (c Client) Unban(ctx context.Context, t Target) (lifted bool, err error) {
+// Unban calls [admin.Admin.Unban].
+func (c Client) Unban(ctx context.Context, t admin.Target) (lifted bool, err error) {
 	return call[bool](ctx, c, "unban", t)
 }
 
-// Bans calls [Admin.Bans].
+// Bans calls [admin.Admin.Bans].
 func (c Client) Bans(ctx context.Context) ([]relay.Ban, error) {
 	return call[[]relay.Ban](ctx, c, "bans", struct{}{})
 }
 
-// DiscardUnreadableBans calls [Admin.DiscardUnreadableBans].
+// DiscardUnreadableBans calls [admin.Admin.DiscardUnreadableBans].
 func (c Client) DiscardUnreadableBans(ctx context.Context) (discarded int, err error) {
 	return call[int](ctx, c, "discard-bans", struct{}{})
 }
 
-// FreeAlias calls [Admin.FreeAlias].
+// FreeAlias calls [admin.Admin.FreeAlias].
 func (c Client) FreeAlias(ctx context.Context, alias string) (wasBound bool, err error) {
 	return call[bool](ctx, c, "free-alias", alias)
 }
 
-// Guests calls [Admin.Guests].
-func (c Client) Guests(ctx context.Context) ([]Guest, error) {
-	return call[[]Guest](ctx, c, "guests", struct{}{})
+// Guests calls [admin.Admin.Guests].
+func (c Client) Guests(ctx context.Context) ([]admin.Guest, error) {
+	return call[[]admin.Guest](ctx, c, "guests", struct{}{})
 }
 
-// RemoveGuest calls [Admin.RemoveGuest].
+// RemoveGuest calls [admin.Admin.RemoveGuest].
 func (c Client) RemoveGuest(ctx context.Context, key crypto.PublicKey) error {
 	_, err := call[struct{}](ctx, c, "remove-guest", key)
 	return err
 }
 
-// PromoteGuest calls [Admin.PromoteGuest].
+// PromoteGuest calls [admin.Admin.PromoteGuest].
 func (c Client) PromoteGuest(ctx context.Context, key crypto.PublicKey) error {
 	_, err := call[struct{}](ctx, c, "promote-guest", key)
 	return err
 }
 
-// MoveGuests calls [Admin.MoveGuests].
-func (c Client) MoveGuests(ctx context.Context, inviter crypto.PublicKey, token string) (moved int, err error) {
-	return c.RestoreGuests(ctx, GuestMove{Inviter: inviter, Token: token})
-}
-
-// RestoreGuests calls [Admin.RestoreGuests].
-func (c Client) RestoreGuests(ctx context.Context, m GuestMove) (moved int, err error) {
+// RestoreGuests calls [admin.Admin.RestoreGuests].
+func (c Client) RestoreGuests(ctx context.Context, m admin.GuestMove) (moved int, err error) {
 	return call[int](ctx, c, "move-guests", m)
 }
 
-// Inboxes calls [Admin.Inboxes].
-func (c Client) Inboxes(ctx context.Context, n int) (InboxList, error) {
-	return call[InboxList](ctx, c, "inboxes", n)
+// Inboxes calls [admin.Admin.Inboxes].
+func (c Client) Inboxes(ctx context.Context, n int) (admin.InboxList, error) {
+	return call[admin.InboxList](ctx, c, "inboxes", n)
 }
 
-// Messages calls [Admin.Messages].
+// Messages calls [admin.Admin.Messages].
 func (c Client) Messages(ctx context.Context, to relay.Address) ([]inbox.Message, error) {
 	return call[[]inbox.Message](ctx, c, "messages", to)
 }
 
-// Purge calls [Admin.Purge].
+// Purge calls [admin.Admin.Purge].
 func (c Client) Purge(ctx context.Context, to relay.Address) (deleted int, err error) {
 	return call[int](ctx, c, "purge", to)
 }
 
-// Files calls [Admin.Files].
-func (c Client) Files(ctx context.Context, n int) (FileList, error) {
-	return call[FileList](ctx, c, "files", n)
+// Files calls [admin.Admin.Files].
+func (c Client) Files(ctx context.Context, n int) (admin.FileList, error) {
+	return call[admin.FileList](ctx, c, "files", n)
 }
 
-// EraseFiles calls [Admin.EraseFiles].
-func (c Client) EraseFiles(ctx context.Context, what string) (ErasedFiles, error) {
-	return call[ErasedFiles](ctx, c, "erase-files", what)
+// EraseFiles calls [admin.Admin.EraseFiles].
+func (c Client) EraseFiles(ctx context.Context, what string) (admin.ErasedFiles, error) {
+	return call[admin.ErasedFiles](ctx, c, "erase-files", what)
 }
 
-// Uploads calls [Admin.Uploads].
-func (c Client) Uploads(ctx context.Context, filter UploadFilter, n int) (UploadList, error) {
-	return call[UploadList](ctx, c, "uploads", uploadsRequest{filter, n})
+// Uploads calls [admin.Admin.Uploads].
+func (c Client) Uploads(ctx context.Context, filter admin.UploadFilter, n int) (admin.UploadList, error) {
+	return call[admin.UploadList](ctx, c, "uploads", uploadsRequest{filter, n})
 }
 
-// EraseUploads calls [Admin.EraseUploads].
-func (c Client) EraseUploads(ctx context.Context, filter UploadFilter) (ErasedFiles, error) {
-	return call[ErasedFiles](ctx, c, "erase-uploads", filter)
+// EraseUploads calls [admin.Admin.EraseUploads].
+func (c Client) EraseUploads(ctx context.Context, filter admin.UploadFilter) (admin.ErasedFiles, error) {
+	return call[admin.ErasedFiles](ctx, c, "erase-uploads", filter)
 }
 
-// Records calls [Admin.Records].
-func (c Client) Records(ctx context.Context, n int) (RecordList, error) {
-	return call[RecordList](ctx, c, "records", n)
+// Records calls [admin.Admin.Records].
+func (c Client) Records(ctx context.Context, n int) (admin.RecordList, error) {
+	return call[admin.RecordList](ctx, c, "records", n)
 }
 
-// EraseRecords calls [Admin.EraseRecords].
-func (c Client) EraseRecords(ctx context.Context, filter RecordFilter) (keys int, err error) {
+// EraseRecords calls [admin.Admin.EraseRecords].
+func (c Client) EraseRecords(ctx context.Context, filter admin.RecordFilter) (keys int, err error) {
 	return call[int](ctx, c, "erase-records", filter)
 }
 
-// Logs calls [Admin.Logs].
-func (c Client) Logs(ctx context.Context, n int) (LogList, error) {
-	return call[LogList](ctx, c, "logs", n)
+// Logs calls [admin.Admin.Logs].
+func (c Client) Logs(ctx context.Context, n int) (admin.LogList, error) {
+	return call[admin.LogList](ctx, c, "logs", n)
 }
 
-// LogTotals calls [Admin.LogTotals].
-func (c Client) LogTotals(ctx context.Context, q LogTotalQuery) (LogTotalList, error) {
-	return call[LogTotalList](ctx, c, "log-totals", q)
+// LogTotals calls [admin.Admin.LogTotals].
+func (c Client) LogTotals(ctx context.Context, q admin.LogTotalQuery) (admin.LogTotalList, error) {
+	return call[admin.LogTotalList](ctx, c, "log-totals", q)
 }
 
-// EraseLog calls [Admin.EraseLog].
+// EraseLog calls [admin.Admin.EraseLog].
 func (c Client) EraseLog(ctx context.Context, id string) (deleted int, err error) {
 	return call[int](ctx, c, "erase-log", id)
 }
 
-// Sample calls [Admin.Sample].
-func (c Client) Sample(ctx context.Context) (Sample, error) {
-	return call[Sample](ctx, c, "sample", struct{}{})
+// Sample calls [admin.Admin.Sample].
+func (c Client) Sample(ctx context.Context) (admin.Sample, error) {
+	return call[admin.Sample](ctx, c, "sample", struct{}{})
 }
 
-// Backup calls [Admin.Backup]. dir is relative to the caller's working directory, but the relay's process
+// Backup calls [admin.Admin.Backup]. dir is relative to the caller's working directory, but the relay's process
 // writes it.
 func (c Client) Backup(ctx context.Context, dir string) error {
 	dir, err := filepath.Abs(dir)
@@ -164,12 +160,12 @@ func (c Client) Backup(ctx context.Context, dir string) error {
 	return err
 }
 
-// BacksUpFiles calls [Admin.BacksUpFiles].
+// BacksUpFiles calls [admin.Admin.BacksUpFiles].
 func (c Client) BacksUpFiles(ctx context.Context) (bool, error) {
 	return call[bool](ctx, c, "backs-up-files", struct{}{})
 }
 
-// CountDamagedFiles calls [Admin.CountDamagedFiles].
+// CountDamagedFiles calls [admin.Admin.CountDamagedFiles].
 func (c Client) CountDamagedFiles(ctx context.Context) (int, error) {
 	return call[int](ctx, c, "count-damaged-files", struct{}{})
 }
