@@ -23,7 +23,7 @@ import (
 )
 
 // A Client calls the methods of an [admin.Admin] through its socket. It connects for each call, so it need not
-// be closed, and may be used concurrently. If the relay is too old for a method, the error matches [errors.ErrUnsupported].
+// be closed, and may be used concurrently.
 type Client struct {
 	Socket string // the path
 }
@@ -208,12 +208,8 @@ func (c Client) refusal(response *http.Response) error {
 	if response.StatusCode == http.StatusUnprocessableEntity {
 		return errors.New(text)
 	}
-	cause := errors.New(text)
-	if response.StatusCode == http.StatusNotFound {
-		cause = errors.ErrUnsupported
-	}
-	return fmt.Errorf("%s does not understand the request (%w); "+
-		"check that it is a relay's admin socket, and that both programs have the same version", c.Socket, cause)
+	return fmt.Errorf("%s does not understand the request (%s); "+
+		"check that it is a relay's admin socket, and that both programs have the same version", c.Socket, text)
 }
 
 func (c Client) dial(ctx context.Context) (net.Conn, error) {

@@ -173,7 +173,7 @@ func silenceError(nodes []cluster.NodeID, consequence string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("no answer from the nodes %v, so %s; see sotto cluster status, upgrade any that run an older release, and try again", nodes, consequence)
+	return fmt.Errorf("no answer from the nodes %v, so %s; see sotto cluster status, and try again", nodes, consequence)
 }
 
 // Kick ends sessions.

@@ -35,8 +35,6 @@ func (a *Admin) Backup(ctx context.Context) error {
 // askFilePlace asks the relay, because a backup without files looks the same whether they are in a bucket or on a failed mount.
 func (a *Admin) askFilePlace(ctx context.Context) (filePlace, error) {
 	switch included, err := a.Relay.BacksUpFiles(ctx); {
-	case errors.Is(err, errors.ErrUnsupported):
-		return unknownPlace, nil
 	case err != nil:
 		return unknownPlace, err
 	case included:
@@ -57,10 +55,8 @@ func (a *Admin) writePlainBackup(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	state, note := "complete", ""
+	note := ""
 	switch place {
-	case unknownPlace:
-		state, note = "written", "\nif the relay runs with --files, back up that bucket separately"
 	case inBucket:
 		note = "\n" + bucketNote
 	case inStore:
@@ -75,7 +71,7 @@ func (a *Admin) writePlainBackup(ctx context.Context, dir string) error {
 	}
 	return a.print(struct {
 		Dir string `json:"dir"`
-	}{dir}, "the backup is "+state+"; to restore it, copy "+console.ShellWord(dir)+" and run sotto serve --data with the copy"+
+	}{dir}, "the backup is complete; to restore it, copy "+console.ShellWord(dir)+" and run sotto serve --data with the copy"+
 		"\nit has not been checked; sotto inbox check does that, and names any stored file that it lacks"+note)
 }
 
@@ -110,14 +106,13 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep 
 	}
 
 	text := result.text()
-	earlier, err := series.Before(relay, name)
-	if err != nil {
-		return err
-	}
 	var spared []string
-	switch {
-	case damage != nil:
+	if damage != nil {
 		damage = fmt.Errorf("the backup %s can be restored, but %w", series.Path(name), damage)
+		earlier, err := series.Before(relay, name)
+		if err != nil {
+			return errors.Join(damage, err)
+		}
 		undamaged, err := latestUndamaged(ctx, series, earlier, result.place)
 		if err != nil {
 			return errors.Join(damage, err)
@@ -126,12 +121,7 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep 
 			spared = []string{undamaged}
 			text += "\nkeeping " + series.Path(undamaged) + " until a new backup is undamaged"
 		}
-	case result.mayLackFiles():
-		spared = slices.DeleteFunc(earlier, func(name string) bool { return serve.LocalFiles(series.Path(name)) == "" })
-		text += "\nthe backup " + series.Path(name) + " is checked, except for its stored files"
-		a.Console.Warnf("warning: the backup has no stored files, and the relay is too old to say whether it uses a bucket, "+
-			"so all backups with files are kept; unless it runs with --files, %s", mountAdvice)
-	default:
+	} else {
 		text += "\nthe backup " + series.Path(name) + " is complete and checked"
 	}
 	removed, err := series.Prune(relay, name, spared, keep)

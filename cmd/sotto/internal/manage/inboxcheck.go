@@ -27,7 +27,7 @@ type checkResult struct {
 type filePlace int
 
 const (
-	unknownPlace filePlace = iota // no relay has been asked, or it is too old to tell
+	unknownPlace filePlace = iota // no relay has been asked
 	inStore
 	inBucket
 )
