@@ -87,7 +87,7 @@ func TestLiveStreamOutlastsARefusedLine(t *testing.T) {
 	}
 }
 
-func TestOnlySettingsMayHaveOtherEncodings(t *testing.T) {
+func TestOtherEncodingsInSettingsAndContacts(t *testing.T) {
 	t.Parallel()
 	dir := home(t)
 	require.NoError(t, os.Mkdir(dir, 0o700))

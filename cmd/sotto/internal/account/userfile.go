@@ -46,7 +46,7 @@ func readUserFile(con *console.Console, name string) (*userFile, error) {
 		return &userFile{path: path}, nil
 	}
 	text, source, err := input.ReadFileAndInfo(path, maxUserFile)
-	if err == nil && name != settingsFile { // sotto use stores a path there, which need not be UTF-8
+	if err == nil && name == contactsFile { // sotto writes the others, and a path in them need not be UTF-8
 		err = input.CheckFile(path, text)
 	}
 	if err != nil {
