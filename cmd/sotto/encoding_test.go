@@ -40,14 +40,12 @@ func TestPostRefusesOtherEncodings(t *testing.T) {
 func TestOneTextIsRefusedWhole(t *testing.T) {
 	t.Parallel()
 	ann := ownerOfTeam(t)
-	for _, command := range []string{"send " + ann.address, "pub attic", "share"} {
-		for _, input := range []string{"one\n" + windows1251, "one\n" + unmarked} {
-			assert.Regexp(t, "line 2: not UTF-8.*iconv", ann.pipes(input, cli.ExitFailed, command+" -m -").errOut, command)
-		}
+	for _, input := range []string{"one\n" + windows1251, "one\n" + unmarked} {
+		assert.Regexp(t, "line 2: not UTF-8.*iconv", ann.pipes(input, cli.ExitFailed, "send -m -", ann.address).errOut)
 	}
-	for _, command := range []string{"send -m", "pub -m", "share -m", "post -m", "post --subject"} {
+	for _, command := range []string{"send -m", "post -m", "post --subject"} {
 		failure := ann.exits(cli.ExitFailed, command, "\xff\xfesecret", ann.address).errOut
-		assert.Regexp(t, "line 1: not UTF-8.*iconv", failure, command)
+		assert.Regexp(t, "not UTF-8.*iconv", failure, command)
 		assert.NotContains(t, failure, "secret", command)
 	}
 	assert.Contains(t, ann.pipes("x", cli.ExitUsage, "post team - --name", windows1251).errOut, "iconv")
@@ -59,32 +57,26 @@ func TestMarkedUTF16IsConverted(t *testing.T) {
 	const input = "\xff\xfe\xe9\x00\r\x00\n\x00"
 	ann.pipes(input, 0, "send", ann.address)
 	assert.Equal(t, []string{"é"}, postsIn(t, ann.runs("recv --json").out))
-	for topic, how := range map[string]string{"whole": "-m -", "lines": "--lines"} {
-		ann.pipes(input, 0, "pub --retain "+how, topic)
-		assert.Contains(t, ann.runs("sub --count 1", topic).out, topic+": é\n")
-	}
 }
 
 func TestLiveStreamOutlastsARefusedLine(t *testing.T) {
 	t.Parallel()
 	ann := ownerOfTeam(t)
-	for _, command := range [][]string{{"post", "team", "--json"}, {"pub", "attic", "--lines", "--json"}} {
-		r, w := io.Pipe()
-		stream := startWith(t, r, ann.env, command...)
-		write := func(line string) {
-			_, err := io.WriteString(w, line+"\n")
-			require.NoError(t, err)
-		}
-		write("a") // shorter than a byte order mark
-		stream.wants(&stream.out, "status")
-		write(windows1251)
-		stream.wants(&stream.errOut, "line 2 is not UTF-8")
-		write("b")
-		require.NoError(t, w.Close())
-		got := stream.exits(cli.ExitFailed)
-		assert.Regexp(t, "^(.*status.*\n){2}$", got.out)
-		assert.Regexp(t, "line 2: not UTF-8.*iconv", got.errOut)
+	r, w := io.Pipe()
+	stream := startWith(t, r, ann.env, "post", "team", "--json")
+	write := func(line string) {
+		_, err := io.WriteString(w, line+"\n")
+		require.NoError(t, err)
 	}
+	write("a") // shorter than a byte order mark
+	stream.wants(&stream.out, "status")
+	write(windows1251)
+	stream.wants(&stream.errOut, "line 2 is not UTF-8")
+	write("b")
+	require.NoError(t, w.Close())
+	got := stream.exits(cli.ExitFailed)
+	assert.Regexp(t, "^(.*status.*\n){2}$", got.out)
+	assert.Regexp(t, "line 2: not UTF-8.*iconv", got.errOut)
 }
 
 func TestOtherEncodingsInSettingsAndContacts(t *testing.T) {

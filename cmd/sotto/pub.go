@@ -23,9 +23,7 @@ func pubCommand() *cli.Command {
 			"With --retain it replaces the topic's retained value, which later subscribers receive.\n\n" +
 			"With --lines, each line of standard input is published as it arrives, in order and at\n" +
 			"the pace that the relay allows. Empty lines are skipped. A line that is refused or\n" +
-			"longer than 4 MiB ends the command. Waiting for input does not count against --timeout.\n\n" +
-			"Text must be UTF-8, or UTF-16 with a byte order mark. With --lines, other lines are left\n" +
-			"out, and the exit code is then 1.",
+			"longer than 4 MiB ends the command. Waiting for input does not count against --timeout.",
 		Flags: clientFlags(
 			messageFlag().IgnoreEnvWith("lines", "clear-retained"),
 			cli.Bool("lines", "publish each line of standard input as a message of its own"),

@@ -15,14 +15,12 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
-	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/dial"
 )
 
 func TestPublishAndSubscribe(t *testing.T) {
 	t.Parallel()
-	dir := home(t)
+	home(t)
 	r := runRelay(t)
 	sub := func(args ...string) *running {
 		file, _ := person(t)
@@ -47,13 +45,7 @@ func TestPublishAndSubscribe(t *testing.T) {
 	machines.wants(&machines.out, "cold")
 	assert.Equal(t, "home/attic: published\n", pub("", "home/attic", "warm").out)
 	assert.Equal(t, "home/b\\x1b: published\n", pub("", "-m", "a\nb\u202e", "home/b\x1b").out)
-	id, err := crypto.LoadIdentity(filepath.Join(dir, "identity"))
-	require.NoError(t, err)
-	program, err := dial.Connect(t.Context(), r.url, id, nil) // pub takes only text
-	require.NoError(t, err)
-	_, err = program.Publish(t.Context(), "home/c", []byte("\xff\x00"))
-	require.NoError(t, err)
-	require.NoError(t, program.Close())
+	require.Zero(t, pub("\xff\x00\n", "home/c").code)
 	require.Zero(t, pub("", "home/c/d", "deeper").code)
 	people.wants(&people.out, "home/c")
 	assert.Zero(t, people.end(), "interrupted, as it ends")

@@ -63,6 +63,9 @@ func parseSend(cmd *cli.Context) (*mail.SendOptions, error) {
 			}
 		}
 	}
+	if err := checkTextFlag(cmd, "message"); err != nil {
+		return nil, err
+	}
 	text, textIsStdin := messageText(cmd)
 	var err error
 	if o.Files, err = parseFiles(cmd.Args().Tail(), o.Name, textIsStdin); err != nil {

@@ -73,9 +73,6 @@ func parseShare(cmd *cli.Context) (_ *share.SendOptions, err error) {
 	if o.Paths, err = expandFiles(cmd.Args().Slice()); err != nil {
 		return nil, err
 	}
-	if err := checkTextFlag(cmd, "message"); err != nil {
-		return nil, err
-	}
 	o.Text, o.ReadsText = messageText(cmd)
 	o.Local = cmd.Bool("local") && !cmd.Bool("link") && (cmd.Given("local") || !cmd.Given("relay"))
 	switch {

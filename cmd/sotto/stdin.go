@@ -29,8 +29,8 @@ func messageText(cmd *cli.Context) (text string, isStdin bool) {
 
 // checkTextFlag refuses a value that is not UTF-8, with the same exit code as for standard input.
 func checkTextFlag(cmd *cli.Context, name string) error {
-	if err := input.CheckText(cmd.String(name)); err != nil {
-		return cli.Failure(fmt.Errorf("--%s: %w", name, err))
+	if !input.IsText(cmd.String(name)) {
+		return cli.Failure(fmt.Errorf("--%s: %w", name, input.ErrEncoding))
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func TestText(t *testing.T) {
 		"a # caf\xe9\n": "a # caf\xe9|\ufeffa # caf\xe9",
 		"\uFFFD\n":      "\uFFFD|\ufeff\uFFFD",
 	}, map[string]string{
-		"iconv":  "a\x00|\xff\xfea|\xff\xfe#\x00a|\xff\xfe\x00\xd8a\x00",
+		"iconv":  "a\x00|caf\xe9",
 		"line 2": "a\nb\x00|a\rcaf\xe9|\ufeffa\r\ncaf\xe9",
 	})
 	assert.Equal(t, []Line{{3, "a#b", "\u200b a#b\u00a0# c"}}, slices.Collect(Lines(" # x\n\u00a0\n\u200b a#b\u00a0# c\n")))

@@ -51,25 +51,15 @@ func (c *Console) Confirming(ctx context.Context, r io.Reader) io.Reader {
 	})
 }
 
-func (c *Console) decodedStdin(ctx context.Context) io.Reader {
-	return input.NewReader(c.Confirming(ctx, c.Stdin))
-}
-
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// ReadStdin returns the text of standard input without its final LF or CRLF, and refuses other data. A read cannot be
-// interrupted, so if ctx ends first, the read continues until the program exits.
+// ReadStdin returns standard input without its final LF or CRLF. A read cannot be interrupted, so if
+// ctx ends first, the read continues until the program exits.
 func (c *Console) ReadStdin(ctx context.Context) (string, error) {
 	text, err := c.ReadStdinUpTo(ctx, MaxMessage)
-	if err != nil {
-		return "", err
-	}
-	if err := input.CheckText(text); err != nil {
-		return "", fmt.Errorf("standard input: %w", err)
-	}
-	return TrimLineBreak(text), nil
+	return TrimLineBreak(text), err
 }
 
 // TrimLineBreak returns text without its final LF or CRLF.
@@ -81,8 +71,7 @@ func TrimLineBreak(text string) string {
 	return text
 }
 
-// ReadStdinUpTo is like ReadStdin, with a limit in bytes instead of MaxMessage. It keeps the final line break,
-// and leaves it to the caller to check that the result is text.
+// ReadStdinUpTo is like ReadStdin, with a limit in bytes instead of MaxMessage, and keeps the final line break.
 func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) {
 	type result struct {
 		text []byte
@@ -90,7 +79,7 @@ func (c *Console) ReadStdinUpTo(ctx context.Context, limit int) (string, error) 
 	}
 	read := make(chan result, 1)
 	go func() {
-		text, err := io.ReadAll(io.LimitReader(c.decodedStdin(ctx), int64(limit)+1))
+		text, err := io.ReadAll(io.LimitReader(c.Confirming(ctx, c.Stdin), int64(limit)+1))
 		read <- result{text, err}
 	}()
 	var r result
@@ -118,8 +107,7 @@ type Line struct {
 }
 
 // Lines reads standard input line by line, until it or ctx ends. As with ReadStdin, a read may outlast
-// ctx. A line that a signal or an error has cut short is dropped. A caller that sends the lines checks them with
-// [input.IsText].
+// ctx. A line that a signal or an error has cut short is dropped.
 func (c *Console) Lines(ctx context.Context) <-chan Line {
 	lines := make(chan Line)
 	give := func(l Line) bool {
@@ -132,7 +120,7 @@ func (c *Console) Lines(ctx context.Context) <-chan Line {
 	}
 	go func() {
 		defer close(lines)
-		s := bufio.NewScanner(c.decodedStdin(ctx))
+		s := bufio.NewScanner(c.Confirming(ctx, c.Stdin))
 		s.Buffer(nil, MaxMessage)
 		isSkipping := false // the rest of a long line
 		s.Split(func(data []byte, atEnd bool) (int, []byte, error) {
@@ -176,7 +164,7 @@ func (r *RefusedLines) Add(line int) {
 		r.first = line
 	}
 	r.count++
-	r.Console.Warnf("warning: line %d is not UTF-8 and was not sent; convert the input with iconv", line)
+	r.Console.Warnf("warning: line %d is not UTF-8 text and was not sent; convert the input with iconv", line)
 }
 
 // Err returns the error with which the command ends, or nil if no line was refused.

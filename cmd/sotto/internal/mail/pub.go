@@ -9,7 +9,6 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -36,9 +35,6 @@ func Publish(ctx context.Context, o *PubOptions) error {
 		}
 		o.Text = &text
 	} else if *o.Text != "" {
-		if err := input.CheckText(*o.Text); err != nil {
-			return fmt.Errorf("the text was not published: %w", err)
-		}
 		defer o.Console.WarnOfUnreadInput("to publish it, leave the text out", false)
 	}
 	var options []client.SendOption

@@ -1,7 +1,6 @@
 package mail
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -22,8 +20,6 @@ type linePublisher struct {
 	results   chan publishResult
 	inFlight  []int // the sizes of the lines without a result, oldest first
 	published int
-	read      int // lines of the input
-	refused   console.RefusedLines
 }
 
 type publishResult struct {
@@ -32,11 +28,7 @@ type publishResult struct {
 }
 
 func (o *PubOptions) runLines(interrupt context.Context) error {
-	p := &linePublisher{
-		PubOptions: o,
-		results:    make(chan publishResult, linesInFlight),
-		refused:    console.RefusedLines{Console: o.Console},
-	}
+	p := &linePublisher{PubOptions: o, results: make(chan publishResult, linesInFlight)}
 	o.OnPublished = func(r client.Receipt, err error) { p.results <- publishResult{r, err} }
 	err := o.RunWithTimeout(interrupt, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
 		if _, err := account.RelayLimits(ctx, c); err != nil { // the client paces itself by the answer
@@ -54,7 +46,7 @@ func (o *PubOptions) runLines(interrupt context.Context) error {
 	if err == nil && !o.JSON {
 		_, err = fmt.Fprintf(o.Console.Stdout, "%s: lines published: %d\n", console.Printable(o.Topic), p.published)
 	}
-	return cmp.Or(err, p.refused.Err())
+	return err
 }
 
 // run publishes until the input ends or a line fails. A fault in the input is reported once the
@@ -71,7 +63,6 @@ func (p *linePublisher) run(ctx context.Context, c *client.Client) (inputErr err
 		}
 		select {
 		case l, ok := <-next:
-			p.read++
 			if inputErr = l.Err; inputErr == nil && l.Text != "" {
 				inputErr = p.publish(ctx, c, l.Text)
 			}
@@ -93,10 +84,6 @@ func (p *linePublisher) run(ctx context.Context, c *client.Client) (inputErr err
 }
 
 func (p *linePublisher) publish(ctx context.Context, c *client.Client, text string) error {
-	if !input.IsText(text) {
-		p.refused.Add(p.read)
-		return nil
-	}
 	options := []client.SendOption{client.NoWait()}
 	if p.Retain {
 		options = append(options, client.Retain())

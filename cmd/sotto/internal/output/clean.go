@@ -20,8 +20,6 @@ var (
 		`\[[0-?]*[ -/]*(?:[@-~]|$)` + // colours and movements
 		`|[\]PX^_][^\a\x1b]*(?:\a|\x1b\\)` + // titles and hyperlinks
 		`|[ -/]*[0-~]?)`)
-
-	nulls = regexp.MustCompile(`\x00+`)
 )
 
 // cleanLine returns the text of a line of UTF-8 that has no line break.
@@ -29,8 +27,6 @@ func cleanLine(line string) string {
 	if isPlain(line) {
 		return line
 	}
-	line = strings.TrimLeft(line, "\x00") // a hole in a log file
-	line = nulls.ReplaceAllString(line, " ")
 	line = escapeSequence.ReplaceAllString(toLineStart.ReplaceAllString(line, "\r"), "")
 	visible := ""
 	for part := range strings.SplitSeq(line, "\r") {

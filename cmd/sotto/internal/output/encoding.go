@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"io"
-	"regexp"
 	"strings"
 )
 
@@ -29,14 +28,4 @@ func checkStart(r io.Reader) (io.Reader, error) {
 		return nil, ErrBinary
 	}
 	return buffered, nil
-}
-
-// strayNulls matches the NUL bytes that UTF-16 has next to each line feed, and between ASCII characters. It does not match
-// those that separate names, or a hole in a log file.
-var strayNulls = regexp.MustCompile(`^\x00(?:[^\x00]|$)|\x00[^\x00]\x00|\x00\n`)
-
-// hasStrayNulls reports whether a line, with its break, comes from UTF-16 that has no byte order mark. Its bytes are often
-// valid UTF-8 too.
-func hasStrayNulls(line string) bool {
-	return strings.Contains(line, "\x00") && strayNulls.MatchString(line)
 }

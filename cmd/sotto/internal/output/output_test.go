@@ -41,6 +41,7 @@ var texts = []struct{ name, input, want string }{
 	{"replacement character", "caf\uFFFD\n", "caf\uFFFD\n"},
 	{"UTF-16", wide("\uFEFFgröße 😀\r\n上\r\n", false), "größe 😀\r\n上\r\n"},
 	{"UTF-16, big-endian", wide("\uFEFFgröße\n", true), "größe\n"},
+	{"UTF-16, cut", wide("\uFEFFfail", false)[:9], "fai\uFFFD"},
 	{"colours", "\x1b[1;31mFAIL\x1b[0m \x1b[38:5:9mx\x1b(B\x1b[m\n", "FAIL x\n"},
 	{"cut colour", "FAIL\x1b[3", "FAIL"},
 	{"hyperlink and title", "\x1b]0;title\a\x1b]8;;http://a\x1b\\name\x1b]8;;\x1b\\\n", "name\n"},
@@ -50,7 +51,6 @@ var texts = []struct{ name, input, want string }{
 	{"progress by columns", "\x1b[2K\x1b[1Gone\x1b[2K\x1b[Gtwo\n", "two\n"},
 	{"backspaces", "\bwait |\b/\bok N\bNO\bO\a\n", "wait ok NO\n"},
 	{"carriage returns as breaks", "disk 1 failed\rdisk 2 failed\r", "disk 1 failed\ndisk 2 failed\n"},
-	{"separators", "./a.txt\x00./b.txt\x00", "./a.txt ./b.txt "},
 	{"other controls", "8=FIX\x019=1\x01\n", "8=FIX 9=1 \n"},
 	{"hole in a log", strings.Repeat("\x00", 5000) + "started\n", "started\n"},
 	{"like a signature", "BM server down\nGIF89a is broken\n", "BM server down\nGIF89a is broken\n"},
@@ -79,10 +79,9 @@ var otherEncodings = []struct {
 	{"carriage returns as breaks", "one\rcaf\xe9\rthree\r", "one\nthree\n", []int{2}},
 	{"cut by head", "ok\n日本\xe8", "ok\n", []int{2}},
 	{"cut by tail", "\x97\xa5本\nok", "ok", []int{1}},
-	{"UTF-16 without a mark", wide("größe\r\nok\r\n", false), "", []int{1, 2, 3}},
-	{"UTF-16 without a mark, big-endian", wide("a\n上\n", true), "", []int{1, 2, 3}},
-	{"UTF-16, cut", wide("\uFEFFfail", false)[:9], "", []int{1}},
-	{"half of a surrogate pair", "\xff\xfe\x3d\xd8" + wide("\nok", false), "ok", []int{1}},
+	{"UTF-16 without a mark", wide("größe\r\nok\r\n", false), "", []int{1, 2}},
+	{"UTF-16 without a mark, big-endian", wide("a\nb\n", true), "", []int{1, 2}},
+	{"NUL bytes as separators", "./a.txt\x00./b.txt\x00", "", []int{1}},
 	{"UTF-16 after UTF-8", "step one\n" + wide("\uFEFFtwo\r\nthree", false), "step one\n", []int{2, 3}},
 	{"UTF-32", "\xff\xfe\x00\x00" + wide(wide("not UTF-16", false), false), "", []int{1}},
 }
@@ -180,7 +179,6 @@ func FuzzReader(f *testing.F) {
 			}
 			require.NoError(t, err)
 			require.True(t, utf8.ValidString(l.Text), "%q", l.Text)
-			require.True(t, strings.Contains(input, "\uFFFD") || !strings.Contains(l.Text, "\uFFFD"), "%q", l.Text)
 			require.False(t, strings.ContainsFunc(l.Text, func(r rune) bool { return unicode.IsControl(r) && r != '\t' }), "%q", l.Text)
 		}
 	})

@@ -30,9 +30,8 @@ type Reader struct {
 	source  io.Reader
 	scanner *bufio.Scanner // nil before the first read
 
-	refuse     func(line int)
-	breaks     int  // the number of line breaks so far
-	refusesAll bool // the input is UTF-16 without a mark, which line feeds can split into pieces that look like text
+	refuse func(line int)
+	breaks int // the number of line breaks so far
 
 	isInBinary bool
 	omitted    int
@@ -65,14 +64,10 @@ func (r *Reader) Next() (Line, error) {
 		r.scanner.Split(r.split)
 	}
 	for r.scanner.Scan() {
-		raw := r.scanner.Text()
-		l := cutBreak(raw)
+		l := cutBreak(r.scanner.Text())
 		number := r.breaks + 1
 		if l.Break != "" {
 			r.breaks++
-		}
-		if number == 1 && hasStrayNulls(raw) {
-			r.refusesAll = true
 		}
 		if r.isInBinary {
 			text := escapeSequence.ReplaceAllString(l.Text, "")
@@ -80,10 +75,11 @@ func (r *Reader) Next() (Line, error) {
 		} else {
 			r.isInBinary = isBinary(l.Text)
 		}
+		l.Text = strings.TrimLeft(l.Text, "\x00") // a hole in a log file
 		switch {
 		case r.isInBinary:
 			r.omitted++
-		case r.refusesAll, hasStrayNulls(raw), !utf8.ValidString(raw):
+		case !input.IsText(l.Text):
 			r.refuse(number)
 		default:
 			l.Text = cleanLine(l.Text)
@@ -163,15 +159,15 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Text returns all of an argument, or of an input that [input.NewReader] has converted. If any of it is binary, the error
-// is ErrBinary. Otherwise it names the first line that is not UTF-8, if there is one.
+// Text returns all of an input that is in memory. If any of it is binary, the error is ErrBinary.
+// Otherwise it names the first line that is not UTF-8, if there is one.
 func Text(s string) (string, error) {
 	var refusal error
-	r := &Reader{source: strings.NewReader(s), refuse: func(line int) {
+	r := NewReader(strings.NewReader(s), func(line int) {
 		if refusal == nil {
 			refusal = input.EncodingError(line)
 		}
-	}}
+	})
 	text, err := io.ReadAll(r)
 	switch {
 	case err != nil:
