@@ -105,7 +105,7 @@ export class Client extends Emitter<ClientEvents> {
   /** @internal */
   readonly links = new LogLinks(this.pacer);
   /** @internal */
-  readonly relay = new Capabilities((answer) => this.adopt(answer));
+  readonly relay = new Capabilities((answer) => this.adopt(answer), (err) => this.session?.abandon(err));
   /** @internal */
   readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
@@ -320,8 +320,9 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Starts the client and resolves once it is logged in and has published its card, for which it
-   * gives the relay 5 s. A new device also waits for the groups of its identity. Failed attempts are retried, so it rejects only on a permanent error, such
-   * as `denied` or `key-mismatch`. Aborting the signal ends the wait but does not stop the client.
+   * gives the relay 5 s. A new device also waits for the groups of its identity. Failed attempts are retried, so it rejects only
+   * on a permanent error, such as `denied`, `key-mismatch`, or `unsupported-version` with the detail `relay-too-old`.
+   * Aborting the signal ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);

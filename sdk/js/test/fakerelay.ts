@@ -37,10 +37,12 @@ export class FakeConn {
     await this.frame(Type.pong, before);
   }
 
-  /** Answers a request with fields, or refuses it. */
+  /** Answers a request with fields, or refuses it. Capabilities name records as unavailable, which a client insists on. */
   respond(f: Frame, fields: object): void {
     const { req, t } = JSON.parse(new TextDecoder().decode(f.payload)) as { req: number; t: string };
-    this.send(Type.response, { payload: utf8(JSON.stringify({ t, req, ok: true, ...fields })) });
+    const given = (fields as { unavailable?: object }).unavailable;
+    const unavailable = t === 'capabilities' ? { records: 'this relay is a fake', ...given } : undefined;
+    this.send(Type.response, { payload: utf8(JSON.stringify({ t, req, ok: true, ...fields, unavailable })) });
   }
 
   error(code: number, sentence = '', id?: Bytes): void {

@@ -1,5 +1,6 @@
 // What a relay says about its limits and its clock (spec native.md, "Frame types" and "Clocks").
 
+import { SottoError } from '../errors.js';
 import type { Answer, Ask } from './requests.js';
 
 const toleratedSkew = 5 * 60_000;
@@ -34,6 +35,19 @@ export function limitOf(answer: Answer, name: string): number {
   return typeof limit === 'number' && limit > 0 ? limit : Infinity;
 }
 
+/**
+ * Returns an error if a successful answer to `capabilities` comes from a relay that this client cannot work with. A relay that
+ * withholds records from a session, as from an applicant, still names them as unavailable.
+ */
+export function ageError({ features, unavailable }: Answer): SottoError | undefined {
+  const offered: unknown[] = Array.isArray(features) ? features : [];
+  const knowsRecords = offered.includes('records') || (unavailable as Answer | null | undefined)?.records !== undefined;
+  const lacksReaders = offered.includes('logs') && !offered.includes('readers');
+  if (knowsRecords && !lacksReaders) return undefined;
+  const message = 'the relay is too old for this client; upgrade the relay to release 0536fc56 or later';
+  return new SottoError('unsupported-version', message, false, 'relay-too-old');
+}
+
 /** Reports whether the relay knows SKIP, INCOMING and storing first. Those that do tell their time. */
 export function knowsSkipping(answer: Answer): boolean {
   return typeof answer.time === 'number';
@@ -43,7 +57,7 @@ export function knowsPresence({ features }: Answer): boolean {
   return Array.isArray(features) && features.includes('presence');
 }
 
-/** The latest answer to `capabilities`. */
+/** The latest answer to `capabilities`. It is empty if the relay has refused the request. */
 export class Capabilities {
   /** How far the local clock is ahead of the relay's at least, in ms. */
   skew = 0;
@@ -54,23 +68,29 @@ export class Capabilities {
   private readonly known = new Promise<void>((resolve) => (this.setKnown = resolve));
   private origin = -Infinity; // the relay's time when performance.now() was 0
 
-  constructor(private readonly onAnswer: (answer: Answer) => void) {}
+  constructor(private readonly onAnswer: (answer: Answer) => void, private readonly onTooOld: (err: SottoError) => void) {}
 
   /** Returns the first request after a login, which also asks for notices of rosters. For `ordered`, see Resender. */
   request(ordered: boolean): Ask {
     const asked = Date.now();
     this.hasTime = false;
-    const settle = (answer: Answer = {}) => {
-      const { time } = answer;
-      // The relay read its clock at some moment between the request and the answer.
-      this.skew = typeof time === 'number' ? Math.round(Math.min(Math.max(time, asked), Date.now()) - time) : 0;
-      this.origin = typeof time === 'number' ? time - performance.now() : -Infinity;
-      this.answer = answer;
-      this.hasTime = true;
-      this.setKnown();
-      this.onAnswer(answer);
+    const settle = (answer: Answer | undefined) => {
+      const tooOld = answer && ageError(answer);
+      if (tooOld === undefined) this.adopt(answer ?? {}, asked);
+      else this.onTooOld(tooOld);
     };
     return { verb: 'capabilities', fields: { notices: true, ordered }, settle };
+  }
+
+  private adopt(answer: Answer, asked: number): void {
+    const { time } = answer;
+    // The relay read its clock at some moment between the request and the answer.
+    this.skew = typeof time === 'number' ? Math.round(Math.min(Math.max(time, asked), Date.now()) - time) : 0;
+    this.origin = typeof time === 'number' ? time - performance.now() : -Infinity;
+    this.answer = answer;
+    this.hasTime = true;
+    this.setKnown();
+    this.onAnswer(answer);
   }
 
   /** Releases those who wait for an answer that will not come. */

@@ -185,6 +185,12 @@ export class Session {
     this.fail(new SottoError('closed', 'closed'));
   }
 
+  /** Ends the session with an error, and drops the frames that have come and were not looked at. The relay keeps letters. */
+  abandon(reason: SottoError): void {
+    this.fail(reason);
+    this.unread.clear();
+  }
+
   private write(f: Frame): void {
     if (this.buffered > maxUnsent) return this.fail(new SottoError('overloaded', 'the relay sends requests but does not read the answers'));
     try {
@@ -215,8 +221,7 @@ export class Session {
     this.largest = Math.max(this.largest, data.length);
     if (typeof data !== 'string') this.intake.arrived(data, this.unread.size, this.unreadBytes);
     if (this.unreadBytes - this.largest > maxUnread) {
-      this.fail(new SottoError('overloaded', 'messages arrive faster than the listeners handle them'));
-      this.unread.clear(); // the relay keeps what it is to keep
+      this.abandon(new SottoError('overloaded', 'messages arrive faster than the listeners handle them'));
     }
     resumeIfStarved();
     void this.read();
@@ -233,8 +238,7 @@ export class Session {
         await this.receive(data);
         await pauseIfBusy();
       } catch (err) {
-        this.fail(asError(err));
-        this.unread.clear();
+        this.abandon(asError(err));
       }
     }
     this.reading = false;

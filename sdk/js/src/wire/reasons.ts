@@ -10,6 +10,7 @@
  * - `invitation`: the relay does not accept an invitation link, or the guest whom it admitted; the message has the remedy
  * - `device-code`: the relay does not accept a device code, or not for this
  * - `applicant`: the client can only ask to join, until the maker of its link lets it in
+ * - `relay-too-old`: the client has stopped, because the relay's operator has to upgrade it
  * - `no-logs`: the relay keeps no rosters or logs
  * - `read-only`: only the owner and the admins can write in the group, and this client is neither
  * - `loses-history`: the change of a group needs the option `acceptLoss`
@@ -23,7 +24,7 @@
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
   | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting'
-  | 'unreachable';
+  | 'unreachable' | 'relay-too-old';
 
 export const readOnlyReason = 'only the owner and the admins can write in this group';
 
