@@ -13,7 +13,7 @@ import { build } from 'esbuild';
 import { browser, buildSotto, launch, Relay, scratch } from './kit.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const release = 'fc6eaa5';
+const release = '0536fc56';
 const page = "import * as a from './index.js'; import * as b from './json/index.js'; window.sotto = { ...a, ...b };";
 
 let chromium, relay, site, sdk;
@@ -106,18 +106,6 @@ const stop = {
     return () => cdp.send('Debugger.resume');
   },
 };
-
-/** Runs in a secondary tab, and speeds its timers up until it has waited for the primary one ten times. */
-function outwait() {
-  const { setTimeout } = window;
-  let rounds = 0;
-  return new Promise((resolve) => {
-    window.setTimeout = (f, ms) => {
-      if (++rounds === 10 || !client.secondary) resolve(void (window.setTimeout = setTimeout));
-      return setTimeout(f, ms / 50);
-    };
-  });
-}
 
 /**
  * Runs in a tab whose timers are throttled, as in the background. It sends letters to an absent
@@ -272,22 +260,21 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await until(second, 'client.groups.length === 1');
   });
 
-  test('a tab with the released SDK takes over from a frozen one, and keeps its mail while it is frozen', async (t) => {
+  test('a tab with the released SDK and a current one take over from each other', async (t) => {
     const script = await releasedSDK();
     if (script === undefined) return t.skip(`the checkout lacks the commit ${release}`);
     const { context, send } = await twoUsers(t);
     const current = await openTab(context);
     const released = await openTab(context, { script });
-    let wake = await stop.frozen(current);
+    let wake = await stop['suspended without notice'](current);
     await send(current, 'one', 'read');
     await wake();
     await until(current, 'client.connected && client.secondary');
-    wake = await stop.frozen(released);
-    await send(current, 'two');
-    await current.evaluate(outwait);
+    wake = await stop['suspended without notice'](released);
+    await send(current, 'two', 'read');
     await wake();
-    await send(current, 'three', 'read');
-    assert.deepEqual([await got(current), await got(released)], [[], ['one', 'two', 'three']]);
+    await until(released, 'client.connected && client.secondary');
+    assert.deepEqual([await got(released), await got(current)], [['one'], ['two']]);
   });
 
   test('json: the first tab returns while the second one is frozen, and waits again when that wakes', async (t) => {

@@ -50,8 +50,6 @@ export class ChannelPort {
 
   loggedIn(login: Login): void {
     this.login = login;
-    const { features } = login.capabilities;
-    login.session.announces ||= Array.isArray(features) && features.includes('channels'); // they came in one release
     this.user?.loggedIn(login);
   }
 

@@ -3,7 +3,7 @@ import { Acks } from './inbound/acks.js';
 import { aDelay, aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './session/attach.js';
 import { fromHex } from './util/bytes.js';
-import { Capabilities, knowsPresence, knowsSkipping, type Lifetimes, lifetimesOf } from './session/capabilities.js';
+import { Capabilities, type Lifetimes, lifetimesOf } from './session/capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
 import {
   aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkOptions, checkSignal, optional, withMethod,
@@ -53,13 +53,15 @@ import { isPrivate, type Server, Servers } from './session/servers.js';
 import type { Session, WebSocketClass } from './session/session.js';
 import { Finisher } from './shutdown.js';
 import { removeAbandonedCopies } from './spool/spool.js';
-import { reclaimTime, standBy } from './session/standby.js';
 import { MemoryStorage, type Storage } from './store/storage.js';
 import { addressOf, forgetKey } from './session/trust.js';
 import { OfflineWarning, type Warning } from './warnings.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
 import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.js';
 import { Work } from './work.js';
+
+/** For so many ms, a client that has lost its connection takes the primary role back when it has a new one. */
+const reclaimTime = 120_000;
 
 /**
  * A client of a sotto relay. It keeps one identity logged in, reconnecting as needed. It seals
@@ -272,7 +274,7 @@ export class Client extends Emitter<ClientEvents> {
       allowLegacy: options.allowLegacy ?? false,
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
-      onPace: (fast) => this.requests.tell('set_pace', { fast }), // an older relay refuses it
+      onPace: (fast) => this.requests.tell('set_pace', { fast }),
       onRole: (session) => this.changeRole(session),
       onUp: (session, signal) => this.up(session, signal),
       onDown: (error, retryIn) => {
@@ -301,8 +303,8 @@ export class Client extends Emitter<ClientEvents> {
    * Takes the primary role from another client with the option `standby`, which stays connected. Call it when a person turns
    * to this device. In a further tab of a browser, it gives the role to the tab that receives messages there.
    *
-   * It rejects with `denied` if the primary session is not a standby one, with `overloaded` if the role has been claimed
-   * too often, and with `unknown-verb` if the relay is too old.
+   * It rejects with `denied` if the primary session is not a standby one, and with `overloaded` if the role has been
+   * claimed too often.
    */
   async claimPrimary(): Promise<void> {
     if (this.#options.secondary) throw malformed('a client with the option secondary cannot become primary; set standby instead');
@@ -311,10 +313,7 @@ export class Client extends Emitter<ClientEvents> {
     try {
       await this.requests.ask('claim_primary');
     } catch (err) {
-      const { code } = asError(err);
-      if (code !== 'unknown-verb' && code !== 'legacy-session') throw err;
-      if (!this.secondary) return;
-      throw new SottoError(code, 'this relay cannot pass on the primary role; upgrade it, or close the other session', true);
+      if (asError(err).code !== 'legacy-session') throw err; // such a session is always the primary one
     }
   }
 
@@ -536,7 +535,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Creates a group owned by this client. With `readOnly`, only the owner and the admins can ever write in its logs, chat and
-   * documents. The call then waits for a connection, and rejects with `unsupported-version` if the relay cannot enforce that.
+   * documents. The call then waits for a connection, and rejects with `unsupported-version` if the relay keeps no logs.
    */
   async createGroup(options: { readOnly?: boolean } = {}): Promise<Group> {
     checkOptions(options, { readOnly: aBoolean });
@@ -596,9 +595,8 @@ export class Client extends Emitter<ClientEvents> {
    * `former` is a client of the owner at that relay, and needs no storage. From then on, appends, snapshots and changes reject
    * there with a MovedError, and readers get one after the last entry.
    *
-   * It then repeats the removals that the move has missed, and returns those members. If the former relay is too old to keep a
-   * move, it does so too, and rejects with `unsupported-version`. It can be called again, also to correct the URL. The signal
-   * ends the wait for a connection.
+   * It then repeats the removals that the move has missed, and returns those members. It can be called again, also to correct
+   * the URL. The signal ends the wait for a connection.
    */
   async announceMove(group: Group, former: Client, url: string, signal?: AbortSignal): Promise<Key[]> {
     check('the group', group, aGroup);
@@ -625,7 +623,7 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Returns the hosted groups that the identity has on any of its devices, with the aliases that its user has given them.
    * The client need not have fetched them yet; opening a log does that. It waits for a connection, and rejects with
-   * `unsupported-version` at a relay of an earlier release.
+   * `unsupported-version` if the session has no `records`.
    */
   async acceptedGroups(options: RecordOptions = {}): Promise<{ group: Group; alias: string }[]> {
     const listed = await this.groupKeys.accepted.list(options.signal);
@@ -683,8 +681,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Sets whether others at the same relay can see this identity: in `present` of its rooms, and
-   * with `watch` unless they are blocked. The choice is restored after every reconnect. An older
-   * relay refuses with `unknown-verb`. After an error, the client is invisible from its next login on.
+   * with `watch` unless they are blocked. The choice is restored after every reconnect.
+   * After an error, the client is invisible from its next login on.
    */
   async setVisible(visible: boolean): Promise<void> {
     check('visible', visible, aBoolean);
@@ -693,8 +691,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Starts watching a key, and resolves with the relay's first answer. The key is online while it
-   * is connected to the same relay, is visible, and has not blocked this identity. An older relay
-   * refuses with `unknown-verb`. By default a relay allows 1,000 keys, and refuses more with `quota`.
+   * is connected to the same relay, is visible, and has not blocked this identity.
+   * By default a relay allows 1,000 keys, and refuses more with `quota`.
    */
   async watch(key: Key, signal?: AbortSignal): Promise<Watch> {
     checkSignal(signal);
@@ -722,8 +720,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Names a contact for whom the relay keeps room in this identity's inbox, however much strangers
-   * send. It lasts until `unreserve`, for up to 256 contacts. The relay learns the list. An older
-   * relay rejects with `unknown-verb`.
+   * send. It lasts until `unreserve`, for up to 256 contacts. The relay learns the list.
    */
   async reserve(contact: Key): Promise<void> {
     await this.requests.ask('reserve', { key: readKey(contact) });
@@ -785,7 +782,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Asks the relay whether a contact's application has the option `fetchesFiles`, and waits for a connection if there is none.
-   * The answer is false for a contact without a card or at another relay, and at an older relay.
+   * The answer is false for a contact without a card or at another relay.
    */
   async fetchesFiles(contact: Key, signal?: AbortSignal): Promise<boolean> {
     return this.contacts.fetchesFiles(readKey(contact), signal);
@@ -888,7 +885,9 @@ export class Client extends Emitter<ClientEvents> {
       ...this.matches.again(),
     ]);
     if (session.legacy) {
-      this.forgetPresence();
+      // Such a relay has no presence, so what another one has said of it would never be corrected.
+      this.publications.forgetPresent();
+      this.watches.forget();
       this.loggedIn({ session, signal, capabilities: {} });
     }
     this.outbox.removeOld();
@@ -907,7 +906,6 @@ export class Client extends Emitter<ClientEvents> {
     this.assumeRole(session, [
       // The answer about the card follows the capabilities, which say whether the relay lists groups.
       session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal).then(() => this.groupKeys.catchUp.wait(signal)),
-      session.mustProbe ? standBy(this.sender, this.key, () => this.connection.promote(), signal) : undefined,
     ]);
   }
 
@@ -986,20 +984,12 @@ export class Client extends Emitter<ClientEvents> {
     else this.matches.take(notice);
   }
 
-  /** Drops what an earlier relay said about presence, when the current one has none. */
-  private forgetPresence(): void {
-    this.publications.forgetPresent();
-    this.watches.forget();
-  }
-
   /** Takes the relay's answer to `capabilities`. */
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
     this.sender.lanes.adopt(answer);
     for (const wake of this.listening.splice(0)) wake();
     if (this.session !== undefined) this.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
-    if (!knowsPresence(answer)) this.forgetPresence();
-    if (knowsSkipping(answer)) this.session?.download.announce(0);
     if (typeof answer.keepalive_ms === 'number') this.session?.expectKeepalive(answer.keepalive_ms);
     const clock = this.relay.wrongClock;
     if (clock !== undefined) this.warn('clock', clock, new Error(clock.message));

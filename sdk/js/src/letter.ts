@@ -68,7 +68,7 @@ export type Protection = 'sealed' | 'encrypted' | 'signed' | 'legacy' | 'unsigne
 export class Letter {
   /**
    * When the relay accepted the message, if it has waited there, and otherwise when it arrived. It is never
-   * later than the arrival. The relay's time is its unverified word, and an older relay does not tell it.
+   * later than the arrival. The relay's time is its unverified word, and a legacy relay does not tell it.
    */
   readonly time: Date;
   #signal: AbortSignal | undefined;

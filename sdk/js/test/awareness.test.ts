@@ -10,9 +10,8 @@ import type { SottoError } from '../src/index.js';
 import { SharedAwareness } from '../src/yjs/awareness.js';
 import { type Reason, Schedule, type Subscriber } from '../src/yjs/cursortopics.js';
 import { type ProviderOptions, SottoProvider } from '../src/yjs/index.js';
-import { loadSDKWithYjs } from './bundle.js';
 import { type Person, World } from './historykit.js';
-import { until, WebSocket } from './relay.js';
+import { until } from './relay.js';
 import { seeded } from './seeded.js';
 
 interface Peer {
@@ -291,28 +290,4 @@ test("malformed updates, and those about the receiver's own state, are ignored",
   await exchange(ann, bob);
   assert.deepEqual([...bob.awareness.getStates().values()], [{ at: cursor }, { at: cursor }]);
   assert.deepEqual(w.bob.errors, []);
-});
-
-test('cursors are exchanged with a provider of a673ede, whoever comes first', async (t) => {
-  const w = await World.start(t);
-  const released = await loadSDKWithYjs('a673ede');
-  const client = new released.Client({ url: w.relay.url, WebSocket, identity: await released.Identity.generate(), acceptGroup: () => true });
-  t.after(() => client.close());
-  await client.connect();
-  await w.ann.client.invite(w.ann.group, client.key);
-  await until(() => client.groups.length > 0);
-  const openOld = (name: string): SottoProvider => {
-    const provider = new released.SottoProvider(client, client.groups[0]!, name, new Y.Doc());
-    t.after(() => provider.destroy());
-    return provider;
-  };
-  const [first, second] = [openOld('first'), open(t, w.ann, 'second')];
-  await until(() => first.synced && second.synced);
-  shareMany(t, w.ann, 20);
-  const [ann, old] = [open(t, w.ann, 'first'), openOld('second')];
-  await exchange(first, ann);
-  await exchange(second, old);
-  ann.destroy();
-  old.destroy();
-  await until(() => stateOf(ann, first) === undefined && stateOf(old, second) === undefined);
 });

@@ -27,7 +27,6 @@ async function connectPair(sotto: typeof sdk, options: { url: string; WebSocket?
   ben.on('message', () => undefined);
   await Promise.all([ann.connect(), ben.connect()]);
   await ann.promiseCard(ben.key, await ben.cardSerial()); // a letter fails unless it is sealed with X-Wing
-  await Promise.all([ann.capabilities(), ben.capabilities()]); // an older connect does not wait for the limits and the card
   const send = async () => {
     let count = 0;
     for (const start = performance.now(); performance.now() - start < 1000 * seconds; count += batch) {

@@ -169,15 +169,15 @@ test('an absent peer, a refused key and a busy listener each give their error', 
   assert.throws(() => new Channels(undefined as never), /must be a Client/);
 });
 
-test('an old relay gives a clear error, and channel frames never reach the letter path', async (t) => {
+test('a session without channels gives a clear error, and channel frames never reach the letter path', async (t) => {
   for (const version of [1, 2] as const) {
-    const { relay: old, client } = await withFakeRelay(t, {
+    const { relay: fake, client } = await withFakeRelay(t, {
       version,
-      onFrame: (f, conn) => void (requestIn(f).t === 'capabilities' && conn.respond(f, { features: ['throttle'] })),
+      onFrame: (f, conn) => void (requestIn(f).t === 'capabilities' && conn.respond(f, {})),
     }, { allowLegacy: true });
     await client.connect();
     const reports = [collect(client, 'error'), collect(client, 'unreadable'), collect(client, 'message')];
-    const conn = await old.conn();
+    const conn = await fake.conn();
     const stray = async () => {
       const payload = encodePayload({ recipient: random(32), to: random(16), from: random(16), id: random(16) }, Kind.record, random(99));
       for (const size of [40, payload.length]) conn.send(Type.sealed, { flags: Flag.ephemeral, payload: payload.slice(0, size) });

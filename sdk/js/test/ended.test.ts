@@ -49,7 +49,7 @@ test('a login repeats an end that the relay has refused', async (t) => {
   const owner = await newClient(relay, { identity });
   const group = await owner.createGroup();
   await openLog(owner, group, 'chat');
-  const refusing = t.mock.method(owner.groupKeys.options, 'ask', () => Promise.reject(new SottoError('denied', 'too old')));
+  const refusing = t.mock.method(owner.groupKeys.options, 'ask', () => Promise.reject(new SottoError('denied', 'not now')));
   await owner.leaveGroup(group);
   refusing.mock.restore();
   assert.equal(await countListed(owner), 1);

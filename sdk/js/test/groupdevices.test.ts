@@ -199,7 +199,7 @@ test("a job finds a group by its alias, and the owner's sends no letters", async
   assert.deepEqual([await textsOf(team.admin), letters, team.owner.client.connected], [['built'], 0, true]);
 });
 
-test('a member gets a frame for its lasting card after an earlier admin has made a change', async () => {
+test('a member gets a frame for its lasting card after an admin has made a change without it', async () => {
   const team = await Team.start(relay);
   const carol = await team.member();
   await team.admin.client.close();

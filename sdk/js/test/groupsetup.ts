@@ -1,7 +1,7 @@
 // Groups and unreliable connections, for the tests of groups.
 
 import { WebSocket as Socket } from 'ws';
-import { hex } from '../src/util/bytes.js';
+import { fromUTF8, hex, utf8 } from '../src/util/bytes.js';
 import type { Client, ClientOptions, Group, WebSocketClass } from '../src/index.js';
 import type { RosterView } from '../src/logport.js';
 import { decodeFrame, encodeFrame, type Frame, Type } from '../src/wire/frame.js';
@@ -34,11 +34,22 @@ export function filtered(filter: (f: Frame, pass: (f: Frame) => void) => void): 
   } as unknown as WebSocketClass;
 }
 
-/** Hides that the relay keeps lasting cards, so that a client seals key blocks as earlier releases do. */
-export const withoutLastingCards = filtered((f, pass) => {
-  const hidden = () => new Uint8Array(Buffer.from(Buffer.from(f.payload).toString().replace('"lasting_cards"', '"other"')));
-  pass(f.type === Type.response ? { ...f, payload: hidden() } : f);
-});
+type Response = Record<string, unknown>;
+
+/** Returns a WebSocket class through which the relay's answers to a verb are changed. */
+function changingAnswers<T extends Response>(verb: string, change: (answer: T) => Response): WebSocketClass {
+  return filtered((f, pass) => {
+    const answer = f.type === Type.response ? (JSON.parse(fromUTF8(f.payload)!) as T) : undefined;
+    pass(answer?.t === verb ? { ...f, payload: utf8(JSON.stringify(change(answer))) } : f);
+  });
+}
+
+export function changingCapabilities(change: (answer: Response & { features: string[] }) => Response): WebSocketClass {
+  return changingAnswers('capabilities', change);
+}
+
+/** Withholds lasting cards, so that a client seals key blocks to ordinary ones. */
+export const withoutLastingCards = changingAnswers('get_lasting_cards', (answer) => ({ ...answer, cards: '' }));
 
 /** Reports whether a frame is the relay's notice of a roster. */
 export const isNotice = (f: Frame): boolean => f.type === Type.response && Buffer.from(f.payload).includes('roster_changed');

@@ -27,7 +27,7 @@ const gc = runInNewContext('gc') as () => void;
 type Answer = (mode: number, seq: bigint) => Promise<Partial<LogReply>>;
 
 /** Opens the feed with a client whose relay answers each READ of entries with one reply, as `answer` says. */
-async function scripted(p: Person, features: string[], answer: Answer): Promise<Log> {
+async function scripted(p: Person, answer: Answer): Promise<Log> {
   const port = p.client.logPort;
   const roster = await port.retry((real) => port.view(real, p.group));
   let replies = 0;
@@ -39,7 +39,7 @@ async function scripted(p: Person, features: string[], answer: Answer): Promise<
     return { ...reply, ...(await answer(mode, view(f.payload).getBigUint64(33))) };
   };
   const link = {
-    signal: new AbortController().signal, offers: (name: string) => features.includes(name), forget: () => undefined, call,
+    signal: new AbortController().signal, offers: () => true, forget: () => undefined, call,
     send: async (f: Frame, onReply?: (reply: LogReply) => void) => onReply?.(await call(f)),
   } as unknown as LogLink;
   const logPort = {
@@ -112,15 +112,11 @@ test('every way of reading ends against a relay that goes on for ever', async (t
     delete: async (log) => log.delete(base64url(await a.id(2 ** 31))),
     read: (log) => follow(log).ended.then((err) => Promise.reject(err)),
   };
-  const offers = [['delete', 'pages'], ['delete']];
-  let combination = 0;
   for (const [relay, answer] of Object.entries(relays)) {
     for (const [way, read] of Object.entries(ways)) {
       if (relay === 'deleted' && way === 'read') continue; // each notice is news to the application
-      for (const features of process.env.TEST_FULL_SIZE ? offers : [offers[combination++ % 2]!]) {
-        const log = await scripted(w.ann, features, answer);
-        await assert.rejects(read(log), { code: 'malformed', message: /the relay/ }, `${relay}, ${way}, ${features}`);
-      }
+      const log = await scripted(w.ann, answer);
+      await assert.rejects(read(log), { code: 'malformed', message: /the relay/ }, `${relay}, ${way}`);
     }
   }
 
@@ -141,7 +137,7 @@ test('every way of reading ends against a relay that goes on for ever', async (t
       const before = await inUse();
       let count = 0;
       let held = 0;
-      const log = await scripted(w.ann, ['pages'], endless(async (seq) => {
+      const log = await scripted(w.ann, endless(async (seq) => {
         if (++count === 19) held = (await inUse()) - before;
         return entry(seq);
       }));

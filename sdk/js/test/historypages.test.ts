@@ -39,17 +39,8 @@ function submitNotice(p: Person, notice: Frame): Promise<Frame> {
   return submit(p, newFrame(Type.delete, { id: notice.id, sender: notice.sender, payload }));
 }
 
-/** Makes the relay look like one that can neither select pages nor delete. */
-async function withoutPages(p: Person): Promise<void> {
-  p.tamper = (frame) => Buffer.from(frame.toString('latin1').replace('"pages"', '"other"').replace('"delete"', '"absent"'), 'latin1');
-  p.client.disconnect();
-  await p.client.connect();
-  assert.equal(await p.client.logPort.retry(async (link) => link.offers('pages')), false);
-}
-
-test('a feed is read in pages from its end, also at an earlier relay', async (t) => {
+test('a feed is read in pages from its end', async (t) => {
   const w = await World.start(t, '--limit', 'log-entries=6');
-  await withoutPages(w.bob);
   const logs = [await open(w.ann), await open(w.bob)] as const;
   for (const log of logs) assert.deepEqual(await pages(log, 2), ['']);
   await write(logs[0], '1 2');
@@ -79,7 +70,15 @@ test('a feed is read in pages from its end, also at an earlier relay', async (t)
   await assert.rejects(logs[0].upTo(cursor.slice(0, 30) + (cursor[30] === 'A' ? 'B' : 'A') + cursor.slice(31), 1), /damaged/);
   for (const n of [-1, 1.5, 10_001, '5', undefined]) await assert.rejects(logs[0].latest(n as number), /a whole number from 0 to 10000/);
   await assert.rejects((await open(w.ann, true)).latest(1), /only a feed has pages/);
-  await assert.rejects(logs[1].delete(id), { code: 'unsupported-version' });
+});
+
+test('a relay whose store cannot delete gives a clear error', async (t) => {
+  const w = await World.start(t);
+  w.bob.tamper = (frame) => Buffer.from(frame.toString('latin1').replace('"delete"', '"absent"'), 'latin1');
+  w.bob.client.disconnect();
+  await w.bob.client.connect();
+  const id = await post(await open(w.ann), '1');
+  await assert.rejects((await open(w.bob)).delete(id), { code: 'unsupported-version' });
 });
 
 test('an author or an admin deletes an entry for everybody', async (t) => {

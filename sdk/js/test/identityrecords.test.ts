@@ -9,7 +9,6 @@ import { type Client, type ClientOptions, Identity, type RecordEvents, SottoErro
 import { Type } from '../src/wire/frame.js';
 import { recorded } from './groupsetup.js';
 import { collect, Disk } from './helpers.js';
-import { withoutRecords } from './recordkit.js';
 import { closeClients, idleClient, newClient, next, type Relay, startRelay, until } from './relay.js';
 import { root } from './vectors.js';
 
@@ -83,7 +82,7 @@ test('a device restores what the relay has lost, and merges what has diverged', 
   assert.deepEqual([textOf(await laptop.records.read('kept')), errors], ['yes', []]);
 });
 
-test('limits, bad arguments and an earlier relay give clear errors', async () => {
+test('limits and bad arguments give clear errors', async () => {
   const client = await device(await Identity.generate());
   await assert.rejects(set(client, '', 'x'), { code: 'malformed' });
   await assert.rejects(client.records.update('a', () => 'text' as never), { code: 'malformed' });
@@ -94,6 +93,4 @@ test('limits, bad arguments and an earlier relay give clear errors', async () =>
   }
   for (const name of 'abc') await set(client, name, 'x'.repeat(40_000));
   await assert.rejects(set(client, 'd', 'x'.repeat(8001)), { code: 'quota' });
-  const old = await device(await Identity.generate(), { WebSocket: withoutRecords() });
-  await assert.rejects(old.records.read('a'), /upgrade the relay/);
 });

@@ -12,9 +12,8 @@ import { decodeRecord, encodeRecord, mergeOffers, UnknownRecord } from '../src/l
 import type { Sender } from '../src/outbox/sender.js';
 import { Type } from '../src/wire/frame.js';
 import { goClient } from './gomember.js';
-import { recorded } from './groupsetup.js';
+import { changingCapabilities, recorded } from './groupsetup.js';
 import { collect, Disk } from './helpers.js';
-import { withoutRecords } from './recordkit.js';
 import { buildPeer, closeClients, idleClient, next, type Relay, scratch, startRelay, until } from './relay.js';
 import { bytes, root } from './vectors.js';
 
@@ -86,8 +85,11 @@ test('two devices that approve at once give away one use', async () => {
   assert.deepEqual([new Set(results), new Set(await outcomes)], [new Set(['joined', 'used-up']), new Set(['joined', 'used-up'])]);
 });
 
-test('links work with an earlier relay, and move into the record after its upgrade', async () => {
-  let phone = await device({ WebSocket: withoutRecords() });
+test('links that only the storage has work, and move into the record later', async () => {
+  const withoutRecords = changingCapabilities((answer) => ({
+    ...answer, features: answer.features.filter((name) => name !== 'records'), unavailable: { records: 'not today' },
+  }));
+  let phone = await device({ WebSocket: withoutRecords });
   const link = await hostedLink(phone, { uses: 2 });
   assert.equal(await join(link), 'joined');
   const status = async ({ links, client }: Device) => (await links.list(client.group(link.group))).map((s) => [s.used, s.shared]);

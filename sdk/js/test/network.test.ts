@@ -93,18 +93,6 @@ for (const way of ['upload', 'download']) {
   });
 }
 
-test('with a relay that announces nothing, each silent death lengthens the timeout', async (t) => {
-  mockTime();
-  const { client } = await withFakeRelay(t);
-  const lives: number[] = [];
-  for (let n = 0; n < 3; n++) {
-    await client.connect();
-    for (lives[n] = 0; client.connected; lives[n]++) await pass(1);
-    await pass(1);
-  }
-  assert.ok(lives[0] < 110 && lives[1] > 2 * lives[0] && lives[2] > slowTransfer, String(lives));
-});
-
 test('a card lookup waits behind a large message', async (t) => {
   mockTime();
   const { relay, client } = await withFakeRelay(t, { onFrame: (f) => !['put_card', 'put_lasting_card'].includes(requestIn(f).t as string) });
@@ -179,9 +167,8 @@ test('the pace follows the limits of the relay', async (t) => {
   t.after(() => mock.timers.reset());
   const limits = { messages_per_second: 500, message_burst: 100, publications_per_second: 20, publication_burst: 10 };
   for (const [answer, publication, inOneSecond] of [
-    [{ limits, features: ['throttle'] }, false, 600],
-    [{ limits, features: ['throttle'] }, true, 30],
-    [{ limits }, false, 510],
+    [{ limits }, false, 600],
+    [{ limits }, true, 30],
     [{ limits: { messages_per_second: 0 } }, false, 700],
   ] as const) {
     const pacer = new Pacer();

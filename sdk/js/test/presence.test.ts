@@ -4,7 +4,7 @@ import { utf8 } from '../src/util/bytes.js';
 import { type Client, type ClientOptions, Identity, type JoinedRoom, type Presence, type Watch } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
 import type { FakeConn, FakeRelay } from './fakerelay.js';
-import { collect, requestIn, turn, withFakeRelay } from './helpers.js';
+import { requestIn, turn, withFakeRelay } from './helpers.js';
 import { closeClients, idleClient, newClient, next, type Relay, startRelay, until } from './relay.js';
 
 let relay: Relay;
@@ -123,13 +123,12 @@ function notify(conn: FakeConn, notice: object): void {
   conn.send(Type.response, { payload: utf8(JSON.stringify(notice)) });
 }
 
-/** Returns a connected client, and a fake relay that accepts every request unless `old.relay` is set. */
-async function withFake(t: TestContext, options: Partial<ClientOptions> = {}, old = { relay: false }): Promise<{ fake: FakeRelay; client: Client }> {
+/** Returns a connected client, and a fake relay that accepts every request. */
+async function withFake(t: TestContext, options: Partial<ClientOptions> = {}): Promise<{ fake: FakeRelay; client: Client }> {
   const { relay: fake, client } = await withFakeRelay(t, {
     onFrame(f, conn) {
-      const { t: verb = '', req } = requestIn(f);
-      if (old.relay && /visible|watch/.test(verb)) notify(conn, { req, ok: false, code: 'unknown-verb' });
-      else if (/visible|watch|room|capabilities/.test(verb)) conn.respond(f, { members: 1, online: true, features: old.relay ? [] : ['presence'] });
+      const { t: verb = '' } = requestIn(f);
+      if (/visible|watch|room|capabilities/.test(verb)) conn.respond(f, { members: 1, online: true });
     },
   }, options);
   await client.connect();
@@ -163,25 +162,18 @@ test('bad notices are ignored, and a slow listener gets only the latest state', 
   assert.deepEqual(events, [on({ key: keyNumber(0) }), off({ key: keyNumber(0) }), on({ key: keyNumber(5000) })]);
 });
 
-test('an older relay has rooms, and refuses presence with a clear error', async (t) => {
-  const old = { relay: false };
-  const { fake, client } = await withFake(t, { visible: true }, old);
-  const errors = collect(client, 'error');
+test('nobody is present or online at a legacy relay', async (t) => {
+  const { fake, client } = await withFake(t, { allowLegacy: true });
   const [room, watch] = [await join(client, 'r'), await client.watch(client.key)];
   notify(await fake.conn(), { t: 'roster', room: 'r', members: 1, joined: [client.key] });
   await until(() => room.present.length === 1);
 
-  old.relay = true;
-  (await fake.conn()).end();
-  const conn = await fake.conn(1);
-  await until(() => errors.length === 2);
-  assert.equal(requestIn(await conn.frame(Type.request, 1)).t, 'set_visible'); // after capabilities
+  fake.behave.version = 1;
+  await client.forgetRelay(fake.url);
+  client.disconnect();
+  await until(() => !client.connected);
+  await client.connect();
   assert.deepEqual([room.present, watch.online], [[], false]);
-  const refusal = { code: 'unknown-verb', message: /does not support presence/ };
-  for (const err of errors) assert.match(err.message, refusal.message);
-  await assert.rejects(client.setVisible(true), refusal);
-  await assert.rejects(client.watch(client.key), refusal);
-  assert.equal((await join(client, 'other')).members, 1);
 });
 
 test('restoring many watches leaves room for other requests', async (t) => {

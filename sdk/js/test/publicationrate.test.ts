@@ -51,7 +51,7 @@ test('publications that the relay does not charge for do not use up the rate', {
   t.after(() => client.close());
   await client.connect();
   const conn = await relay.conn();
-  conn.respond(await conn.request('capabilities'), { features: ['throttle'], limits: { publications_per_second: 0.001, publication_burst: 2 } });
+  conn.respond(await conn.request('capabilities'), { limits: { publications_per_second: 0.001, publication_burst: 2 } });
   await conn.seen();
   for (let n = 0; n < 5; n++) await client.publish('t', 'x', { clear: true });
   assert.equal(conn.got.filter((f) => f.type === Type.publish).length, 5);

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test, type TestContext } from 'node:test';
+import { after, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { base64url, type Bytes, hex, random } from '../src/util/bytes.js';
+import { base64url, hex, random } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, type Group, Identity } from '../src/index.js';
 import { encodeLinkLetter } from '../src/links/format.js';
@@ -150,8 +150,8 @@ for (const isPrivate of [false, true]) {
   });
 }
 
-test('the worker admits a newcomer of b8e068f6', async (t) => {
-  const [{ browser, link }, old] = await Promise.all([maker(), loadFullSDK('b8e068f6')]);
+test('the worker admits a newcomer of 0536fc56', async (t) => {
+  const [{ browser, link }, old] = await Promise.all([maker(), loadFullSDK('0536fc56')]);
   const client = new old.Client({ url: open.relay.url, WebSocket, identity: await old.Identity.generate() });
   t.after(() => client.close());
   const links = new old.Links(client);
@@ -256,7 +256,7 @@ for (const witness of ['page', 'worker']) {
   });
 }
 
-for (const reader of ['the page', 'a page whose clock is behind', 'a Go device', 'a page of d6342203']) {
+for (const reader of ['the page', 'a page whose clock is behind', 'a Go device']) {
   test(`a newcomer has joined and left before ${reader} reads its request`, async (t) => {
     const { browser, changes, link, admin, seed } = await makerWithAdmin({ uses: 2 });
     const members = () => admin.groups[0]!.members;
@@ -277,23 +277,13 @@ for (const reader of ['the page', 'a page whose clock is behind', 'a Go device',
       await wait(5000); // the tolerance for clocks
     }
     if (reader === 'a Go device') await goClient(t, await buildPeer(), open.relay, hex(seed));
-    else if (reader === 'a page of d6342203') await releasedDevice(t, seed);
     else await openPage(browser, link);
     await until(() => members().includes(cat.client.key));
-    if (reader === 'a page of d6342203') return until(() => members().includes(bea.client.key));
     assert.ok(!members().includes(bea.client.key));
 
     changes.length = 0;
     assert.deepEqual([await browser.notified(push), changes], [['joinRequest'], []], 'a repeated push');
   });
-}
-
-async function releasedDevice(t: TestContext, seed: Bytes): Promise<void> {
-  const old = await loadFullSDK('d6342203');
-  const client = new old.Client({ url: open.relay.url, WebSocket, identity: await old.Identity.fromSeed(seed) });
-  t.after(() => client.close());
-  void new old.Links(client);
-  await client.connect();
 }
 
 test('the newcomer gets in with one use, at whichever step the worker is ended or the page opens', async (t) => {

@@ -8,9 +8,8 @@ import { SottoError } from '../src/index.js';
 import { Compactor } from '../src/yjs/compactor.js';
 import { Follower } from '../src/yjs/follower.js';
 import { Appender } from '../src/yjs/logs.js';
-import { loadSDKWithYjs } from './bundle.js';
 import { World } from './historykit.js';
-import { scratch, until, WebSocket } from './relay.js';
+import { scratch, until } from './relay.js';
 import { edit, entriesOf, eventually, MiB, storedBytes } from './yjskit.js';
 
 test('a document of 16 MiB is carried, with a warning; a larger one is refused until content is deleted', async (t) => {
@@ -166,50 +165,4 @@ test('a note that was typed slowly costs a newcomer little more than its size', 
   ann.provider.destroy();
   await eventually(async () => (await entriesOf(w.ann)).length === 1);
   await edit(t, w.bob).matches(ann);
-});
-
-test('a provider of a673ede reports a large document, and its snapshots lose nothing', async (t) => {
-  const [w, released] = await Promise.all([World.start(t, '--limit', 'log-entries=20'), loadSDKWithYjs('a673ede')]);
-  const client = new released.Client({ url: w.relay.url, WebSocket, identity: await released.Identity.generate(), acceptGroup: () => true });
-  t.after(() => client.close());
-  const errors: Error[] = [];
-  client.on('error', (err) => errors.push(err));
-  await client.connect();
-  await w.ann.client.invite(w.ann.group, client.key);
-  await until(() => client.groups.length > 0);
-  const old = edit(t, { client, group: client.groups[0]! }, new Y.Doc(), {}, released.SottoProvider);
-  /** Makes the old provider fill the main log, and so replace it. */
-  const snapshotByOld = async () => {
-    for (let i = 0; i < 21; i++) {
-      old.doc.getMap('counter').set('value', i);
-      await old.provider.flush();
-    }
-    assert.ok((await entriesOf(w.bob)).some((e) => e.snapshot && e.from === client.key));
-  };
-
-  const ann = edit(t, w.ann);
-  await ann.type('one');
-  await old.shows('one');
-  ann.put('video', 5 * MiB);
-  ann.put('photo', 1000);
-  await ann.type(' two');
-  ann.provider.destroy();
-  await until(() => errors.length > 0);
-  await snapshotByOld();
-
-  const [reported, bob] = [errors.length, edit(t, w.bob)];
-  await bob.shows('one two');
-  assert.equal(bob.files.get('video')?.length, 5 * MiB);
-  await until(() => errors.length > reported); // the notice is back
-  bob.files.delete('video');
-  await old.shows('one two'); // it is small again
-  await old.type(' three');
-  await bob.shows('one two three');
-  await eventually(async () => (await storedBytes(w.bob)) < MiB);
-  bob.provider.destroy();
-  await snapshotByOld();
-  const cat = edit(t, await w.member());
-  await cat.shows('one two three');
-  assert.deepEqual([...cat.files.keys()], ['photo']);
-  assert.deepEqual([...w.ann.errors, ...w.bob.errors], []);
 });

@@ -6,6 +6,7 @@ import type { ChannelPort, Login, PortUser } from '../channelport.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { untilAborted } from '../util/abort.js';
 import { sleep } from '../session/pacer.js';
+import { unsupported, whyUnavailable } from '../session/unsupported.js';
 import type { Frame } from '../wire/frame.js';
 import { openSize } from './handshake.js';
 import { Condition } from './waiting.js';
@@ -139,9 +140,10 @@ export class Link implements PortUser {
   }
 }
 
-function unsuitable({ capabilities: { features } }: Login, limit: number): SottoError | undefined {
+function unsuitable({ capabilities }: Login, limit: number): SottoError | undefined {
+  const { features } = capabilities;
   if (!Array.isArray(features) || !features.includes('channels')) {
-    return new SottoError('unsupported-version', 'the relay does not support channels; upgrade it, or use another relay');
+    return unsupported('the relay does not support channels', whyUnavailable(capabilities, 'channels'));
   }
   if (limit >= openSize) return undefined;
   return new SottoError('too-large', `channels need payloads of ${openSize} bytes, but the relay accepts only ${limit}`);

@@ -28,7 +28,7 @@ export async function encrypt(
   return { payload, signature: await from.sign(payload) };
 }
 
-/** Opens the payload of an ENCRYPTED_DATA frame. The signature may leave the recipient out, as older clients do. */
+/** Opens the payload of an ENCRYPTED_DATA frame. The signature may leave the recipient out, as MERK-BREP's clients do. */
 export async function decrypt(self: Identity, sender: Bytes, signature: Bytes, payload: Bytes): Promise<Content> {
   if (payload.length < head + 1 + 16) throw malformed('ENCRYPTED_DATA is too short');
   if (!equal(payload.subarray(0, 32), self.public)) throw new SottoError('unopened', 'the message is addressed to another recipient');

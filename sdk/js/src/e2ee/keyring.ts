@@ -31,7 +31,7 @@ const cardRenew = maxCardLife / 2;
  */
 const keyTime = 15 * 24 * 3600 * 1000;
 
-/** How long before its start older clients accept a card. */
+/** A card that starts further in the future than this is replaced. */
 const earlyUse = 10 * 60 * 1000;
 
 /** How often is looked whether a card has to be renewed: a timer sleeps as long as the machine does. */

@@ -6,9 +6,9 @@ import { signMove } from '../crypto/move.js';
 import { groupAddress, isAdminOf, isOn, type SignedRoster } from '../crypto/roster.js';
 import { asError, SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
-import { unsupported } from '../session/unsupported.js';
 import type { Group } from './group.js';
 import type { Groups } from './groups.js';
+import { requireLogs } from './logaccess.js';
 import { groupError } from './machine/errors.js';
 import type { Fetch } from './machine/events.js';
 
@@ -68,10 +68,9 @@ async function store(
 ): Promise<{ theirs?: SignedRoster; refusal?: SottoError }> {
   const { identity, ask } = former.options;
   const { relay, admins: { serial } } = rosterOf(group);
-  const tooOld = () => unsupported('the former relay cannot keep a move; tell members the new address', link.whyNot('moves'));
-  if (link.relay === undefined) throw tooOld();
-  const move = hex(await signMove(identity, { owner: group.owner, group: group.id, from: link.relay, to: relay!, serial, url }));
-  const refusal = link.offers('moves') ? await ask('put_move', { move }, link.signal).then(() => undefined, asError) : tooOld();
+  requireLogs(link);
+  const move = hex(await signMove(identity, { owner: group.owner, group: group.id, from: link.relay!, to: relay!, serial, url }));
+  const refusal = await ask('put_move', { move }, link.signal).then(() => undefined, asError);
 
   // This bypasses that client's machine, which may have a later roster.
   const { roster: theirs, err } = await former.rosters.fetch(link, await groupAddress(group.owner, group.id), wholeRoster);

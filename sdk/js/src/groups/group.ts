@@ -58,7 +58,7 @@ export class Group {
 
   /**
    * The members, excluding the owner. A member learns them shortly after it has joined, unless there
-   * are over 256 or the owner uses an older release.
+   * are over 256.
    */
   get members(): Key[] {
     const s = this.#state;

@@ -27,7 +27,7 @@ import { recordLeaving, repeatEnds } from './leaving.js';
 import { decodeLetter, departureKind, hostedID, isDispensable, linkContent } from './letters.js';
 import { byRank, pagesOfGroups, type Row } from './list.js';
 import { Lister } from './lister.js';
-import { LogAccess } from './logaccess.js';
+import { LogAccess, requireLogs } from './logaccess.js';
 import { Login } from './login.js';
 import { reasonOf } from './machine/errors.js';
 import type { Call, Departed, Done, Event, Letter, Op } from './machine/events.js';
@@ -35,7 +35,7 @@ import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from 
 import { Mailer, type MailerOptions } from './mailer.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import { decodeRosterNotice } from './notice.js';
-import { checkRelay, readersMarker } from './readers.js';
+import { readersMarker } from './readers.js';
 import type { GroupRecord } from './record.js';
 import { Resealer } from './reseal.js';
 import { Rosters, type RostersOptions } from './rosters.js';
@@ -167,7 +167,7 @@ export class Groups {
     for (const [name, { version }] of records) {
       await use(name.slice(prefix.length), async (driver) => {
         if (version !== undefined || this.options.isSecondary()) return driver.feed({ type: 'tick' });
-        await driver.feed({ type: 'late' }); // the release that wrote it has ignored the owner's offer of a roster
+        await driver.feed({ type: 'late' }); // a record without a version has no roster, even if the owner has offered one
         await driver.editRetained((names) => names);
       }).catch(report);
     }
@@ -295,7 +295,7 @@ export class Groups {
   }
 
   async createReadOnly(): Promise<Group> {
-    await this.options.retry(async (link) => checkRelay(link));
+    await this.options.retry(async (link) => requireLogs(link));
     return this.create(hex(random(8)) + readersMarker);
   }
 

@@ -53,7 +53,7 @@ export class LastingCards {
   async find(link: LogLink | undefined, keys: Key[]): Promise<Map<Key, Bytes>> {
     const { storage, cardPrefix } = this.options;
     const found = await this.known(keys);
-    if (!link?.offers('lasting_cards')) return found;
+    if (!link?.offers('logs')) return found;
     const missing = keys.filter((key) => !found.has(key));
     for (let i = 0; i < missing.length; i += batchSize) {
       const cards = await this.fetch(link, missing.slice(i, i + batchSize)).catch(() => undefined);

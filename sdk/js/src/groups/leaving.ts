@@ -10,9 +10,6 @@ import type { Answer } from '../session/requests.js';
 import { forEachMember } from './each.js';
 import type { GroupName } from './name.js';
 
-/** Limits the requests at each login to an earlier relay, which refuses to end any group. */
-const maxEndFailures = 16;
-
 export type AskRelay = (verb: string, fields: Answer, signal: AbortSignal) => Promise<Answer>;
 
 export function decodeHasLeft({ t, left }: Answer): boolean {
@@ -38,13 +35,5 @@ export async function recordLeaving(ask: AskRelay, link: LogLink, address: Bytes
 
 /** Tells the relay of groups that it still lists, although the identity has ended them as their owner. It never rejects. */
 export async function repeatEnds(ask: AskRelay, link: LogLink, groups: GroupName[]): Promise<void> {
-  let failures = 0;
-  for (const { owner, id } of groups) {
-    try {
-      await ask('leave_group', { group: hex(await groupAddress(owner, id)), epoch: 2 ** 32 - 1 }, link.signal);
-    } catch {
-      failures++;
-      if (failures === maxEndFailures) return;
-    }
-  }
+  for (const { owner, id } of groups) await recordLeaving(ask, link, await groupAddress(owner, id), 2 ** 32 - 1);
 }

@@ -1,4 +1,4 @@
-// The encoding of the letters about groups (spec groups.md). Markers are in message ids, which released clients ignore.
+// The encoding of the letters about groups (spec groups.md). Markers are in message ids.
 
 import { type Bytes, concat, equal, fromHex, hex, isZero, random, u32, utf8, view } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';

@@ -60,7 +60,7 @@ export async function* pagesOfGroups(request: (after: string | undefined) => Pro
 }
 
 /**
- * Returns invitations in the order of their ranks. An earlier relay tells none, and the order is then random, since a short
+ * Returns invitations in the order of their ranks. Among those of one rank the order is random, since a short
  * session must not always leave out the same.
  */
 export function byRank(rows: Row[]): Row[] {

@@ -8,7 +8,7 @@ import { isAdminOf } from '../crypto/roster.js';
 import { asError, type MovedError, SottoError } from '../errors.js';
 import { disconnected } from '../session/loglinks.js';
 import type { LogLink, RosterView } from '../logport.js';
-import { groupError, reasonOf } from './machine/errors.js';
+import { groupError, noLogsError, reasonOf } from './machine/errors.js';
 import type { Op } from './machine/events.js';
 import { errorOf, hasKey, isHosted, isJoined, latest, type State } from './machine/state.js';
 import type { GroupName } from './name.js';
@@ -21,6 +21,11 @@ const repairPause = 500;
 
 /** How many roster ids from the relay's replies are remembered. */
 const maxCompared = 64;
+
+/** Throws unless the relay keeps rosters and logs. */
+export function requireLogs(link: LogLink): void {
+  if (!link.offers('logs')) throw noLogsError(link.whyNot('logs'));
+}
 
 export class LogAccess {
   /** The latest ids that have caused a comparison on each link. */
@@ -58,7 +63,7 @@ export class LogAccess {
     if (!known()?.rosterless) await this.call(group, 'host');
     await this.table.until(() => isHosted(state()) || !isJoined(state()) || known()!.rosterless, stop);
     if (known()?.rosterless) {
-      throw new SottoError('unsupported-version', 'the group has no roster, so it cannot have logs; its owner needs a newer release, and at most 256 members');
+      throw new SottoError('unsupported-version', 'the group has no roster, so it cannot have logs; a group with logs can have at most 256 members');
     }
   }
 

@@ -11,7 +11,6 @@ export class Login {
   /** The relay's list of groups is on its way. */
   listing = false;
   private signal: AbortSignal | undefined;
-  private features: unknown[] = [];
   /** The relay's time less the monotonic one, so that it goes on however the local clock is set. */
   private offset: number | undefined;
 
@@ -22,22 +21,18 @@ export class Login {
   }
 
   /** Takes the relay's capabilities, and reports whether its list of groups is to be read. */
-  complete(link: LogLink, { features, time }: Answer, secondary: boolean): boolean {
+  complete(link: LogLink, { time }: Answer, secondary: boolean): boolean {
     this.link = link;
-    this.features = Array.isArray(features) ? features : [];
     if (typeof time === 'number' && time > 0) this.offset = time - performance.now();
-    return (this.listing = this.features.includes('logs') && this.features.includes('groups') && !secondary);
+    return (this.listing = link.offers('logs') && !secondary);
   }
 
   env(): Env {
-    const { link, listing, features } = this;
+    const { link, listing } = this;
     const base = { now: Date.now(), relayNow: this.relayNow(), login: this.count };
     if (this.signal?.aborted !== false) return { ...base, status: 'offline' };
     if (link === undefined) return { ...base, status: 'connecting' };
-    return {
-      ...base, status: 'online', relay: link.relay, listing, whyNoLogs: link.whyNot('logs'),
-      logs: features.includes('logs'), parts: features.includes('groups'), leaving: features.includes('leaving'),
-    };
+    return { ...base, status: 'online', relay: link.relay, listing, logs: link.offers('logs'), whyNoLogs: link.whyNot('logs') };
   }
 
   /** Returns the latest time that it may be, so that a roster that the relay accepts is not refused. */

@@ -1,9 +1,6 @@
 // The groups in which only the owner and the admins write (spec groups.md, "Readers").
 
 import type { Key } from '../crypto/identity.js';
-import { SottoError } from '../errors.js';
-import type { LogLink } from '../logport.js';
-import { noLogsError } from './machine/errors.js';
 import { has, isAdmin, type State } from './machine/state.js';
 
 /** The second half of such a group's id: "readers1" in hex. */
@@ -17,11 +14,4 @@ export function hasReaders(idOrName: string): boolean {
 /** Reports whether key may write in the logs of a group of either kind. */
 export function isWriter(s: State | undefined, id: string, key: Key): boolean {
   return has(s, key) && (!hasReaders(id) || isAdmin(s, key));
-}
-
-/** Throws if the relay would let readers write. */
-export function checkRelay(link: LogLink): void {
-  if (link.offers('readers')) return;
-  if (!link.offers('logs')) throw noLogsError(link.whyNot('logs'));
-  throw new SottoError('unsupported-version', 'the relay is too old for read-only groups; ask its operator to upgrade sotto');
 }

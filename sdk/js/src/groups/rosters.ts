@@ -22,7 +22,6 @@ import { type AskRelay, whoHasLeft } from './leaving.js';
 import { groupError } from './machine/errors.js';
 import type { Event, Failure, Fetch, Fetched, Sign, Signed, Submit } from './machine/events.js';
 import type { GroupName } from './name.js';
-import { checkRelay, hasReaders } from './readers.js';
 
 const Mode = { whole: 0, part: 3, invitation: 7 } as const;
 
@@ -46,10 +45,7 @@ export interface RostersOptions {
   /** Returns the latest time that it may be, in ms. */
   latestTime(): number;
   cards: LastingCards;
-  /**
-   * Is called with a new roster of a group that the client uses, if its frame there is not sealed to its lasting card, although
-   * the relay keeps those.
-   */
+  /** Is called with a new roster of a group that the client uses, if its frame there is not sealed to its lasting card. */
   needsFrame(roster: SignedRoster): void;
 }
 
@@ -87,7 +83,6 @@ export class Rosters {
     const { identity } = this.options;
     const { draft, base } = sign;
     try {
-      if (link && draft.relay !== base?.relay && hasReaders(group.id)) checkRelay(link); // it is to become the host
       const key = sign.key ?? GroupKey.generate(group.id, draft.epoch);
       const signed: Signed = { type: 'signed', key, logKeys: await logKeyOf(key), unsealed: [] };
       if (draft.members.size > maxMembers) return signed;
@@ -105,7 +100,7 @@ export class Rosters {
   }
 
   private read(link: LogLink, address: Bytes, { have, whole, joined, invitation }: Fetch): Promise<LogReply> {
-    const partMode = invitation && link.offers('leaving') ? Mode.invitation : Mode.part;
+    const partMode = invitation ? Mode.invitation : Mode.part;
     const anchor = have ? concat(u64(BigInt(have.epoch)), have.id) : new Uint8Array(24).fill(Number(joined), 8, 9); // any id but zero counts as use
     const payload = concat(address, new Uint8Array(16), Uint8Array.of(whole ? Mode.whole : partMode), anchor, u32(1 << 20));
     return link.call(newFrame(Type.read, { id: newID(), payload }));
@@ -125,7 +120,7 @@ export class Rosters {
     if (!fits || (whole && roster.keyBlock.length === 0)) {
       throw malformed('the relay sent a roster that is incomplete, or for another group, relay or member; tell its operator');
     }
-    if (joined && link.offers('lasting_cards') && !isLasting(this.frameIn(part ?? blockOf(roster)))) this.options.needsFrame(roster);
+    if (joined && !isLasting(this.frameIn(part ?? blockOf(roster)))) this.options.needsFrame(roster);
     return part === undefined ? this.openBlock(roster, address, candidates) : this.openPart(roster, address, part);
   }
 

@@ -1,21 +1,18 @@
 // Reads a feed from its end (spec logs.md, "Pages").
 
-import { type Bytes, concat, u64 } from '../util/bytes.js';
+import { concat, u64 } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import type { LogLink, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../util/abort.js';
-import { noAnchor } from './cursor.js';
 import { Mode, readFrame } from './frames.js';
 import { type LogRecord, openRecord } from './record.js';
-import { Follower } from './replies.js';
 import type { Source } from './source.js';
-import { Walk } from './walk.js';
+import type { Walk } from './walk.js';
 
 /** As the bound of a batch. The next seq is zero, which means the same to a relay. */
 export const endOfLog = 2n ** 64n - 1n;
 
 const maxBatch = 1024; // entries that are asked for, or opened, at once
-const maxBatchBytes = 32 << 20; // that are kept of a log that has to be read from its start
 
 /** The last entries up to a seq. */
 interface Batch {
@@ -38,7 +35,7 @@ export async function* backward(
   for (n = Math.min(n, maxBatch); !batch?.atStart || batch.entries.length > 0; n = Math.min(2 * n, maxBatch)) {
     if (!batch?.entries.length) {
       const [bound, count] = [upTo, n];
-      batch = await source.port.retry((link) => (link.offers('pages') ? select(source, link, bound, count, signal) : scan(source, link, bound, signal)), signal);
+      batch = await source.port.retry((link) => select(source, link, bound, count, signal), signal);
     }
     const { entries, roster, atStart } = batch;
     walk.outlived = batch.outlived === true;
@@ -62,33 +59,5 @@ async function select(source: Source, link: LogLink, upTo: bigint, n: number, si
     if (error !== undefined) throw error;
     if (entries.some((e, i) => e.seq <= (entries[i - 1]?.seq ?? 0n) || e.seq > upTo) || (entries.length === 0 && !caughtUp)) throw unasked();
     return { entries, atStart: caughtUp, outlived, roster };
-  }
-}
-
-/** Reads the log from its start, for a relay that cannot select. */
-async function scan(source: Source, link: LogLink, upTo: bigint, signal: AbortSignal): Promise<Batch> {
-  const follower = new Follower(source, link, Mode.follow, signal);
-  const start = (): { entries: Batch['entries']; atStart: boolean; anchor: Bytes; bytes: number } => ({ entries: [], atStart: true, anchor: noAnchor, bytes: 0 });
-  const scanned = new Walk();
-  try {
-    for (let b = start(); ;) {
-      const next = await follower.next(b.anchor);
-      if (next === undefined) {
-        b = start();
-        continue;
-      }
-      const [roster, page] = next;
-      for (const e of page.entries) {
-        if (e.seq > upTo) return { ...b, roster };
-        if (e.seq <= (b.entries.at(-1)?.seq ?? 0n)) throw unasked();
-        scanned.count(e.frame.length);
-        b.entries.push(e);
-        b.anchor = concat(u64(e.seq), e.frame.subarray(8, 24));
-        for (b.bytes += e.frame.length; b.bytes > maxBatchBytes; b.atStart = false) b.bytes -= b.entries.shift()!.frame.length;
-      }
-      if (page.caughtUp) return { ...b, roster };
-    }
-  } finally {
-    follower.stop();
   }
 }

@@ -14,7 +14,7 @@ import { openRecord, type RecordEntry } from './record.js';
 import { type Source, verifyMove } from './source.js';
 import { checkHeld, Walk } from './walk.js';
 
-/** How many older entries in a row end the search for copies of an entry. Writers of earlier releases can store one twice. */
+/** How many older entries in a row end the search for copies of an entry. One without a trailer may be stored twice. */
 export const searchMargin = 32;
 const maxCopies = 16; // in one frame
 const concurrentLookups = 16;
@@ -174,7 +174,7 @@ export async function sealDeletion(self: Identity, roster: RosterView, log: Byte
     const copy = target.subarray(at, at + copySize);
     const [anchor, author, head, link] = [copy.slice(0, 24), copy.slice(24, 56), copy.slice(56, -linkSize), copy.slice(-linkSize)];
     const previous = isZero(link) ? undefined : link;
-    // Readers of earlier releases take all of an admin's replacements for one entry.
+    // All of an admin's replacements have the same run and number, and name the original in their trailer.
     const replaces = equal(author, self.public) ? undefined : concat(author, head.subarray(0, 12));
     const empty = replaces ? concat(u64(0n), u32(1), head.subarray(12)) : head;
     parts.push(part(anchor.slice(0, 8), await seal(self, roster, log, empty, { id: anchor.slice(8), trailer: { previous, replaces, admins } })));

@@ -15,16 +15,16 @@ export interface Outdated {
   reply: LogReply;
 }
 
-/** Returns the frame with the flag that has a relay refuse an earlier epoch, if it can. */
-export function markCurrent(link: LogLink, f: Frame): Frame {
-  return link.offers('notices') ? { ...f, flags: f.flags | flagCurrent } : f;
+/** Returns the frame with the flag that has a relay refuse an earlier epoch. */
+export function markCurrent(f: Frame): Frame {
+  return { ...f, flags: f.flags | flagCurrent };
 }
 
 /** Returns undefined unless a reply asks for a frame to be sealed again. */
-export function outdatedBy(link: LogLink, reply: LogReply, epoch: number): Outdated | undefined {
+export function outdatedBy(reply: LogReply, epoch: number): Outdated | undefined {
   if (reply.error !== undefined && reply.moved) return { epoch, reply };
   if (reply.error?.detail === 'read-only') return { epoch, reply }; // a demotion starts an epoch, and may have been undone since
-  return reply.error?.code === 'expired' && link.offers('notices') ? { epoch, reply } : undefined;
+  return reply.error?.code === 'expired' ? { epoch, reply } : undefined;
 }
 
 /** Returns the roster to seal with. After a refusal it insists on a later epoch, or a relay could keep a writer in a loop. */

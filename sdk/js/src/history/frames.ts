@@ -23,7 +23,7 @@ const nonceSize = 12;
 export const linkSize = 8 + 4 + 8;
 export const entryHeadSize = linkSize + 1;
 
-/** The fields that follow an entry's body, where readers of earlier releases see only padding. Their types count from 1. */
+/** The fields that follow an entry's body, in place of its padding. Their types count from 1. */
 const trailerFields = ['previous', 'deletes', 'replaces', 'admins'] as const;
 export type Trailer = { [name in (typeof trailerFields)[number]]?: Bytes | undefined };
 

@@ -148,7 +148,7 @@ export class Log {
    * It waits while the client is offline, except for an entry that was posted through this client and is still unsent: that is
    * withdrawn at once, its `stored` rejects with `aborted`, and readers get nothing. Call it again if it was interrupted.
    *
-   * The relay finds most entries directly. It has to read the log back to those of earlier releases, or of members who left
+   * The relay finds most entries directly. It has to read the log back to those without a trailer, or of members who left
    * before this client joined, and all of it for one that is gone, so pass many ids in one call.
    */
   async delete(ids: string | string[], signal?: AbortSignal): Promise<void> {
@@ -167,7 +167,7 @@ export class Log {
 
   /**
    * Returns the last n entries of a feed, where n is 0 to 10,000. To follow the log from there, pass the page's cursor to
-   * `read`. It waits and rejects as `read` does. A relay of an earlier release sends the whole log for each page.
+   * `read`. It waits and rejects as `read` does.
    * It rejects with `malformed` if it has to pass over 131,072 entries that it cannot show, or over 1 GiB.
    */
   latest(n: number, signal?: AbortSignal): Promise<Page> {
@@ -298,9 +298,9 @@ function call(source: Source, build: (roster: RosterView) => Promise<Frame>, sig
     for (let refused: Outdated | undefined; ;) {
       const roster = await sealingView(source, link, undefined, refused);
       const frame = await build(roster);
-      const reply = await link.call(frame.type === Type.snapshot ? markCurrent(link, frame) : frame, signal);
+      const reply = await link.call(frame.type === Type.snapshot ? markCurrent(frame) : frame, signal);
       if (reply.error === undefined) return reply;
-      refused = outdatedBy(link, reply, roster.epoch);
+      refused = outdatedBy(reply, roster.epoch);
       if (refused === undefined) throw reply.error;
     }
   }, signal);

@@ -41,7 +41,7 @@ export class Reader {
     let follower: Follower | undefined;
     const nextPage = async (link: LogLink): Promise<Entry[]> => {
       if (link !== follower?.link) {
-        follower = new Follower(this.source, link, this.onNewSnapshot && link.offers('snapshots') ? Mode.watch : Mode.follow, this.signal);
+        follower = new Follower(this.source, link, this.onNewSnapshot ? Mode.watch : Mode.follow, this.signal);
         [this.caughtUp, this.sequence.anyStart] = [false, false];
       }
       const next = await follower.next(this.sequence.cursor.anchor);

@@ -313,9 +313,9 @@ export class Writer {
       this.epoch = roster.epoch;
       const frame = await this.seal(link, roster, p);
       if (this.held === link) return; // an earlier entry has been refused meanwhile
-      if (this.follows(link, p)) frame.flags |= flagFollows;
+      if (this.follows(p)) frame.flags |= flagFollows;
       p.inDoubt++;
-      await link.send(markCurrent(link, frame), (reply) => this.answer(link, p, reply));
+      await link.send(markCurrent(frame), (reply) => this.answer(link, p, reply));
       p.link = link;
     } catch (err) {
       checkConnected(link);
@@ -328,10 +328,10 @@ export class Writer {
     }
   }
 
-  /** Reports whether an entry gets flagFollows. A relay without notices would store that. */
-  private follows(link: LogLink, p: Pending): boolean {
+  /** Reports whether an entry gets flagFollows. */
+  private follows(p: Pending): boolean {
     const [first] = this.queue;
-    return p !== first && p.deletion === undefined && link.offers('notices') && this.source.port.patience.isEnabled;
+    return p !== first && p.deletion === undefined && this.source.port.patience.isEnabled;
   }
 
   /** Fails all queued entries, since those after a failed one would follow a gap. */
@@ -348,7 +348,7 @@ export class Writer {
     if (!this.queue.has(p)) return;
     if (reply.error?.code !== 'internal') p.inDoubt--; // after that, the store may have it all the same
     this.seen = reply.roster;
-    p.outdated = outdatedBy(link, reply, this.epoch);
+    p.outdated = outdatedBy(reply, this.epoch);
     if (!mayPass(reply.error)) this.backoff = undefined;
     if (p.outdated !== undefined || (!p.overtaken && this.tolerates(reply.error))) {
       p.refusal = reply.error;

@@ -35,8 +35,8 @@ const copyOf = (data: Bytes): Bytes | undefined => (data.length > 0 ? data.slice
 
 /**
  * Small named values that all devices of an identity share, such as a list of contacts. The relay keeps them for a year after
- * the identity's last login, and can read neither names nor data. With a relay of an earlier release, the methods that wait for
- * it reject with `unsupported-version`.
+ * the identity's last login, and can read neither names nor data. In a legacy session, or one that only a pass has admitted,
+ * the methods that wait for the relay reject with `unsupported-version`.
  */
 export class IdentityRecords extends Emitter<RecordEvents> {
   /** @internal */

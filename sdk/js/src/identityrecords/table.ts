@@ -42,10 +42,10 @@ export class NoRoom extends SottoError {
   }
 }
 
-/** The relay is of an earlier release. */
+/** The session is a legacy one, or that of an applicant or a new device, or the relay has refused to tell its features. */
 export class NoRecords extends SottoError {
   constructor() {
-    super('unsupported-version', 'the relay keeps no records of identities; upgrade the relay to a newer version of sotto');
+    super('unsupported-version', 'the relay offers no records to this session; they need a sotto relay that has fully admitted the client');
   }
 }
 
@@ -315,9 +315,7 @@ export class RecordTable {
   }
 
   private async ask({ signal }: Turn, verb: string, fields: Answer = {}): Promise<Answer> {
-    const answer = await this.options.requests.ask(verb, fields, signal).catch((err: unknown) => {
-      throw asError(err).code === 'unknown-verb' ? new NoRecords() : err; // the request was repeated at another relay
-    });
+    const answer = await this.options.requests.ask(verb, fields, signal);
     if (answer.conflict === true) throw new Conflict();
     return answer;
   }

@@ -244,7 +244,7 @@ export class Inbox {
     if (seen.has(key + discarded)) return unsigned(frame);
     // ENCRYPTED_DATA comes again under any id: the signature is not to be had for another.
     if (frame.type === Type.encryptedData) return seen.has(key) ? unsigned(frame) : undefined;
-    // Older storage has only the ids of unsealed letters.
+    // An unsealed letter may be stored under its sender and id alone.
     return seen.has(key) || seen.has(hex(frame.sender) + hex(frame.id)) ? frame : undefined;
   }
 

@@ -198,13 +198,13 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     await hold(`${lock}/latest`, { steal: true }, ended.signal, () => (followed = true));
     const end = await this.session();
     const own = connected.signal.aborted ? 0 : 1;
-    const byTab = end instanceof FinalError && end.message.endsWith(takenOver) && ((await tabsAt(lock, 'held')).length > own || followed);
+    const byTab = end instanceof FinalError && end.message.endsWith(takenOver) && ((await tabsAt(lock)).length > own || followed);
     connected.abort();
     ended.abort();
     if (!byTab) return end;
     this.emit('disconnected', { error: end.reason, retryIn: Infinity });
     // Waiting for the lock itself would keep further tabs from sharing it.
-    while (!this.life.signal.aborted && (await tabsAt(lock, 'held')).length > 0) await this.retry.pause(1000, this.life.signal);
+    while (!this.life.signal.aborted && (await tabsAt(lock)).length > 0) await this.retry.pause(1000, this.life.signal);
     return end.reason;
   }
 

@@ -171,7 +171,7 @@ export class Links extends Emitter<LinkEvents> {
 
   /**
    * Asks a private relay why a new link would not admit a newcomer who has no token. The result is undefined if it would (see
-   * `passOf`), and also at a public relay or one of an earlier release. It is the relay's text, so do not trust it.
+   * `passOf`), and also at a public relay. It is the relay's text, so do not trust it.
    */
   async whyNoPass(signal?: AbortSignal): Promise<string | undefined> {
     return whyUnavailable(await this.client.requests.ask('capabilities', {}, signal), 'passes') || undefined;

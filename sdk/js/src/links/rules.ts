@@ -62,7 +62,7 @@ export interface Applicant {
   declined: boolean;
   /** Limits how often the key is added. Each addition moves this time an hour further into the future. */
   rested: number;
-  /** Counts the changes, so that devices can tell which of them has the latest. Earlier releases have none. */
+  /** Counts the changes, so that devices can tell which of them has the latest. A stored applicant may lack it. */
   revision?: number;
 }
 
@@ -74,7 +74,7 @@ export interface StoredOffer {
   terms: StoredTerms;
   page?: string | undefined;
   uses: number;
-  /** The group's epoch and admin serial when the link was made. Only earlier releases use the serial. */
+  /** The group's epoch and admin serial when the link was made. The stored format requires the serial, which is not used. */
   epoch: number;
   admins: number;
   revoked: boolean;

@@ -59,7 +59,7 @@ export interface SendOptions {
   quiet?: boolean;
   /**
    * From this time on, the message is not sent, and its recipient discards it. It then fails with the code `expired` and the
-   * detail `deadline`. The message must be sealed. Recipients of earlier releases leave it at the relay.
+   * detail `deadline`. The message must be sealed.
    */
   deadline?: Date;
   /**

@@ -90,7 +90,7 @@ export async function disablePush(client: Client, registration: ServiceWorkerReg
 /**
  * Ends the pushes of the identity's other devices at this relay, and resolves to how many of them have a subscription. Each
  * gets pushes again when its page next logs in. This keeps new messages off the screen of a lost phone, but does not stop
- * anybody who can unlock it. It rejects with `unsupported-version` if the relay is of an earlier release.
+ * anybody who can unlock it. It rejects with `unsupported-version` if the relay sends no notifications.
  */
 export async function silenceOthers(client: Client, signal?: AbortSignal): Promise<number> {
   check('the client', client?.logPort, withMethod('retry', 'a Client'));
@@ -101,7 +101,7 @@ export async function silenceOthers(client: Client, signal?: AbortSignal): Promi
     return silenced;
   } catch (err) {
     if (asError(err).code !== 'unknown-verb') throw err;
-    throw new SottoError('unsupported-version', 'the relay cannot silence devices; ask its operator to upgrade it');
+    throw noPush(client.links.link);
   }
 }
 

@@ -112,7 +112,7 @@ export class Subscriber {
       await this.client.logPort.storage.delete(this.name);
       await this.fetched.clear();
       this.error = undefined;
-      // Only an earlier release stores a choice without a device. Otherwise the subscription that names none is another's.
+      // The subscription that names no device is this browser's only if it has stored a choice without one.
       if (stored === undefined && device === undefined) return;
       await this.ifOnline((link) => this.ask(link, 'delete_push', { device })).catch(() => undefined);
     });
@@ -121,9 +121,7 @@ export class Subscriber {
   private tellSharedLists(): Promise<void> {
     return this.ifOnline(async (link) => {
       if (!link.offers('push')) return;
-      await this.sharedLists.tell((fields) => this.ask(link, 'change_push_lists', fields)).catch((err: unknown) => {
-        if (asError(err).code !== 'unknown-verb') throw err; // an earlier release
-      });
+      await this.sharedLists.tell((fields) => this.ask(link, 'change_push_lists', fields));
     });
   }
 

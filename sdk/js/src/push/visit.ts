@@ -54,7 +54,7 @@ type FetchMode = 'invitation' | 'part' | 'whole';
 /** Fetches and verifies a roster that lists the user. The relay does not count that as using the group. */
 export async function fetchRoster(client: Client, link: LogLink, address: Bytes, how: FetchMode): Promise<Fetched> {
   const fetched = await client.groupKeys.rosters.fetch(link, address, {
-    type: 'fetch', whole: how === 'whole' || !link.offers('groups'), invitation: how === 'invitation',
+    type: 'fetch', whole: how === 'whole', invitation: how === 'invitation',
     joined: false, have: undefined, candidates: [], adding: [],
   });
   // One group that is invalid or forbidden must not hold up the others.
@@ -147,7 +147,7 @@ export class Visit {
   private async showLatest(log: SubscribedLog): Promise<void> {
     const { groups, link, client, isLoud, announce } = this.options;
     const state = await groups.state(log.group);
-    if (state === undefined || isLoud === undefined || !link.offers('pages')) return;
+    if (state === undefined || isLoud === undefined) return;
     const { entries } = await link.call(readFrame(log.id, Mode.before, noAnchor, maxMissed));
     for (const { frame } of entries.slice(-maxMissed).reverse()) {
       const entry = await openEntry(state, log, frame);
@@ -197,7 +197,7 @@ export class Visit {
   private async listGroups(): Promise<Map<string, Row>> {
     const { client, link } = this.options;
     const all = new Map<string, Row>();
-    if (!link.offers('groups')) return all;
+    if (!link.offers('logs')) return all;
     for await (const rows of pagesOfGroups((after) => client.requests.ask('list_groups', { after }, link.signal))) {
       for (const row of rows) all.set(formatGroupName(row), row);
     }

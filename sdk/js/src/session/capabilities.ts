@@ -13,7 +13,7 @@ export interface ClockSkew {
   message: string;
 }
 
-/** How long a relay keeps things, in ms. A value is undefined if the relay lacks the feature, or is too old to say. */
+/** How long a relay keeps things, in ms. A value is undefined if the relay lacks the feature. */
 export interface Lifetimes {
   /** A letter that waits for its recipient. Infinity if there is no limit. */
   letters: number;
@@ -46,15 +46,6 @@ export function ageError({ features, unavailable }: Answer): SottoError | undefi
   if (knowsRecords && !lacksReaders) return undefined;
   const message = 'the relay is too old for this client; upgrade the relay to release 0536fc56 or later';
   return new SottoError('unsupported-version', message, false, 'relay-too-old');
-}
-
-/** Reports whether the relay knows SKIP, INCOMING and storing first. Those that do tell their time. */
-export function knowsSkipping(answer: Answer): boolean {
-  return typeof answer.time === 'number';
-}
-
-export function knowsPresence({ features }: Answer): boolean {
-  return Array.isArray(features) && features.includes('presence');
 }
 
 /** The latest answer to `capabilities`. It is empty if the relay has refused the request. */
@@ -107,8 +98,9 @@ export class Capabilities {
   /** Returns the size of the largest file that a sender can leave at the relay, or 0 if that is not possible. */
   async fileRoom(): Promise<number> {
     await this.known;
+    if (this.answer.ok !== true) return 0; // the session is a legacy one, or the request was refused
     const overhead = 1.04; // padding and sealing of a full part
-    return knowsSkipping(this.answer) ? limitOf(this.answer, 'inbox_sender_bytes') / overhead : 0;
+    return limitOf(this.answer, 'inbox_sender_bytes') / overhead;
   }
 
   /** What the relay stores from one sender for one recipient. */

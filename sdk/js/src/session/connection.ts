@@ -3,13 +3,12 @@
 import { rememberKey, expectedKey } from './trust.js';
 import type { Credentials } from './credentials.js';
 import type { Identity } from '../crypto/identity.js';
-import { Download } from './download.js';
 import { asError, SottoError } from '../errors.js';
 import { untilAborted } from '../util/abort.js';
 import type { Retry } from './retry.js';
 import type { Role } from './role.js';
 import type { Server, Servers } from './servers.js';
-import { Session, type SessionOptions, type WebSocketClass } from './session.js';
+import { type Alarms, Session, type WebSocketClass } from './session.js';
 import { isFinal, SessionEnd } from './sessionend.js';
 import type { Storage } from '../store/storage.js';
 import type { Frame } from '../wire/frame.js';
@@ -36,11 +35,10 @@ export interface ConnectionOptions {
 export class Connection {
   private readonly life = new AbortController();
   private session: AbortController | undefined; // ends the present session
-  private readonly download = new Download();
+  private readonly alarms: Alarms = { count: 0, at: 0 };
   private loggedIn: AbortSignal | undefined; // of the latest session
   private firstAttempt: Promise<void> | undefined;
   private paused: { over: Promise<void>; end(): void } | undefined;
-  private promoting = false; // see promote
   private attempted: (() => void) | undefined;
 
   constructor(private readonly options: ConnectionOptions) {}
@@ -77,9 +75,7 @@ export class Connection {
         continue;
       }
       const start = Date.now();
-      const promoted = this.promoting;
-      this.promoting = false;
-      const { up, end } = await this.connect(promoted);
+      const { up, end } = await this.connect();
       if (this.life.signal.aborted) break;
       this.attempted?.();
       if (end === standingBy) {
@@ -87,8 +83,7 @@ export class Connection {
         await untilAborted(Promise.resolve(role.promotion), this.life.signal);
         continue;
       }
-      const demoted = promoted && end.reason.code === 'replaced';
-      if (!demoted && (await this.mustStop(end.reason, up))) return withRemedy(end.reason);
+      if (await this.mustStop(end.reason, up)) return withRemedy(end.reason);
       await this.follow(end.elsewhere);
       if (end === reconnecting) {
         retry.reset();
@@ -105,9 +100,11 @@ export class Connection {
   }
 
   private async mustStop(reason: SottoError, wasUp: boolean): Promise<boolean> {
+    const { credentials, role } = this.options;
     // The token has expired, or its permissions have changed. The next login decides.
-    if (wasUp && reason.code === 'not-authenticated' && this.options.credentials.hasToken) return false;
-    if (reason.code === 'replaced') return !(await this.options.role.hasNewTab());
+    if (wasUp && reason.code === 'not-authenticated' && credentials.hasToken) return false;
+    // A takeover is final, or two devices would replace each other forever. After one by another tab, this tab is secondary.
+    if (reason.code === 'replaced') return !role.contested || (await role.isPrimary());
     // A relay that rejects second logins may not have noticed yet that our last session is dead.
     if (this.loggedIn !== undefined && reason.detail === 'in-use') return false;
     return isFinal(reason);
@@ -121,15 +118,8 @@ export class Connection {
 
   /** Ends the present session, and connects again at once. */
   reconnect(): void {
-    this.promoting = false;
     this.session?.abort(reconnecting);
     this.options.retry.hurry();
-  }
-
-  /** Logs in again as the primary session of a relay that has no standby sessions. It holds for one attempt. */
-  promote(): void {
-    this.reconnect();
-    this.promoting = true;
   }
 
   /** Ends the present session, and begins no other until `resume`. */
@@ -146,7 +136,7 @@ export class Connection {
   }
 
   /** Has one session. */
-  private async connect(promoted: boolean): Promise<{ up: boolean; end: SessionEnd }> {
+  private async connect(): Promise<{ up: boolean; end: SessionEnd }> {
     const { options } = this;
     const ended = (this.session = new AbortController());
     let up = false;
@@ -160,8 +150,8 @@ export class Connection {
         WebSocket: await untilAborted(this.socketClassFor(server), ended.signal),
         ...(expect && { expect }),
         secondary: options.role.secondary,
-        standby: this.standbyOption(promoted),
-        download: this.download,
+        standby: options.asksStandby && !options.role.secondary,
+        alarms: this.alarms,
         signal: ended.signal,
       });
       await session.ready;
@@ -181,11 +171,6 @@ export class Connection {
     } finally {
       ended.abort(new SottoError('disconnected', 'the connection has ended'));
     }
-  }
-
-  private standbyOption(promoted: boolean): SessionOptions['standby'] {
-    if (!this.options.asksStandby || this.options.role.secondary) return undefined;
-    return promoted ? 'promoted' : 'plain';
   }
 
   private async socketClassFor({ url }: Server): Promise<WebSocketClass> {
@@ -210,5 +195,5 @@ function withRemedy(err: SottoError): SottoError {
 
 const reconnecting = new SessionEnd(new SottoError('disconnected', 'reconnecting'));
 const standingBy = new SessionEnd(
-  new SottoError('replaced', 'this relay allows one session per identity; close the other tab, or upgrade the relay'),
+  new SottoError('replaced', 'this relay allows one session per identity; close the other tab, or use a sotto relay'),
 );

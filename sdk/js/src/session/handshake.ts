@@ -70,7 +70,7 @@ export class Handshake {
     const challenge = f.payload.slice();
     if (isZero(f.sender)) {
       if (!allowLegacy || expect !== undefined) {
-        throw new SottoError('legacy-relay', 'the relay supports only handshake v1; upgrade it, or set the option allowLegacy');
+        throw new SottoError('legacy-relay', 'the relay supports only handshake v1; use a sotto relay, or set the option allowLegacy');
       }
       const signature = await identity.sign(challenge);
       this.step = 'v1';

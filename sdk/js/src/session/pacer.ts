@@ -41,14 +41,11 @@ export class Pacer {
   /** Adopts the limits in an answer to `capabilities`. */
   adopt(answer: Answer): void {
     if (typeof answer.limits !== 'object' || answer.limits === null) return;
-    // A relay that does not throttle punishes an excess, and the network may bunch messages up.
-    const throttles = Array.isArray(answer.features) && answer.features.includes('throttle');
     for (const [bucket, unit] of [[this.messages, 'message'], [this.bytes, 'byte'], [this.publications, 'publication']] as const) {
       const burst = limitOf(answer, `${unit}_burst`);
-      bucket.rate = limitOf(answer, `${unit}s_per_second`) * (throttles ? 1 : 0.9);
-      if (burst !== Infinity) bucket.burst = burst * (throttles ? 1 : 0.6);
+      bucket.rate = limitOf(answer, `${unit}s_per_second`);
+      if (burst !== Infinity) bucket.burst = burst;
     }
-    if (!throttles) this.bytes.rate = Math.min(this.bytes.rate, cautiousByteRate);
   }
 
   /** Waits until a frame of size bytes may be sent. */

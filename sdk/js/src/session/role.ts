@@ -26,8 +26,7 @@ interface ClaimMessage {
  * that holds a lock is primary, and the others wait for it in turn.
  *
  * A frozen tab keeps its locks. So a tab gives the lock up when it is told that it will be frozen,
- * and the others take it from one that has stopped answering. Tabs of earlier versions never
- * lose it, because on waking they would handle the messages in their socket a second time.
+ * and the others take it from one that has stopped answering.
  *
  * With the option standby, the primary tab is only the one that asks the relay for the role.
  */
@@ -44,8 +43,6 @@ export class Role {
   private readonly life = new AbortController();
   private turn = new AbortController(); // ends holding the lock, or waiting for it
   private tab: string | undefined; // this one's id, if the lock decides the role
-  private knownTabs: (string | undefined)[] = [];
-  private handling = 0; // calls of alone that are running
   private confirmedAt = 0; // when the browser last said that this tab is primary
   private promoted: () => void = () => undefined;
   private prepare!: () => Promise<void>;
@@ -74,7 +71,7 @@ export class Role {
 
   /** Reports whether this tab is primary. It asks the browser, since a tab that has just woken may not know yet. */
   async isPrimary(): Promise<boolean> {
-    if (this.contested && !this.secondary && !(await tabsAt(this.lock, 'held')).includes(this.tab) && !this.secondary) this.stepDown();
+    if (this.contested && !this.secondary && !(await tabsAt(this.lock)).includes(this.tab) && !this.secondary) this.stepDown();
     return !this.secondary;
   }
 
@@ -93,14 +90,12 @@ export class Role {
    */
   async alone(key: string, mayRepeat: boolean, f: () => Promise<void>): Promise<boolean> {
     const done = new AbortController();
-    this.handling++;
     try {
       const needsLock = this.sharesStorage && !mayRepeat;
       if (needsLock && !(await hold(`${this.lock}/message/${key}`, { ifAvailable: true }, done.signal))) return false;
       await f();
       return true;
     } finally {
-      this.handling--;
       done.abort(null); // the default reason, an exception, is costly to make
     }
   }
@@ -110,21 +105,9 @@ export class Role {
     return untilFree(`${this.lock}/message/${key}`, this.life.signal);
   }
 
-  /**
-   * Reports whether a tab has opened since the last call, or has taken over. A relay without
-   * secondary sessions lets each new tab replace this one once. Other takeovers are final, or two
-   * devices would replace each other forever.
-   */
-  async hasNewTab(): Promise<boolean> {
-    if (!this.secondary && !(await this.isPrimary())) return true;
-    const before = this.knownTabs;
-    this.knownTabs = await tabsAt(this.lock, 'pending');
-    return this.knownTabs.some((id) => !before.includes(id));
-  }
-
   /** Has the primary tab claim the role at the relay. */
   async claimThroughPrimaryTab(): Promise<void> {
-    const [holder] = await tabsAt(this.lock, 'held');
+    const [holder] = await tabsAt(this.lock);
     const channel = tabChannel(`${this.lock}/tab/${holder}`)!;
     const claim = hex(random(16));
     const done = new AbortController();
@@ -159,7 +142,7 @@ export class Role {
     this.life.abort();
   }
 
-  /** Lets other tabs ask whether this one is running. A lock with the channel's name tells them that they can. */
+  /** Lets other tabs ask whether this one is running. Those of release 0536fc56 also need a lock with the channel's name. */
   private async answerOthers(): Promise<void> {
     const name = `${this.lock}/tab/${this.tab}`;
     const channel = tabChannel(name)!;
@@ -190,8 +173,6 @@ export class Role {
   }
 
   private freeze(): void {
-    // A tab of an earlier version would not wait for the message that is being handled here.
-    if (this.handling > 0 && !this.secondary) return;
     this.turn.abort();
     this.becomeSecondary();
   }
@@ -207,7 +188,6 @@ export class Role {
     this.secondary = false;
     this.hasStolenLock = options.steal === true;
     this.promotion = undefined;
-    this.knownTabs = [];
     this.promoted();
     this.onChange();
   }
@@ -215,7 +195,7 @@ export class Role {
   /** Takes the lock from a tab that has stopped answering. */
   private async watch(signal: AbortSignal): Promise<void> {
     for (let asked: string | undefined, unanswered = 0; this.secondary; ) {
-      const [holder] = await tabsAt(this.lock, 'held');
+      const [holder] = await tabsAt(this.lock);
       signal.throwIfAborted();
       if (holder !== asked) unanswered = 0;
       if (unanswered === maxUnanswered) return this.wait({ steal: true });
@@ -224,11 +204,10 @@ export class Role {
     }
   }
 
-  /** Asks a tab whether it is running, and reports after askTime whether it should have answered and has not. */
+  /** Asks a tab whether it is running, and reports after askTime whether it has not answered. */
   private async isSilent(tab: string | undefined, signal: AbortSignal): Promise<boolean> {
-    const name = `${this.lock}/tab/${tab}`;
-    let silent = (await tabsAt(name, 'held')).length > 0;
-    const channel = tabChannel(name)!;
+    const channel = tabChannel(`${this.lock}/tab/${tab}`)!;
+    let silent = true;
     channel.addEventListener('message', ({ data }) => (silent &&= data !== 'answer'));
     channel.postMessage('ask');
     await sleep(askTime, signal).finally(() => channel.close());

@@ -2,7 +2,6 @@
 
 import { type Bytes, fromUTF8, random, view } from '../util/bytes.js';
 import type { Identity } from '../crypto/identity.js';
-import { Download } from './download.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Handshake, LoginOption, type RelayInfo } from './handshake.js';
 import { Heartbeat } from './heartbeat.js';
@@ -10,7 +9,7 @@ import { Intake } from '../subscription/intake.js';
 import { pauseIfBusy, resumeIfStarved } from '../util/pause.js';
 import { closeError, watchDial, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
-import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, newFrame, Type } from '../wire/frame.js';
+import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, maxPayload, newFrame, Type } from '../wire/frame.js';
 
 /** A WebSocket constructor, such as that of a browser, of Node 22 and later, or of the package ws. */
 export type WebSocketClass = new (url: string) => WebSocketLike;
@@ -32,9 +31,10 @@ export interface SessionOptions {
   expect?: Bytes;
   allowLegacy: boolean;
   secondary?: boolean;
-  /** Asks for a standby session. A promoted one is an ordinary primary session if the relay does not know the option. */
-  standby?: 'plain' | 'promoted' | undefined;
-  download?: Download;
+  /** Asks for a standby session. */
+  standby?: boolean;
+  /** Shared by the sessions of one client. */
+  alarms?: Alarms;
   /** Called for each frame after the handshake but PINGs, one at a time, in order. What it throws ends the session. */
   onFrame(f: Frame, session: Session): void | Promise<void>;
   /** Called when the client begins or ceases to keep up with publications. */
@@ -54,10 +54,14 @@ const maxRoleNotice = 256; // bytes; longer responses are not parsed twice
 const unannounced = 64 << 10; // a relay sends smaller frames without INCOMING
 
 /**
- * How often the watchdog has lately ended the sessions of a client, which share a Download. An unannounced
+ * How often the watchdog has lately ended the sessions of a client, and when it last did. An unannounced
  * frame on a very slow link looks like silence, and must get through in the end.
  */
-const alarms = new WeakMap<Download, { count: number; at: number }>();
+export interface Alarms {
+  count: number;
+  at: number;
+}
+
 const alarmMemory = 5 * 60_000;
 
 /** A session with a relay. Its `relay` is set once `ready` has resolved. */
@@ -68,16 +72,14 @@ export class Session {
   /** Resolves when the session is over, and all that came has been looked at. */
   readonly ended: Promise<SessionEnd>;
 
-  readonly download: Download;
   /** Bytes that were given to the socket so far. */
   written = 0;
-  /** Whether the relay is known to send INCOMING. Otherwise any silence may be a large frame. */
-  announces = false;
 
   readonly #socket: WebSocketLike; // its URL or request may have a token, which no inspection is to show
   private readonly unread = new Set<Bytes | string>(); // the oldest first: a list would be moved for each that is taken
   private largest = 0; // of the frames so far; one MERK-BREP file may exceed maxUnread by itself
   private unreadBytes = 0;
+  private announced = 0; // bytes that INCOMING has announced, and that have not arrived
   private readonly intake = new Intake((fast) => this.options.onPace?.(fast));
   private reading = false;
   private last: SessionEnd | undefined; // what the latest frame said about the session
@@ -96,8 +98,6 @@ export class Session {
 
   constructor(private readonly options: SessionOptions) {
     this.handshake = new Handshake({ ...options, flags: loginOptions(options) });
-    this.download = options.download ?? new Download();
-    this.download.begin();
     this.ended = new Promise((resolve) => (this.setEnded = resolve));
     this.ready = new Promise((resolve, reject) => {
       this.setReady = resolve;
@@ -142,14 +142,9 @@ export class Session {
     return this.options.secondary === true || (this.handshake.secondary && this.hasRole !== true);
   }
 
-  /** Whether the relay granted it. An older relay makes every session the primary one. */
+  /** Whether the relay granted it. A legacy relay makes every session the primary one. */
   get confirmedSecondary(): boolean {
     return this.secondary && this.handshake.secondary;
-  }
-
-  /** Whether the client asked for a standby session, and the relay has made it a plain secondary one. */
-  get mustProbe(): boolean {
-    return this.options.standby !== undefined && this.handshake.secondary && !this.handshake.standby;
   }
 
   /** Bytes that were sent and have not left. */
@@ -247,7 +242,7 @@ export class Session {
 
   private async receive(data: Bytes | string): Promise<void> {
     if (typeof data === 'string') throw malformed('the relay sent a text message; check that the URL serves the brep dialect, usually at /brep');
-    this.download.received(data.length);
+    this.announced = Math.max(0, this.announced - data.length);
     const f = decodeFrame(data);
     this.last = sessionEnd(f);
     if (this.relay === undefined) {
@@ -268,8 +263,7 @@ export class Session {
       this.heartbeat?.answered();
       this.watchdog?.answered();
     } else if (f.type === Type.incoming) {
-      this.announces = true;
-      if (f.payload.length === 4) this.download.announce(view(f.payload).getUint32(0));
+      if (f.payload.length === 4) this.announced += view(f.payload).getUint32(0);
     } else if (f.type === Type.waited) {
       if (f.payload.length === 8) this.waited = Number(view(f.payload).getBigUint64(0));
     } else {
@@ -307,19 +301,17 @@ export class Session {
       this.watchdog?.asked();
       this.send(newFrame(Type.ping, { payload: random(pingSize) }));
     };
-    const lost = (err: SottoError) => {
-      this.download.timedOut();
-      this.fail(err);
-    };
-    const heartbeat = (this.heartbeat = new Heartbeat(ping, lost, () => this.download.bytes));
-    const before = alarms.get(this.download);
-    const count = (): number => (before !== undefined && Date.now() - before.at < alarmMemory ? before.count : 0);
+    const incoming = (): number => Math.min(this.announced, maxPayload);
+    const heartbeat = (this.heartbeat = new Heartbeat(ping, (err) => this.fail(err), incoming));
+    const { alarms = { count: 0, at: 0 } } = this.options;
+    const count = (): number => (Date.now() - alarms.at < alarmMemory ? alarms.count : 0);
     this.watchdog = new Watchdog({
       ask: () => heartbeat.ask(),
       // Frames that wait here may include the announcement, or the answer.
-      incoming: () => (this.announces && !this.reading ? this.download.bytes + count() * unannounced : Infinity),
+      incoming: () => (this.reading ? Infinity : incoming() + count() * unannounced),
       lost: () => {
-        alarms.set(this.download, { count: count() + 1, at: Date.now() });
+        alarms.count = count() + 1;
+        alarms.at = Date.now();
         this.fail(new SottoError('disconnected', 'the relay has been silent for too long; check the network'));
       },
     }, Date.now() - this.openedAt);
@@ -340,8 +332,8 @@ export class Session {
 
 function loginOptions({ secondary, standby }: SessionOptions): number {
   let flags = LoginOption.incoming | LoginOption.waited;
-  if (secondary || standby === 'plain') flags |= LoginOption.secondary;
-  if (standby !== undefined) flags |= LoginOption.standby;
+  if (secondary || standby) flags |= LoginOption.secondary;
+  if (standby) flags |= LoginOption.standby;
   return flags;
 }
 

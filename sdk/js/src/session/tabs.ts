@@ -66,10 +66,10 @@ export async function untilFree(name: string, signal: AbortSignal): Promise<void
   await locks()?.request(name, { signal }, () => undefined).catch(() => undefined);
 }
 
-/** Returns the ids of the tabs that hold a lock, or that wait for it. */
-export async function tabsAt(name: string, state: 'held' | 'pending'): Promise<(string | undefined)[]> {
+/** Returns the ids of the tabs that hold a lock. */
+export async function tabsAt(name: string): Promise<(string | undefined)[]> {
   const snapshot = await locks()?.query().catch(() => undefined);
-  return (snapshot?.[state] ?? []).filter((lock) => lock.name === name).map((lock) => lock.clientId);
+  return (snapshot?.held ?? []).filter((lock) => lock.name === name).map((lock) => lock.clientId);
 }
 
 /** Reports whether any tab holds a lock whose name begins with prefix. */
@@ -84,7 +84,7 @@ export async function tabID(): Promise<string | undefined> {
   const name = `sotto/id/${hex(random(16))}`;
   const done = new AbortController();
   await hold(name, {}, done.signal);
-  const [id] = await tabsAt(name, 'held');
+  const [id] = await tabsAt(name);
   done.abort();
   return id;
 }

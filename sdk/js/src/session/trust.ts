@@ -17,7 +17,7 @@ export function addressOf(url: string): string {
   return `${u.protocol.replace('http', 'ws')}//${u.host.replace(/\.(?=:|$)/, '')}/${path.split('/').filter(Boolean).join('/')}`;
 }
 
-/** Returns a URL without its query and fragment. Earlier versions told relays apart by this. */
+/** Returns a URL without its query and fragment. A relay's key may be stored under this spelling. */
 export function spellingOf(url: string): string {
   const u = new URL(url);
   return u.protocol + '//' + u.host + u.pathname;

@@ -19,7 +19,7 @@ export interface StoredMessage {
   deadline?: number;
 }
 
-/** The first format has one message without a deadline, whose number is in the record's name. Earlier releases read only that. */
+/** The first format has one message without a deadline, whose number is in the record's name. It is only read. */
 type Value = Omit<StoredMessage, 'number' | 'deadline'> | { version: 2; messages: StoredMessage[] };
 
 interface StoredRecord<T> {
@@ -99,12 +99,11 @@ export class OutboxStore<T extends { frame: { id: Bytes; payload: Bytes } }> {
 
   private create(batch: T[]): void {
     const messages = batch.map(this.encode);
-    const { number, ...first } = messages[0]!;
+    const { number } = messages[0]!;
     // Another page may be taking over, and count as we do.
     const name = `${this.prefix}${String(number).padStart(12, '0')}-${hex(batch[0]!.frame.id.subarray(0, 4))}`;
     for (const message of batch) this.assign(message, name);
-    const value: Value = batch.length === 1 && first.deadline === undefined ? first : { version: 2, messages };
-    this.records.get(name)!.written = this.storage.set(name, value);
+    this.records.get(name)!.written = this.storage.set(name, { version: 2, messages });
   }
 
   private assign(message: T, name: string): void {

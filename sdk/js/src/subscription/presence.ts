@@ -2,7 +2,7 @@
 
 import { aFunction, check, oneOf } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, type SottoError } from '../errors.js';
 import type { Off } from '../util/events.js';
 import { Followers } from '../util/followers.js';
 import type { Answer, Ask, Requests } from '../session/requests.js';
@@ -38,7 +38,7 @@ export class Visibility {
     this.result = this.requests.ask('set_visible', { visible }, signal).then(() => undefined, (err: unknown) => {
       if (signal.aborted) return this.result;
       this.visible = false;
-      throw explain(asError(err));
+      throw asError(err);
     });
     return this.result;
   }
@@ -49,7 +49,7 @@ export class Visibility {
     return [{
       verb: 'set_visible', fields: { visible: true },
       isWanted: () => this.visible,
-      settle: (_, err) => err && this.onError(explain(err)),
+      settle: (_, err) => err && this.onError(err),
     }];
   }
 }
@@ -86,7 +86,7 @@ export class Watches {
       });
     } catch (err) {
       close();
-      throw err instanceof SottoError ? explain(err) : err;
+      throw err;
     }
     return {
       key,
@@ -115,7 +115,7 @@ export class Watches {
       isWanted: () => this.watched.get(key) === state,
       settle: (answer, err) => {
         update(state, answer?.online === true);
-        if (err !== undefined) this.onError(explain(err));
+        if (err !== undefined) this.onError(err);
       },
     }));
   }
@@ -129,8 +129,4 @@ export class Watches {
 function update(state: Watched, online: boolean): void {
   state.online = online;
   for (const followers of state.watches) followers.changed();
-}
-
-function explain(err: SottoError): SottoError {
-  return err.code === 'unknown-verb' ? new SottoError(err.code, 'the relay does not support presence; upgrade it', true) : err;
 }

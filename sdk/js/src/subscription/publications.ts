@@ -91,7 +91,7 @@ interface Subscription {
 /** A room that was joined. */
 export interface Room {
   readonly name: string;
-  /** The number of members, including this client and invisible ones. An older relay reports it only at each join. */
+  /** The number of members, including this client and invisible ones. */
   readonly members: number;
   /** Sends to all others who are in the room, and waits for the relay's receipt. */
   send(body: string | Uint8Array): Promise<void>;
@@ -100,7 +100,7 @@ export interface Room {
 
 /** A room with its presence. It keeps the last known state while there is no connection. */
 export interface JoinedRoom extends Room {
-  /** The keys of the visible members in ascending order, at most 1,000. Empty with an older relay. */
+  /** The keys of the visible members in ascending order, at most 1,000. */
   readonly present: Key[];
   /** Adds a listener for the current state and later changes, until `leave`, and returns a function that removes it. */
   on<K extends keyof RoomEvents>(name: K, f: (value: RoomEvents[K]) => unknown): Off;

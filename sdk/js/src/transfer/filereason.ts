@@ -1,5 +1,5 @@
 // Why a transfer is about to be cancelled (spec native.md, "Files"). A reason travels as a position
-// of the transfer with the inverted id, which older clients ignore.
+// of the transfer with the inverted id.
 
 import type { Bytes } from '../util/bytes.js';
 import type { FileControl } from '../crypto/filepart.js';

@@ -45,13 +45,12 @@ export function detailOf(code: string, reason: string): ErrorDetail | undefined 
   return reason.endsWith('has expired') ? 'token-expired' : undefined;
 }
 
-/** The reasons for timeouts and rate limits. Older relays give them with the codes of a refusal. */
+/** The reasons for timeouts and rate limits. Some come with the code of a refusal. */
 export const temporaryReasons = new Map<string, 'timeout' | 'rate-limited'>([
   ['idle timeout', 'timeout'],
   ['message takes too long', 'timeout'],
   ['not ready in time', 'timeout'],
   ['rate limit exceeded', 'rate-limited'],
-  ['over the rate for too long', 'rate-limited'],
   ['too many control frames', 'rate-limited'],
   ['too many fragments', 'rate-limited'],
 ]);

@@ -108,8 +108,8 @@ function isReady(m: Core, c: QueuedCall, hosted: boolean): boolean {
 }
 
 /**
- * Reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay knows that, unless it
- * or the key's client is of an earlier release. An admin also acts on a member's signal before it adds the key, but not on
+ * Reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay knows that, if the
+ * key's client has told it. An admin also acts on a member's signal before it adds the key, but not on
  * that of another admin.
  */
 function mayHaveLeft(m: Core, key: Key): boolean {
@@ -179,7 +179,7 @@ export function repair(m: Core): boolean {
   return true;
 }
 
-/** Reports whether a group without a host needs a new roster. An earlier release has made none. */
+/** Reports whether a group without a host needs a new roster. One from a record without a version has none. */
 const needsRoster = (s: State): boolean => (s.roster === undefined && s.members.length <= maxMembers) || needsRepair(s) || !hasKey(s);
 
 /** Reports whether the client's roster can replace the relay's as it is, without losing anybody. */

@@ -45,7 +45,7 @@ export function late(m: Core): void {
 /** Reports whether the client keeps the whole key block of each roster. */
 function wantsBlock(m: Core): boolean {
   const s = m.state!;
-  return m.owns() || !m.env.parts || (isJoined(s) && s.roster !== undefined && (isAdmin(s, m.self) || s.members.length <= smallGroup));
+  return m.owns() || (isJoined(s) && s.roster !== undefined && (isAdmin(s, m.self) || s.members.length <= smallGroup));
 }
 
 const lacksBlock = (m: Core): boolean => wantsBlock(m) && m.state!.roster!.keyBlock.length === 0;
@@ -56,7 +56,7 @@ export function fetch(m: Core): boolean {
   if (m.env.status !== 'online') return false;
   const isHere = isHosted(s) && s!.roster!.relay === m.env.relay;
   if (!c.checked && !m.env.listing && c.finished >= c.needed) { // the first comparison after a login
-    const mayBeHere = isHere || (isHosted(s) && (!m.env.parts || m.secondary)); // or else the list would have shown a move
+    const mayBeHere = isHere || (isHosted(s) && m.secondary); // or else the list would have shown a move
     c.checked = !mayBeHere || !m.env.logs;
     if (!c.checked && (!m.secondary || m.isRead)) c.request();
   }
@@ -78,7 +78,7 @@ function fetchFor(m: Core, isHere: boolean): Fetch {
   const whole = m.sync.whole || wantsBlock(m) || (isHere && !hasKey(s));
   const suffices = isHere && (whole ? s.roster!.keyBlock.length > 0 : !s.lacksLogKeys);
   const candidates = [latest(s), ...m.waiting.map((w) => w.letter?.key)].filter((key) => key !== undefined);
-  const adding = m.env.leaving ? [...new Set(m.calls.flatMap((c) => (c.op === 'add' ? c.keys : [])))] : [];
+  const adding = [...new Set(m.calls.flatMap((c) => (c.op === 'add' ? c.keys : [])))];
   const isAsked = m.waiting.some((w) => w.op !== undefined) || m.calls.some((c) => !isLetter(c));
   const invitation = !isJoined(s) && !m.owns() && !m.sync.isUsed && !isAsked;
   return { type: 'fetch', whole, joined: isJoined(s), have: suffices ? s.roster : undefined, candidates, adding, invitation };

@@ -10,8 +10,7 @@ const errors = {
   removed: ['not-in-room', 'this client is no longer a member of the group; ask its owner or an admin for an invitation'],
   notOwner: ['denied', 'only the owner of a group can change it; admins may invite and remove other members'],
   keyLost: ['unknown-key', "the group's current key has not arrived; " +
-    'any other member supplies it when it is online, but not to a secondary session; ' +
-    'to do without that, upgrade the relay and the clients of the owner and the admins'],
+    'any other member supplies it when it is online, but not to a secondary session'],
   losesLogs: ['unknown-key', "the group's current key has not arrived, and a change without it would lose the group's history; " +
     'try again in a primary session when another member has been online, or pass the option { acceptLoss: true }'],
   notHosted: ['not-in-room', 'the relay has no roster of this group that lists this client; the owner or an admin must invite it, or connect to restore the roster'],

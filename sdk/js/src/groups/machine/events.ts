@@ -23,10 +23,6 @@ export interface Env {
   logs?: boolean;
   /** Its reason if it does not, or empty. */
   whyNoLogs?: string;
-  /** It can send a part of a key block. */
-  parts?: boolean;
-  /** It remembers who has left. */
-  leaving?: boolean;
   /** Its list of the client's groups is on its way. */
   listing?: boolean;
 }

@@ -65,7 +65,7 @@ export function refuse(m: Core, offer: Received | Fetched): void {
  * admin's removal it must not, since the owner may overrule that.
  */
 export function tellRelay(m: Core): void {
-  if (!m.env.leaving || m.state!.endedAdmins !== 0) return;
+  if (!m.env.logs || m.state!.endedAdmins !== 0) return;
   m.mail.left = m.state!.ended;
   m.mail.leftDuring = m.job;
 }

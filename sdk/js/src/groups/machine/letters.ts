@@ -117,7 +117,7 @@ function takeRosterLetter(m: Core, e: Received): void {
     if (r.relay && !isHosted(s)) m.sync.hold(); // the letter may be old
     else if (isHosted(s) && (!isSameRoster(s.roster, r) || !hasKey(s))) m.sync.doubt();
     if (key.epoch === r.epoch) adopt(m, r, key, e.logKeys);
-    else adopt(m, r, undefined, []); // an earlier release may send that
+    else adopt(m, r, undefined, []); // a letter that has waited at the relay may have the key of another epoch
   } else if (!r.relay && (!isHosted(s) || r.epoch > s.roster!.epoch)) { // the owner has been restored from a backup
     show(m, m.owner, s.roster!);
   }

@@ -49,7 +49,7 @@ export function isToAnnounce(m: Core, before: State, r: SignedRoster): boolean {
 
 /**
  * Notes who must be told of the difference from an earlier state. That is the duty of whoever has signed the roster, and of
- * the owner, from whom alone released members take keys.
+ * the owner, who sends the keys.
  */
 export function announce(m: Core, before: State): void {
   const s = m.state!;
