@@ -6,7 +6,7 @@ export const mostGroups = { all: 50, requests: 8, requestsOfOneStranger: 2 };
 
 /**
  * Reports whether a stranger's invitation can be shown, given the owner of each open request. A restored identity may get all
- * of its groups as requests, if it was last used with a release that did not record them.
+ * of its groups as requests, if its record does not list them.
  */
 export function hasRoomForRequest(owner: Key, open: Key[], isRestoring: boolean): boolean {
   if (isRestoring) return open.length < mostGroups.all;

@@ -20,7 +20,7 @@ import { Introductions, isIntroduction } from './introductions.js';
 import { Invites } from './invites.js';
 import { Log } from './log.js';
 import { People } from './people.js';
-import { type Alert, because } from './problems.js';
+import { type Alert, because, isUnsupported } from './problems.js';
 import { AllowedRelays, sameRelay } from './relays.js';
 import { GroupRequests } from './requests.js';
 import { messageOf, shortKey } from './text.js';
@@ -354,7 +354,7 @@ export class App {
     client.on('warning', ({ kind, message }) => log.add(message, kind !== 'online'));
     client.on('error', (err) => {
       log.add(messageOf(err), true);
-      if ((err as { code?: string }).code === 'unsupported-version') this.alert('storage', newerData(err));
+      if (isUnsupported(err)) this.alert('storage', newerData(err));
     });
     client.on('serversChanged', () => this.tell('servers'));
   }

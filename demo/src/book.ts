@@ -5,7 +5,6 @@ import type { Key, Storage } from '../../sdk/js/src/index.js';
 import { isBehind } from './copyformat.js';
 import { awaitsFile, type Entry, interruptedNote, isPending, isTransfer } from './entry.js';
 import { recognizeAttachment } from './letters.js';
-import { mostPhotoBytes } from './photos.js';
 import { arrivalOf } from './readmarks.js';
 import { Talk } from './talk.js';
 import { type BlockList, isBlockList, isEntryList, noBlocks, TalkStore } from './talkstore.js';
@@ -90,7 +89,7 @@ export class Book {
     }
     // Blocks without a contact are left from a removal that was interrupted.
     await Promise.all([...this.talks].map(([key, talk]) => (this.contacts.has(key) ? talk.open() : this.forget(key))));
-    for (const c of this.contacts.values()) { // earlier releases have stored no preview
+    for (const c of this.contacts.values()) { // a stored contact may lack its preview
       if (c.preview !== this.previewOf(c.key)) this.saveContact(c).catch(() => undefined); // the next visit tries again
     }
   }
@@ -102,14 +101,9 @@ export class Book {
       isUncopied: isBehind,
       isInUse: (entries) => (this.view?.key === key && this.view.isScrolledUp()) || (this.isCopied && entries.some(isBehind)),
       prepare: async (entries) => {
-        entries.forEach(recognizeAttachment); // earlier releases have stored them as texts
+        entries.forEach(recognizeAttachment); // an attachment may be stored as the text of its letter
         await Promise.all(entries.filter((e) => e.kind === 'file' && !this.files.has(e.id)).map((e) => this.loadFile(e)));
         for (const e of entries) if (this.wasInterrupted(e)) Object.assign(e, { progress: 'failed', note: interruptedNote });
-      },
-      protect: async (entries) => {
-        const settled = entries.filter((e) => this.files.has(e.id) && !isPending(e, true));
-        // A message must not fail for lack of the room to write a file again.
-        for (const { id } of settled) await this.protectFile(id).catch(() => undefined);
       },
       onUnload: () => this.onChange(key),
     });
@@ -134,21 +128,10 @@ export class Book {
     else await this.storage.delete(this.place('file', id));
   }
 
-  /** A page of an earlier release deletes the files of entries that it does not see, unless they have a later version. */
-  private async protectFile(id: string): Promise<void> {
-    const value = await this.storage.get(this.place('file', id));
-    if (!isStoredFile(value) || value.version === 2 || value.blob.size > mostPhotoBytes) return;
-    // In WebKit, a blob becomes unreadable when its record is replaced, so the content has to pass through memory.
-    const copy = new Blob([await value.blob.arrayBuffer()], { type: value.blob.type });
-    if (!this.files.has(id) || this.closed) return;
-    const blob = await this.storeFile(id, 2, copy);
-    if (this.files.has(id)) this.files.set(id, blob);
-  }
-
   /** Returns the stored blob, which takes no memory. */
-  private async storeFile(id: string, version: number, blob: Blob): Promise<Blob> {
+  private async storeFile(id: string, blob: Blob): Promise<Blob> {
     const name = this.place('file', id);
-    await this.storage.set(name, { version, blob });
+    await this.storage.set(name, { version: 1, blob });
     const stored = await this.storage.get(name);
     return isStoredFile(stored) ? stored.blob : blob;
   }
@@ -383,7 +366,7 @@ export class Book {
   async putFile(key: Key, e: Entry, blob: Blob): Promise<void> {
     if (this.closed) throw new Error('another tab has taken over');
     this.ensure(key);
-    this.files.set(e.id, await this.storeFile(e.id, 1, blob));
+    this.files.set(e.id, await this.storeFile(e.id, blob));
     await this.find(key, e.id); // it may have been unloaded meanwhile
     await this.put(key, e);
   }
@@ -476,6 +459,7 @@ function isContact(value: unknown): value is Contact {
   return typeof c?.key === 'string' && typeof c.name === 'string' && typeof c.last === 'number' && !('version' in c);
 }
 
+/** Versions 1 and 2 have the same fields. */
 export function isStoredFile(value: unknown): value is { version: number; blob: Blob } {
   const file = value as { version?: unknown; blob?: unknown } | null | undefined;
   return (file?.version === 1 || file?.version === 2) && file.blob instanceof Blob;

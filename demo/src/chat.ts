@@ -82,7 +82,7 @@ export class Chat {
     this.retractions = new Retractions({ storage, self, tokens, client, deleteOwn, onError });
   }
 
-  /** Takes up what an earlier visit has left, which may have been one of an earlier release. The book must be loaded. */
+  /** Takes up what an earlier visit has left. The book must be loaded. */
   async restore(): Promise<void> {
     await Promise.all([this.copies.load(), this.retractions.load(), this.early.load()]);
     this.offers.restore();

@@ -10,7 +10,7 @@ import { type CopyLogs, CopyWriter } from './copywriter.js';
 import { DeletedMessages } from './deletedmessages.js';
 import type { Entry } from './entry.js';
 import { retractedBy } from './letters.js';
-import { because, type Problem } from './problems.js';
+import { because, isUnsupported, type Problem } from './problems.js';
 import { messageOf } from './text.js';
 
 export interface CopiesOptions {
@@ -105,7 +105,7 @@ export class Copies {
     await this.current?.writer.copy(chat, entry).catch((err: unknown) => {
       this.report(err);
       // At a relay without logs, the letter would otherwise never be acknowledged.
-      if ((err as { code?: string }).code !== 'unsupported-version') throw err;
+      if (!isUnsupported(err)) throw err;
     });
   }
 
@@ -150,7 +150,7 @@ export class Copies {
     await book.save(chat);
   }
 
-  /** Acts on an entry if it is a request for a deletion, which a page of an earlier release has taken for a text. */
+  /** Acts on an entry if it is a request for a deletion, which has been stored or copied as a text. */
   async actOnText(chat: Key, entry: Entry): Promise<void> {
     const id = retractedBy(chat, entry);
     if (id === undefined) return;

@@ -47,13 +47,13 @@ export function stateOf({ progress, note, sentAs, sentBefore, attempt, storedAt 
   return { progress, note, sentAs, sentBefore, attempt, storedAt };
 }
 
-/** Returns the copy of an entry. That of an attachment is its letter, which a page of an earlier release can show. */
+/** Returns the copy of an entry. That of an attachment is its letter. */
 export function copyOf(entry: Entry): Message {
   if (entry.ref === undefined) return messageOf(entry);
   return messageOf({ ...entry, kind: 'text', text: attachmentLetter(entry.text, entry.ref) });
 }
 
-/** Returns the entry for a copy. A page of an earlier release copies an attachment's letter without the field `attachment`. */
+/** Returns the entry for a copy. The copy of a received attachment may lack the field `attachment`. */
 export function entryOf({ chat, message, attachment }: Item & { type: 'message' }): Entry {
   const entry: Entry = messageOf(message);
   if ((attachment !== undefined || !entry.mine) && entry.id.startsWith(`${chat}/`)) recognizeAttachment(entry);

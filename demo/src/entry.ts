@@ -9,7 +9,7 @@ export type Progress = 'sending' | Status | 'received' | 'offered' | 'running' |
 export interface Entry {
   /** Of what has come in, with the sender's key before it: whoever sends may choose any. */
   id: string;
-  /** The id by which receipts name an entry of ours. Earlier versions of the page put it in `id`. */
+  /** The id by which receipts name an entry of ours. A stored entry without it has that in `id`. */
   sentAs?: string;
   /** The ids of its earlier attempts, separated by spaces. Those may have arrived, and only their receipts been lost. */
   sentBefore?: string | undefined;
@@ -77,7 +77,7 @@ export function idOf(chat: Key, id: string): string {
   return `${chat}/${id}`;
 }
 
-/** Returns the ids under which the recipient may have an entry of ours. Earlier releases have used the entry's own id. */
+/** Returns the ids under which the recipient may have an entry of ours. Without `sentAs`, that includes the entry's own id. */
 export function lettersOf({ id, sentAs = id, sentBefore = '' }: Entry): string[] {
   return [...new Set([...sentBefore.split(' '), sentAs])].filter((letter) => /^[0-9a-f]{32}$/.test(letter));
 }

@@ -5,6 +5,7 @@ import { DeviceLog } from '../../sdk/js/src/devices/index.js';
 import { eraseFile } from '../../sdk/js/src/files/index.js';
 import type { Client, Key, Storage } from '../../sdk/js/src/index.js';
 import { serial } from './serial.js';
+import { isUnsupported } from './problems.js';
 import { hasCode } from './storedfiles.js';
 
 interface Upload {
@@ -169,5 +170,5 @@ export function decodeUploadItem(data: Uint8Array): Item | undefined {
 }
 
 function ignoreMissingLogs(err: unknown): void {
-  if (!hasCode(err, 'unsupported-version')) throw err;
+  if (!isUnsupported(err)) throw err;
 }

@@ -26,7 +26,7 @@ export interface Line {
   upload?: string;
   /** Why the relay did not store it. */
   error?: string;
-  /** The technical message. Earlier releases have it in `error`, and lack this field. */
+  /** The technical message. A stored line without this field has it in `error`. */
   errorDetails?: string;
 }
 
@@ -35,12 +35,12 @@ export interface GroupRecord {
   version: 1 | 2;
   /** As it is shown. */
   title: string;
-  /** The title as the chat knows it. Records of earlier releases have only `title` and `secondhand`. */
+  /** The title as the chat knows it. A stored record may have only `title` and `secondhand`. */
   knownTitle?: Title;
   /** The title is another member's word. */
   secondhand?: boolean;
   names: Record<Key, string>;
-  /** The owner and the other members, for the service worker and a page that is offline. Earlier releases stored none. */
+  /** The owner and the other members, for the service worker and a page that is offline. A stored record may lack them. */
   members?: Key[];
   /** Likewise, whether there is an admin besides the owner. */
   hasAdmin?: boolean;
@@ -95,6 +95,6 @@ export function textOfFile(name: string): string {
 /** Reports whether a line's text only stands in for its file. */
 export function hasOnlyFile({ file, text }: Line): boolean {
   const name = /^\[File: (.*)\]$/s.exec(text)?.[1];
-  // Earlier releases stored the writer's text, which has the name before it was cleaned.
+  // A stored line may have the writer's text, which has the name before it was cleaned.
   return file !== undefined && name !== undefined && (name === file.name || keptFileName(name) === file.name);
 }

@@ -230,7 +230,7 @@ export class Groups implements GroupHost {
     return owner === this.options.self && record.hasAdmin === true && !record.removed;
   }
 
-  /** A group is back in the list while it has no admin, or if a device of an earlier release has unmuted it. */
+  /** A group is back in the list while it has no admin, or if it is not muted. */
   isHidden(chat: GroupChat): boolean {
     return chat.record.hidden === true && chat.record.muted === true && this.canHide(chat);
   }

@@ -18,10 +18,7 @@ export interface IntroductionsOptions {
 /** How long a question may go unanswered before it is repeated, in ms. */
 const askingPause = 7 * 86_400_000;
 
-/**
- * A letter may reach a device with an earlier release of the page. That shows all JSON in the chat, except for the messages of
- * games. These letters therefore have the form of leaving a table that never exists.
- */
+/** These letters have the form of a game's message: that of leaving a table which never exists. */
 const noTable = '0'.repeat(32);
 
 export function isIntroduction(play: Play): boolean {
@@ -60,7 +57,7 @@ export class Introductions {
     this.check();
   }
 
-  /** Somebody who writes may have a newer page by now. */
+  /** Somebody who writes may use the messenger by now, and so answer. */
   heardFrom(key: Key): void {
     if (this.considered.delete(key)) this.check();
   }

@@ -1,5 +1,5 @@
 // The two texts that have a meaning in a chat between two (spec messenger.md, "Attachments" and "Deleting for both sides").
-// They are texts so that a page of an earlier release shows something useful, and copies them for the other devices.
+// They are texts so that other programs show something useful.
 
 import { parseRef } from '../../sdk/js/src/files/index.js';
 import type { Key } from '../../sdk/js/src/index.js';

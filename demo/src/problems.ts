@@ -37,6 +37,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'invitation': 'This invitation does not let you in. Ask for a new link.',
   'device-code': 'This device code does not work. Make a new one.',
   'applicant': 'This works once you have been let in.',
+  'relay-too-old': 'This relay is too old. Ask its operator to upgrade it.',
   'no-logs': 'Groups do not work at this relay. Tell its operator.',
   'read-only': 'Only admins can write in this group.',
   'loses-history': 'That would lose the group’s history. Try again when another member is online.',
@@ -71,7 +72,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'weak-key': 'That address is not valid. Ask for it again.',
   'identity': 'Your identity cannot be read in this browser.',
   'unsupported-version': 'This page or its relay cannot do that. Ask the relay’s operator.',
-  'unknown-verb': outdated,
+  'unknown-verb': 'This relay does not offer that. Ask its operator.',
   'legacy-relay': outdated,
   'legacy-session': outdated,
 
@@ -90,6 +91,12 @@ export function plainly(err: unknown, special: Record<string, string> = {}): Pro
   if (typeof err === 'string' || (name === 'Error' && code === undefined)) return { text: sentenceOf(err), details: '' };
   const text = [detail, code, name].map((key) => special[String(key)] ?? sentences.get(key)).find(Boolean);
   return { text: text ?? unknown, details: messageOf(err) };
+}
+
+/** Reports whether one thing cannot be done, as opposed to the client having stopped because its relay is too old. */
+export function isUnsupported(err: unknown): boolean {
+  const { code, detail } = (err ?? {}) as Record<string, unknown>;
+  return code === 'unsupported-version' && detail !== 'relay-too-old';
 }
 
 /** For what the user has typed or pasted. Only the SDK's own message says what is wrong with it. */

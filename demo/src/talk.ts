@@ -21,8 +21,6 @@ export interface TalkOptions {
   isInUse(entries: Entry[]): boolean;
   /** Is called with stored entries before they count as loaded. */
   prepare(entries: Entry[]): Promise<void>;
-  /** Is called with entries before they are stored in a block. */
-  protect(entries: Entry[]): Promise<void>;
   onUnload(): void;
 }
 
@@ -237,7 +235,6 @@ export class Talk {
     }
     const blocks = this.blocks.map(({ summary }) => summary!);
     const snapshot = { blocks, added: [...added.values()], recent: [...this.recent] };
-    for (const { entries } of added.keys()) await this.options.protect(entries!);
     await this.store.write(snapshot);
     for (const [block, { json }] of added) block.json = json;
     this.tidy();

@@ -355,23 +355,6 @@ describe('side by side', { concurrency: true }, () => {
     await getUp();
   });
 
-  test('pong says that a relay without channels is too old', { skip }, async () => {
-    const old = new Relay(relay.program);
-    await old.start();
-    const hideFeature = (context) => context.routeWebSocket(/brep/, (page) => {
-      page.connectToServer().onMessage((m) => page.send(Buffer.from(m.toString('latin1').replace('"channels"', '"whatever"'), 'latin1')));
-    });
-    const players = await Promise.all([0, 1].map(() => Person.come(chromium, old, {}, hideFeature)));
-    await Promise.all(players.map(async (p) => {
-      await p.go('games');
-      await p.page.getByRole('button', { name: 'Play Pong' }).click();
-      await says(p, 'This relay is too old for this game');
-    }));
-    assert.deepEqual(players.flatMap((p) => p.faults), []);
-    await Promise.all(players.map((p) => p.context.close()));
-    await old.stop();
-  });
-
   test('who closes the page has left, and loses what was not shown', { skip }, async () => {
     const [cat, dan] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay)]);
     for (const p of [cat, dan]) {

@@ -288,5 +288,5 @@ test('a channel for a game is dialed until the opponent listens, and failures ar
   const failure = await openChannel({ dial }, table, new AbortController().signal).catch(explainFailure);
   assert.equal(failure, 'The connection to your opponent has failed.');
   assert.deepEqual(codes, []);
-  assert.match(explainFailure(new DOMException('', 'TimeoutError')), /Their page or their relay may be too old/);
+  assert.match(explainFailure(new DOMException('', 'TimeoutError')), /No connection to your opponent could be made/);
 });

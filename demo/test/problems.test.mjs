@@ -12,7 +12,7 @@ const modules = ['./problems.ts', './alertqueue.ts', '../../sdk/js/src/errors.ts
 const contents = modules.map((name) => `export * from '${name}';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, outfile, format: 'esm', bundle: true });
-const { aboutGroup, AlertQueue, plainly, relayCode, SottoError } = await import(outfile);
+const { aboutGroup, AlertQueue, isUnsupported, plainly, relayCode, SottoError } = await import(outfile);
 
 test('whatever a relay says stays in the details of a short sentence', () => {
   for (let n = 1; n < 30; n++) {
@@ -29,6 +29,12 @@ test('the most exact cause chooses the sentence', () => {
   assert.match(plainly(new DOMException('x', 'QuotaExceededError')).text, /device is full/);
   assert.match(plainly(new TypeError('x is undefined')).text, /Something went wrong/);
   assert.deepEqual(plainly(new Error('enter your name')), { text: 'Enter your name.', details: '' });
+});
+
+test('a relay that is too old is told from a feature that is missing', () => {
+  const tooOld = new SottoError('unsupported-version', 'x', false, 'relay-too-old');
+  assert.match(plainly(tooOld).text, /relay is too old/);
+  assert.deepEqual([tooOld, new SottoError('unsupported-version', 'x')].map(isUnsupported), [false, true]);
 });
 
 function drain(queue) {

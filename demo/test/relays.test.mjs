@@ -36,6 +36,31 @@ async function addRelay(address) {
   await click('Add and use');
 }
 
+test('a relay that is too old is named as such, and a message can be sent again after its upgrade', options, async (t) => {
+  let isOld = false;
+  const hideFeature = (context) => context.routeWebSocket(/brep/, (page) => {
+    const older = (m) => Buffer.from(m.toString('latin1').replace('"readers"', '"unknown"'), 'latin1');
+    page.connectToServer().onMessage((m) => page.send(isOld ? older(m) : m));
+  });
+  const [cat, dan] = await Promise.all([Person.come(chromium, other, {}, hideFeature), Person.come(chromium, other)]);
+  t.after(() => Promise.all([cat.context.close(), dan.context.close()]));
+  await dan.add(cat, 'Cat');
+  await cat.add(dan, 'Dan');
+  isOld = true;
+  await cat.page.reload();
+  await cat.page.locator('#connection').getByText('This relay is too old. Ask its operator to upgrade it.').waitFor();
+  await cat.say('hello');
+  await cat.sees('hello', 'not delivered');
+  assert.equal(await cat.page.getByText('needs a newer version').count(), 0);
+
+  isOld = false;
+  await cat.click('Reconnect');
+  await cat.connected();
+  await cat.click('Send again');
+  await dan.sees('hello');
+  assert.deepEqual(cat.faults, []);
+});
+
 function newSigner() {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   return { key: Buffer.from(publicKey.export({ format: 'jwk' }).x, 'base64url').toString('hex'), sign: (data) => sign(null, data, privateKey) };

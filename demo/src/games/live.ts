@@ -26,8 +26,7 @@ export async function openChannel(channels: Channels, table: Pick<Table, 'game' 
 
 /** Tells the player why a channel did not open, or has failed. */
 export function explainFailure(err: unknown): string {
-  if (codeOf(err) === 'unsupported-version') return 'This relay is too old for this game: it does not support channels. Choose another relay, or ask its operator to upgrade it.';
-  if ((err as Error).name === 'TimeoutError') return 'No connection to your opponent could be made. Their page or their relay may be too old for this game.';
+  if ((err as Error).name === 'TimeoutError') return 'No connection to your opponent could be made.';
   return 'The connection to your opponent has failed.';
 }
 
