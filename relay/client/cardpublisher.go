@@ -107,7 +107,7 @@ func (p *cardPublisher) keepValid(ctx context.Context) {
 			wait = republishPause(err, failures)
 			failures++
 		}
-		if !retry.Sleep(ctx, wait) {
+		if isRefused(err, frame.CodeUnknownVerb) || !retry.Sleep(ctx, wait) { // a new device has no card
 			return
 		}
 	}
@@ -172,7 +172,7 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 			return
 		}
 		again := time.NewTimer(republishPause(err, failures))
-		if err == nil {
+		if err == nil || isRefused(err, frame.CodeUnknownVerb) { // a new device has no card
 			again.Stop()
 		} else {
 			p.cfg.Logger.Warn("client: the relay did not accept our card; contacts may use an older one or none", "err", err)
