@@ -12,13 +12,13 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/mesh/internal/channels"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -41,7 +41,7 @@ func (c *client) bind(endpoints ...byte) end {
 }
 
 func (n *node) secondary(id *crypto.Identity) *client {
-	return n.connectWith(&brepconn.ClientOptions{Identity: id, Secondary: true})
+	return n.connectWith(&brepclient.ClientOptions{Identity: id, Secondary: true})
 }
 
 // channelPeer links with a fake relay that claims to carry channels.
@@ -325,7 +325,7 @@ func TestChannelAllocationsAcrossALink(t *testing.T) {
 		connect := func(n *node, id *crypto.Identity) transport.Conn {
 			conn, err := n.net.Dial(t.Context())
 			require.NoError(t, err)
-			c, err := brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: id})
+			c, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: id})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = c.Close() })
 			bind := []byte(`{"t":"bind","endpoint":"01000000000000000000000000000000","req":1}`)

@@ -19,11 +19,11 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -190,7 +190,7 @@ type client struct {
 	t    testing.TB
 	id   *crypto.Identity
 	at   *node
-	conn *brepconn.Client
+	conn *brepclient.Client
 	in   chan frame.Brep // what came, but for what the client answers by itself
 	gone chan struct{}
 	mute atomic.Bool // acknowledges nothing
@@ -226,10 +226,10 @@ func (c *keyless) Read() (transport.Kind, []byte, error) {
 
 func (n *node) connect(id *crypto.Identity, legacy bool) *client {
 	n.w.t.Helper()
-	return n.connectWith(&brepconn.ClientOptions{Identity: id, ManualAck: true, AllowLegacy: legacy})
+	return n.connectWith(&brepclient.ClientOptions{Identity: id, ManualAck: true, AllowLegacy: legacy})
 }
 
-func (n *node) connectWith(o *brepconn.ClientOptions) *client {
+func (n *node) connectWith(o *brepclient.ClientOptions) *client {
 	n.w.t.Helper()
 	conn, err := n.net.Dial(context.Background())
 	require.NoError(n.w.t, err)
@@ -237,7 +237,7 @@ func (n *node) connectWith(o *brepconn.ClientOptions) *client {
 	if o.AllowLegacy {
 		conn = &keyless{Conn: conn}
 	}
-	b, err := brepconn.Connect(context.Background(), conn, o)
+	b, err := brepclient.Connect(context.Background(), conn, o)
 	require.NoError(n.w.t, err)
 	c := &client{t: n.w.t, id: o.Identity, at: n, conn: b, in: make(chan frame.Brep, 10_000), gone: make(chan struct{})}
 	go func() {

@@ -19,10 +19,10 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/natstest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -193,7 +193,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 	cluster, single := clusterTarget(b, "cluster", durableDatabase(b)), singleTarget(b)
 	perConnection := func(f figures, t *target) float64 {
 		inUseBefore, liveBefore := t.memory(b)
-		crowd(b, t.nodes, connections, func(_ *brepconn.Client, f *frame.Brep) { unexpected(b, f) })
+		crowd(b, t.nodes, connections, func(_ *brepclient.Client, f *frame.Brep) { unexpected(b, f) })
 		time.Sleep(*sampleTime / 3) // until the sessions have looked into their inboxes
 		inUse, live := t.memory(b)
 		f[t.name+"-B/conn"] = (inUse - inUseBefore) / connections
@@ -212,7 +212,7 @@ func BenchmarkFailover(b *testing.B) {
 	const lease = 4 * time.Second
 	cluster := clusterTarget(b, "cluster", durableDatabase(b), "--cluster-lease", lease.String())
 	failing, other := cluster.nodes[0], cluster.nodes[1]
-	sender := stay(b, cluster.nodes[2], testenv.Identity(b), func(_ *brepconn.Client, f *frame.Brep) { unexpected(b, f) })
+	sender := stay(b, cluster.nodes[2], testenv.Identity(b), func(_ *brepclient.Client, f *frame.Brep) { unexpected(b, f) })
 	outage := func(signal syscall.Signal) float64 {
 		id := testenv.Identity(b)
 		old, err := login(b.Context(), failing, id)
@@ -221,7 +221,7 @@ func BenchmarkFailover(b *testing.B) {
 		start := time.Now()
 		failing.Signal(signal)
 		arrived, message := make(chan struct{}, 1), directMessage(id.Public())
-		stay(b, other, id, func(_ *brepconn.Client, f *frame.Brep) {
+		stay(b, other, id, func(_ *brepclient.Client, f *frame.Brep) {
 			if bytes.Equal(f.Payload, message.Payload) {
 				complete(b, arrived)
 			}
@@ -249,7 +249,7 @@ func BenchmarkRecheck(b *testing.B) {
 	leaving := cluster.nodes[2]
 	store := openDatabase(b, db, leaving.Args[slices.Index(leaving.Args, "--cluster-schema")+1]).Inbox()
 	arrived := make(chan time.Time, sessions)
-	keys := crowd(b, cluster.nodes[:2], sessions, func(*brepconn.Client, *frame.Brep) { arrived <- time.Now() })
+	keys := crowd(b, cluster.nodes[:2], sessions, func(*brepclient.Client, *frame.Brep) { arrived <- time.Now() })
 	reportMedians(b, func(f figures) {
 		time.Sleep(*sampleTime / 3) // until the previous look into the inboxes has ended
 		for _, i := range rand.Perm(sessions)[:sessions/stride] {

@@ -19,11 +19,11 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
@@ -90,18 +90,18 @@ func pipeline(b *testing.B, done chan struct{}, send func() bool) int {
 	return n
 }
 
-func login(ctx context.Context, node *servetest.Process, id *crypto.Identity) (*brepconn.Client, error) {
+func login(ctx context.Context, node *servetest.Process, id *crypto.Identity) (*brepclient.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, servetest.Patience)
 	defer cancel()
 	conn, err := ws.Dialer(node.URL(), nil)(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return brepconn.Connect(ctx, conn, &brepconn.ClientOptions{Identity: id, ManualAck: true, HandshakeTimeout: servetest.Patience})
+	return brepclient.Connect(ctx, conn, &brepclient.ClientOptions{Identity: id, ManualAck: true, HandshakeTimeout: servetest.Patience})
 }
 
 // stay logs in and passes every frame to handle until the benchmark ends.
-func stay(b *testing.B, node *servetest.Process, id *crypto.Identity, handle func(*brepconn.Client, *frame.Brep)) *brepconn.Client {
+func stay(b *testing.B, node *servetest.Process, id *crypto.Identity, handle func(*brepclient.Client, *frame.Brep)) *brepclient.Client {
 	c, err := login(b.Context(), node, id)
 	require.NoError(b, err)
 	keepReceiving(b, c, handle)
@@ -109,7 +109,7 @@ func stay(b *testing.B, node *servetest.Process, id *crypto.Identity, handle fun
 }
 
 // crowd is like stay for n new keys, which it spreads over the nodes and returns.
-func crowd(b *testing.B, nodes []*servetest.Process, n int, handle func(*brepconn.Client, *frame.Brep)) []crypto.PublicKey {
+func crowd(b *testing.B, nodes []*servetest.Process, n int, handle func(*brepclient.Client, *frame.Brep)) []crypto.PublicKey {
 	const atOnce = 32
 	ids, keys := make([]*crypto.Identity, n), make([]crypto.PublicKey, n)
 	for i := range ids {
@@ -130,7 +130,7 @@ func crowd(b *testing.B, nodes []*servetest.Process, n int, handle func(*brepcon
 	return keys
 }
 
-func keepReceiving(b *testing.B, c *brepconn.Client, handle func(*brepconn.Client, *frame.Brep)) {
+func keepReceiving(b *testing.B, c *brepclient.Client, handle func(*brepclient.Client, *frame.Brep)) {
 	ctx := b.Context()
 	ended := make(chan struct{})
 	context.AfterFunc(ctx, func() { _ = c.Close() })
@@ -160,7 +160,7 @@ func unexpected(b *testing.B, f *frame.Brep) {
 // in order, and is complete when the sender has the recipient's acknowledgement.
 type conversation struct {
 	b       *testing.B
-	sender  *brepconn.Client
+	sender  *brepclient.Client
 	message *frame.Brep
 	sent    int64
 	arrived atomic.Pointer[time.Time] // the latest message
@@ -172,7 +172,7 @@ func startConversation(b *testing.B, t *target, i, window int) *conversation {
 	c := &conversation{b: b, message: directMessage(to.Public()), done: make(chan struct{}, window)}
 	c.message.Flags = frame.FlagReceipt
 	var received int64
-	stay(b, t.node(i+1), to, func(recipient *brepconn.Client, f *frame.Brep) {
+	stay(b, t.node(i+1), to, func(recipient *brepclient.Client, f *frame.Brep) {
 		if received++; f.ID != numberedID(received) || len(f.Payload) != len(c.message.Payload) {
 			unexpected(b, f)
 			return
@@ -182,7 +182,7 @@ func startConversation(b *testing.B, t *target, i, window int) *conversation {
 		ack := frame.Ack{Sender: f.Sender, ID: f.ID, Signature: [64]byte{1}} // only senders verify it
 		assert.NoError(b, recipient.Send(b.Context(), &frame.Brep{Type: frame.TypeAck, Payload: ack.Append(nil)}))
 	})
-	c.sender = stay(b, t.node(i), testenv.Identity(b), func(_ *brepconn.Client, f *frame.Brep) {
+	c.sender = stay(b, t.node(i), testenv.Identity(b), func(_ *brepclient.Client, f *frame.Brep) {
 		r, err := frame.DecodeReceipt(f.Payload)
 		if f.Type != frame.TypeReceipt || err != nil || r.Status > frame.ReceiptAcknowledged {
 			unexpected(b, f)
@@ -225,7 +225,7 @@ func startFanOut(b *testing.B, t *target, subscribers int) (load func() int) {
 	done, subscribed := make(chan struct{}, window), make(chan struct{}, 1)
 	for i := range subscribers {
 		var received int64
-		c := stay(b, t.node(i), testenv.Identity(b), func(_ *brepconn.Client, f *frame.Brep) {
+		c := stay(b, t.node(i), testenv.Identity(b), func(_ *brepclient.Client, f *frame.Brep) {
 			if f.Type == frame.TypeResponse && received == 0 {
 				complete(b, subscribed)
 			} else if received++; f.Type != frame.TypeMessage || f.ID != numberedID(received) {
@@ -238,7 +238,7 @@ func startFanOut(b *testing.B, t *target, subscribers int) (load func() int) {
 		require.NoError(b, c.Send(b.Context(), &frame.Brep{Type: frame.TypeRequest, Payload: request}))
 		await(b, subscribed)
 	}
-	publisher := stay(b, t.node(0), testenv.Identity(b), func(_ *brepconn.Client, f *frame.Brep) { unexpected(b, f) })
+	publisher := stay(b, t.node(0), testenv.Identity(b), func(_ *brepclient.Client, f *frame.Brep) { unexpected(b, f) })
 	publication := frame.Publication{Name: []byte("news"), Content: noise(messageSize)}
 	message := &frame.Brep{Type: frame.TypePublish, Payload: publication.Append(nil)}
 	var sent int64

@@ -24,6 +24,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
@@ -104,10 +105,10 @@ func (l load) run(ctx context.Context) error {
 		return l.runFan(ctx)
 	}
 	type pair struct {
-		from, to *brepconn.Client
+		from, to *brepclient.Client
 		message  *frame.Brep
 	}
-	connect := func() (*brepconn.Client, crypto.PublicKey, error) {
+	connect := func() (*brepclient.Client, crypto.PublicKey, error) {
 		id, err := crypto.GenerateIdentity()
 		if err != nil {
 			return nil, crypto.PublicKey{}, err
@@ -116,10 +117,10 @@ func (l load) run(ctx context.Context) error {
 		if err != nil {
 			return nil, crypto.PublicKey{}, err
 		}
-		c, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{Identity: id})
+		c, err := brepclient.Connect(ctx, conn, &brepclient.ClientOptions{Identity: id})
 		return c, id.Public(), err
 	}
-	var idle []*brepconn.Client // so that none is collected, and closed
+	var idle []*brepclient.Client // so that none is collected, and closed
 	for range l.Idle {
 		e, _, err := connect()
 		if err != nil {

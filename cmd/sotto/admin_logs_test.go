@@ -17,16 +17,16 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/probe"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
 // A frameClient exchanges single frames with a relay.
 type frameClient struct {
-	*brepconn.Client
+	*brepclient.Client
 	t  *testing.T
 	id *crypto.Identity
 }
@@ -34,7 +34,7 @@ type frameClient struct {
 func connectFrames(t *testing.T, url string, id *crypto.Identity) frameClient {
 	conn, err := ws.Dialer(url+"/brep", nil)(t.Context())
 	require.NoError(t, err)
-	c, err := brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: id})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return frameClient{c, t, id}

@@ -25,8 +25,8 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/probe"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
@@ -256,7 +256,7 @@ func TestDrainIsSeen(t *testing.T) {
 	conn, err := dial(t.Context())
 	require.NoError(t, err)
 	id := testenv.Identity(t)
-	frozen, err := brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: id})
+	frozen, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: id})
 	require.NoError(t, err)
 	defer frozen.Close()
 	ann := testenv.Identity(t)

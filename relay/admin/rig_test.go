@@ -14,10 +14,10 @@ import (
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/jsonmsg"
 	"github.com/sotto-relay/sotto/transport"
@@ -98,7 +98,7 @@ func (r *testRelay) registerName(name, ip string) error {
 // login logs in with brep.
 func (r *testRelay) login(id *crypto.Identity, secondary bool) error {
 	conn := r.dial(brep.Dialect{Identity: r.id}, "198.51.100.1")
-	c, err := brepconn.Connect(r.t.Context(), conn, &brepconn.ClientOptions{Identity: id, Expect: new(r.id.Public()), Secondary: secondary})
+	c, err := brepclient.Connect(r.t.Context(), conn, &brepclient.ClientOptions{Identity: id, Expect: new(r.id.Public()), Secondary: secondary})
 	if err == nil {
 		r.t.Cleanup(func() { _ = c.Close() })
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
@@ -94,7 +95,7 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 }
 
 // serve runs a session on conn, and returns why it ended.
-func (r *reconnector) serve(ctx context.Context, conn *brepconn.Client, s session) error {
+func (r *reconnector) serve(ctx context.Context, conn *brepclient.Client, s session) error {
 	s.cfg, s.pacer, s.skew, s.relays = r.cfg, r.pacer, &r.skew, r.connector.relays
 	s.transport = r.connector.latest()
 	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)

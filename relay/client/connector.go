@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -50,7 +51,7 @@ func (c *connector) redirect(err error) *destination {
 
 // connect logs in at the given relay or, if that is nil, at the best one. Errors after a redirect
 // are never permanent, because it was only a hint.
-func (c *connector) connect(ctx context.Context, redirect *destination) (*brepconn.Client, error) {
+func (c *connector) connect(ctx context.Context, redirect *destination) (*brepclient.Client, error) {
 	ctx, err := c.withToken(ctx)
 	if err != nil {
 		return nil, err
@@ -90,7 +91,7 @@ func (c *connector) giveUp(err error) {
 	}
 }
 
-func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, error) {
+func (c *connector) login(ctx context.Context, to Relay) (*brepclient.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	expect, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
@@ -106,7 +107,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepconn.Client, erro
 	c.conn = conn
 	c.mu.Unlock()
 	c.warn(conn)
-	session, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{
+	session, err := brepclient.Connect(ctx, conn, &brepclient.ClientOptions{
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true,
 		Secondary: c.cfg.Secondary || c.cfg.Standby, Standby: c.cfg.Standby, Yielding: !c.cfg.readsLetters(),

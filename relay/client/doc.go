@@ -158,9 +158,6 @@
 //
 // # Concurrency
 //
-// A Client outlives its connections, each of which is a
-// [github.com/sotto-relay/sotto/relay/client/brepconn.Client].
-//
 // All methods are safe for concurrent use, and may be called from a letter handler. A Client
 // runs a few goroutines from [New] until it ends, and more while it is connected or receiving
 // files. [Client.Close] waits for all of them.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -148,7 +148,7 @@ func probeRelay(ctx context.Context, dial transport.Dialer) error {
 }
 
 // askForRelays starts discovery on a new session, if it is enabled.
-func (l *relayList) askForRelays(ctx context.Context, s *brepconn.Client) {
+func (l *relayList) askForRelays(ctx context.Context, s *brepclient.Client) {
 	if l.cfg.Discover != nil {
 		// If this fails, so does the session.
 		_ = s.Send(ctx, &frame.Brep{Type: frame.TypeNodeInfo, Payload: []byte{byte(frame.NodeInfoRequestServers)}})
@@ -156,7 +156,7 @@ func (l *relayList) askForRelays(ctx context.Context, s *brepconn.Client) {
 }
 
 // learn handles a NODE_INFO frame.
-func (l *relayList) learn(s *brepconn.Client, payload []byte) {
+func (l *relayList) learn(s *brepclient.Client, payload []byte) {
 	n, err := frame.DecodeNodeInfo(payload)
 	if err != nil || l.cfg.Discover == nil {
 		return

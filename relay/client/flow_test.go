@@ -18,9 +18,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -399,7 +399,7 @@ func TestAllocs(t *testing.T) {
 	r := newRig(t).start()
 	conn, err := r.dial(t.Context())
 	require.NoError(t, err)
-	s, err := brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: self, ManualAck: true})
+	s, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: self, ManualAck: true})
 	require.NoError(t, err)
 	require.NoError(t, s.Close()) // so that nothing is written, which is brep's to count
 	c, err := newClient(t.Context(), Config{Identity: self}.withDefaults())

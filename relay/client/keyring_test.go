@@ -10,9 +10,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
 
@@ -169,7 +169,7 @@ func TestKeysErased(t *testing.T) {
 		b = r.client(bob, set)
 		conn, err := r.dial(t.Context())
 		require.NoError(t, err)
-		s, err := brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(3)})
+		s, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: testenv.NumberedIdentity(3)})
 		require.NoError(t, err)
 		defer s.Close()
 		require.NoError(t, s.Send(t.Context(), sealTo(t, testenv.NumberedIdentity(3), card)))

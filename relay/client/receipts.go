@@ -12,9 +12,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -140,7 +140,7 @@ func (h *receiptHandler) handleRead(r *frame.Receipt) {
 	switch {
 	case !ok:
 		h.out.ForgetOriginal(r.Recipient, r.ID)
-	case brepconn.VerifyAck(r, h.cfg.Identity.Public(), to) != nil:
+	case brepclient.VerifyAck(r, h.cfg.Identity.Public(), to) != nil:
 		if !h.warned {
 			h.warned = true
 			h.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's signature", "to", to)

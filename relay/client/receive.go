@@ -6,8 +6,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -31,7 +31,7 @@ type receiver struct {
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
-func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
+func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	if r.cfg.SealedOnly && f.Type != frame.TypeSealed && r.takesAll() {
 		r.count.drop(f.Sender, ErrNotSealed)
 		inbound.AckUnread(s, f)
@@ -86,7 +86,7 @@ func (r *receiver) receive(s *brepconn.Client, f *frame.Brep, waited int64) {
 func letterOf(a *inbound.Arrival) *Letter { return a.Letter.(*Letter) }
 
 // receiveRepeat answers a frame whose letter has arrived before.
-func (r *receiver) receiveRepeat(s *brepconn.Client, f *frame.Brep, verdict inbound.Verdict) {
+func (r *receiver) receiveRepeat(s *brepclient.Client, f *frame.Brep, verdict inbound.Verdict) {
 	r.count.repeats.Add(1)
 	switch verdict {
 	case inbound.IsConsumed:
@@ -120,7 +120,7 @@ func (r *receiver) takes(l *Letter) bool {
 }
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
-func (r *receiver) receiveUnreadable(s *brepconn.Client, f *frame.Brep, why error) {
+func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why error) {
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
 		r.notices.unreadable(inbound.NewArrival(s, f, store.LetterKey{}))

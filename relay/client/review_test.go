@@ -15,18 +15,18 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// byHand is a brepconn.Client, and the relay's rig has it cut by nobody.
-func (r *rig) byHand(id *crypto.Identity) *brepconn.Client {
+// byHand is a brepclient.Client, and the relay's rig has it cut by nobody.
+func (r *rig) byHand(id *crypto.Identity) *brepclient.Client {
 	conn, err := r.dial(r.t.Context())
 	require.NoError(r.t, err)
-	c, err := brepconn.Connect(r.t.Context(), conn, &brepconn.ClientOptions{Identity: id, ManualAck: true})
+	c, err := brepclient.Connect(r.t.Context(), conn, &brepclient.ClientOptions{Identity: id, ManualAck: true})
 	require.NoError(r.t, err)
 	return c
 }

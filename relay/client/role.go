@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire/role"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // IsPrimary reports whether the Client is connected as its identity's primary session, to which the relay delivers
@@ -122,7 +122,7 @@ func roleOf(primary bool) sessionRole {
 }
 
 // receiveRole reads the notice with which a standby session begins.
-func receiveRole(ctx context.Context, conn *brepconn.Client) (sessionRole, error) {
+func receiveRole(ctx context.Context, conn *brepclient.Client) (sessionRole, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	f, err := conn.Receive()
 	if !stop() {

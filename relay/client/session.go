@@ -17,13 +17,13 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
@@ -60,7 +60,7 @@ type session struct {
 	warnOfMemory func() // logs once that the relay is not durable
 
 	transport transport.Conn // beneath conn
-	conn      *brepconn.Client
+	conn      *brepclient.Client
 	link      *exchange.Link
 	renewAt   time.Time     // when to renew the token of the login; zero means never
 	askLimit  bool          // see payloadLimit

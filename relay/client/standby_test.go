@@ -21,9 +21,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -237,16 +237,16 @@ func TestRoleIsTakenFromAFrozenSession(t *testing.T) {
 }
 
 // login opens a bare session, which is cheaper than a Client.
-func (s *site) login(id *crypto.Identity, isStandby bool) *brepconn.Client {
+func (s *site) login(id *crypto.Identity, isStandby bool) *brepclient.Client {
 	conn, _ := s.dial(s.t.Context())
-	c, err := brepconn.Connect(s.t.Context(), conn, &brepconn.ClientOptions{Identity: id, Secondary: isStandby, Standby: isStandby})
+	c, err := brepclient.Connect(s.t.Context(), conn, &brepclient.ClientOptions{Identity: id, Secondary: isStandby, Standby: isStandby})
 	assert.NoError(s.t, err)
 	return c
 }
 
 // A racer is a session that follows its role.
 type racer struct {
-	*brepconn.Client
+	*brepclient.Client
 	primary, ended atomic.Bool
 }
 

@@ -14,13 +14,13 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -28,7 +28,7 @@ import (
 // A rawApplicant sends any frame, unlike a Client.
 type rawApplicant struct {
 	t    *testing.T
-	conn *brepconn.Client
+	conn *brepclient.Client
 	sent int
 }
 
@@ -37,7 +37,7 @@ func (h *home) rawApplicant(link *client.Link) *rawApplicant { return h.rawSessi
 func (h *home) rawSession(pass string) *rawApplicant {
 	conn, err := h.node.Dialer("brep")(h.t.Context())
 	require.NoError(h.t, err)
-	c, err := brepconn.Connect(h.t.Context(), conn, &brepconn.ClientOptions{Identity: testenv.Identity(h.t), Token: pass})
+	c, err := brepclient.Connect(h.t.Context(), conn, &brepclient.ClientOptions{Identity: testenv.Identity(h.t), Token: pass})
 	require.NoError(h.t, err)
 	h.t.Cleanup(func() { _ = c.Close() })
 	return &rawApplicant{t: h.t, conn: c}

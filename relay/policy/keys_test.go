@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
@@ -70,10 +71,10 @@ func TestKeyPolicyOverBrep(t *testing.T) {
 		srv := &relay.Server{Policy: allowKeys(t, key(t, 1)), Logger: slog.New(slog.DiscardHandler)}
 		defer srv.Close()
 		dialect := brep.Dialect{Identity: testenv.NumberedIdentity(200)}
-		c, err := brepconn.Connect(t.Context(), srv.Dial(dialect), &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(1)})
+		c, err := brepclient.Connect(t.Context(), srv.Dial(dialect), &brepclient.ClientOptions{Identity: testenv.NumberedIdentity(1)})
 		require.NoError(t, err)
 		defer c.Close()
-		_, err = brepconn.Connect(t.Context(), srv.Dial(dialect), &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(2)})
+		_, err = brepclient.Connect(t.Context(), srv.Dial(dialect), &brepclient.ClientOptions{Identity: testenv.NumberedIdentity(2)})
 		var re *brepconn.RelayError
 		require.ErrorAs(t, err, &re)
 		assert.EqualValues(t, relay.CodeDenied, re.Code)

@@ -13,8 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -163,7 +163,7 @@ func TestRelayInTheMiddle(t *testing.T) {
 					far.Close(0, "")
 					out.Close(0, "")
 				}()
-				_, err := brepconn.Connect(context.Background(), near, &brepconn.ClientOptions{
+				_, err := brepclient.Connect(context.Background(), near, &brepclient.ClientOptions{
 					Identity: testenv.NumberedIdentity(alice), Expect: test.expect, AllowLegacy: test.legacy,
 				})
 				require.Error(t, err)

@@ -23,9 +23,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport"
@@ -99,15 +99,15 @@ func (r *rig) from(ip string) transport.Conn {
 }
 
 // connect logs an honest client in.
-func connect(t testing.TB, c transport.Conn, id *crypto.Identity) *brepconn.Client {
+func connect(t testing.TB, c transport.Conn, id *crypto.Identity) *brepclient.Client {
 	t.Helper()
-	client, err := brepconn.Connect(context.Background(), c, &brepconn.ClientOptions{Identity: id})
+	client, err := brepclient.Connect(context.Background(), c, &brepclient.ClientOptions{Identity: id})
 	require.NoError(t, err)
 	return client
 }
 
 // exchange has one client send text to another that reads it.
-func exchange(t testing.TB, from, to *brepconn.Client, key crypto.PublicKey, text string) {
+func exchange(t testing.TB, from, to *brepclient.Client, key crypto.PublicKey, text string) {
 	t.Helper()
 	require.NoError(t, from.Send(context.Background(), dataFrame(key, text)))
 	for {
@@ -226,7 +226,7 @@ func serve(t testing.TB, l net.Listener, h transport.Handler) {
 }
 
 // client logs an honest client in over a WebSocket.
-func (w *web) client(id *crypto.Identity) *brepconn.Client {
+func (w *web) client(id *crypto.Identity) *brepclient.Client {
 	w.t.Helper()
 	c, err := ws.Dialer("ws://relay.test/", &ws.DialOptions{Dial: w.Dial})(context.Background())
 	require.NoError(w.t, err)

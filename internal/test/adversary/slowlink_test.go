@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/relay"
@@ -62,14 +63,14 @@ func (r *rig) over(medium string, n *relaytest.Network) transport.Dialer {
 	return ws.Dialer("ws://relay.test/", o)
 }
 
-func loginOver(t *testing.T, medium string, dial transport.Dialer, who byte) *brepconn.Client {
+func loginOver(t *testing.T, medium string, dial transport.Dialer, who byte) *brepclient.Client {
 	conn, err := dial(t.Context())
 	require.NoError(t, err)
-	o := &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(who), ManualAck: true}
+	o := &brepclient.ClientOptions{Identity: testenv.NumberedIdentity(who), ManualAck: true}
 	if medium == "tcp" || medium == "tcp without relay pings" {
 		o.PingInterval = 30 * time.Second
 	}
-	c, err := brepconn.Connect(t.Context(), conn, o)
+	c, err := brepclient.Connect(t.Context(), conn, o)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c

@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
@@ -60,7 +60,7 @@ func needLoopback(t *testing.T) {
 	l.Close()
 }
 
-func (s *site) client(n byte) *brepconn.Client {
+func (s *site) client(n byte) *brepclient.Client {
 	s.t.Helper()
 	dial := ws.Dialer("ws://"+s.addr+"/", &ws.DialOptions{Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return s.dial(ctx, honestSource)
@@ -126,7 +126,7 @@ func TestMemoryOfStrangers(t *testing.T) {
 }
 
 // latency returns the round trips between two clients in a time.
-func latency(t *testing.T, a, b *brepconn.Client, d time.Duration) (rtt []time.Duration) {
+func latency(t *testing.T, a, b *brepclient.Client, d time.Duration) (rtt []time.Duration) {
 	t.Helper()
 	key := testenv.NumberedIdentity(bob).Public()
 	var payload [8]byte

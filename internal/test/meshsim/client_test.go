@@ -12,8 +12,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // A letter is a message and what became of it.
@@ -32,8 +32,8 @@ type client struct {
 	attaches bool
 
 	mu   sync.Mutex
-	node *node            // where it is
-	conn *brepconn.Client // nil: nowhere
+	node *node              // where it is
+	conn *brepclient.Client // nil: nowhere
 }
 
 // join has a client connect to some relay, and go on until ctx ends.
@@ -61,7 +61,7 @@ func (c *client) session(ctx context.Context, at *node) {
 	if err != nil {
 		return
 	}
-	b, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{Identity: c.id, ManualAck: true})
+	b, err := brepclient.Connect(ctx, conn, &brepclient.ClientOptions{Identity: c.id, ManualAck: true})
 	if err != nil {
 		return
 	}
@@ -96,13 +96,13 @@ func (c *client) anywhere() *node {
 	return c.w.up[c.w.rng.IntN(len(c.w.up))]
 }
 
-func (c *client) is(at *node, conn *brepconn.Client) {
+func (c *client) is(at *node, conn *brepclient.Client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.node, c.conn = at, conn
 }
 
-func (c *client) where() (*node, *brepconn.Client) {
+func (c *client) where() (*node, *brepclient.Client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.node, c.conn

@@ -100,7 +100,8 @@ var allowed = []struct {
 	{[]string{"mesh/internal/peering", "mesh/internal/locate", "mesh/internal/handoff", "mesh/internal/cards", "mesh/internal/channels", "mesh/internal/meshtest"},
 		[]string{"relay", "frame", "transport", "inbox", "crypto", "handshake", "mesh/internal/linkframe", "mesh/internal/serial", "mesh/internal/peering"}},
 	{[]string{"mesh/internal/handoff", "mesh/internal/cards"}, []string{"mesh/internal/locate"}},
-	{[]string{"relay/client/brepconn"}, []string{"frame", "transport", "crypto", "handshake"}},
+	{[]string{"relay/client/brepconn"}, []string{"frame"}},
+	{[]string{"internal/brepclient"}, []string{"frame", "transport", "crypto", "handshake", "relay/client/brepconn"}},
 	{[]string{"relay/dialect/brep"}, []string{"relay/client/brepconn"}},
 	{[]string{"relay/client"}, []string{"frame", "transport", "inbox", "pubsub", "crypto", "handshake", "relay/client/brepconn", "relay/client/internal/"}},
 	{[]string{"relay/client/internal/groups"}, []string{"crypto", "relay/client/internal/exchange"}},
@@ -122,7 +123,7 @@ var allowed = []struct {
 		[]string{"relay/client/internal/drain"},
 	},
 	{[]string{"relay/client/internal/inbound"}, []string{
-		"frame", "crypto", "relay/client/brepconn", "relay/client/internal/drain", "relay/client/internal/outbox",
+		"frame", "crypto", "relay/client/internal/drain", "relay/client/internal/outbox",
 		"relay/client/internal/store",
 	}},
 	{[]string{"relay/client/internal/drain"}, nil},
@@ -242,11 +243,11 @@ func init() {
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)
 	linked["relay/client/state"] = append([]string{"github.com/gofrs/flock", "golang.org/x/sys"}, linked["crypto"]...)
 	linked["relay/client/dial"] = slices.Concat(linked["relay/client"], linked["transport/ws"])
-	for _, part := range []string{"brepconn", "internal/store", "internal/groups", "internal/groupdriver", "internal/grouptopics", "internal/grouplinks", "internal/invite", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
+	for _, part := range []string{"internal/store", "internal/groups", "internal/groupdriver", "internal/grouptopics", "internal/grouplinks", "internal/invite", "internal/e2ee", "internal/transfer", "internal/outbox", "internal/subscription", "internal/endpoint", "internal/exchange", "internal/extension", "channel/internal/protocol"} {
 		linked["relay/client/"+part] = linked["crypto"]
 	}
 	linked["internal/brepstore"], linked["internal/wire/roster"] = linked["crypto"], linked["crypto"]
-	linked["internal/wire/filepart"] = linked["crypto"]
+	linked["internal/wire/filepart"], linked["internal/brepclient"] = linked["crypto"], linked["crypto"]
 }
 
 // memoryModules find the memory limit. They come with package inbox, in addition to linked.

@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/cardflag"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
@@ -233,12 +234,12 @@ func (p *person) stop() {
 }
 
 // connect logs in without a Client, which is far cheaper.
-func (p *person) connect(ctx context.Context) (*brepconn.Client, error) {
+func (p *person) connect(ctx context.Context) (*brepclient.Client, error) {
 	conn, err := p.world.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return brepconn.Connect(ctx, conn, &brepconn.ClientOptions{Identity: p.identity, Token: p.token})
+	return brepclient.Connect(ctx, conn, &brepclient.ClientOptions{Identity: p.identity, Token: p.token})
 }
 
 // checkLockedOut checks that the relay refuses the person for good.

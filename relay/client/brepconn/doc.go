@@ -1,6 +1,3 @@
-// Package brepconn is the client side of a single connection in the binary dialect. It logs in,
-// and sends and receives frames without interpreting their content. Package client adds
-// reconnecting, resending, signing and sealing.
-//
-// The package does not link the server. Package brep, which does, has aliases for its names.
+// Package brepconn has what users of package client need to know of a single connection in the binary dialect: the
+// [RelayError] with which a relay ends it, and its [Framing] on a stream. It does not link the server.
 package brepconn

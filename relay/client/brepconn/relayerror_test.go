@@ -1,18 +1,19 @@
 package brepconn
 
 import (
-	"errors"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/transport"
 )
 
-func TestTimeoutsAreNotFinal(t *testing.T) {
-	_, isRefusal := errors.AsType[*RelayError](lastWords(nil, &transport.CloseError{Code: transport.CloseTryLater, Reason: "idle timeout"}))
-	assert.False(t, isRefusal)
-	late := frame.Error{Code: frame.CodeNotAuthenticated, Sentence: "not ready in time"}
-	assert.False(t, sessionError(&frame.Brep{Type: frame.TypeError, Flags: late.Flags(), Payload: late.Append(nil)}).Final())
+func TestRelayErrorText(t *testing.T) {
+	require.Equal(t, "brep: the relay refuses: denied", (&RelayError{Code: frame.CodeDenied}).Error())
+	require.Equal(t, "brep: the relay refuses: denied", (&RelayError{Code: frame.CodeDenied, Reason: "denied"}).Error())
+	require.Equal(t, `brep: the relay refuses: denied: "a\nb"`, (&RelayError{Code: frame.CodeDenied, Reason: "a\nb"}).Error())
+	for c := frame.CodeMalformed; c <= frame.CodeInternal; c++ {
+		final := c == 3 || c == 4 || c == 5 || c == 17 || c == 18
+		require.Equal(t, final, (&RelayError{Code: c}).Final(), "%v", c)
+	}
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -26,7 +26,7 @@ const (
 
 func (r *rig) secondary(id *crypto.Identity) *peer {
 	conn := &tap{Conn: optionConn{r.dial(), frame.FlagLoginSecondary}}
-	c, err := brepconn.Connect(r.t.Context(), conn, &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(r.t.Context(), conn, &brepclient.ClientOptions{Identity: id})
 	require.NoError(r.t, err)
 	return &peer{Client: c, t: r.t, id: id, raw: conn}
 }

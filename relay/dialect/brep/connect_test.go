@@ -10,9 +10,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -40,7 +40,7 @@ func TestVectorsV1(t *testing.T) {
 				require.Equal(t, vectors.Unhex(t, v.ResponseFrame), answer)
 				write(&frame.Brep{Type: frame.TypeHandshake, Payload: []byte{1}})
 			})
-			c, err := brepconn.Connect(t.Context(), near, &brepconn.ClientOptions{Identity: id, AllowLegacy: true})
+			c, err := brepclient.Connect(t.Context(), near, &brepclient.ClientOptions{Identity: id, AllowLegacy: true})
 			require.NoError(t, err)
 			wg.Wait()
 			require.NoError(t, c.Close())
@@ -51,7 +51,7 @@ func TestVectorsV1(t *testing.T) {
 func TestPinned(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		pin := r.Identity.Public()
-		c, err := brepconn.Connect(t.Context(), r.dial(), &brepconn.ClientOptions{Identity: testenv.NumberedIdentity(1), Expect: &pin})
+		c, err := brepclient.Connect(t.Context(), r.dial(), &brepclient.ClientOptions{Identity: testenv.NumberedIdentity(1), Expect: &pin})
 		require.NoError(t, err)
 		require.Equal(t, handshake.Relay{Key: pin, Version: 2}, c.Relay())
 	})

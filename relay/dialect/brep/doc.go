@@ -2,8 +2,7 @@
 // frames with a 120-byte header (spec brep.md, and spec native.md for extended sessions).
 //
 // [Dialect] is the server side. Pass it to a relay.Server, which owns the connections.
-// [brepconn.Client] is the client side of a single connection.
-// Package client adds reconnecting, resending, signing and sealing.
+// Package client is the other side.
 //
 // A session is legacy after handshake v1, and extended after v2. A legacy peer sees only close
 // codes and the five frame types of version 1. Their flags and ID are zero, unless another

@@ -9,9 +9,10 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -43,14 +44,16 @@ func version(url string, key crypto.PublicKey) string {
 	if err != nil {
 		return err.Error()
 	}
-	conn, err := ws.Dialer(strings.Replace(url, "http", "ws", 1)+"/relay", nil)(context.Background())
+	var login handshake.Relay
+	c, err := client.New(context.Background(), &client.Config{
+		Identity: id,
+		Dial:     ws.Dialer(strings.Replace(url, "http", "ws", 1)+"/relay", nil),
+		Relay:    &key,
+		Trace:    &client.Trace{Connected: func(r handshake.Relay) { login = r }},
+	})
 	if err != nil {
 		return err.Error()
 	}
-	c, err := brepconn.Connect(context.Background(), conn, &brepconn.ClientOptions{Identity: id, Expect: &key})
-	if err != nil {
-		return err.Error()
-	}
-	defer c.Close()
-	return fmt.Sprint("logged in, handshake v", c.Relay().Version)
+	c.Close()
+	return fmt.Sprint("logged in, handshake v", login.Version)
 }

@@ -23,11 +23,11 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // A hookedStore lets a test interfere with a store. Its hooks are set while the relay is idle.
@@ -120,7 +120,7 @@ func TestSimultaneousLargeAppendsWaitForTheStore(t *testing.T) {
 		r.host()
 		store.commit = func(done func()) { commits <- done }
 		for range writers {
-			c, err := brepconn.Connect(t.Context(), r.dial(), &brepconn.ClientOptions{Identity: groupMember, Secondary: true})
+			c, err := brepclient.Connect(t.Context(), r.dial(), &brepclient.ClientOptions{Identity: groupMember, Secondary: true})
 			require.NoError(t, err)
 			p := newLogPeer(&peer{Client: c, t: t, id: groupMember})
 			require.NoError(t, p.Send(t.Context(), p.entry(feed, strings.Repeat("x", 4_000_000))))
@@ -140,7 +140,7 @@ func TestLiveReadersShareOneReadOfTheStore(t *testing.T) {
 		owner.add(feed, "a")
 		reads := make(map[*logPeer]*frame.Brep)
 		for range 20 {
-			c, err := brepconn.Connect(t.Context(), r.dial(), &brepconn.ClientOptions{Identity: groupMember, Secondary: true})
+			c, err := brepclient.Connect(t.Context(), r.dial(), &brepclient.ClientOptions{Identity: groupMember, Secondary: true})
 			require.NoError(t, err)
 			p := newLogPeer(&peer{Client: c, t: t, id: groupMember})
 			reads[p] = p.follow(feed, logs.Anchor{})
@@ -210,7 +210,7 @@ func TestSlowReaderHoldsLittleMemory(t *testing.T) {
 
 func TestPagesPassUnacknowledgedLetters(t *testing.T) {
 	logBubble(t, func(s *relay.Server) { s.Limits.WindowMessages = 1 }, func(t *testing.T, r *rig, owner *logPeer) {
-		c, err := brepconn.Connect(t.Context(), r.dial(), &brepconn.ClientOptions{Identity: groupMember, ManualAck: true})
+		c, err := brepclient.Connect(t.Context(), r.dial(), &brepclient.ClientOptions{Identity: groupMember, ManualAck: true})
 		require.NoError(t, err)
 		member := newLogPeer(&peer{Client: c, t: t, id: groupMember})
 		key := groupMember.Public()

@@ -15,11 +15,11 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -194,7 +194,7 @@ func (c sourcedConn) RemoteAddr() net.Addr { return c.remote }
 func (r *rig) logPeerAt(id *crypto.Identity, host byte) *logPeer {
 	near, far := pipe.New()
 	r.server.Speak(r).HandleConn(sourcedConn{far, &net.TCPAddr{IP: net.IPv4(192, 0, 2, host)}})
-	c, err := brepconn.Connect(r.t.Context(), near, &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(r.t.Context(), near, &brepclient.ClientOptions{Identity: id})
 	require.NoError(r.t, err)
 	return newLogPeer(&peer{Client: c, t: r.t, id: id})
 }

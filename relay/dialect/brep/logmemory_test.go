@@ -22,6 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
@@ -130,7 +131,7 @@ func (r *smallRelay) streamPeerAt(id *crypto.Identity, host byte) streamPeer {
 	}
 	near, far := net.Pipe()
 	r.server.Speak(r.rig).HandleConn(framed(remoteConn{far, &net.TCPAddr{IP: net.IPv4(192, 0, 2, host)}}))
-	c, err := brepconn.Connect(r.t.Context(), framed(near), &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(r.t.Context(), framed(near), &brepclient.ClientOptions{Identity: id})
 	require.NoError(r.t, err)
 	return streamPeer{newLogPeer(&peer{Client: c, t: r.t, id: id}), near}
 }

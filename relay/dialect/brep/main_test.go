@@ -12,10 +12,10 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -108,7 +108,7 @@ func (r *rig) login(id *crypto.Identity, form uint8) *peer {
 // the relay's key, as from a legacy relay, so that it answers with v1.
 func (r *rig) tryLogin(id *crypto.Identity, form uint8) (*peer, error) {
 	conn := &tap{Conn: r.dial(), keyless: form == formLegacy}
-	c, err := brepconn.Connect(context.Background(), conn, &brepconn.ClientOptions{Identity: id, AllowLegacy: conn.keyless})
+	c, err := brepclient.Connect(context.Background(), conn, &brepclient.ClientOptions{Identity: id, AllowLegacy: conn.keyless})
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (c *tap) Read() (transport.Kind, []byte, error) {
 
 // A peer is a Client in a test.
 type peer struct {
-	*brepconn.Client
+	*brepclient.Client
 	t   testing.TB
 	id  *crypto.Identity
 	raw *tap

@@ -12,8 +12,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -31,7 +31,7 @@ func (c optionConn) Write(k transport.Kind, msgs [][]byte) (int, error) {
 }
 
 func (r *rig) loginWith(id *crypto.Identity, options uint8) *peer {
-	c, err := brepconn.Connect(r.t.Context(), optionConn{r.dial(), options}, &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(r.t.Context(), optionConn{r.dial(), options}, &brepclient.ClientOptions{Identity: id})
 	require.NoError(r.t, err)
 	synctest.Wait()
 	return &peer{Client: c, t: r.t, id: id}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -33,7 +33,7 @@ func (r *rig) loginFrom(ip string) *peer {
 	id := testenv.Identity(r.t)
 	near, far := pipe.New()
 	r.server.Speak(r).HandleConn(connFrom{far, ip})
-	c, err := brepconn.Connect(r.t.Context(), near, &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(r.t.Context(), near, &brepclient.ClientOptions{Identity: id})
 	require.NoError(r.t, err)
 	return &peer{Client: c, t: r.t, id: id, raw: &tap{Conn: near}}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -35,7 +35,7 @@ func (b *BenchOptions) frameSize() int { return frame.BrepHeaderSize + sealedHea
 
 // A pair is a sender and its recipient.
 type pair struct {
-	from, to *brepconn.Client
+	from, to *brepclient.Client
 	payload  []byte
 	slots    chan struct{} // holds a token for each message in flight
 	took     histogram     // owned by the recipient until it is done
@@ -142,7 +142,7 @@ func (b *BenchOptions) connect(ctx context.Context, dial transport.Dialer) (*pai
 }
 
 // client logs in with a new identity.
-func (b *BenchOptions) client(ctx context.Context, dial transport.Dialer) (*brepconn.Client, crypto.PublicKey, error) {
+func (b *BenchOptions) client(ctx context.Context, dial transport.Dialer) (*brepclient.Client, crypto.PublicKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	id, err := crypto.GenerateIdentity()
@@ -153,7 +153,7 @@ func (b *BenchOptions) client(ctx context.Context, dial transport.Dialer) (*brep
 	if err != nil {
 		return nil, crypto.PublicKey{}, err
 	}
-	c, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{Identity: id, Expect: b.RelayKey, Token: b.Token})
+	c, err := brepclient.Connect(ctx, conn, &brepclient.ClientOptions{Identity: id, Expect: b.RelayKey, Token: b.Token})
 	return c, id.Public(), err
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -21,7 +21,7 @@ import (
 // a goroutine until it is closed.
 type Client struct {
 	id       *crypto.Identity
-	client   *brepconn.Client
+	client   *brepclient.Client
 	frames   chan frame.Brep // payloads are copies; closed after err is set
 	err      error
 	requests int64 // the number of the latest request
@@ -30,15 +30,15 @@ type Client struct {
 // Login connects a Client. It presents the token of ctx, if there is one, and requires the relay key
 // expect unless that is nil.
 func Login(ctx context.Context, dial transport.Dialer, id *crypto.Identity, expect *crypto.PublicKey) (*Client, error) {
-	return loginWith(ctx, dial, &brepconn.ClientOptions{Identity: id, Expect: expect, Token: transport.TokenOf(ctx)})
+	return loginWith(ctx, dial, &brepclient.ClientOptions{Identity: id, Expect: expect, Token: transport.TokenOf(ctx)})
 }
 
-func loginWith(ctx context.Context, dial transport.Dialer, o *brepconn.ClientOptions) (*Client, error) {
+func loginWith(ctx context.Context, dial transport.Dialer, o *brepclient.ClientOptions) (*Client, error) {
 	conn, err := dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	session, err := brepconn.Connect(ctx, conn, o)
+	session, err := brepclient.Connect(ctx, conn, o)
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // This file checks the features of sessions with handshake v2 (spec native.md).
@@ -74,7 +74,7 @@ func (d *doctor) checkAck(ctx context.Context) (status, text, advice string) {
 		case receipt.Status != frame.ReceiptAcknowledged:
 			continue // a receipt from the relay, not the recipient
 		}
-		if err := brepconn.VerifyAck(&receipt, d.sender.id.Public(), d.recipient.id.Public()); err != nil {
+		if err := brepclient.VerifyAck(&receipt, d.sender.id.Public(), d.recipient.id.Public()); err != nil {
 			return statusFail, "a receipt that the recipient has not signed: " + err.Error(), "the relay lies, or is damaged: use another"
 		}
 		return statusOK, fmt.Sprintf("a message and the receipt that its recipient has signed take %v", since(start)), ""

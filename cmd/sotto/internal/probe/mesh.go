@@ -13,8 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/netconn"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // MeshOptions holds the arguments of sotto mesh.
@@ -66,7 +66,7 @@ func (o *MeshOptions) logIn(ctx context.Context, ask func(context.Context, *Clie
 	if err != nil {
 		return err
 	}
-	c, err := loginWith(ctx, dial, &brepconn.ClientOptions{Identity: id, Expect: expect, Token: o.Token, Secondary: true, ManualAck: true})
+	c, err := loginWith(ctx, dial, &brepclient.ClientOptions{Identity: id, Expect: expect, Token: o.Token, Secondary: true, ManualAck: true})
 	if err != nil {
 		return err
 	}

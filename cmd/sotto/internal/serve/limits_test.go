@@ -15,9 +15,9 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -91,7 +91,7 @@ func TestOutboxLimits(t *testing.T) {
 		require.NoError(t, err)
 		conn, err := dial(t.Context())
 		require.NoError(t, err)
-		frozen, err := brepconn.Connect(t.Context(), conn, &brepconn.ClientOptions{Identity: ids[1]})
+		frozen, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: ids[1]})
 		require.NoError(t, err)
 		var last frame.ReceiptStatus
 		for range 200 { // more than a pipe holds

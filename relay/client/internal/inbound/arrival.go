@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/brepstore"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -18,10 +18,10 @@ type Arrival struct {
 	Deadline time.Time // may be zero
 	Waited   int64     // since when it has waited at the relay, in ms by the relay's clock, or zero
 
-	Session *brepconn.Client // that delivered it most recently
-	Frame   frame.Brep       // without the payload
-	Key     store.LetterKey  // zero if its repeats cannot be recognized
-	Kept    bool             // the relay has it until it is acknowledged
+	Session *brepclient.Client // that delivered it most recently
+	Frame   frame.Brep         // without the payload
+	Key     store.LetterKey    // zero if its repeats cannot be recognized
+	Kept    bool               // the relay has it until it is acknowledged
 
 	// These are set by Take.
 	Attempt int  // how often it has been taken
@@ -43,27 +43,27 @@ type Arrival struct {
 }
 
 // NewArrival returns the arrival of a frame, without its letter.
-func NewArrival(s *brepconn.Client, f *frame.Brep, key store.LetterKey) *Arrival {
+func NewArrival(s *brepclient.Client, f *frame.Brep, key store.LetterKey) *Arrival {
 	a := &Arrival{Session: s, Frame: *f, Key: key, Kept: isKept(s, f)}
 	a.Frame.Payload = nil
 	return a
 }
 
 // isKept reports whether the relay keeps a letter that it has delivered to s until that is acknowledged.
-func isKept(s *brepconn.Client, f *frame.Brep) bool {
+func isKept(s *brepclient.Client, f *frame.Brep) bool {
 	return s.Relay().Version > 1 && f.ID != [16]byte{} && f.Flags&frame.FlagEphemeral == 0
 }
 
 // Acknowledge tells the relay that a letter has been read.
-func (a *Arrival) Acknowledge() { a.answer((*brepconn.Client).Ack) }
+func (a *Arrival) Acknowledge() { a.answer((*brepclient.Client).Ack) }
 
 // Discard deletes a letter at the relay without confirming that it was read.
 func (a *Arrival) Discard() { a.answer(AckUnread) }
 
 // Skip leaves a letter at the relay until the next login.
-func (a *Arrival) Skip() { a.answer((*brepconn.Client).Skip) }
+func (a *Arrival) Skip() { a.answer((*brepclient.Client).Skip) }
 
-func (a *Arrival) answer(send func(*brepconn.Client, *frame.Brep)) {
+func (a *Arrival) answer(send func(*brepclient.Client, *frame.Brep)) {
 	header := &a.Frame
 	if a.Kept && header.Flags&frame.FlagEphemeral != 0 { // the relay keeps a repeat of this ephemeral letter
 		header = new(a.Frame)
@@ -78,7 +78,7 @@ func (a *Arrival) answer(send func(*brepconn.Client, *frame.Brep)) {
 func (a *Arrival) hasKey() bool { return a.Key != store.LetterKey{} }
 
 // AckUnread acknowledges a frame without signing that it was read.
-func AckUnread(s *brepconn.Client, f *frame.Brep) {
+func AckUnread(s *brepclient.Client, f *frame.Brep) {
 	unsigned := *f
 	unsigned.Flags &^= frame.FlagReceipt
 	s.Ack(&unsigned)

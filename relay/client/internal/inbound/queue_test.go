@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -60,7 +60,7 @@ func TestLookaheadWarnsOnceAtItsLimit(t *testing.T) {
 		const size = WindowBytes / 2
 		warningsAfter := func(letters int) int {
 			for range letters {
-				q.Add(&Arrival{Size: size, Kept: true, Session: new(brepconn.Client)}, false)
+				q.Add(&Arrival{Size: size, Kept: true, Session: new(brepclient.Client)}, false)
 				time.Sleep(passAfter)
 				synctest.Wait()
 			}
@@ -106,7 +106,7 @@ func TestOneSendersLineIsBounded(t *testing.T) {
 	}{{true, 1, 5096}, {true, 1 << 20, 48}, {false, 1, 32}} {
 		q := newQueue()
 		q.LearnRelay(0, outbox.Load{Messages: 1000, Bytes: 32 << 20})
-		session := new(brepconn.Client)
+		session := new(brepclient.Client)
 		from := func(sender byte) *Arrival {
 			return &Arrival{Frame: frame.Brep{Sender: [32]byte{sender}}, Size: c.size, Kept: c.kept, Session: session}
 		}
@@ -130,7 +130,7 @@ func TestIdleWorkersSkipNoMoreThanTheRelayStores(t *testing.T) {
 			q, pool := newQueue(), new(Pool)
 			q.LearnRelay(0, outbox.Load{Messages: 1000, Bytes: 32 << 20})
 			for range 1000 {
-				q.Add(&Arrival{Size: c.size, Kept: true, Session: new(brepconn.Client)}, false)
+				q.Add(&Arrival{Size: c.size, Kept: true, Session: new(brepclient.Client)}, false)
 			}
 			running, err := q.Take(t.Context(), pool)
 			require.NoError(t, err)

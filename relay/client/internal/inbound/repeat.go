@@ -2,7 +2,7 @@ package inbound
 
 import (
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -32,7 +32,7 @@ func discardedKey(k store.LetterKey, late bool) store.LetterKey {
 }
 
 // Classify looks up the letter with the key k, which s has delivered in f.
-func (q *Queue) Classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client) Verdict {
+func (q *Queue) Classify(k store.LetterKey, f *frame.Brep, s *brepclient.Client) Verdict {
 	if k == (store.LetterKey{}) {
 		return IsNew
 	}
@@ -57,7 +57,7 @@ func (q *Queue) Classify(k store.LetterKey, f *frame.Brep, s *brepconn.Client) V
 }
 
 // repeat classifies another frame of a letter in the Queue, whose lock the caller holds.
-func (a *Arrival) repeat(f *frame.Brep, s *brepconn.Client) Verdict {
+func (a *Arrival) repeat(f *frame.Brep, s *brepclient.Client) Verdict {
 	switch {
 	case a.Frame.ID != f.ID || !isKept(s, f):
 		return IsSpare

@@ -1,4 +1,4 @@
-package brepconn
+package brepclient
 
 import (
 	"bytes"
@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -83,40 +84,40 @@ func TestReceiveEnds(t *testing.T) {
 		name  string
 		form  uint8
 		relay func(r *fakeRelay)
-		want  error // a *RelayError has to be equal
+		want  error // a *brepconn.RelayError has to be equal
 		final bool
 	}{
 		{"ERROR, then a close", formExtended, func(r *fakeRelay) {
 			r.write(errorFrame(frame.Error{Code: frame.CodeReplaced, Sentence: "a newer login"}))
 			closes(1008, "whatever")(r)
-		}, &RelayError{Code: frame.CodeReplaced, Reason: "a newer login"}, true},
+		}, &brepconn.RelayError{Code: frame.CodeReplaced, Reason: "a newer login"}, true},
 		{"ERROR, then the end of a stream", formExtended, func(r *fakeRelay) {
 			r.write(errorFrame(frame.Error{Code: frame.CodeRateLimited}))
 			closes(0, "")(r)
-		}, &RelayError{Code: frame.CodeRateLimited, Reason: ""}, false},
+		}, &brepconn.RelayError{Code: frame.CodeRateLimited, Reason: ""}, false},
 		{"ERROR, then something else", formExtended, func(r *fakeRelay) {
 			r.write(errorFrame(frame.Error{Code: frame.CodeDenied}))
 			r.write(&frame.Brep{Type: frame.TypePong})
 			closes(1013, "")(r)
-		}, &RelayError{Code: frame.CodeOverloaded, Reason: ""}, false},
+		}, &brepconn.RelayError{Code: frame.CodeOverloaded, Reason: ""}, false},
 		{"ERROR about a frame", formExtended, func(r *fakeRelay) {
 			r.write(errorFrame(frame.Error{Code: frame.CodeDenied, ID: [16]byte{1}}))
 			closes(1001, "going-away")(r)
-		}, &RelayError{Code: frame.CodeGoingAway, Reason: "going-away"}, false},
+		}, &brepconn.RelayError{Code: frame.CodeGoingAway, Reason: "going-away"}, false},
 		{"no end of a sentence", formExtended, func(r *fakeRelay) {
 			r.write(errorFrame(frame.Error{Code: frame.CodeDenied, Sentence: strings.Repeat("é", 1000)}))
 			closes(1008, "")(r)
-		}, &RelayError{Code: frame.CodeDenied, Reason: strings.Repeat("é", 61)}, true},
+		}, &brepconn.RelayError{Code: frame.CodeDenied, Reason: strings.Repeat("é", 61)}, true},
 		{"ERROR that is none", formExtended, func(r *fakeRelay) {
 			r.write(&frame.Brep{Type: frame.TypeError, Payload: []byte{1}})
 			closes(1008, "")(r)
-		}, &RelayError{Code: frame.CodeDenied, Reason: ""}, true},
-		{"1008 with a code's name", formLegacy, closes(1008, "rate-limited"), &RelayError{Code: frame.CodeRateLimited, Reason: "rate-limited"}, false},
-		{"1008", formLegacy, closes(1008, "replaced by a newer login"), &RelayError{Code: frame.CodeDenied, Reason: "replaced by a newer login"}, true},
-		{"1002", formLegacy, closes(1002, ""), &RelayError{Code: frame.CodeMalformed, Reason: ""}, false},
-		{"1003", formLegacy, closes(1003, ""), &RelayError{Code: frame.CodeMalformed, Reason: ""}, false},
-		{"1009", formLegacy, closes(1009, ""), &RelayError{Code: frame.CodeTooLarge, Reason: ""}, false},
-		{"1011", formLegacy, closes(1011, ""), &RelayError{Code: frame.CodeInternal, Reason: ""}, false},
+		}, &brepconn.RelayError{Code: frame.CodeDenied, Reason: ""}, true},
+		{"1008 with a code's name", formLegacy, closes(1008, "rate-limited"), &brepconn.RelayError{Code: frame.CodeRateLimited, Reason: "rate-limited"}, false},
+		{"1008", formLegacy, closes(1008, "replaced by a newer login"), &brepconn.RelayError{Code: frame.CodeDenied, Reason: "replaced by a newer login"}, true},
+		{"1002", formLegacy, closes(1002, ""), &brepconn.RelayError{Code: frame.CodeMalformed, Reason: ""}, false},
+		{"1003", formLegacy, closes(1003, ""), &brepconn.RelayError{Code: frame.CodeMalformed, Reason: ""}, false},
+		{"1009", formLegacy, closes(1009, ""), &brepconn.RelayError{Code: frame.CodeTooLarge, Reason: ""}, false},
+		{"1011", formLegacy, closes(1011, ""), &brepconn.RelayError{Code: frame.CodeInternal, Reason: ""}, false},
 		{"1000", formLegacy, closes(1000, ""), new(transport.CloseError), false},
 		{"malformed", formExtended, func(r *fakeRelay) {
 			_, err := r.conn.Write(0, [][]byte{make([]byte, 200)})
@@ -145,8 +146,8 @@ func TestReceiveEnds(t *testing.T) {
 				for err == nil {
 					_, err = client.Receive()
 				}
-				var re *RelayError
-				if want, ok := c.want.(*RelayError); ok {
+				var re *brepconn.RelayError
+				if want, ok := c.want.(*brepconn.RelayError); ok {
 					require.Equal(t, want, err)
 					require.Equal(t, c.final, want.Final())
 				} else if _, ok := c.want.(*transport.CloseError); ok {
@@ -425,14 +426,4 @@ func TestClientPings(t *testing.T) {
 		_, _, err = r.conn.Read()
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 	})
-}
-
-func TestRelayErrorText(t *testing.T) {
-	require.Equal(t, "brep: the relay refuses: denied", (&RelayError{Code: frame.CodeDenied}).Error())
-	require.Equal(t, "brep: the relay refuses: denied", (&RelayError{Code: frame.CodeDenied, Reason: "denied"}).Error())
-	require.Equal(t, `brep: the relay refuses: denied: "a\nb"`, (&RelayError{Code: frame.CodeDenied, Reason: "a\nb"}).Error())
-	for c := frame.CodeMalformed; c <= frame.CodeInternal; c++ {
-		final := c == 3 || c == 4 || c == 5 || c == 17 || c == 18
-		require.Equal(t, final, (&RelayError{Code: c}).Final(), "%v", c)
-	}
 }

@@ -1,4 +1,4 @@
-package brepconn
+package brepclient
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -99,7 +100,7 @@ type Client struct {
 
 	// Owned by the goroutine in Receive.
 	returned frame.Brep    // the latest message, without its payload, if Receive is to acknowledge it
-	last     *RelayError   // what the latest frame said, if that was an ERROR about no frame in particular
+	last     *brepconn.RelayError   // what the latest frame said, if that was an ERROR about no frame in particular
 	interval time.Duration // of PINGs; zero: none, and what follows is not used
 	heard    time.Time     // when the latest frame came, or reading began
 	nextPing time.Time
@@ -112,7 +113,7 @@ type Client struct {
 //
 // If the client rejects the relay, the error is a *handshake.Error, which may wrap
 // handshake.ErrLegacyRelay or a *handshake.KeyMismatchError. If the relay rejects the client,
-// it is a [*RelayError]. After a timeout or cancellation, it wraps the context's error.
+// it is a [*brepconn.RelayError]. After a timeout or cancellation, it wraps the context's error.
 func Connect(ctx context.Context, conn transport.Conn, o *ClientOptions) (*Client, error) {
 	timeout := o.HandshakeTimeout
 	if timeout <= 0 {
@@ -259,7 +260,7 @@ func (c *Client) Send(ctx context.Context, frames ...*frame.Brep) error {
 //
 // transport.ErrTooLarge reports a frame that exceeded the read limit and was skipped; the
 // session continues. After any other error, the connection is closed. The error is a
-// [*RelayError] if the relay gave a reason: a close code, or a final GOAWAY or ERROR frame
+// [*brepconn.RelayError] if the relay gave a reason: a close code, or a final GOAWAY or ERROR frame
 // without a message ID, which Receive has also returned. After Close it is net.ErrClosed.
 func (c *Client) Receive() (frame.Brep, error) {
 	c.ack(&c.returned, !c.isBatcher)

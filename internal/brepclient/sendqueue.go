@@ -1,4 +1,4 @@
-package brepconn
+package brepclient
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package brepconn
+package brepclient
 
 import (
 	"github.com/sotto-relay/sotto/crypto"
