@@ -1,8 +1,7 @@
-// Command apicompat lists the changes that make a module's API incompatible with a release.
-//
-// It is apidiff with one addition: a type may move to another package if it leaves an alias.
+// Command apicompat checks that a module's API differs from a release's only by the intended breaks.
 //
 // Usage: apicompat RELEASED CURRENT, where both are directories with the source of the module.
+// It reads tools/breaks.txt, which explains its own format, and CHANGELOG.md in CURRENT.
 package main
 
 import (
@@ -32,14 +31,23 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if changes := incompatibleChanges(released, current); len(changes) > 0 {
-		log.Fatalf("incompatible with the API of %s:\n%s", filepath.Base(os.Args[1]), strings.Join(changes, "\n"))
+	list, err := os.ReadFile(filepath.Join(os.Args[2], "tools", "breaks.txt"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	changelog, err := os.ReadFile(filepath.Join(os.Args[2], "CHANGELOG.md"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if report := check(findBreaks(released, current), string(list), string(changelog)); report != "" {
+		log.Fatal(report)
 	}
 }
 
-// load returns the public packages in a directory by their paths.
+// load returns the public packages in a directory, by their paths within the module.
 func load(dir string) (map[string]*types.Package, error) {
-	loaded, err := packages.Load(&packages.Config{Dir: dir, Mode: packages.NeedName | packages.NeedTypes}, "./...")
+	config := &packages.Config{Dir: dir, Mode: packages.NeedName | packages.NeedTypes | packages.NeedModule}
+	loaded, err := packages.Load(config, "./...")
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +57,7 @@ func load(dir string) (map[string]*types.Package, error) {
 	pkgs := make(map[string]*types.Package)
 	for _, p := range loaded {
 		if !strings.Contains(p.PkgPath+"/", "/internal/") {
-			pkgs[p.PkgPath] = p.Types
+			pkgs[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p.Types
 		}
 	}
 	if len(pkgs) == 0 {
@@ -58,39 +66,19 @@ func load(dir string) (map[string]*types.Package, error) {
 	return pkgs, nil
 }
 
-func incompatibleChanges(released, current map[string]*types.Package) (changes []string) {
-	paths := slices.Sorted(maps.Keys(released))
-	for _, path := range paths {
-		if pkg := current[path]; pkg != nil {
-			undoMoves(released[path], pkg)
-		}
-	}
-	for _, path := range paths {
+// findBreaks returns the incompatible changes.
+func findBreaks(released, current map[string]*types.Package) (breaks []string) {
+	for _, path := range slices.Sorted(maps.Keys(released)) {
 		pkg := current[path]
 		if pkg == nil {
-			changes = append(changes, path+": removed")
+			breaks = append(breaks, path+": removed")
 			continue
 		}
 		for _, c := range apidiff.Changes(released[path], pkg).Changes {
 			if !c.Compatible {
-				changes = append(changes, path+": "+c.Message)
+				breaks = append(breaks, path+": "+c.Message)
 			}
 		}
 	}
-	return changes
-}
-
-// undoMoves gives each type that has moved out of pkg its released package and name again. apidiff
-// then compares its fields and methods, instead of reporting every use as a change.
-func undoMoves(old, pkg *types.Package) {
-	for _, name := range old.Scope().Names() {
-		before, wasType := old.Scope().Lookup(name).(*types.TypeName)
-		now, isType := pkg.Scope().Lookup(name).(*types.TypeName)
-		if !wasType || !isType || before.IsAlias() || !now.IsAlias() {
-			continue
-		}
-		if moved, ok := types.Unalias(now.Type()).(*types.Named); ok {
-			*moved.Obj() = *types.NewTypeName(moved.Obj().Pos(), pkg, name, moved)
-		}
-	}
+	return breaks
 }

@@ -1,53 +1,15 @@
 package main
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"go/types"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"testing/fstest"
 )
 
-type module map[string]*types.Package
-
-func (m module) Import(path string) (*types.Package, error) { return m[path], nil }
-
-func (m module) add(t *testing.T, source string) *types.Package {
-	fset := token.NewFileSet()
-	file, err := parser.ParseFile(fset, "", source, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := file.Name.Name
-	if m[path], err = (&types.Config{Importer: m}).Check(path, fset, []*ast.File{file}, nil); err != nil {
-		t.Fatal(err)
-	}
-	return m[path]
-}
-
-func TestMovedTypesAreStillCompared(t *testing.T) {
-	for moved, want := range map[string]string{
-		"type T struct{ A, B int }; func (T) M() {}": "",
-		"type T struct{ B int }; func (T) M() {}":    "p: T.A: removed",
-		"type T struct{ A int }":                     "p: T.M: removed",
-	} {
-		old := module{}.add(t, "package p; type T struct{ A int }; func (T) M() {}; func F(T) {}")
-		current := module{}
-		current.add(t, "package q; "+moved)
-		current.add(t, `package p; import "q"; type T = q.T; func F(T) {}`)
-		got := strings.Join(incompatibleChanges(module{"p": old}, current), "\n")
-		if strings.ReplaceAll(got, "q.", "") != want {
-			t.Errorf("%s: got %q, want %q", moved, got, want)
-		}
-	}
-}
-
 // loadFiles loads a module that consists of the given files.
-func loadFiles(t *testing.T, sources map[string]string) (module, error) {
+func loadFiles(t *testing.T, sources map[string]string) (map[string]*types.Package, error) {
 	files := fstest.MapFS{"go.mod": {Data: []byte("module m\n")}}
 	for name, source := range sources {
 		files[name] = &fstest.MapFile{Data: []byte(source)}
@@ -72,8 +34,8 @@ func TestOnlyPublicPackagesAreCompared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"m/kept: F: removed", "m/lost: removed"}
-	if got := incompatibleChanges(released, current); !slices.Equal(got, want) {
+	want := []string{"kept: F: removed", "lost: removed"}
+	if got := findBreaks(released, current); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

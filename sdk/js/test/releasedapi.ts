@@ -1,4 +1,4 @@
-// Generates test/released/api-COMMIT.ts from the declarations that tsc emits for a release.
+// Generates test/released/api.d.ts from the declarations that tsc emits for a release.
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
@@ -82,14 +82,14 @@ function releasedName({ name, kind }: Declaration): string {
 function checksOf(declaration: Declaration, isTypeOnly: boolean): string[] {
   const { name, kind, text } = declaration;
   const old = releasedName(declaration);
-  if (kind === 'function' || kind === 'const') return [`Fits<typeof ${name}, typeof ${old}>`];
+  if (kind === 'function' || kind === 'const') return [`Misfits<typeof ${name}, typeof ${old}>`];
   const checks: string[] = [];
-  if (!inputs.has(name) && !name.endsWith('Options')) checks.push(`Fits<${name}, ${old}>`);
-  if (!outputs.has(name) && !name.endsWith('Events') && kind !== 'class') checks.push(`Fits<${old}, ${name}>`);
-  if (kind !== 'type') checks.push(`Fits<keyof ${old}, keyof ${name}>`);
+  if (!inputs.has(name) && !name.endsWith('Options')) checks.push(`Misfits<${name}, ${old}>`);
+  if (!outputs.has(name) && !name.endsWith('Events') && kind !== 'class') checks.push(`Misfits<${old}, ${name}>`);
+  if (kind !== 'type') checks.push(`Exclude<keyof ${old}, keyof ${name}>`);
   if (kind === 'class' && !isTypeOnly) {
-    if (text.includes('  static ')) checks.push(`Fits<typeof ${name}, Omit<typeof ${old}, 'prototype'>>`);
-    if (text.includes('  constructor(')) checks.push(`Fits<typeof ${name}, ConstructorOf<typeof ${old}>>`);
+    if (text.includes('  static ')) checks.push(`Misfits<typeof ${name}, Omit<typeof ${old}, 'prototype'>>`);
+    if (text.includes('  constructor(')) checks.push(`Misfits<typeof ${name}, ConstructorOf<typeof ${old}>>`);
   }
   return checks;
 }
@@ -110,7 +110,7 @@ function resolveDependencies(exported: Declaration[]): Declaration[] {
 
 function wrap(line: string): string {
   if (line.length < 130) return line;
-  const head = /^.{1,127}>,(?= Fits)|^.{1,128}[,;|](?= )/.exec(line)?.[0];
+  const head = /^.{1,126}> \|(?= )|^.{1,128}[,;|](?= )/.exec(line)?.[0];
   return head === undefined ? line : `${head}\n${wrap(`   ${line.slice(head.length)}`)}`;
 }
 
@@ -126,21 +126,22 @@ export function describeAPI(commit: string): string {
     const names: string[] = [];
     for (const { name, isTypeOnly } of importsOf(join(dir, types))) {
       if (exported.some((other) => other.name === name)) {
-        checks.push(`  Fits<${name}, import('${path}').${name}>,`);
+        checks.push(`  None<Qualified<'${name}', Misfits<${name}, import('${path}').${name}>>>,`);
         continue;
       }
       const declaration = find(join(dir, types), name)!;
       exported.push(declaration);
       names.push(name);
-      checks.push(`  ${checksOf(declaration, isTypeOnly).join(', ')},`);
-      if (declaration.kind === 'class' && !isTypeOnly) checks.push(`  Fits<'${name}', keyof typeof import('${path}')>,`);
+      const misfits = checksOf(declaration, isTypeOnly);
+      if (declaration.kind === 'class' && !isTypeOnly) misfits.push(`Misfits<'${name}', keyof typeof import('${path}')>`);
+      checks.push(`  None<Qualified<'${name}', ${misfits.join(' | ')}>>,`);
     }
     imports.push(`import type { ${names.join(', ')} } from '${path}';`);
   }
   const dependencies = resolveDependencies(exported);
   const renamed = exported.map((d) => rename(d, releasedName(d)).text);
-  const source = `// The declarations that commit ${commit} exported, without private members. \`npm test\` compiles
-// this file, and so fails if the API no longer fits them. Do not adapt them to a change.
+  const source = `// The declarations that commit ${commit} exported, without private members. releasedapi.test.ts compiles
+// this file, to find where the API no longer fits them. Do not adapt them to a change; list it in tools/breaks.txt.
 // Methods are written as properties, since TypeScript would otherwise accept a narrowed parameter.
 
 /* oxlint-disable max-lines, typescript/no-explicit-any */
@@ -149,7 +150,11 @@ import type { Awareness } from 'y-protocols/awareness';
 import type * as Y from 'yjs';
 ${imports.join('\n')}
 
-type Fits<A extends B, B> = A;
+/** The names of the members in which A does not fit B, or '' if it does not fit for another reason. */
+type Misfits<A, B> = [A] extends [B] ? never : [UnfitMembers<A, B>] extends [never] ? '' : UnfitMembers<A, B>;
+type UnfitMembers<A, B> = keyof { [K in keyof B & string as Pick<A, K & keyof A> extends Pick<B, K> ? never : K]: 0 };
+type Qualified<Name extends string, Member> = Member extends '' ? Name : \`\${Name}.\${Member & string}\`;
+type None<Breaks extends never> = Breaks;
 type ConstructorOf<C extends new (...args: any) => unknown> = new (...args: ConstructorParameters<C>) => unknown;
 
 export type Checks = [

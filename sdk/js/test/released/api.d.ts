@@ -1,5 +1,5 @@
-// The declarations that commit d6342203 exported, without private members. `npm test` compiles
-// this file, and so fails if the API no longer fits them. Do not adapt them to a change.
+// The declarations that commit 0536fc56 exported, without private members. releasedapi.test.ts compiles
+// this file, to find where the API no longer fits them. Do not adapt them to a change; list it in tools/breaks.txt.
 // Methods are written as properties, since TypeScript would otherwise accept a narrowed parameter.
 
 /* oxlint-disable max-lines, typescript/no-explicit-any */
@@ -7,17 +7,17 @@
 import type { Awareness } from 'y-protocols/awareness';
 import type * as Y from 'yjs';
 import type { Client, ClientEvents, ClientOptions, Lifetimes, fingerprint, Identity, IdentityKeys, Key, parseKey, parseRelayURL,
-    normalizeRelayURL, formatPairing, Pairing, parsePairing, OwnCode, RelayCode, SottoError, Off, AcceptFile, FileOffer,
-    FileProgress, SendFileOptions, ChangeOptions, Group, GroupName, parseGroupName, GroupTopics, Names, Suite, RelayInfo,
-    IdentityRecords, RecordChange, RecordEvents, RecordOptions, Body, FileBody, JSONBody, Letter, Protection, Status, Presence,
-    Watch, Gap, GroupOption, JoinedRoom, Publication, Room, RoomEvents, Receipt, SendOptions, Server, WebSocketClass,
-    WebSocketLike, IndexedDBStorage, MemoryStorage, Storage, WebStorage, Persistence, persistence, requestPersistence,
-    checkPlatform, loadIdentity, loadOrCreateIdentity, replaceIdentity, saveIdentity, formatRecoveryKey, parseRecoveryKey,
-    ClockSkew, Unreadable, ExtraHeaders, Token } from '../../src/index.js';
+    normalizeRelayURL, formatPairing, Pairing, parsePairing, MovedError, OwnCode, RelayCode, SottoError, ErrorDetail, Off,
+    AcceptFile, FileOffer, FileProgress, SendFileOptions, ChangeOptions, Group, GroupName, parseGroupName, GroupTopics, Names,
+    Suite, RelayInfo, IdentityRecords, RecordChange, RecordEvents, RecordOptions, Body, FileBody, JSONBody, Letter, Protection,
+    Status, Presence, Watch, Gap, GroupOption, JoinedRoom, Publication, Room, RoomEvents, Outgoing, Receipt, SendOptions, Server,
+    WebSocketClass, WebSocketLike, IndexedDBStorage, MemoryStorage, Storage, WebStorage, Persistence, persistence,
+    requestPersistence, checkPlatform, loadIdentity, loadOrCreateIdentity, replaceIdentity, saveIdentity, formatRecoveryKey,
+    parseRecoveryKey, ClockSkew, Unreadable, ExtraHeaders, Token, ShutdownError, Warning } from '../../src/index.js';
 import type { CallContext, Handler, CallError, CallOutcome, Channel, CallOptions, Channels, ChannelsOptions, Allow, allow,
     allowAll, Listener } from '../../src/channel/index.js';
-import type { Chat, ChatOptions, openChat, chatLog, parseItem, ChatFile, encodeMessage, Message, messagesOf, findToken,
-    hideToken } from '../../src/chat/index.js';
+import type { Chat, ChatOptions, openChat, Deletion, chatLog, parseItem, ChatFile, encodeMessage, Message, messagesOf, ChatPage,
+    Title, titleAfter, findToken, hideToken, Update } from '../../src/chat/index.js';
 import type { followAttention, DeviceLog, DeviceLogEntry, SharedMap, SharedMapEvents } from '../../src/devices/index.js';
 import type { typedByContent, preparePhoto, Spool, openFile, OpenFileOptions, StoredFile, FileContent, erasePublicFile,
     openPublicFile, putFile, PutFileOptions, FileRef, parseRef, eraseFile } from '../../src/files/index.js';
@@ -31,238 +31,315 @@ import type { Code, parseCode, Contact, exchangeContacts, devicePurpose, Offer, 
     ReceiveOptions, UnconfirmedError, PurposeError, Confirm, Question, Invitation, invite, InviteOptions, join, JoinOptions,
     PairingOptions } from '../../src/pairing/index.js';
 import type { PushEntry, PushHint, PushMessage, disablePush, enablePush, notify, onNotificationClick, PushState, pushState,
-    resumePush, updatePush, PushLog, PushOptions, ConnectOptions, connectWhenNeeded, handlePush, HandlePushOptions,
-    PushNotification, WorkerConnection } from '../../src/push/index.js';
+    resumePush, silenceOthers, updatePush, PushLog, PushOptions, admitNewcomers, Admission, ConnectOptions, connectWhenNeeded,
+    handlePush, HandlePushOptions, PushNotification, WorkerConnection } from '../../src/push/index.js';
 import type { ProviderEvents, ProviderOptions, SottoProvider } from '../../src/yjs/index.js';
 
-type Fits<A extends B, B> = A;
+/** The names of the members in which A does not fit B, or '' if it does not fit for another reason. */
+type Misfits<A, B> = [A] extends [B] ? never : [UnfitMembers<A, B>] extends [never] ? '' : UnfitMembers<A, B>;
+type UnfitMembers<A, B> = keyof { [K in keyof B & string as Pick<A, K & keyof A> extends Pick<B, K> ? never : K]: 0 };
+type Qualified<Name extends string, Member> = Member extends '' ? Name : `${Name}.${Member & string}`;
+type None<Breaks extends never> = Breaks;
 type ConstructorOf<C extends new (...args: any) => unknown> = new (...args: ConstructorParameters<C>) => unknown;
 
 export type Checks = [
-  Fits<Client, ReleasedClient>, Fits<keyof ReleasedClient, keyof Client>,
-    Fits<typeof Client, ConstructorOf<typeof ReleasedClient>>,
-  Fits<'Client', keyof typeof import('../../src/index.js')>,
-  Fits<ClientEvents, ReleasedClientEvents>, Fits<keyof ReleasedClientEvents, keyof ClientEvents>,
-  Fits<ReleasedClientOptions, ClientOptions>, Fits<keyof ReleasedClientOptions, keyof ClientOptions>,
-  Fits<Lifetimes, ReleasedLifetimes>, Fits<keyof ReleasedLifetimes, keyof Lifetimes>,
-  Fits<typeof fingerprint, typeof releasedFingerprint>,
-  Fits<Identity, ReleasedIdentity>, Fits<keyof ReleasedIdentity, keyof Identity>,
-    Fits<typeof Identity, Omit<typeof ReleasedIdentity, 'prototype'>>,
-  Fits<'Identity', keyof typeof import('../../src/index.js')>,
-  Fits<IdentityKeys, ReleasedIdentityKeys>, Fits<ReleasedIdentityKeys, IdentityKeys>,
-    Fits<keyof ReleasedIdentityKeys, keyof IdentityKeys>,
-  Fits<Key, ReleasedKey>, Fits<ReleasedKey, Key>,
-  Fits<typeof parseKey, typeof releasedParseKey>,
-  Fits<typeof parseRelayURL, typeof releasedParseRelayURL>,
-  Fits<typeof normalizeRelayURL, typeof releasedNormalizeRelayURL>,
-  Fits<typeof formatPairing, typeof releasedFormatPairing>,
-  Fits<Pairing, ReleasedPairing>, Fits<ReleasedPairing, Pairing>, Fits<keyof ReleasedPairing, keyof Pairing>,
-  Fits<typeof parsePairing, typeof releasedParsePairing>,
-  Fits<OwnCode, ReleasedOwnCode>, Fits<ReleasedOwnCode, OwnCode>,
-  Fits<RelayCode, ReleasedRelayCode>, Fits<ReleasedRelayCode, RelayCode>,
-  Fits<SottoError, ReleasedSottoError>, Fits<keyof ReleasedSottoError, keyof SottoError>,
-    Fits<typeof SottoError, ConstructorOf<typeof ReleasedSottoError>>,
-  Fits<'SottoError', keyof typeof import('../../src/index.js')>,
-  Fits<Off, ReleasedOff>, Fits<ReleasedOff, Off>,
-  Fits<ReleasedAcceptFile, AcceptFile>,
-  Fits<FileOffer, ReleasedFileOffer>, Fits<ReleasedFileOffer, FileOffer>, Fits<keyof ReleasedFileOffer, keyof FileOffer>,
-  Fits<FileProgress, ReleasedFileProgress>, Fits<ReleasedFileProgress, FileProgress>,
-    Fits<keyof ReleasedFileProgress, keyof FileProgress>,
-  Fits<ReleasedSendFileOptions, SendFileOptions>, Fits<keyof ReleasedSendFileOptions, keyof SendFileOptions>,
-  Fits<ReleasedChangeOptions, ChangeOptions>, Fits<keyof ReleasedChangeOptions, keyof ChangeOptions>,
-  Fits<Group, ReleasedGroup>, Fits<keyof ReleasedGroup, keyof Group>,
-  Fits<GroupName, ReleasedGroupName>, Fits<ReleasedGroupName, GroupName>, Fits<keyof ReleasedGroupName, keyof GroupName>,
-  Fits<typeof parseGroupName, typeof releasedParseGroupName>,
-  Fits<GroupTopics, ReleasedGroupTopics>, Fits<keyof ReleasedGroupTopics, keyof GroupTopics>,
-  Fits<Names, ReleasedNames>, Fits<ReleasedNames, Names>,
-  Fits<Suite, ReleasedSuite>, Fits<ReleasedSuite, Suite>,
-  Fits<RelayInfo, ReleasedRelayInfo>, Fits<ReleasedRelayInfo, RelayInfo>, Fits<keyof ReleasedRelayInfo, keyof RelayInfo>,
-  Fits<IdentityRecords, ReleasedIdentityRecords>, Fits<keyof ReleasedIdentityRecords, keyof IdentityRecords>,
-  Fits<ReleasedRecordChange, RecordChange>,
-  Fits<RecordEvents, ReleasedRecordEvents>, Fits<keyof ReleasedRecordEvents, keyof RecordEvents>,
-  Fits<ReleasedRecordOptions, RecordOptions>, Fits<keyof ReleasedRecordOptions, keyof RecordOptions>,
-  Fits<Body, ReleasedBody>, Fits<ReleasedBody, Body>,
-  Fits<FileBody, ReleasedFileBody>, Fits<ReleasedFileBody, FileBody>, Fits<keyof ReleasedFileBody, keyof FileBody>,
-  Fits<JSONBody, ReleasedJSONBody>, Fits<ReleasedJSONBody, JSONBody>, Fits<keyof ReleasedJSONBody, keyof JSONBody>,
-  Fits<Letter, ReleasedLetter>, Fits<keyof ReleasedLetter, keyof Letter>,
-    Fits<typeof Letter, ConstructorOf<typeof ReleasedLetter>>,
-  Fits<'Letter', keyof typeof import('../../src/index.js')>,
-  Fits<Protection, ReleasedProtection>, Fits<ReleasedProtection, Protection>,
-  Fits<Status, ReleasedStatus>, Fits<ReleasedStatus, Status>,
-  Fits<Presence, ReleasedPresence>, Fits<keyof ReleasedPresence, keyof Presence>,
-  Fits<Watch, ReleasedWatch>, Fits<keyof ReleasedWatch, keyof Watch>,
-  Fits<Gap, ReleasedGap>, Fits<ReleasedGap, Gap>, Fits<keyof ReleasedGap, keyof Gap>,
-  Fits<GroupOption, ReleasedGroupOption>, Fits<ReleasedGroupOption, GroupOption>,
-  Fits<JoinedRoom, ReleasedJoinedRoom>, Fits<keyof ReleasedJoinedRoom, keyof JoinedRoom>,
-  Fits<Publication, ReleasedPublication>, Fits<ReleasedPublication, Publication>,
-    Fits<keyof ReleasedPublication, keyof Publication>,
-  Fits<Room, ReleasedRoom>, Fits<ReleasedRoom, Room>, Fits<keyof ReleasedRoom, keyof Room>,
-  Fits<RoomEvents, ReleasedRoomEvents>, Fits<keyof ReleasedRoomEvents, keyof RoomEvents>,
-  Fits<Receipt, ReleasedReceipt>, Fits<ReleasedReceipt, Receipt>, Fits<keyof ReleasedReceipt, keyof Receipt>,
-  Fits<ReleasedSendOptions, SendOptions>, Fits<keyof ReleasedSendOptions, keyof SendOptions>,
-  Fits<Server, ReleasedServer>, Fits<ReleasedServer, Server>, Fits<keyof ReleasedServer, keyof Server>,
-  Fits<WebSocketClass, ReleasedWebSocketClass>, Fits<ReleasedWebSocketClass, WebSocketClass>,
-  Fits<WebSocketLike, ReleasedWebSocketLike>, Fits<ReleasedWebSocketLike, WebSocketLike>,
-    Fits<keyof ReleasedWebSocketLike, keyof WebSocketLike>,
-  Fits<IndexedDBStorage, ReleasedIndexedDBStorage>, Fits<keyof ReleasedIndexedDBStorage, keyof IndexedDBStorage>,
-    Fits<typeof IndexedDBStorage, ConstructorOf<typeof ReleasedIndexedDBStorage>>,
-  Fits<'IndexedDBStorage', keyof typeof import('../../src/index.js')>,
-  Fits<MemoryStorage, ReleasedMemoryStorage>, Fits<keyof ReleasedMemoryStorage, keyof MemoryStorage>,
-  Fits<'MemoryStorage', keyof typeof import('../../src/index.js')>,
-  Fits<Storage, ReleasedStorage>, Fits<ReleasedStorage, Storage>, Fits<keyof ReleasedStorage, keyof Storage>,
-  Fits<WebStorage, ReleasedWebStorage>, Fits<keyof ReleasedWebStorage, keyof WebStorage>,
-    Fits<typeof WebStorage, ConstructorOf<typeof ReleasedWebStorage>>,
-  Fits<'WebStorage', keyof typeof import('../../src/index.js')>,
-  Fits<Persistence, ReleasedPersistence>, Fits<ReleasedPersistence, Persistence>,
-  Fits<typeof persistence, typeof releasedPersistence>,
-  Fits<typeof requestPersistence, typeof releasedRequestPersistence>,
-  Fits<typeof checkPlatform, typeof releasedCheckPlatform>,
-  Fits<typeof loadIdentity, typeof releasedLoadIdentity>,
-  Fits<typeof loadOrCreateIdentity, typeof releasedLoadOrCreateIdentity>,
-  Fits<typeof replaceIdentity, typeof releasedReplaceIdentity>,
-  Fits<typeof saveIdentity, typeof releasedSaveIdentity>,
-  Fits<typeof formatRecoveryKey, typeof releasedFormatRecoveryKey>,
-  Fits<typeof parseRecoveryKey, typeof releasedParseRecoveryKey>,
-  Fits<ClockSkew, ReleasedClockSkew>, Fits<keyof ReleasedClockSkew, keyof ClockSkew>,
-  Fits<Unreadable, ReleasedUnreadable>, Fits<keyof ReleasedUnreadable, keyof Unreadable>,
-  Fits<ReleasedExtraHeaders, ExtraHeaders>,
-  Fits<ReleasedToken, Token>,
-  Fits<CallContext, ReleasedCallContext>, Fits<keyof ReleasedCallContext, keyof CallContext>,
-  Fits<ReleasedHandler, Handler>,
-  Fits<CallError, ReleasedCallError>, Fits<keyof ReleasedCallError, keyof CallError>,
-  Fits<'CallError', keyof typeof import('../../src/channel/index.js')>,
-  Fits<CallOutcome, ReleasedCallOutcome>, Fits<ReleasedCallOutcome, CallOutcome>,
-  Fits<Channel, ReleasedChannel>, Fits<keyof ReleasedChannel, keyof Channel>,
-  Fits<ReleasedCallOptions, CallOptions>, Fits<keyof ReleasedCallOptions, keyof CallOptions>,
-  Fits<Channels, ReleasedChannels>, Fits<keyof ReleasedChannels, keyof Channels>,
-    Fits<typeof Channels, ConstructorOf<typeof ReleasedChannels>>,
-  Fits<'Channels', keyof typeof import('../../src/channel/index.js')>,
-  Fits<ReleasedChannelsOptions, ChannelsOptions>, Fits<keyof ReleasedChannelsOptions, keyof ChannelsOptions>,
-  Fits<ReleasedAllow, Allow>,
-  Fits<typeof allow, typeof releasedAllow>,
-  Fits<typeof allowAll, typeof releasedAllowAll>,
-  Fits<Listener, ReleasedListener>, Fits<keyof ReleasedListener, keyof Listener>,
-  Fits<Chat, ReleasedChat>, Fits<keyof ReleasedChat, keyof Chat>,
-  Fits<ReleasedChatOptions, ChatOptions>, Fits<keyof ReleasedChatOptions, keyof ChatOptions>,
-  Fits<typeof openChat, typeof releasedOpenChat>,
-  Fits<typeof chatLog, typeof releasedChatLog>,
-  Fits<typeof parseItem, typeof releasedParseItem>,
-  Fits<ChatFile, ReleasedChatFile>, Fits<ReleasedChatFile, ChatFile>, Fits<keyof ReleasedChatFile, keyof ChatFile>,
-  Fits<typeof encodeMessage, typeof releasedEncodeMessage>,
-  Fits<Message, ReleasedMessage>, Fits<ReleasedMessage, Message>, Fits<keyof ReleasedMessage, keyof Message>,
-  Fits<typeof messagesOf, typeof releasedMessagesOf>,
-  Fits<typeof findToken, typeof releasedFindToken>,
-  Fits<typeof hideToken, typeof releasedHideToken>,
-  Fits<typeof followAttention, typeof releasedFollowAttention>,
-  Fits<DeviceLog, ReleasedDeviceLog>, Fits<keyof ReleasedDeviceLog, keyof DeviceLog>,
-    Fits<typeof DeviceLog, ConstructorOf<typeof ReleasedDeviceLog>>,
-  Fits<'DeviceLog', keyof typeof import('../../src/devices/index.js')>,
-  Fits<DeviceLogEntry, ReleasedDeviceLogEntry>, Fits<keyof ReleasedDeviceLogEntry, keyof DeviceLogEntry>,
-  Fits<SharedMap, ReleasedSharedMap>, Fits<keyof ReleasedSharedMap, keyof SharedMap>,
-    Fits<typeof SharedMap, Omit<typeof ReleasedSharedMap, 'prototype'>>,
-  Fits<'SharedMap', keyof typeof import('../../src/devices/index.js')>,
-  Fits<SharedMapEvents, ReleasedSharedMapEvents>, Fits<keyof ReleasedSharedMapEvents, keyof SharedMapEvents>,
-  Fits<typeof typedByContent, typeof releasedTypedByContent>,
-  Fits<typeof preparePhoto, typeof releasedPreparePhoto>,
-  Fits<Spool, ReleasedSpool>, Fits<keyof ReleasedSpool, keyof Spool>,
-    Fits<typeof Spool, Omit<typeof ReleasedSpool, 'prototype'>>,
-  Fits<'Spool', keyof typeof import('../../src/files/index.js')>,
-  Fits<typeof openFile, typeof releasedOpenFile>,
-  Fits<ReleasedOpenFileOptions, OpenFileOptions>, Fits<keyof ReleasedOpenFileOptions, keyof OpenFileOptions>,
-  Fits<StoredFile, ReleasedStoredFile>, Fits<keyof ReleasedStoredFile, keyof StoredFile>,
-  Fits<ReleasedFileContent, FileContent>,
-  Fits<typeof erasePublicFile, typeof releasedErasePublicFile>,
-  Fits<typeof openPublicFile, typeof releasedOpenPublicFile>,
-  Fits<typeof putFile, typeof releasedPutFile>,
-  Fits<ReleasedPutFileOptions, PutFileOptions>, Fits<keyof ReleasedPutFileOptions, keyof PutFileOptions>,
-  Fits<FileRef, ReleasedFileRef>, Fits<keyof ReleasedFileRef, keyof FileRef>,
-  Fits<typeof parseRef, typeof releasedParseRef>,
-  Fits<typeof eraseFile, typeof releasedEraseFile>,
-  Fits<Log, ReleasedLog>, Fits<keyof ReleasedLog, keyof Log>,
-  Fits<ReleasedLogOptions, LogOptions>, Fits<keyof ReleasedLogOptions, keyof LogOptions>,
-  Fits<typeof openLog, typeof releasedOpenLog>,
-  Fits<Pending, ReleasedPending>, Fits<keyof ReleasedPending, keyof Pending>,
-  Fits<Page, ReleasedPage>, Fits<keyof ReleasedPage, keyof Page>,
-  Fits<Entry, ReleasedEntry>, Fits<keyof ReleasedEntry, keyof Entry>,
-  Fits<ReleasedAppendOptions, AppendOptions>, Fits<keyof ReleasedAppendOptions, keyof AppendOptions>,
-  Fits<JsonClient, ReleasedJsonClient>, Fits<keyof ReleasedJsonClient, keyof JsonClient>,
-    Fits<typeof JsonClient, ConstructorOf<typeof ReleasedJsonClient>>,
-  Fits<'JsonClient', keyof typeof import('../../src/json/index.js')>,
-  Fits<JsonClientEvents, ReleasedJsonClientEvents>, Fits<keyof ReleasedJsonClientEvents, keyof JsonClientEvents>,
-  Fits<ReleasedJsonClientOptions, JsonClientOptions>, Fits<keyof ReleasedJsonClientOptions, keyof JsonClientOptions>,
-  Fits<JsonMessage, ReleasedJsonMessage>, Fits<ReleasedJsonMessage, JsonMessage>,
-    Fits<keyof ReleasedJsonMessage, keyof JsonMessage>,
-  Fits<JsonPublication, ReleasedJsonPublication>, Fits<ReleasedJsonPublication, JsonPublication>,
-    Fits<keyof ReleasedJsonPublication, keyof JsonPublication>,
-  Fits<typeof addressOfKey, typeof releasedAddressOfKey>,
-  Fits<ExtraHeaders, import('../../src/json/index.js').ExtraHeaders>,
-  Fits<Token, import('../../src/json/index.js').Token>,
-  Fits<Link, ReleasedLink>, Fits<keyof ReleasedLink, keyof Link>,
-  Fits<typeof parseLink, typeof releasedParseLink>,
-  Fits<PendingJoin, ReleasedPendingJoin>, Fits<keyof ReleasedPendingJoin, keyof PendingJoin>,
-  Fits<LinkEvents, ReleasedLinkEvents>, Fits<keyof ReleasedLinkEvents, keyof LinkEvents>,
-  Fits<ReleasedLinkOptions, LinkOptions>, Fits<keyof ReleasedLinkOptions, keyof LinkOptions>,
-  Fits<Links, ReleasedLinks>, Fits<keyof ReleasedLinks, keyof Links>, Fits<typeof Links, ConstructorOf<typeof ReleasedLinks>>,
-  Fits<'Links', keyof typeof import('../../src/links/index.js')>,
-  Fits<LinkStatus, ReleasedLinkStatus>, Fits<keyof ReleasedLinkStatus, keyof LinkStatus>,
-  Fits<typeof passOf, typeof releasedPassOf>,
-  Fits<JoinError, ReleasedJoinError>, Fits<keyof ReleasedJoinError, keyof JoinError>,
-    Fits<typeof JoinError, ConstructorOf<typeof ReleasedJoinError>>,
-  Fits<'JoinError', keyof typeof import('../../src/links/index.js')>,
-  Fits<JoinRequest, ReleasedJoinRequest>, Fits<keyof ReleasedJoinRequest, keyof JoinRequest>,
-  Fits<Refusal, ReleasedRefusal>,
-  Fits<FileStorage, ReleasedFileStorage>, Fits<keyof ReleasedFileStorage, keyof FileStorage>,
-    Fits<typeof FileStorage, Omit<typeof ReleasedFileStorage, 'prototype'>>,
-  Fits<'FileStorage', keyof typeof import('../../src/node/index.js')>,
-  Fits<Code, ReleasedCode>, Fits<keyof ReleasedCode, keyof Code>,
-  Fits<typeof parseCode, typeof releasedParseCode>,
-  Fits<Contact, ReleasedContact>, Fits<ReleasedContact, Contact>, Fits<keyof ReleasedContact, keyof Contact>,
-  Fits<typeof exchangeContacts, typeof releasedExchangeContacts>,
-  Fits<typeof devicePurpose, typeof releasedDevicePurpose>,
-  Fits<Offer, ReleasedOffer>, Fits<keyof ReleasedOffer, keyof Offer>,
-  Fits<typeof offerIdentity, typeof releasedOfferIdentity>,
-  Fits<ReleasedOfferOptions, OfferOptions>, Fits<keyof ReleasedOfferOptions, keyof OfferOptions>,
-  Fits<typeof receiveIdentity, typeof releasedReceiveIdentity>,
-  Fits<ReleasedReceiveOptions, ReceiveOptions>, Fits<keyof ReleasedReceiveOptions, keyof ReceiveOptions>,
-  Fits<UnconfirmedError, ReleasedUnconfirmedError>, Fits<keyof ReleasedUnconfirmedError, keyof UnconfirmedError>,
-    Fits<typeof UnconfirmedError, ConstructorOf<typeof ReleasedUnconfirmedError>>,
-  Fits<'UnconfirmedError', keyof typeof import('../../src/pairing/index.js')>,
-  Fits<PurposeError, ReleasedPurposeError>, Fits<keyof ReleasedPurposeError, keyof PurposeError>,
-    Fits<typeof PurposeError, ConstructorOf<typeof ReleasedPurposeError>>,
-  Fits<'PurposeError', keyof typeof import('../../src/pairing/index.js')>,
-  Fits<ReleasedConfirm, Confirm>,
-  Fits<Question, ReleasedQuestion>, Fits<keyof ReleasedQuestion, keyof Question>,
-  Fits<Invitation, ReleasedInvitation>, Fits<keyof ReleasedInvitation, keyof Invitation>,
-  Fits<typeof invite, typeof releasedInvite>,
-  Fits<ReleasedInviteOptions, InviteOptions>, Fits<keyof ReleasedInviteOptions, keyof InviteOptions>,
-  Fits<typeof join, typeof releasedJoin>,
-  Fits<ReleasedJoinOptions, JoinOptions>, Fits<keyof ReleasedJoinOptions, keyof JoinOptions>,
-  Fits<ReleasedPairingOptions, PairingOptions>, Fits<keyof ReleasedPairingOptions, keyof PairingOptions>,
-  Fits<PushEntry, ReleasedPushEntry>,
-  Fits<PushHint, ReleasedPushHint>, Fits<keyof ReleasedPushHint, keyof PushHint>,
-  Fits<PushMessage, ReleasedPushMessage>,
-  Fits<typeof disablePush, typeof releasedDisablePush>,
-  Fits<typeof enablePush, typeof releasedEnablePush>,
-  Fits<typeof notify, typeof releasedNotify>,
-  Fits<typeof onNotificationClick, typeof releasedOnNotificationClick>,
-  Fits<PushState, ReleasedPushState>, Fits<keyof ReleasedPushState, keyof PushState>,
-  Fits<typeof pushState, typeof releasedPushState>,
-  Fits<typeof resumePush, typeof releasedResumePush>,
-  Fits<typeof updatePush, typeof releasedUpdatePush>,
-  Fits<ReleasedPushLog, PushLog>, Fits<keyof ReleasedPushLog, keyof PushLog>,
-  Fits<ReleasedPushOptions, PushOptions>, Fits<keyof ReleasedPushOptions, keyof PushOptions>,
-  Fits<ReleasedConnectOptions, ConnectOptions>, Fits<keyof ReleasedConnectOptions, keyof ConnectOptions>,
-  Fits<typeof connectWhenNeeded, typeof releasedConnectWhenNeeded>,
-  Fits<typeof handlePush, typeof releasedHandlePush>,
-  Fits<ReleasedHandlePushOptions, HandlePushOptions>, Fits<keyof ReleasedHandlePushOptions, keyof HandlePushOptions>,
-  Fits<ReleasedPushNotification, PushNotification>, Fits<keyof ReleasedPushNotification, keyof PushNotification>,
-  Fits<WorkerConnection, ReleasedWorkerConnection>, Fits<keyof ReleasedWorkerConnection, keyof WorkerConnection>,
-  Fits<ProviderEvents, ReleasedProviderEvents>, Fits<keyof ReleasedProviderEvents, keyof ProviderEvents>,
-  Fits<ReleasedProviderOptions, ProviderOptions>, Fits<keyof ReleasedProviderOptions, keyof ProviderOptions>,
-  Fits<SottoProvider, ReleasedSottoProvider>, Fits<keyof ReleasedSottoProvider, keyof SottoProvider>,
-    Fits<typeof SottoProvider, Omit<typeof ReleasedSottoProvider, 'prototype'>>,
-    Fits<typeof SottoProvider, ConstructorOf<typeof ReleasedSottoProvider>>,
-  Fits<'SottoProvider', keyof typeof import('../../src/yjs/index.js')>,
+  None<Qualified<'Client', Misfits<Client, ReleasedClient> | Exclude<keyof ReleasedClient, keyof Client> |
+    Misfits<typeof Client, ConstructorOf<typeof ReleasedClient>> |
+    Misfits<'Client', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'ClientEvents', Misfits<ClientEvents, ReleasedClientEvents> |
+    Exclude<keyof ReleasedClientEvents, keyof ClientEvents>>>,
+  None<Qualified<'ClientOptions', Misfits<ReleasedClientOptions, ClientOptions> |
+    Exclude<keyof ReleasedClientOptions, keyof ClientOptions>>>,
+  None<Qualified<'Lifetimes', Misfits<Lifetimes, ReleasedLifetimes> | Exclude<keyof ReleasedLifetimes, keyof Lifetimes>>>,
+  None<Qualified<'fingerprint', Misfits<typeof fingerprint, typeof releasedFingerprint>>>,
+  None<Qualified<'Identity', Misfits<Identity, ReleasedIdentity> | Exclude<keyof ReleasedIdentity, keyof Identity> |
+    Misfits<typeof Identity, Omit<typeof ReleasedIdentity, 'prototype'>> |
+    Misfits<'Identity', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'IdentityKeys', Misfits<IdentityKeys, ReleasedIdentityKeys> | Misfits<ReleasedIdentityKeys, IdentityKeys> |
+    Exclude<keyof ReleasedIdentityKeys, keyof IdentityKeys>>>,
+  None<Qualified<'Key', Misfits<Key, ReleasedKey> | Misfits<ReleasedKey, Key>>>,
+  None<Qualified<'parseKey', Misfits<typeof parseKey, typeof releasedParseKey>>>,
+  None<Qualified<'parseRelayURL', Misfits<typeof parseRelayURL, typeof releasedParseRelayURL>>>,
+  None<Qualified<'normalizeRelayURL', Misfits<typeof normalizeRelayURL, typeof releasedNormalizeRelayURL>>>,
+  None<Qualified<'formatPairing', Misfits<typeof formatPairing, typeof releasedFormatPairing>>>,
+  None<Qualified<'Pairing', Misfits<Pairing, ReleasedPairing> | Misfits<ReleasedPairing, Pairing> |
+    Exclude<keyof ReleasedPairing, keyof Pairing>>>,
+  None<Qualified<'parsePairing', Misfits<typeof parsePairing, typeof releasedParsePairing>>>,
+  None<Qualified<'MovedError', Misfits<MovedError, ReleasedMovedError> | Exclude<keyof ReleasedMovedError, keyof MovedError> |
+    Misfits<typeof MovedError, ConstructorOf<typeof ReleasedMovedError>> |
+    Misfits<'MovedError', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'OwnCode', Misfits<OwnCode, ReleasedOwnCode> | Misfits<ReleasedOwnCode, OwnCode>>>,
+  None<Qualified<'RelayCode', Misfits<RelayCode, ReleasedRelayCode> | Misfits<ReleasedRelayCode, RelayCode>>>,
+  None<Qualified<'SottoError', Misfits<SottoError, ReleasedSottoError> | Exclude<keyof ReleasedSottoError, keyof SottoError> |
+    Misfits<typeof SottoError, ConstructorOf<typeof ReleasedSottoError>> |
+    Misfits<'SottoError', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'ErrorDetail', Misfits<ReleasedErrorDetail, ErrorDetail>>>,
+  None<Qualified<'Off', Misfits<Off, ReleasedOff> | Misfits<ReleasedOff, Off>>>,
+  None<Qualified<'AcceptFile', Misfits<ReleasedAcceptFile, AcceptFile>>>,
+  None<Qualified<'FileOffer', Misfits<FileOffer, ReleasedFileOffer> | Misfits<ReleasedFileOffer, FileOffer> |
+    Exclude<keyof ReleasedFileOffer, keyof FileOffer>>>,
+  None<Qualified<'FileProgress', Misfits<FileProgress, ReleasedFileProgress> | Misfits<ReleasedFileProgress, FileProgress> |
+    Exclude<keyof ReleasedFileProgress, keyof FileProgress>>>,
+  None<Qualified<'SendFileOptions', Misfits<ReleasedSendFileOptions, SendFileOptions> |
+    Exclude<keyof ReleasedSendFileOptions, keyof SendFileOptions>>>,
+  None<Qualified<'ChangeOptions', Misfits<ReleasedChangeOptions, ChangeOptions> |
+    Exclude<keyof ReleasedChangeOptions, keyof ChangeOptions>>>,
+  None<Qualified<'Group', Misfits<Group, ReleasedGroup> | Exclude<keyof ReleasedGroup, keyof Group>>>,
+  None<Qualified<'GroupName', Misfits<GroupName, ReleasedGroupName> | Misfits<ReleasedGroupName, GroupName> |
+    Exclude<keyof ReleasedGroupName, keyof GroupName>>>,
+  None<Qualified<'parseGroupName', Misfits<typeof parseGroupName, typeof releasedParseGroupName>>>,
+  None<Qualified<'GroupTopics', Misfits<GroupTopics, ReleasedGroupTopics> |
+    Exclude<keyof ReleasedGroupTopics, keyof GroupTopics>>>,
+  None<Qualified<'Names', Misfits<Names, ReleasedNames> | Misfits<ReleasedNames, Names>>>,
+  None<Qualified<'Suite', Misfits<Suite, ReleasedSuite> | Misfits<ReleasedSuite, Suite>>>,
+  None<Qualified<'RelayInfo', Misfits<RelayInfo, ReleasedRelayInfo> | Misfits<ReleasedRelayInfo, RelayInfo> |
+    Exclude<keyof ReleasedRelayInfo, keyof RelayInfo>>>,
+  None<Qualified<'IdentityRecords', Misfits<IdentityRecords, ReleasedIdentityRecords> |
+    Exclude<keyof ReleasedIdentityRecords, keyof IdentityRecords>>>,
+  None<Qualified<'RecordChange', Misfits<ReleasedRecordChange, RecordChange>>>,
+  None<Qualified<'RecordEvents', Misfits<RecordEvents, ReleasedRecordEvents> |
+    Exclude<keyof ReleasedRecordEvents, keyof RecordEvents>>>,
+  None<Qualified<'RecordOptions', Misfits<ReleasedRecordOptions, RecordOptions> |
+    Exclude<keyof ReleasedRecordOptions, keyof RecordOptions>>>,
+  None<Qualified<'Body', Misfits<Body, ReleasedBody> | Misfits<ReleasedBody, Body>>>,
+  None<Qualified<'FileBody', Misfits<FileBody, ReleasedFileBody> | Misfits<ReleasedFileBody, FileBody> |
+    Exclude<keyof ReleasedFileBody, keyof FileBody>>>,
+  None<Qualified<'JSONBody', Misfits<JSONBody, ReleasedJSONBody> | Misfits<ReleasedJSONBody, JSONBody> |
+    Exclude<keyof ReleasedJSONBody, keyof JSONBody>>>,
+  None<Qualified<'Letter', Misfits<Letter, ReleasedLetter> | Exclude<keyof ReleasedLetter, keyof Letter> |
+    Misfits<typeof Letter, ConstructorOf<typeof ReleasedLetter>> |
+    Misfits<'Letter', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'Protection', Misfits<Protection, ReleasedProtection> | Misfits<ReleasedProtection, Protection>>>,
+  None<Qualified<'Status', Misfits<Status, ReleasedStatus> | Misfits<ReleasedStatus, Status>>>,
+  None<Qualified<'Presence', Misfits<Presence, ReleasedPresence> | Exclude<keyof ReleasedPresence, keyof Presence>>>,
+  None<Qualified<'Watch', Misfits<Watch, ReleasedWatch> | Exclude<keyof ReleasedWatch, keyof Watch>>>,
+  None<Qualified<'Gap', Misfits<Gap, ReleasedGap> | Misfits<ReleasedGap, Gap> | Exclude<keyof ReleasedGap, keyof Gap>>>,
+  None<Qualified<'GroupOption', Misfits<GroupOption, ReleasedGroupOption> | Misfits<ReleasedGroupOption, GroupOption>>>,
+  None<Qualified<'JoinedRoom', Misfits<JoinedRoom, ReleasedJoinedRoom> | Exclude<keyof ReleasedJoinedRoom, keyof JoinedRoom>>>,
+  None<Qualified<'Publication', Misfits<Publication, ReleasedPublication> | Misfits<ReleasedPublication, Publication> |
+    Exclude<keyof ReleasedPublication, keyof Publication>>>,
+  None<Qualified<'Room', Misfits<Room, ReleasedRoom> | Misfits<ReleasedRoom, Room> | Exclude<keyof ReleasedRoom, keyof Room>>>,
+  None<Qualified<'RoomEvents', Misfits<RoomEvents, ReleasedRoomEvents> | Exclude<keyof ReleasedRoomEvents, keyof RoomEvents>>>,
+  None<Qualified<'Outgoing', Misfits<ReleasedOutgoing, Outgoing> | Exclude<keyof ReleasedOutgoing, keyof Outgoing>>>,
+  None<Qualified<'Receipt', Misfits<Receipt, ReleasedReceipt> | Misfits<ReleasedReceipt, Receipt> |
+    Exclude<keyof ReleasedReceipt, keyof Receipt>>>,
+  None<Qualified<'SendOptions', Misfits<ReleasedSendOptions, SendOptions> |
+    Exclude<keyof ReleasedSendOptions, keyof SendOptions>>>,
+  None<Qualified<'Server', Misfits<Server, ReleasedServer> | Misfits<ReleasedServer, Server> |
+    Exclude<keyof ReleasedServer, keyof Server>>>,
+  None<Qualified<'WebSocketClass', Misfits<WebSocketClass, ReleasedWebSocketClass> |
+    Misfits<ReleasedWebSocketClass, WebSocketClass>>>,
+  None<Qualified<'WebSocketLike', Misfits<WebSocketLike, ReleasedWebSocketLike> | Misfits<ReleasedWebSocketLike, WebSocketLike> |
+    Exclude<keyof ReleasedWebSocketLike, keyof WebSocketLike>>>,
+  None<Qualified<'IndexedDBStorage', Misfits<IndexedDBStorage, ReleasedIndexedDBStorage> |
+    Exclude<keyof ReleasedIndexedDBStorage, keyof IndexedDBStorage> |
+    Misfits<typeof IndexedDBStorage, ConstructorOf<typeof ReleasedIndexedDBStorage>> |
+    Misfits<'IndexedDBStorage', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'MemoryStorage', Misfits<MemoryStorage, ReleasedMemoryStorage> |
+    Exclude<keyof ReleasedMemoryStorage, keyof MemoryStorage> |
+    Misfits<'MemoryStorage', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'Storage', Misfits<Storage, ReleasedStorage> | Misfits<ReleasedStorage, Storage> |
+    Exclude<keyof ReleasedStorage, keyof Storage>>>,
+  None<Qualified<'WebStorage', Misfits<WebStorage, ReleasedWebStorage> | Exclude<keyof ReleasedWebStorage, keyof WebStorage> |
+    Misfits<typeof WebStorage, ConstructorOf<typeof ReleasedWebStorage>> |
+    Misfits<'WebStorage', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'Persistence', Misfits<Persistence, ReleasedPersistence> | Misfits<ReleasedPersistence, Persistence>>>,
+  None<Qualified<'persistence', Misfits<typeof persistence, typeof releasedPersistence>>>,
+  None<Qualified<'requestPersistence', Misfits<typeof requestPersistence, typeof releasedRequestPersistence>>>,
+  None<Qualified<'checkPlatform', Misfits<typeof checkPlatform, typeof releasedCheckPlatform>>>,
+  None<Qualified<'loadIdentity', Misfits<typeof loadIdentity, typeof releasedLoadIdentity>>>,
+  None<Qualified<'loadOrCreateIdentity', Misfits<typeof loadOrCreateIdentity, typeof releasedLoadOrCreateIdentity>>>,
+  None<Qualified<'replaceIdentity', Misfits<typeof replaceIdentity, typeof releasedReplaceIdentity>>>,
+  None<Qualified<'saveIdentity', Misfits<typeof saveIdentity, typeof releasedSaveIdentity>>>,
+  None<Qualified<'formatRecoveryKey', Misfits<typeof formatRecoveryKey, typeof releasedFormatRecoveryKey>>>,
+  None<Qualified<'parseRecoveryKey', Misfits<typeof parseRecoveryKey, typeof releasedParseRecoveryKey>>>,
+  None<Qualified<'ClockSkew', Misfits<ClockSkew, ReleasedClockSkew> | Exclude<keyof ReleasedClockSkew, keyof ClockSkew>>>,
+  None<Qualified<'Unreadable', Misfits<Unreadable, ReleasedUnreadable> | Exclude<keyof ReleasedUnreadable, keyof Unreadable>>>,
+  None<Qualified<'ExtraHeaders', Misfits<ReleasedExtraHeaders, ExtraHeaders>>>,
+  None<Qualified<'Token', Misfits<ReleasedToken, Token>>>,
+  None<Qualified<'ShutdownError', Misfits<ShutdownError, ReleasedShutdownError> |
+    Exclude<keyof ReleasedShutdownError, keyof ShutdownError> |
+    Misfits<'ShutdownError', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'Warning', Misfits<Warning, ReleasedWarning> | Exclude<keyof ReleasedWarning, keyof Warning>>>,
+  None<Qualified<'CallContext', Misfits<CallContext, ReleasedCallContext> |
+    Exclude<keyof ReleasedCallContext, keyof CallContext>>>,
+  None<Qualified<'Handler', Misfits<ReleasedHandler, Handler>>>,
+  None<Qualified<'CallError', Misfits<CallError, ReleasedCallError> | Exclude<keyof ReleasedCallError, keyof CallError> |
+    Misfits<'CallError', keyof typeof import('../../src/channel/index.js')>>>,
+  None<Qualified<'CallOutcome', Misfits<CallOutcome, ReleasedCallOutcome> | Misfits<ReleasedCallOutcome, CallOutcome>>>,
+  None<Qualified<'Channel', Misfits<Channel, ReleasedChannel> | Exclude<keyof ReleasedChannel, keyof Channel>>>,
+  None<Qualified<'CallOptions', Misfits<ReleasedCallOptions, CallOptions> |
+    Exclude<keyof ReleasedCallOptions, keyof CallOptions>>>,
+  None<Qualified<'Channels', Misfits<Channels, ReleasedChannels> | Exclude<keyof ReleasedChannels, keyof Channels> |
+    Misfits<typeof Channels, ConstructorOf<typeof ReleasedChannels>> |
+    Misfits<'Channels', keyof typeof import('../../src/channel/index.js')>>>,
+  None<Qualified<'ChannelsOptions', Misfits<ReleasedChannelsOptions, ChannelsOptions> |
+    Exclude<keyof ReleasedChannelsOptions, keyof ChannelsOptions>>>,
+  None<Qualified<'Allow', Misfits<ReleasedAllow, Allow>>>,
+  None<Qualified<'allow', Misfits<typeof allow, typeof releasedAllow>>>,
+  None<Qualified<'allowAll', Misfits<typeof allowAll, typeof releasedAllowAll>>>,
+  None<Qualified<'Listener', Misfits<Listener, ReleasedListener> | Exclude<keyof ReleasedListener, keyof Listener>>>,
+  None<Qualified<'Chat', Misfits<Chat, ReleasedChat> | Exclude<keyof ReleasedChat, keyof Chat>>>,
+  None<Qualified<'ChatOptions', Misfits<ReleasedChatOptions, ChatOptions> |
+    Exclude<keyof ReleasedChatOptions, keyof ChatOptions>>>,
+  None<Qualified<'openChat', Misfits<typeof openChat, typeof releasedOpenChat>>>,
+  None<Qualified<'Deletion', Misfits<Deletion, ReleasedDeletion> | Exclude<keyof ReleasedDeletion, keyof Deletion>>>,
+  None<Qualified<'chatLog', Misfits<typeof chatLog, typeof releasedChatLog>>>,
+  None<Qualified<'parseItem', Misfits<typeof parseItem, typeof releasedParseItem>>>,
+  None<Qualified<'ChatFile', Misfits<ChatFile, ReleasedChatFile> | Misfits<ReleasedChatFile, ChatFile> |
+    Exclude<keyof ReleasedChatFile, keyof ChatFile>>>,
+  None<Qualified<'encodeMessage', Misfits<typeof encodeMessage, typeof releasedEncodeMessage>>>,
+  None<Qualified<'Message', Misfits<Message, ReleasedMessage> | Misfits<ReleasedMessage, Message> |
+    Exclude<keyof ReleasedMessage, keyof Message>>>,
+  None<Qualified<'messagesOf', Misfits<typeof messagesOf, typeof releasedMessagesOf>>>,
+  None<Qualified<'ChatPage', Misfits<ChatPage, ReleasedChatPage> | Exclude<keyof ReleasedChatPage, keyof ChatPage>>>,
+  None<Qualified<'Title', Misfits<Title, ReleasedTitle> | Misfits<ReleasedTitle, Title> |
+    Exclude<keyof ReleasedTitle, keyof Title>>>,
+  None<Qualified<'titleAfter', Misfits<typeof titleAfter, typeof releasedTitleAfter>>>,
+  None<Qualified<'findToken', Misfits<typeof findToken, typeof releasedFindToken>>>,
+  None<Qualified<'hideToken', Misfits<typeof hideToken, typeof releasedHideToken>>>,
+  None<Qualified<'Update', Misfits<Update, ReleasedUpdate> | Exclude<keyof ReleasedUpdate, keyof Update>>>,
+  None<Qualified<'followAttention', Misfits<typeof followAttention, typeof releasedFollowAttention>>>,
+  None<Qualified<'DeviceLog', Misfits<DeviceLog, ReleasedDeviceLog> | Exclude<keyof ReleasedDeviceLog, keyof DeviceLog> |
+    Misfits<typeof DeviceLog, ConstructorOf<typeof ReleasedDeviceLog>> |
+    Misfits<'DeviceLog', keyof typeof import('../../src/devices/index.js')>>>,
+  None<Qualified<'DeviceLogEntry', Misfits<DeviceLogEntry, ReleasedDeviceLogEntry> |
+    Exclude<keyof ReleasedDeviceLogEntry, keyof DeviceLogEntry>>>,
+  None<Qualified<'SharedMap', Misfits<SharedMap, ReleasedSharedMap> | Exclude<keyof ReleasedSharedMap, keyof SharedMap> |
+    Misfits<typeof SharedMap, Omit<typeof ReleasedSharedMap, 'prototype'>> |
+    Misfits<'SharedMap', keyof typeof import('../../src/devices/index.js')>>>,
+  None<Qualified<'SharedMapEvents', Misfits<SharedMapEvents, ReleasedSharedMapEvents> |
+    Exclude<keyof ReleasedSharedMapEvents, keyof SharedMapEvents>>>,
+  None<Qualified<'typedByContent', Misfits<typeof typedByContent, typeof releasedTypedByContent>>>,
+  None<Qualified<'preparePhoto', Misfits<typeof preparePhoto, typeof releasedPreparePhoto>>>,
+  None<Qualified<'Spool', Misfits<Spool, ReleasedSpool> | Exclude<keyof ReleasedSpool, keyof Spool> |
+    Misfits<typeof Spool, Omit<typeof ReleasedSpool, 'prototype'>> |
+    Misfits<'Spool', keyof typeof import('../../src/files/index.js')>>>,
+  None<Qualified<'openFile', Misfits<typeof openFile, typeof releasedOpenFile>>>,
+  None<Qualified<'OpenFileOptions', Misfits<ReleasedOpenFileOptions, OpenFileOptions> |
+    Exclude<keyof ReleasedOpenFileOptions, keyof OpenFileOptions>>>,
+  None<Qualified<'StoredFile', Misfits<StoredFile, ReleasedStoredFile> | Exclude<keyof ReleasedStoredFile, keyof StoredFile>>>,
+  None<Qualified<'FileContent', Misfits<ReleasedFileContent, FileContent>>>,
+  None<Qualified<'erasePublicFile', Misfits<typeof erasePublicFile, typeof releasedErasePublicFile>>>,
+  None<Qualified<'openPublicFile', Misfits<typeof openPublicFile, typeof releasedOpenPublicFile>>>,
+  None<Qualified<'putFile', Misfits<typeof putFile, typeof releasedPutFile>>>,
+  None<Qualified<'PutFileOptions', Misfits<ReleasedPutFileOptions, PutFileOptions> |
+    Exclude<keyof ReleasedPutFileOptions, keyof PutFileOptions>>>,
+  None<Qualified<'FileRef', Misfits<FileRef, ReleasedFileRef> | Exclude<keyof ReleasedFileRef, keyof FileRef>>>,
+  None<Qualified<'parseRef', Misfits<typeof parseRef, typeof releasedParseRef>>>,
+  None<Qualified<'eraseFile', Misfits<typeof eraseFile, typeof releasedEraseFile>>>,
+  None<Qualified<'Log', Misfits<Log, ReleasedLog> | Exclude<keyof ReleasedLog, keyof Log>>>,
+  None<Qualified<'LogOptions', Misfits<ReleasedLogOptions, LogOptions> | Exclude<keyof ReleasedLogOptions, keyof LogOptions>>>,
+  None<Qualified<'openLog', Misfits<typeof openLog, typeof releasedOpenLog>>>,
+  None<Qualified<'Pending', Misfits<Pending, ReleasedPending> | Exclude<keyof ReleasedPending, keyof Pending>>>,
+  None<Qualified<'Page', Misfits<Page, ReleasedPage> | Exclude<keyof ReleasedPage, keyof Page>>>,
+  None<Qualified<'Entry', Misfits<Entry, ReleasedEntry> | Exclude<keyof ReleasedEntry, keyof Entry>>>,
+  None<Qualified<'AppendOptions', Misfits<ReleasedAppendOptions, AppendOptions> |
+    Exclude<keyof ReleasedAppendOptions, keyof AppendOptions>>>,
+  None<Qualified<'JsonClient', Misfits<JsonClient, ReleasedJsonClient> | Exclude<keyof ReleasedJsonClient, keyof JsonClient> |
+    Misfits<typeof JsonClient, ConstructorOf<typeof ReleasedJsonClient>> |
+    Misfits<'JsonClient', keyof typeof import('../../src/json/index.js')>>>,
+  None<Qualified<'JsonClientEvents', Misfits<JsonClientEvents, ReleasedJsonClientEvents> |
+    Exclude<keyof ReleasedJsonClientEvents, keyof JsonClientEvents>>>,
+  None<Qualified<'JsonClientOptions', Misfits<ReleasedJsonClientOptions, JsonClientOptions> |
+    Exclude<keyof ReleasedJsonClientOptions, keyof JsonClientOptions>>>,
+  None<Qualified<'JsonMessage', Misfits<JsonMessage, ReleasedJsonMessage> | Misfits<ReleasedJsonMessage, JsonMessage> |
+    Exclude<keyof ReleasedJsonMessage, keyof JsonMessage>>>,
+  None<Qualified<'JsonPublication', Misfits<JsonPublication, ReleasedJsonPublication> |
+    Misfits<ReleasedJsonPublication, JsonPublication> | Exclude<keyof ReleasedJsonPublication, keyof JsonPublication>>>,
+  None<Qualified<'addressOfKey', Misfits<typeof addressOfKey, typeof releasedAddressOfKey>>>,
+  None<Qualified<'ExtraHeaders', Misfits<ExtraHeaders, import('../../src/json/index.js').ExtraHeaders>>>,
+  None<Qualified<'Token', Misfits<Token, import('../../src/json/index.js').Token>>>,
+  None<Qualified<'Link', Misfits<Link, ReleasedLink> | Exclude<keyof ReleasedLink, keyof Link>>>,
+  None<Qualified<'parseLink', Misfits<typeof parseLink, typeof releasedParseLink>>>,
+  None<Qualified<'PendingJoin', Misfits<PendingJoin, ReleasedPendingJoin> |
+    Exclude<keyof ReleasedPendingJoin, keyof PendingJoin>>>,
+  None<Qualified<'LinkEvents', Misfits<LinkEvents, ReleasedLinkEvents> | Exclude<keyof ReleasedLinkEvents, keyof LinkEvents>>>,
+  None<Qualified<'LinkOptions', Misfits<ReleasedLinkOptions, LinkOptions> |
+    Exclude<keyof ReleasedLinkOptions, keyof LinkOptions>>>,
+  None<Qualified<'Links', Misfits<Links, ReleasedLinks> | Exclude<keyof ReleasedLinks, keyof Links> |
+    Misfits<typeof Links, ConstructorOf<typeof ReleasedLinks>> |
+    Misfits<'Links', keyof typeof import('../../src/links/index.js')>>>,
+  None<Qualified<'LinkStatus', Misfits<LinkStatus, ReleasedLinkStatus> | Exclude<keyof ReleasedLinkStatus, keyof LinkStatus>>>,
+  None<Qualified<'passOf', Misfits<typeof passOf, typeof releasedPassOf>>>,
+  None<Qualified<'JoinError', Misfits<JoinError, ReleasedJoinError> | Exclude<keyof ReleasedJoinError, keyof JoinError> |
+    Misfits<typeof JoinError, ConstructorOf<typeof ReleasedJoinError>> |
+    Misfits<'JoinError', keyof typeof import('../../src/links/index.js')>>>,
+  None<Qualified<'JoinRequest', Misfits<JoinRequest, ReleasedJoinRequest> |
+    Exclude<keyof ReleasedJoinRequest, keyof JoinRequest>>>,
+  None<Qualified<'Refusal', Misfits<Refusal, ReleasedRefusal>>>,
+  None<Qualified<'FileStorage', Misfits<FileStorage, ReleasedFileStorage> |
+    Exclude<keyof ReleasedFileStorage, keyof FileStorage> |
+    Misfits<typeof FileStorage, Omit<typeof ReleasedFileStorage, 'prototype'>> |
+    Misfits<'FileStorage', keyof typeof import('../../src/node/index.js')>>>,
+  None<Qualified<'Code', Misfits<Code, ReleasedCode> | Exclude<keyof ReleasedCode, keyof Code>>>,
+  None<Qualified<'parseCode', Misfits<typeof parseCode, typeof releasedParseCode>>>,
+  None<Qualified<'Contact', Misfits<Contact, ReleasedContact> | Misfits<ReleasedContact, Contact> |
+    Exclude<keyof ReleasedContact, keyof Contact>>>,
+  None<Qualified<'exchangeContacts', Misfits<typeof exchangeContacts, typeof releasedExchangeContacts>>>,
+  None<Qualified<'devicePurpose', Misfits<typeof devicePurpose, typeof releasedDevicePurpose>>>,
+  None<Qualified<'Offer', Misfits<Offer, ReleasedOffer> | Exclude<keyof ReleasedOffer, keyof Offer>>>,
+  None<Qualified<'offerIdentity', Misfits<typeof offerIdentity, typeof releasedOfferIdentity>>>,
+  None<Qualified<'OfferOptions', Misfits<ReleasedOfferOptions, OfferOptions> |
+    Exclude<keyof ReleasedOfferOptions, keyof OfferOptions>>>,
+  None<Qualified<'receiveIdentity', Misfits<typeof receiveIdentity, typeof releasedReceiveIdentity>>>,
+  None<Qualified<'ReceiveOptions', Misfits<ReleasedReceiveOptions, ReceiveOptions> |
+    Exclude<keyof ReleasedReceiveOptions, keyof ReceiveOptions>>>,
+  None<Qualified<'UnconfirmedError', Misfits<UnconfirmedError, ReleasedUnconfirmedError> |
+    Exclude<keyof ReleasedUnconfirmedError, keyof UnconfirmedError> |
+    Misfits<typeof UnconfirmedError, ConstructorOf<typeof ReleasedUnconfirmedError>> |
+    Misfits<'UnconfirmedError', keyof typeof import('../../src/pairing/index.js')>>>,
+  None<Qualified<'PurposeError', Misfits<PurposeError, ReleasedPurposeError> |
+    Exclude<keyof ReleasedPurposeError, keyof PurposeError> |
+    Misfits<typeof PurposeError, ConstructorOf<typeof ReleasedPurposeError>> |
+    Misfits<'PurposeError', keyof typeof import('../../src/pairing/index.js')>>>,
+  None<Qualified<'Confirm', Misfits<ReleasedConfirm, Confirm>>>,
+  None<Qualified<'Question', Misfits<Question, ReleasedQuestion> | Exclude<keyof ReleasedQuestion, keyof Question>>>,
+  None<Qualified<'Invitation', Misfits<Invitation, ReleasedInvitation> | Exclude<keyof ReleasedInvitation, keyof Invitation>>>,
+  None<Qualified<'invite', Misfits<typeof invite, typeof releasedInvite>>>,
+  None<Qualified<'InviteOptions', Misfits<ReleasedInviteOptions, InviteOptions> |
+    Exclude<keyof ReleasedInviteOptions, keyof InviteOptions>>>,
+  None<Qualified<'join', Misfits<typeof join, typeof releasedJoin>>>,
+  None<Qualified<'JoinOptions', Misfits<ReleasedJoinOptions, JoinOptions> |
+    Exclude<keyof ReleasedJoinOptions, keyof JoinOptions>>>,
+  None<Qualified<'PairingOptions', Misfits<ReleasedPairingOptions, PairingOptions> |
+    Exclude<keyof ReleasedPairingOptions, keyof PairingOptions>>>,
+  None<Qualified<'PushEntry', Misfits<PushEntry, ReleasedPushEntry>>>,
+  None<Qualified<'PushHint', Misfits<PushHint, ReleasedPushHint> | Exclude<keyof ReleasedPushHint, keyof PushHint>>>,
+  None<Qualified<'PushMessage', Misfits<PushMessage, ReleasedPushMessage>>>,
+  None<Qualified<'disablePush', Misfits<typeof disablePush, typeof releasedDisablePush>>>,
+  None<Qualified<'enablePush', Misfits<typeof enablePush, typeof releasedEnablePush>>>,
+  None<Qualified<'notify', Misfits<typeof notify, typeof releasedNotify>>>,
+  None<Qualified<'onNotificationClick', Misfits<typeof onNotificationClick, typeof releasedOnNotificationClick>>>,
+  None<Qualified<'PushState', Misfits<PushState, ReleasedPushState> | Exclude<keyof ReleasedPushState, keyof PushState>>>,
+  None<Qualified<'pushState', Misfits<typeof pushState, typeof releasedPushState>>>,
+  None<Qualified<'resumePush', Misfits<typeof resumePush, typeof releasedResumePush>>>,
+  None<Qualified<'silenceOthers', Misfits<typeof silenceOthers, typeof releasedSilenceOthers>>>,
+  None<Qualified<'updatePush', Misfits<typeof updatePush, typeof releasedUpdatePush>>>,
+  None<Qualified<'PushLog', Misfits<ReleasedPushLog, PushLog> | Exclude<keyof ReleasedPushLog, keyof PushLog>>>,
+  None<Qualified<'PushOptions', Misfits<ReleasedPushOptions, PushOptions> |
+    Exclude<keyof ReleasedPushOptions, keyof PushOptions>>>,
+  None<Qualified<'admitNewcomers', Misfits<typeof admitNewcomers, typeof releasedAdmitNewcomers>>>,
+  None<Qualified<'Admission', Misfits<Admission, ReleasedAdmission> | Exclude<keyof ReleasedAdmission, keyof Admission>>>,
+  None<Qualified<'ConnectOptions', Misfits<ReleasedConnectOptions, ConnectOptions> |
+    Exclude<keyof ReleasedConnectOptions, keyof ConnectOptions>>>,
+  None<Qualified<'connectWhenNeeded', Misfits<typeof connectWhenNeeded, typeof releasedConnectWhenNeeded>>>,
+  None<Qualified<'handlePush', Misfits<typeof handlePush, typeof releasedHandlePush>>>,
+  None<Qualified<'HandlePushOptions', Misfits<ReleasedHandlePushOptions, HandlePushOptions> |
+    Exclude<keyof ReleasedHandlePushOptions, keyof HandlePushOptions>>>,
+  None<Qualified<'PushNotification', Misfits<ReleasedPushNotification, PushNotification> |
+    Exclude<keyof ReleasedPushNotification, keyof PushNotification>>>,
+  None<Qualified<'WorkerConnection', Misfits<WorkerConnection, ReleasedWorkerConnection> |
+    Exclude<keyof ReleasedWorkerConnection, keyof WorkerConnection>>>,
+  None<Qualified<'ProviderEvents', Misfits<ProviderEvents, ReleasedProviderEvents> |
+    Exclude<keyof ReleasedProviderEvents, keyof ProviderEvents>>>,
+  None<Qualified<'ProviderOptions', Misfits<ReleasedProviderOptions, ProviderOptions> |
+    Exclude<keyof ReleasedProviderOptions, keyof ProviderOptions>>>,
+  None<Qualified<'SottoProvider', Misfits<SottoProvider, ReleasedSottoProvider> |
+    Exclude<keyof ReleasedSottoProvider, keyof SottoProvider> |
+    Misfits<typeof SottoProvider, Omit<typeof ReleasedSottoProvider, 'prototype'>> |
+    Misfits<typeof SottoProvider, ConstructorOf<typeof ReleasedSottoProvider>> |
+    Misfits<'SottoProvider', keyof typeof import('../../src/yjs/index.js')>>>,
 ];
 
 declare class ReleasedClient extends Emitter<ClientEvents> {
@@ -274,9 +351,13 @@ declare class ReleasedClient extends Emitter<ClientEvents> {
   claimPrimary: () => Promise<void>;
   connect: (signal?: AbortSignal) => Promise<void>;
   disconnect: () => void;
+  flush: (signal?: AbortSignal) => Promise<void>;
+  shutdown: (signal?: AbortSignal) => Promise<void>;
   close: () => Promise<void>;
   on: <K extends keyof ClientEvents>(name: K, f: (value: ClientEvents[K]) => unknown) => Off;
   send: (to: Key, body: Body, options?: SendOptions) => Promise<Receipt>;
+  sendBatch: (messages: Outgoing[], signal?: AbortSignal) => Promise<Receipt[]>;
+  retryAfter: (letter: Letter, delay: number) => void;
   skip: (letter: Letter) => void;
   acknowledgeAfter: (letter: Letter, work: Promise<unknown>) => void;
   discard: (letter: Letter) => void;
@@ -284,11 +365,12 @@ declare class ReleasedClient extends Emitter<ClientEvents> {
   get groups(): Group[];
   group: (name: string | GroupName) => Group;
   topics: (group: Group, names?: Names) => GroupTopics;
-  createGroup: () => Promise<Group>;
+  createGroup: (options?: { readOnly?: boolean; }) => Promise<Group>;
   invite: (group: Group, members: Key | Key[], options?: ChangeOptions) => Promise<void>;
   expel: (group: Group, member: Key, options?: ChangeOptions) => Promise<void>;
   setAdmins: (group: Group, admins: Key[], options?: ChangeOptions) => Promise<void>;
   moveGroup: (group: Group, options?: ChangeOptions) => Promise<void>;
+  announceMove: (group: Group, former: Client, url: string, signal?: AbortSignal) => Promise<Key[]>;
   leaveGroup: (group: Group) => Promise<void>;
   acceptedGroups: (options?: RecordOptions) => Promise<{ group: Group; alias: string; }[]>;
   setGroupAlias: (group: Group, alias: string, options?: RecordOptions) => Promise<void>;
@@ -310,11 +392,12 @@ declare class ReleasedClient extends Emitter<ClientEvents> {
   cardSerial: () => Promise<bigint>;
   promiseCard: (contact: Key, serial: bigint) => Promise<void>;
   isLegacy: (contact: Key) => Promise<boolean>;
+  fetchesFiles: (contact: Key, signal?: AbortSignal) => Promise<boolean>;
   forgetCard: (contact: Key) => Promise<void>;
   forgetRelay: (url: string) => Promise<void>;
   get servers(): Server[];
   get server(): Server;
-  selectServer: (url: string) => Promise<void>;
+  selectServer: (url: string, key?: Key) => Promise<void>;
   addServer: (url: string, key?: Key) => Promise<void>;
   removeServer: (url: string) => Promise<void>;
   suggestServer: (url: string, signal?: AbortSignal) => Promise<void>;
@@ -334,6 +417,7 @@ interface ReleasedClientEvents {
   groupMembers: Group;
   groupRemoved: Group;
   gap: Gap;
+  warning: Warning;
   error: Error;
   serversChanged: Server[];
 }
@@ -342,11 +426,15 @@ interface ReleasedClientOptions {
   url: string | { url: string; key?: Key; }[];
   relay?: Key;
   storage?: Storage;
+  durable?: boolean;
   secondary?: boolean;
   standby?: boolean;
   sharedIdentity?: boolean;
   visible?: boolean;
   lateReceipts?: boolean;
+  fetchesFiles?: boolean;
+  sealedOnly?: boolean;
+  mayRepeat?: number;
   WebSocket?: WebSocketClass;
   allowLegacy?: boolean;
   token?: Token;
@@ -355,6 +443,7 @@ interface ReleasedClientOptions {
   acceptFile?: AcceptFile;
   acceptGroup?(owner: Key, id: string, inviter: Key): boolean | Promise<boolean>;
   backoff?: { min?: number; max?: number; };
+  retryTimeout?: number;
   pending?: { messages?: number; bytes?: number; };
 }
 interface ReleasedLifetimes {
@@ -400,6 +489,11 @@ interface ReleasedPairing {
   card?: bigint;
 }
 declare function releasedParsePairing(text: string): Pairing;
+declare class ReleasedMovedError extends SottoError {
+  readonly url: string;
+  readonly relayKey: string;
+  constructor(url: string, relayKey: string);
+}
 type ReleasedOwnCode = 'weak-key' | 'unopened' | 'unknown-key' | 'key-mismatch' | 'legacy-relay' | 'legacy-session' | 'card' |
     'identity' | 'disconnected' | 'timeout' | 'aborted' | 'closed' | 'refused' | 'cancelled';
 type ReleasedRelayCode = Exclude<(typeof relayCodes)[number], ''> | `code-${number}`;
@@ -407,8 +501,12 @@ declare class ReleasedSottoError extends Error {
   readonly code: RelayCode | OwnCode;
   readonly byRelay: boolean;
   readonly name = "SottoError";
-  constructor(code: RelayCode | OwnCode, message: string, byRelay?: boolean);
+  readonly detail?: ErrorDetail;
+  constructor(code: RelayCode | OwnCode, message: string, byRelay?: boolean, detail?: ErrorDetail);
 }
+type ReleasedErrorDetail = 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant' |
+    'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting' |
+    'unreachable';
 type ReleasedOff = () => void;
 type ReleasedAcceptFile = (o: FileOffer) => Decision | Promise<Decision>;
 interface ReleasedFileOffer {
@@ -427,6 +525,7 @@ interface ReleasedFileProgress extends FileOffer {
 interface ReleasedSendFileOptions {
   name?: string;
   onProgress?(done: number, size: number): void;
+  onStart?(id: string): void;
   onOffered?(): void;
   onStored?(id: string): void;
   until?: 'stored' | 'read';
@@ -438,12 +537,15 @@ interface ReleasedChangeOptions {
 declare class ReleasedGroup {
   readonly owner: Key;
   readonly id: string;
-  constructor(owner: Key, id: string);
+  constructor(owner: Key, id: string, self?: Key);
   get name(): string;
   toString: () => string;
   get epoch(): number;
   get members(): Key[];
   get admins(): Key[];
+  get readOnly(): boolean;
+  get canWrite(): boolean;
+  get moved(): MovedError | undefined;
 }
 interface ReleasedGroupName {
   readonly owner: Key;
@@ -492,8 +594,12 @@ declare class ReleasedLetter {
   readonly id: string;
   readonly protection: Protection;
   readonly suite?: Suite | undefined;
+  readonly deadline?: Date | undefined;
+  readonly attempt: number;
   readonly time: Date;
-  constructor(from: Key, id: string, protection: Protection, content: Content, suite?: Suite | undefined, time?: Date);
+  constructor(from: Key, id: string, protection: Protection, content: Content, suite?: Suite | undefined, time?: Date,
+    deadline?: Date | undefined, attempt?: number, signal?: AbortSignal);
+  get signal(): AbortSignal;
   get type(): 'text' | 'json' | 'file' | 'raw';
   get bytes(): Bytes;
   get name(): string | undefined;
@@ -546,6 +652,10 @@ interface ReleasedRoomEvents {
   presence: Presence;
   members: number;
 }
+interface ReleasedOutgoing extends Omit<SendOptions, 'until' | 'signal'> {
+  to: Key;
+  body: Body;
+}
 interface ReleasedReceipt {
   id: string;
   to: Key;
@@ -557,6 +667,8 @@ interface ReleasedSendOptions {
   until?: Status;
   ephemeral?: boolean;
   quiet?: boolean;
+  deadline?: Date;
+  idempotencyKey?: string;
   signal?: AbortSignal;
 }
 interface ReleasedServer {
@@ -636,6 +748,16 @@ interface ReleasedUnreadable {
 }
 type ReleasedExtraHeaders = Record<string, string> | Iterable<readonly [string, string]>;
 type ReleasedToken = string | ((url: string) => string | undefined | Promise<string | undefined>);
+declare class ReleasedShutdownError extends SottoError {
+  readonly running: number;
+  readonly stored: number;
+  readonly dropped: number;
+}
+interface ReleasedWarning {
+  kind: 'offline' | 'online' | 'dropped';
+  message: string;
+  error: SottoError;
+}
 interface ReleasedCallContext {
   peer: Key;
   signal: AbortSignal;
@@ -686,17 +808,36 @@ declare class ReleasedListener implements AsyncIterable<Channel> {
 }
 declare class ReleasedChat {
   readonly end: string;
+  name: string;
+  get title(): Title;
+  rename: (text: string, signal?: AbortSignal) => Promise<void>;
+  introduce: (signal?: AbortSignal) => Promise<void>;
+  updates: (cursor?: string | null, signal?: AbortSignal) => AsyncGenerator<Update, void>;
   read: (cursor?: string | null, signal?: AbortSignal) => AsyncGenerator<Message & { readonly cursor: string; }, void>;
+  latest: (n: number, signal?: AbortSignal) => Promise<ChatPage>;
+  upTo: (cursor: string, n: number, signal?: AbortSignal) => Promise<ChatPage>;
+  after: (id: string, signal?: AbortSignal) => Promise<string>;
   post: (text: string) => Promise<Message>;
   postFile: (content: FileContent, options?: PutFileOptions) => Promise<Message>;
-  delete: ({ id, from, file }: Message, signal?: AbortSignal) => Promise<boolean>;
+  upload: (content: FileContent, options?: PutFileOptions) => Promise<{ file: ChatFile; ref: FileRef; }>;
+  queue: (text: string, file?: ChatFile) => Promise<Pending>;
+  delete: (message: Pick<Message, 'id' | 'from' | 'file'> | Message, signal?: AbortSignal) => Promise<boolean>;
+  deleteByID: (ids: string | string[], signal?: AbortSignal) => Promise<Deletion[]>;
+  erase: (signal?: AbortSignal) => Promise<void>;
 }
 interface ReleasedChatOptions {
   name?: string;
   title?: string;
+  knownTitle?: Title;
+  lazy?: boolean;
   signal?: AbortSignal;
 }
 declare function releasedOpenChat(client: Client, group: Group, options?: ChatOptions): Promise<Chat>;
+interface ReleasedDeletion {
+  id: string;
+  erased: number;
+  kept: { file: ChatFile; reason: string; }[];
+}
 declare const releasedChatLog = "chat";
 declare function releasedParseItem(item: string): Record<string, unknown>;
 interface ReleasedChatFile {
@@ -712,17 +853,46 @@ interface ReleasedMessage {
   id: string;
   from: Key;
   time: Date;
+  former?: boolean;
+  gap?: boolean;
   name: string | undefined;
   title: string;
   text: string;
   file: ChatFile | undefined;
 }
-declare function releasedMessagesOf({ id, from, time, items }: Entry): Message[];
+declare function releasedMessagesOf(entry: Entry): Message[];
+interface ReleasedChatPage {
+  updates: Update[];
+  messages: Message[];
+  cursor: string;
+  more: boolean;
+  expired: boolean;
+  earlier: (n: number, signal?: AbortSignal) => Promise<ChatPage>;
+}
+interface ReleasedTitle {
+  readonly text: string;
+  readonly serial: number;
+  readonly byOwner: boolean;
+}
+declare function releasedTitleAfter(known: Title, fields: Record<string, unknown>, byOwner: boolean): Title;
 declare function releasedFindToken(client: Client, author: Key, { ref, erase }: {
   ref: string;
   erase?: string | undefined;
 }): Promise<string | undefined>;
 declare function releasedHideToken(client: Client, group: Group, ref: FileRef | string): Promise<string>;
+interface ReleasedUpdate {
+  id: string;
+  from: Key;
+  time: Date;
+  former: boolean;
+  name: string | undefined;
+  messages: Message[];
+  deleted: string;
+  gap: boolean;
+  expired: boolean;
+  caughtUp: boolean;
+  readonly cursor: string;
+}
 declare function releasedFollowAttention(client: Client): void;
 declare class ReleasedDeviceLog {
   constructor(client: Client, name: string);
@@ -783,6 +953,7 @@ interface ReleasedPutFileOptions {
   size?: number;
   ttl?: number;
   link?: boolean;
+  onStart?(token: string): unknown;
   onProgress?(done: number, size: number | undefined): void;
   signal?: AbortSignal;
 }
@@ -805,6 +976,7 @@ declare class ReleasedLog {
   delete: (ids: string | string[], signal?: AbortSignal) => Promise<void>;
   latest: (n: number, signal?: AbortSignal) => Promise<Page>;
   upTo: (cursor: string, n: number, signal?: AbortSignal) => Promise<Page>;
+  after: (id: string, signal?: AbortSignal) => Promise<string>;
   read: (cursor?: string | null, signal?: AbortSignal) => AsyncGenerator<Entry, void>;
   snapshot: (cursor: string, state: string | Uint8Array, signal?: AbortSignal) => Promise<void>;
   erase: (signal?: AbortSignal) => Promise<void>;
@@ -907,6 +1079,7 @@ interface ReleasedLink {
   readonly maker: Key;
   readonly expires: Date;
   readonly approval: boolean;
+  readonly readOnly: boolean;
 }
 declare function releasedParseLink(text: string): Link;
 interface ReleasedPendingJoin {
@@ -943,11 +1116,13 @@ declare class ReleasedLinks extends Emitter<LinkEvents> {
   decline: (group: Group, key: Key) => Promise<void>;
   join: (link: Link | string, options?: { name?: string; signal?: AbortSignal; }) => Promise<PendingJoin>;
   pending: () => Promise<PendingJoin[]>;
+  deadline: (request: PendingJoin) => Promise<Date>;
 }
 interface ReleasedLinkStatus {
   link: Link;
   uses: number;
   used: number;
+  admitted: JoinRequest[];
   status: 'open' | 'used-up' | 'expired' | 'revoked';
   shared: boolean;
 }
@@ -1062,6 +1237,7 @@ interface ReleasedPushState {
 }
 declare function releasedPushState(client: Client, registration: ServiceWorkerRegistration): Promise<PushState>;
 declare function releasedResumePush(client: Client, registration: ServiceWorkerRegistration): Promise<PushState>;
+declare function releasedSilenceOthers(client: Client, signal?: AbortSignal): Promise<number>;
 declare function releasedUpdatePush(client: Client, registration: ServiceWorkerRegistration,
     options: PushOptions): Promise<void>;
 interface ReleasedPushLog {
@@ -1076,18 +1252,23 @@ interface ReleasedPushOptions {
   muted?: Key[];
   signal?: AbortSignal;
 }
+declare function releasedAdmitNewcomers(): Admission;
+interface ReleasedAdmission {
+}
 interface ReleasedConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 'WebSocket'> {
   url: ClientOptions['url'] | (() => Promise<ClientOptions['url']>);
   logs?(group: string): string[] | Promise<string[]>;
   acceptGroup?(owner: Key, id: string, inviter: Key, subscribed: string[]): boolean | Promise<boolean>;
   isLoud?(entry: PushEntry): boolean;
   stopped?: PushNotification;
+  admit?: Admission;
 }
 declare function releasedConnectWhenNeeded(options: ConnectOptions): WorkerConnection;
 declare function releasedHandlePush(options: HandlePushOptions): void;
 interface ReleasedHandlePushOptions {
   storage: Storage;
   identityName?: string;
+  sealedOnly?: boolean;
   show: (message: PushMessage) => Shown | Promise<Shown>;
   fallback?(hint: PushHint): Shown | Promise<Shown>;
   connect?: WorkerConnection;
@@ -1104,8 +1285,9 @@ interface ReleasedProviderEvents {
   sync: boolean;
   status: { status: 'connecting' | 'connected' | 'disconnected'; };
   unsaved: boolean;
+  readOnly: boolean;
   warning: Error;
-  error: Error;
+  error: SottoError;
 }
 interface ReleasedProviderOptions {
   awareness?: Awareness | false;
@@ -1120,6 +1302,7 @@ declare class ReleasedSottoProvider extends Emitter<ProviderEvents> {
   static listUnsaved: (client: Client, group: Group) => Promise<string[]>;
   get synced(): boolean;
   get unsaved(): boolean;
+  get readOnly(): boolean;
   get status(): ProviderEvents['status']['status'];
   off: <K extends keyof ProviderEvents>(name: K, f: (value: ProviderEvents[K]) => unknown) => void;
   connect: () => void;
@@ -1127,6 +1310,7 @@ declare class ReleasedSottoProvider extends Emitter<ProviderEvents> {
   flush: () => Promise<void>;
   acceptLoss: () => Promise<void>;
   destroy: () => void;
+  discard: () => Promise<void>;
 }
 declare class Emitter<Events extends {
   error: Error;
@@ -1179,6 +1363,7 @@ type PushContent = {
   kind: 'joinRequest';
   group: string;
   name: string;
+  admitted?: boolean;
   text?: undefined;
 } | {
   kind: 'joinRefusal';
