@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
@@ -191,20 +190,4 @@ func TestClusterWithoutFiles(t *testing.T) {
 	_, err := files.Put(patiently(t), userAt(t, node.Addr).Client, strings.NewReader("hello"), nil)
 	assert.ErrorIs(t, err, files.ErrUnsupported)
 	assert.Equal(t, 1, strings.Count(node.Stop(), "has no stored files"))
-}
-
-// A released relay would never answer a FILE frame, so any error but the deadline's has come at once.
-func TestReleasedRelayHasNoFiles(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, compat.WithoutFiles, func(t *testing.T, released string) {
-		identity := filepath.Join(t.TempDir(), "identity")
-		current := servetest.Serve(t, "--identity", identity)
-		file := upload(t, userAt(t, current.Addr), 100, nil)
-		ctx, user := patiently(t), userAt(t, servetest.ServeWith(t, released, "--identity", identity).Addr)
-		_, err := files.Put(ctx, user.Client, strings.NewReader("hello"), nil)
-		assert.ErrorIs(t, err, files.ErrUnsupported)
-		_, err = files.Open(ctx, user.Client, file.ref)
-		assert.ErrorIs(t, err, files.ErrUnsupported)
-		assert.ErrorIs(t, files.Erase(ctx, user.Client, file.ref.Token()), files.ErrUnsupported)
-	})
 }

@@ -10,13 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
-	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/history"
 )
 
@@ -85,39 +82,4 @@ func TestDemotionWhilePostingOnAnotherNode(t *testing.T) {
 		}
 	}
 	require.Equal(t, confirmed, read)
-}
-
-func TestReleasedProgramAsReader(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, compat.WithDevices, func(t *testing.T, released string) {
-		relay := servetest.Serve(t)
-		ctx, cancel := context.WithTimeout(t.Context(), 3*servetest.Patience)
-		defer cancel()
-		owner := servetest.Connect(t, testenv.Identity(t), balanced(0, []*servetest.Process{relay}))
-		group, err := owner.NewReadOnlyGroup(ctx)
-		require.NoError(t, err)
-		news, err := chat.Open(ctx, owner.Client, group, nil)
-		require.NoError(t, err)
-		_, err = news.Post(ctx, "the announcement")
-		require.NoError(t, err)
-		link, err := group.NewLink(ctx, client.LinkOptions{Name: "news", Relay: relay.URL()})
-		require.NoError(t, err)
-
-		bob := newPerson(t, released)
-		try := func(args ...string) (string, error) {
-			cmd := bob.command(args...)
-			cmd.Stderr = nil
-			out, err := cmd.CombinedOutput()
-			return string(out), err
-		}
-		bob.run("use", relay.URL())
-		out, err := try("group", "join", "--as", "Bob", link.URL())
-		if err != nil { // it has joined, but cannot introduce itself
-			require.Contains(t, out, reason.ReadOnly)
-		}
-		require.Contains(t, string(bob.run("read", "news")), "the announcement")
-		out, err = try("post", "news", "-m", "a reply")
-		require.Error(t, err)
-		require.Contains(t, out, reason.ReadOnly)
-	})
 }

@@ -2,7 +2,7 @@
 
 package cluster
 
-// These tests run the released programs beside the current one. They need -release.
+// These tests run the latest release's program beside the current one. They need -release.
 
 import (
 	"bufio"
@@ -70,78 +70,73 @@ func (p *person) follow(at *servetest.Process, flags ...string) (next func() str
 
 func TestReleasedClients(t *testing.T) {
 	t.Parallel()
-	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
-		nodes := servetest.StartCluster(t, servetest.Thrice(pgtest.Shared(t).URL()))
-		alice, bob := newPerson(t, released), newPerson(t, released)
-		next := bob.follow(nodes[0])
-		for i, node := range nodes[1:] {
-			text := "letter " + strconv.Itoa(i)
-			servetest.Eventually(t, "bob has published his card", func() bool {
-				return alice.command("send", "--relay", node.URL(), "-m", text, bob.address).Run() == nil
-			})
-			line := next()
-			require.True(t, strings.HasSuffix(line, text), line)
-			nodes[0].Kill()
-			nodes[0].Start()
-		}
-	})
+	released := compat.Program(t)
+	nodes := servetest.StartCluster(t, servetest.Thrice(pgtest.Shared(t).URL()))
+	alice, bob := newPerson(t, released), newPerson(t, released)
+	next := bob.follow(nodes[0])
+	for i, node := range nodes[1:] {
+		text := "letter " + strconv.Itoa(i)
+		servetest.Eventually(t, "bob has published his card", func() bool {
+			return alice.command("send", "--relay", node.URL(), "-m", text, bob.address).Run() == nil
+		})
+		line := next()
+		require.True(t, strings.HasSuffix(line, text), line)
+		nodes[0].Kill()
+		nodes[0].Start()
+	}
 }
 
 // A current node joins the cluster that a released one has created, as in a rolling upgrade.
 func TestReleasedClusterNodes(t *testing.T) {
 	t.Parallel()
-	compat.All(t, compat.Commits[1:], func(t *testing.T, released string) {
-		identity := filepath.Join(t.TempDir(), "identity")
-		require.NoError(t, testenv.Identity(t).Save(identity))
-		database := pgtest.New(t, &pgtest.Options{Settings: []string{"wal_level = logical"}})
-		args := []string{"--identity", identity, "--cluster", database.URL(), "--contacts", "open"}
-		old := servetest.ServeWith(t, released, args...)
-		absent := testenv.Identity(t)
-		store := func(at *servetest.Process) {
-			_, err := servetest.Connect(t, testenv.Identity(t), balanced(0, []*servetest.Process{at})).Send(t.Context(), absent.Public(), client.Text(at.Addr), client.Until(client.Stored))
-			require.NoError(t, err)
-		}
-		store(old)
-		database.SQL(t, "CREATE PUBLICATION everything FOR ALL TABLES") // to join now, a node must upgrade the schema
-		current := servetest.Serve(t, args...)
-		store(current)
-		tryDialects(t, pair{old.Addr, current.Addr})
-		tryDialects(t, pair{current.Addr, old.Addr})
+	released := compat.Program(t)
+	identity := filepath.Join(t.TempDir(), "identity")
+	require.NoError(t, testenv.Identity(t).Save(identity))
+	args := []string{"--identity", identity, "--cluster", pgtest.New(t, nil).URL(), "--contacts", "open"}
+	old := servetest.ServeWith(t, released, args...)
+	absent := testenv.Identity(t)
+	store := func(at *servetest.Process) {
+		_, err := servetest.Connect(t, testenv.Identity(t), balanced(0, []*servetest.Process{at})).Send(t.Context(), absent.Public(), client.Text(at.Addr), client.Until(client.Stored))
+		require.NoError(t, err)
+	}
+	store(old)
+	current := servetest.Serve(t, args...)
+	store(current)
+	tryDialects(t, pair{old.Addr, current.Addr})
+	tryDialects(t, pair{current.Addr, old.Addr})
 
-		old.Kill()
-		old.Start() // it still opens the schema
-		old.Kill()
-		ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
-		defer cancel()
-		var texts []string
-		for letter, err := range servetest.Connect(t, absent, balanced(0, []*servetest.Process{current})).Messages(ctx) {
-			require.NoError(t, err)
-			if texts = append(texts, letter.Text()); len(texts) == 2 {
-				break
-			}
+	old.Kill()
+	old.Start() // it still opens the schema
+	old.Kill()
+	ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
+	defer cancel()
+	var texts []string
+	for letter, err := range servetest.Connect(t, absent, balanced(0, []*servetest.Process{current})).Messages(ctx) {
+		require.NoError(t, err)
+		if texts = append(texts, letter.Text()); len(texts) == 2 {
+			break
 		}
-		require.Equal(t, []string{old.Addr, current.Addr}, texts)
-	})
+	}
+	require.Equal(t, []string{old.Addr, current.Addr}, texts)
 }
 
 // A file that needs parts crosses a link between any two versions, to a recipient who is online.
 func TestReleasedFiles(t *testing.T) {
 	t.Parallel()
-	compat.Each(t, compat.Commits, func(t *testing.T, old string) {
-		current := servetest.Program(t)
-		var all sync.WaitGroup // they mostly wait, so t.Parallel would run too few at once
-		for name, v := range map[string]versions{
-			"to a released relay":     {current, current, old, old},
-			"from a released relay":   {old, old, current, current},
-			"to a released client":    {current, current, current, old},
-			"across a released relay": {current, current, old, current},
-			"through released relays": {current, old, old, old},
-		} {
-			all.Go(func() { t.Run(name, v.sendFiles) })
-		}
-		all.Go(func() { t.Run("refused", versions{current, current, old, old}.refuseFile) })
-		all.Wait()
-	})
+	old := compat.Program(t)
+	current := servetest.Program(t)
+	var all sync.WaitGroup // they mostly wait, so t.Parallel would run too few at once
+	for name, v := range map[string]versions{
+		"to a released relay":     {current, current, old, old},
+		"from a released relay":   {old, old, current, current},
+		"to a released client":    {current, current, current, old},
+		"across a released relay": {current, current, old, current},
+		"through released relays": {current, old, old, old},
+	} {
+		all.Go(func() { t.Run(name, v.sendFiles) })
+	}
+	all.Go(func() { t.Run("refused", versions{current, current, old, old}.refuseFile) })
+	all.Wait()
 }
 
 // versions holds the programs along the way of a file.
@@ -180,20 +175,4 @@ func (v versions) sendFiles(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(content, saved))
 	}
-}
-
-// The reason for a refusal does not disturb a released sender.
-func TestReleasedSenderIsRefused(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, compat.Commits, func(t *testing.T, released string) {
-		relay, alice, bob := servetest.Serve(t), newPerson(t, released), newPerson(t, servetest.Program(t))
-		bob.follow(relay, "--max-file=1K")
-		alice.run("send", "--relay", relay.URL(), "--until", "read", "-m", "hello", bob.address)
-		require.NoError(t, os.WriteFile(filepath.Join(alice.home, "large"), make([]byte, 4_300_000), 0o600))
-		send := alice.command("send", "--relay", relay.URL(), bob.address, "large")
-		send.Stderr = nil
-		out, err := send.CombinedOutput()
-		require.Error(t, err)
-		require.Regexp(t, `^sotto: large was not accepted .*\n$`, string(out))
-	})
 }

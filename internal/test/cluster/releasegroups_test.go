@@ -22,36 +22,35 @@ import (
 // A current node lists the rosters that a released node of its cluster has stored, and keeps changing.
 func TestReleasedNodeChangesListedGroups(t *testing.T) {
 	t.Parallel()
-	compat.All(t, compat.WithLogs, func(t *testing.T, released string) {
-		servetest.Program(t) // builds it before the deadline starts
-		ctx, cancel := context.WithTimeout(t.Context(), 3*servetest.Patience)
-		defer cancel()
-		identity := filepath.Join(t.TempDir(), "identity")
-		require.NoError(t, testenv.Identity(t).Save(identity))
-		args := []string{"--identity", identity, "--cluster", pgtest.New(t, nil).URL()}
-		old := servetest.ServeWith(t, released, args...)
-		connect := func(id *crypto.Identity) servetest.User {
-			return servetest.Connect(t, id, balanced(0, []*servetest.Process{old}))
-		}
-		admin, newcomer := testenv.Identity(t), testenv.Identity(t)
-		require.NoError(t, connect(admin).Close())
-		require.NoError(t, connect(newcomer).Close())
-		group, err := connect(testenv.Identity(t)).NewGroup(ctx)
-		require.NoError(t, err)
-		require.NoError(t, group.Add(ctx, admin.Public()))
-		require.NoError(t, group.SetAdmins(ctx, admin.Public()))
+	released := compat.Program(t)
+	servetest.Program(t) // builds it before the deadline starts
+	ctx, cancel := context.WithTimeout(t.Context(), 3*servetest.Patience)
+	defer cancel()
+	identity := filepath.Join(t.TempDir(), "identity")
+	require.NoError(t, testenv.Identity(t).Save(identity))
+	args := []string{"--identity", identity, "--cluster", pgtest.New(t, nil).URL()}
+	old := servetest.ServeWith(t, released, args...)
+	connect := func(id *crypto.Identity) servetest.User {
+		return servetest.Connect(t, id, balanced(0, []*servetest.Process{old}))
+	}
+	admin, newcomer := testenv.Identity(t), testenv.Identity(t)
+	require.NoError(t, connect(admin).Close())
+	require.NoError(t, connect(newcomer).Close())
+	group, err := connect(testenv.Identity(t)).NewGroup(ctx)
+	require.NoError(t, err)
+	require.NoError(t, group.Add(ctx, admin.Public()))
+	require.NoError(t, group.SetAdmins(ctx, admin.Public()))
 
-		current := servetest.Serve(t, args...)
-		before := listGroups(ctx, t, current, admin)
-		require.Len(t, before, 1)
-		require.EqualValues(t, group.ID(), before[0].ID)
+	current := servetest.Serve(t, args...)
+	before := listGroups(ctx, t, current, admin)
+	require.Len(t, before, 1)
+	require.EqualValues(t, group.ID(), before[0].ID)
 
-		require.NoError(t, group.Add(ctx, newcomer.Public()))
-		servetest.Eventually(t, "the newcomer's group is listed", func() bool { return len(listGroups(ctx, t, current, newcomer)) == 1 })
-		require.NoError(t, group.Remove(ctx, newcomer.Public()))
-		require.Empty(t, listGroups(ctx, t, current, newcomer))
-		require.NotEqual(t, before[0].Roster, listGroups(ctx, t, current, admin)[0].Roster)
-	})
+	require.NoError(t, group.Add(ctx, newcomer.Public()))
+	servetest.Eventually(t, "the newcomer's group is listed", func() bool { return len(listGroups(ctx, t, current, newcomer)) == 1 })
+	require.NoError(t, group.Remove(ctx, newcomer.Public()))
+	require.Empty(t, listGroups(ctx, t, current, newcomer))
+	require.NotEqual(t, before[0].Roster, listGroups(ctx, t, current, admin)[0].Roster)
 }
 
 // listGroups returns the first page of a key's groups.

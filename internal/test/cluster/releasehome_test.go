@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,6 +16,12 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 )
 
+// upgrade stops a released relay, and starts the current program with these flags. It listens at the former address too.
+func upgrade(t *testing.T, old *servetest.Process, args []string) *servetest.Process {
+	old.End(syscall.SIGTERM)
+	return servetest.Serve(t, append([]string{"--listen", old.URL()}, args...)...)
+}
+
 // After an upgrade, a user still has the saved token, the keys of the card, the groups with their reading positions,
 // and the list of links.
 func TestReleasedHomeDirectory(t *testing.T) {
@@ -23,7 +30,8 @@ func TestReleasedHomeDirectory(t *testing.T) {
 		const token = "Wd4nXr8kTq2mVz6cHs9bLf3pYj7gNa5e"
 		tokens := filepath.Join(t.TempDir(), "tokens")
 		require.NoError(t, os.WriteFile(tokens, []byte(token), 0o600))
-		relay := servetest.Serve(t, "--tokens", tokens)
+		args := []string{"--data", t.TempDir(), "--tokens", tokens}
+		relay := servetest.ServeWith(t, released, args...)
 
 		ann := newPerson(t, released)
 		ann.run("use", relay.URL(), "--token", token, "--save-token")
@@ -38,6 +46,7 @@ func TestReleasedHomeDirectory(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(ann.home, "notes"), []byte("text"), 0o600))
 		link := strings.TrimSpace(string(ann.run("share", "--link", "notes")))
 
+		upgrade(t, relay, args)
 		ann.program = servetest.Program(t)
 		assert.JSONEq(t, shared, string(ann.run("device", "shared", "--json")))
 		unread := string(ann.run("read", "team"))

@@ -5,7 +5,6 @@ package cluster
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 
@@ -13,7 +12,6 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster/postgres"
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
@@ -50,18 +48,4 @@ func TestReloadEndsASessionAtAnotherNode(t *testing.T) {
 	access.revoked.Store(true)
 	require.NoError(t, near.Reload())
 	require.Zero(t, far.Server().Stats().Sessions)
-}
-
-func TestReleasedNodeCannotConfirmAReload(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, compat.Commits[1:5], func(t *testing.T, released string) {
-		schema, id := pgtest.Schema(), testenv.Identity(t)
-		file := filepath.Join(t.TempDir(), "identity")
-		require.NoError(t, id.Save(file))
-		old := servetest.ServeWith(t, released, "--identity", file, "--cluster", pgtest.Shared(t).URL(), "--cluster-schema", schema)
-		user := servetest.Connect(t, testenv.Identity(t), balanced(0, []*servetest.Process{old}))
-		require.ErrorContains(t, embeddedNode(t, schema, id, nil).Reload(), "runs an earlier release")
-		_, err := user.Capabilities(t.Context())
-		require.NoError(t, err)
-	})
 }

@@ -170,50 +170,14 @@ func TestFileThatIsTooLargeForTheTargetIsLeftOut(t *testing.T) {
 
 func TestReleasedShareAndGet(t *testing.T) {
 	t.Parallel()
-	compat.Each(t, append([]string{"a673ede"}, compat.WithFiles...), func(t *testing.T, released string) {
-		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
-		for _, programs := range [][2]string{{released, program}, {program, released}} {
-			ann, bob := newPerson(t, programs[0]), newPerson(t, programs[1])
-			data := ann.withFolder(1 << 20)
-			require.NoError(t, os.Truncate(filepath.Join(ann.home, "top", "sub", "file"), 2<<20))
-			startSharing(relay, ann, bob, "top", "-", "-m", "hello").exits(t, 0, 0)
-			bob.has("top/link", append(data, make([]byte, 1<<20)...))
-			bob.has("stdin", []byte("piped"))
-		}
-
-	})
-}
-
-// Release a673ede sends and receives tar archives, which cannot leave an entry out, or be resumed.
-func TestReleasedShareAndGetWithTar(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, []string{"a673ede"}, func(t *testing.T, released string) {
-		relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
-
-		// A missing answer ends the code.
-		for _, programs := range [][2]string{{released, program}, {program, released}} {
-			ann, bob := newPerson(t, programs[0]), newPerson(t, programs[1])
-			ann.withFolder(1 << 20)
-			s := startSharing(relay, ann, bob, "top")
-			s.get.Args = s.get.Args[:3] // without --yes
-			_, got := s.exits(t, 1, 1)
-			assert.Contains(t, got, "ask for a new code, and add --yes")
-		}
-
-		// The released receiver would not learn that something is missing.
-		ann, bob := newPerson(t, program).withoutRoot(), newPerson(t, released)
-		data := ann.withFolder(24 << 20)
-		require.NoError(t, os.Mkdir(filepath.Join(ann.home, "top", "lost+found"), 0))
-		_, got := startSharing(relay, ann, bob, "top").exits(t, 1, 1)
-		assert.Regexp(t, "lost.found.*too old", got)
-		require.NoError(t, os.Remove(filepath.Join(ann.home, "top", "lost+found")))
-
-		// The released sender cannot resume, but its success clears up.
-		bob.program = program
-		startSharing(relay, ann, bob, "top").killGetMidway(t)
-		ann.program = released
-		startSharing(relay, ann, bob, "top").exits(t, 0, 0)
-		bob.has("top/link", data)
-		assert.Empty(t, bob.stages())
-	})
+	released := compat.Program(t)
+	relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
+	for _, programs := range [][2]string{{released, program}, {program, released}} {
+		ann, bob := newPerson(t, programs[0]), newPerson(t, programs[1])
+		data := ann.withFolder(1 << 20)
+		require.NoError(t, os.Truncate(filepath.Join(ann.home, "top", "sub", "file"), 2<<20))
+		startSharing(relay, ann, bob, "top", "-", "-m", "hello").exits(t, 0, 0)
+		bob.has("top/link", append(data, make([]byte, 1<<20)...))
+		bob.has("stdin", []byte("piped"))
+	}
 }

@@ -44,7 +44,7 @@ func TestConversionOfReleasedLogs(t *testing.T) {
 			unpack(t, commit)
 			before := exported(t, &disk.Options{FS: fullDisk{vfs.Default}})
 			require.NotEmpty(t, before)
-			if slices.Contains(WithoutFiles, commit) { // later releases write version 2 themselves
+			if !slices.Contains(WithFiles, commit) { // later releases write version 2 themselves
 				assert.Contains(t, string(must(os.ReadFile("relay/STORE"))), "version 1\n")
 			}
 

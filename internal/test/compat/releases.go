@@ -11,22 +11,22 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-
-	"github.com/sotto-relay/sotto/internal/testenv"
 )
 
-// First is the commit of the first release.
-const First = "6ba59dc"
+// First and Latest are the commits of the first and the latest release.
+const (
+	First  = "6ba59dc"
+	Latest = "0536fc56"
+)
 
 // Commits lists the releases, oldest first.
-var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203", "fa4b8bfe"}
+var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203", "fa4b8bfe", Latest}
 
 // WithLogs lists the releases that have hosted groups and their logs.
 var WithLogs = Commits[2:]
 
-// WithFiles lists the releases that have stored files, invitation links, pushes and resumed transfers, and
-// WithoutFiles the earlier ones.
-var WithFiles, WithoutFiles = Commits[3:], Commits[:3]
+// WithFiles lists the releases that have stored files, invitation links, pushes, resumed transfers and the command group.
+var WithFiles = Commits[3:]
 
 // WithDevices lists the releases that have the shared client store, standby sessions, lasting cards, records, guests
 // and pushes for several devices, and WithoutDevices the earlier ones.
@@ -34,6 +34,9 @@ var WithDevices, WithoutDevices = Commits[4:], Commits[:4]
 
 // WithMoves lists the releases that have signed moves, deadlines, batches, read-only groups and uploaders of files.
 var WithMoves = Commits[5:]
+
+// WithEnds lists the releases that mark the rosters of ended groups, and whose clients store whom a move has taken along.
+var WithEnds = Commits[6:]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
 func Unpack(t *testing.T, commit string) string { return unpackFolder(t, commit, ".") }
@@ -63,38 +66,27 @@ func unpackFolder(t *testing.T, commit, folder string) string {
 
 var enabled = flag.Bool("release", false, "build the released programs from the Git history and test against them")
 
-// Each runs test as a subtest for the oldest and the newest of the commits, or at full size for all, with the path of that
-// release's program. It skips the test unless the flag -release is set.
-func Each(t *testing.T, commits []string, test func(t *testing.T, program string)) {
-	each(t, commits, "", test)
-}
+// Program returns the path of the latest release's program, the only one that must work beside the current code.
+// It skips the test unless the flag -release is set.
+func Program(t *testing.T) string { return build(t, Latest, "") }
 
-// All is like Each, but never leaves out a release. It is for tests that open what the release has stored.
+// All runs test as a subtest for each of the commits, with the path of that release's program. It is for tests in which
+// the release writes and stops, and the current code then opens its data. They are skipped unless the flag -release is set.
 func All(t *testing.T, commits []string, test func(t *testing.T, program string)) {
 	for _, commit := range commits {
-		Each(t, []string{commit}, test)
-	}
-}
-
-// each is Each for a main package with the given source, or for cmd/sotto if that is empty.
-func each(t *testing.T, commits []string, source string, test func(t *testing.T, program string)) {
-	if !*enabled {
-		t.Skip("needs -release")
-	}
-	if testenv.Quick() && len(commits) > 2 {
-		commits = []string{commits[0], commits[len(commits)-1]}
-	}
-	for _, commit := range commits {
-		t.Run(commit, func(t *testing.T) { test(t, build(t, commit, source)) })
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit, "")) })
 	}
 }
 
 // building keeps parallel tests from compiling the same release at once.
 var building sync.Mutex
 
-// build returns the program of a commit. Since a commit never changes, the program is kept in the
-// user's cache directory, where other test processes may be building it too.
+// build returns a commit's build of a main package with the given source, or of cmd/sotto if that is empty. Since a commit
+// never changes, the program is kept in the user's cache directory, where other test processes may be building it too.
 func build(t *testing.T, commit, source string) string {
+	if !*enabled {
+		t.Skip("needs -release")
+	}
 	building.Lock()
 	defer building.Unlock()
 	cache, err := os.UserCacheDir()

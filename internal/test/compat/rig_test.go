@@ -2,7 +2,7 @@
 
 package compat
 
-// This file is also compiled against the releases, so it may use only the API of the first.
+// tools/baseline also compiles this file against the release that it records.
 
 import (
 	"bytes"

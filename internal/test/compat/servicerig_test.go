@@ -2,7 +2,7 @@
 
 package compat
 
-// This file is also compiled against the releases of WithFiles, so it may use only the API of the first of them.
+// tools/baseline also compiles this file against the release that it records.
 
 import (
 	"io"

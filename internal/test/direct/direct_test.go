@@ -253,59 +253,15 @@ func TestOptIn(t *testing.T) {
 	})
 }
 
-// The releases that have channels, and those of them that have direct paths. Without flags, none uses those.
-var (
-	withChannels    = compat.Commits[1:]
-	withDirectPaths = withChannels[1:]
-)
-
 func TestReleasedPeerHasADirectPath(t *testing.T) {
 	t.Parallel()
-	compat.Each(t, withDirectPaths, func(t *testing.T, program string) {
-		w := withSTUN(t)
-		for released := range 2 {
-			server, client := w.oneLAN(netns.Link{})
-			[]*user{server, client}[released].program = program
-			tu := w.tunnel(server, client)
-			tu.awaitDirect()
-			require.NoError(t, tu.finish())
-		}
-	})
-}
-
-func TestReleasedServer(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, withChannels, func(t *testing.T, program string) {
-		w := withSTUN(t)
+	program := compat.Program(t)
+	w := withSTUN(t)
+	for released := range 2 {
 		server, client := w.oneLAN(netns.Link{})
-		server.program, server.flags = program, nil
+		[]*user{server, client}[released].program = program
 		tu := w.tunnel(server, client)
-		tu.client.await(saysRelayed)
-		tu.requireRelayed()
+		tu.awaitDirect()
 		require.NoError(t, tu.finish())
-	})
-}
-
-func TestReleasedClient(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, withChannels, func(t *testing.T, program string) {
-		w := withSTUN(t)
-		server, client := w.oneLAN(netns.Link{})
-		client.program, client.flags = program, nil
-		tu := w.tunnel(server, client)
-		require.NoError(t, tu.probe()) // after which a current client would have a path
-		tu.requireRelayed()
-		require.NoError(t, tu.finish())
-	})
-}
-
-func TestReleasedRelay(t *testing.T) {
-	t.Parallel()
-	compat.Each(t, withChannels, func(t *testing.T, program string) {
-		w := newWorld(t, program)
-		near := w.tunnel(w.oneLAN(netns.Link{}))
-		near.awaitDirect()
-		require.NoError(t, near.finish())
-		requireFailure(w.tunnel(w.behind(netns.Drop, netns.Link{}), w.behind(netns.Drop, netns.Link{})), "STUN")
-	})
+	}
 }

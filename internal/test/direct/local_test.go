@@ -3,7 +3,6 @@
 package direct
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv/netns"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 )
@@ -109,16 +107,6 @@ func TestLocalShareFindsTheLAN(t *testing.T) {
 
 func TestBridgesDoNotHideTheLAN(t *testing.T) {
 	long(t)
-	connectDespiteBridges(t, "")
-}
-
-func TestReleasedClientFindsTheLANDespiteBridges(t *testing.T) {
-	long(t)
-	compat.Each(t, withDirectPaths, connectDespiteBridges)
-}
-
-// connectDespiteBridges takes the client's program, or an empty string for the current one.
-func connectDespiteBridges(t *testing.T, program string) {
 	w := withoutSTUN(t)
 	server, client := w.oneLAN(netns.Link{})
 	for _, u := range []*user{server, client} {
@@ -127,7 +115,6 @@ func connectDespiteBridges(t *testing.T, program string) {
 		u.addDefaultRoute()
 		u.awaitInterfaces()
 	}
-	client.program = cmp.Or(program, client.program)
 	tu := w.tunnel(server, client)
 	tu.awaitDirect()
 	require.Contains(t, tu.client.log(), server.Addr.String())

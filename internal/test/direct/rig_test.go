@@ -3,7 +3,6 @@
 package direct
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -120,19 +119,18 @@ type world struct {
 
 const stunPort = "3478"
 
-// newWorld starts a relay with these flags. An empty program is the current one.
-func newWorld(t *testing.T, program string, flags ...string) *world {
+// newWorld starts a relay with these flags.
+func newWorld(t *testing.T, flags ...string) *world {
 	n := netns.ForTest(t)
 	w := &world{Network: n, t: t, operator: newUser(t, addHost(t, n), flags...)}
-	w.operator.program = cmp.Or(program, w.operator.program)
 	w.url = "ws://" + w.operator.Addr.String() + ":8080"
 	w.startRelay()
 	return w
 }
 
-func withSTUN(t *testing.T) *world { return newWorld(t, "", "--stun", ":"+stunPort) }
+func withSTUN(t *testing.T) *world { return newWorld(t, "--stun", ":"+stunPort) }
 
-func withoutSTUN(t *testing.T) *world { return newWorld(t, "") }
+func withoutSTUN(t *testing.T) *world { return newWorld(t) }
 
 func (w *world) startRelay() {
 	ready := filepath.Join(w.t.TempDir(), "ready")

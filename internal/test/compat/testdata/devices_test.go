@@ -25,16 +25,6 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-func init() {
-	writeDevices = func(t *testing.T) {
-		require.NoError(t, os.Mkdir("devices", 0o700))
-		t.Run("devices", func(t *testing.T) {
-			t.Chdir("devices")
-			synctest.Test(t, writeDeviceStores)
-		})
-	}
-}
-
 func writeDeviceStores(t *testing.T) {
 	time.Sleep(time.Until(written))
 	ctx := t.Context()

@@ -25,16 +25,6 @@ import (
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
-func init() {
-	writeMoves = func(t *testing.T) {
-		require.NoError(t, os.Mkdir("moves", 0o700))
-		t.Run("moves", func(t *testing.T) {
-			t.Chdir("moves")
-			synctest.Test(t, writeMoveStores)
-		})
-	}
-}
-
 func writeMoveStores(t *testing.T) {
 	time.Sleep(time.Until(written))
 	ctx := t.Context()

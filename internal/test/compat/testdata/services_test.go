@@ -19,17 +19,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/push"
 )
 
-func init() {
-	writeServices = func(t *testing.T) {
-		servePushes(t)
-		require.NoError(t, os.Mkdir("services", 0o700))
-		t.Run("services", func(t *testing.T) {
-			t.Chdir("services")
-			synctest.Test(t, writeServiceStores)
-		})
-	}
-}
-
 func writeServiceStores(t *testing.T) {
 	time.Sleep(time.Until(written))
 	ctx := t.Context()

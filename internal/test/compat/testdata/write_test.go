@@ -22,16 +22,6 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// These are replaced by the other files of this directory, in the releases that can compile them.
-var (
-	writeServices  = func(*testing.T) {}
-	writeDevices   = func(*testing.T) {}
-	writeMoves     = func(*testing.T) {}
-	writeTransfers = func(*testing.T, string) {}
-	writeHosted    = func(*testing.T, *rig) {}
-	writeLater     = func(*testing.T, *rig) {}
-)
-
 // TestWrite writes release.zip. tools/baseline runs it in a checkout of the release.
 func TestWrite(t *testing.T) {
 	out := must(os.Create("release.zip"))
@@ -60,20 +50,33 @@ func TestWrite(t *testing.T) {
 		writeHosted(t, r)
 		writeLater(t, r)
 	})
-	writeServices(t)
-	writeDevices(t)
-	writeMoves(t)
+	servePushes(t)
+	writeFolder(t, "services", writeServiceStores)
+	writeFolder(t, "devices", writeDeviceStores)
+	writeFolder(t, "moves", writeMoveStores)
+	writeFolder(t, "ends", writeEndStores)
 	w := zip.NewWriter(out)
 	require.NoError(t, w.AddFS(os.DirFS(".")))
 	require.NoError(t, w.Close())
 	require.NoError(t, out.Close())
 }
 
+// writeFolder runs write in a new folder, with a fake clock.
+func writeFolder(t *testing.T, folder string, write func(*testing.T)) {
+	require.NoError(t, os.Mkdir(folder, 0o700))
+	t.Run(folder, func(t *testing.T) {
+		t.Chdir(folder)
+		synctest.Test(t, write)
+	})
+}
+
+func acceptAll(context.Context, client.Invitation) bool { return true }
+
 func writeClients(t *testing.T, r *rig) {
 	ctx, state := t.Context(), openStore(t, "client").State()
 	sender := client.Config{Identity: alice, Store: state}
 	recipient := client.Config{
-		Identity: bob, Store: state, Groups: func(crypto.PublicKey, crypto.GroupID) bool { return true },
+		Identity: bob, Store: state, AcceptGroup: acceptAll,
 		Files: &client.FilePolicy{Accept: client.SaveTo(t.TempDir(), client.SaveLimits{Size: 100})},
 	}
 	a, b := r.client(sender), r.client(recipient)
@@ -85,7 +88,7 @@ func writeClients(t *testing.T, r *rig) {
 	require.NoError(t, group.Add(ctx, bob.Public()))
 	id := group.ID()
 	require.NoError(t, os.WriteFile("group", id[:], 0o600))
-	must(a.Publish(ctx, "door", []byte("open"), client.Retain(), group.Writing(client.NamesBlinded)))
+	must(group.Topics(client.NamesBlinded).Publish(ctx, "door", []byte("open"), client.Retain()))
 	time.Sleep(time.Minute)
 	require.NoError(t, b.Close())
 	synctest.Wait()

@@ -1,5 +1,5 @@
 // Command hostedpeer is a client in one hosted group, which groups_test.go builds against the current code and
-// each release that has rosters. Its arguments are the relay's address and the number of its identity. It
+// the latest release. Its arguments are the relay's address and the number of its identity. It
 // answers each line of input with one line, which begins with "error:" if the command has failed.
 package main
 
@@ -15,14 +15,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/history"
-	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport/tcp"
 )
 
@@ -44,21 +43,17 @@ func keys(numbers []string) (all []crypto.PublicKey) {
 	return all
 }
 
-var dropped atomic.Int64
-
 type peer struct {
 	client *client.Client
 	group  *client.Group
 	sub    *client.Subscription
-	gaps   int // that read has met
 }
 
 func main() {
 	p := &peer{client: must(client.New(context.Background(), &client.Config{
-		Identity: identity(os.Args[2]), Dial: tcp.Dialer(os.Args[1], brep.Framing{}, nil), Store: inbox.NewMemoryState(nil),
-		Groups:     func(crypto.PublicKey, crypto.GroupID) bool { return true },
-		Trace:      &client.Trace{Dropped: func(crypto.PublicKey, error) { dropped.Add(1) }},
-		BackoffMin: 20 * time.Millisecond, BackoffMax: 200 * time.Millisecond,
+		Identity: identity(os.Args[2]), Dial: tcp.Dialer(os.Args[1], brepconn.Framing{}, nil), Store: inbox.NewMemoryState(nil),
+		AcceptGroup: func(context.Context, client.Invitation) bool { return true },
+		BackoffMin:  20 * time.Millisecond, BackoffMax: 200 * time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}))}
 	defer p.client.Close()
@@ -105,9 +100,9 @@ func (p *peer) do(ctx context.Context, command string, args []string) (answer st
 		if p.sub != nil {
 			p.sub.Close()
 		}
-		p.sub, err = p.client.Subscribe(ctx, "talk", p.group.Reading(client.NamesBlinded))
+		p.sub, err = p.group.Topics(client.NamesBlinded).Subscribe(ctx, "talk")
 	case "publish":
-		_, err = p.client.Publish(ctx, "talk", []byte(args[0]), p.group.Writing(client.NamesBlinded))
+		_, err = p.group.Topics(client.NamesBlinded).Publish(ctx, "talk", []byte(args[0]))
 	case "next":
 		return p.next(ctx)
 	case "append":
@@ -116,9 +111,7 @@ func (p *peer) do(ctx context.Context, command string, args []string) (answer st
 			err = log.Append(ctx, []byte(args[0]))
 		}
 	case "read":
-		return p.read(ctx, &history.Options{Document: slices.Contains(args, "document")})
-	case "faults":
-		answer = fmt.Sprintf("%d gaps, %d dropped", p.gaps, dropped.Load())
+		return p.read(ctx)
 	default:
 		panic("unknown command " + command)
 	}
@@ -138,8 +131,8 @@ func (p *peer) next(ctx context.Context) (string, error) {
 }
 
 // read returns all items of the log.
-func (p *peer) read(ctx context.Context, o *history.Options) (string, error) {
-	log, err := history.Open(ctx, p.group, "notes", o)
+func (p *peer) read(ctx context.Context) (string, error) {
+	log, err := history.Open(ctx, p.group, "notes", nil)
 	if err != nil {
 		return "", err
 	}
@@ -147,9 +140,6 @@ func (p *peer) read(ctx context.Context, o *history.Options) (string, error) {
 	for e, err := range log.Read(ctx, history.Cursor{}) {
 		if err != nil {
 			return "", err
-		}
-		if e.Gap {
-			p.gaps++
 		}
 		if items = append(items, e.Items...); e.CaughtUp {
 			break
