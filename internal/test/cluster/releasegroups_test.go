@@ -11,12 +11,12 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // A current node lists the rosters that a released node of its cluster has stored, and keeps changing.
@@ -57,7 +57,7 @@ func TestReleasedNodeChangesListedGroups(t *testing.T) {
 func listGroups(ctx context.Context, t *testing.T, node *servetest.Process, id *crypto.Identity) []logs.GroupRow {
 	conn, err := balanced(0, []*servetest.Process{node})(ctx)
 	require.NoError(t, err)
-	c, err := brepconn.Connect(ctx, conn, &brepconn.ClientOptions{Identity: id})
+	c, err := brepclient.Connect(ctx, conn, &brepclient.ClientOptions{Identity: id})
 	require.NoError(t, err)
 	defer c.Close()
 	request := frame.Brep{Type: frame.TypeRequest, Sender: id.Public(), Payload: frame.AppendRequest(nil, 1, logs.GroupsRequest(""))}

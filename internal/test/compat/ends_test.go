@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 )
 
 // withEnds runs a test for the store and for the backup of each release.
@@ -29,7 +29,7 @@ func withEnds(t *testing.T, test func(context.Context, *testing.T, *privateRig))
 func TestReleasedEndedGroupIsNotListed(t *testing.T) {
 	withEnds(t, func(ctx context.Context, t *testing.T, r *privateRig) {
 		conn := must(r.node.Dialer("brep")(ctx))
-		login := &brepconn.ClientOptions{Identity: neighbour, Token: neighbourToken}
+		login := &brepclient.ClientOptions{Identity: neighbour, Token: neighbourToken}
 		rows, _, err := logs.DecodeGroups(ask(t, conn, login, logs.GroupsRequest("")))
 		require.NoError(t, err)
 		require.Len(t, rows, 1)

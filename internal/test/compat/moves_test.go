@@ -20,9 +20,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay/admin"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 	"github.com/sotto-relay/sotto/relay/client/files"
 )
@@ -159,7 +159,7 @@ func TestReleasedSilencedDevice(t *testing.T) {
 func TestReleasedFetchesFiles(t *testing.T) {
 	withMoves(t, func(t *testing.T, d *devices) {
 		conn := must(d.node.Dialer("brep")(d.ctx))
-		login := &brepconn.ClientOptions{Identity: sponsor, Token: sponsorToken}
+		login := &brepclient.ClientOptions{Identity: sponsor, Token: sponsorToken}
 		answer := ask(t, conn, login, []byte(`{"t":"get_card","key":"`+neighbour.Public().String()+`"}`))
 		assert.Contains(t, string(answer), `"fetches_files":true`)
 	})

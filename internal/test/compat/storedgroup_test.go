@@ -15,11 +15,11 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/history"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -97,14 +97,14 @@ func (r *rig) listGroups(id *crypto.Identity) []logs.GroupRow {
 
 // listGroups logs in on conn, and returns the first page of the key's groups.
 func listGroups(t *testing.T, conn transport.Conn, id *crypto.Identity) []logs.GroupRow {
-	answer := ask(t, conn, &brepconn.ClientOptions{Identity: id}, logs.GroupsRequest(""))
+	answer := ask(t, conn, &brepclient.ClientOptions{Identity: id}, logs.GroupsRequest(""))
 	rows, _, err := logs.DecodeGroups(answer)
 	return must(rows, err)
 }
 
 // ask logs in, sends one request, and returns the relay's answer.
-func ask(t *testing.T, conn transport.Conn, login *brepconn.ClientOptions, body []byte) []byte {
-	c := must(brepconn.Connect(t.Context(), conn, login))
+func ask(t *testing.T, conn transport.Conn, login *brepclient.ClientOptions, body []byte) []byte {
+	c := must(brepclient.Connect(t.Context(), conn, login))
 	defer c.Close()
 	request := frame.Brep{Type: frame.TypeRequest, Sender: login.Identity.Public(), Payload: frame.AppendRequest(nil, 1, body)}
 	require.NoError(t, c.Send(t.Context(), &request))
