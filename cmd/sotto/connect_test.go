@@ -433,7 +433,7 @@ func (c withoutChannels) Read() (transport.Kind, []byte, error) {
 	return kind, bytes.ReplaceAll(message, []byte(`"channels"`), []byte(`"whatever"`)), err
 }
 
-func TestTunnelAtOldRelay(t *testing.T) {
+func TestTunnelWithoutChannels(t *testing.T) {
 	t.Parallel()
 	home(t)
 	dial := ws.Dialer(runRelay(t).url, nil)
@@ -447,7 +447,7 @@ func TestTunnelAtOldRelay(t *testing.T) {
 	for _, args := range []string{"expose ssh 1 --allow " + key, "connect " + key + " ssh", "connect " + key + " ssh --listen 0"} {
 		got := startDialing(ctx, t, dialOld, strings.NewReader(""), nil, strings.Fields(args)...).exits(cli.ExitFailed)
 		assert.Empty(t, got.out, args)
-		assert.Contains(t, got.errOut, "does not support channels", args)
+		assert.Contains(t, got.errOut, "offers no channels", args)
 	}
 }
 

@@ -337,7 +337,7 @@ func TestGroupRemoveWithoutKey(t *testing.T) {
 	t.Parallel()
 	home(t)
 	ann, bob, team := ownerWithoutKey(t, runRelay(t).url)
-	assert.Regexp(t, team+": waiting: the group's key has not arrived.* upgrade", ann.runs("group list").out)
+	assert.Regexp(t, team+": waiting: the group's key has not arrived.* another member is online", ann.runs("group list").out)
 	assert.Contains(t, ann.runs("group members", team).out, bob.address[:8]+": admin")
 	assert.Contains(t, ann.exits(cli.ExitFailed, "post -m hi", team).errOut, "key has not arrived")
 	assert.Contains(t, ann.exits(cli.ExitFailed, "group remove", team, bob.address).errOut, "add --accept-loss")

@@ -99,10 +99,10 @@ type Client struct {
 	watchdog  watchdog
 
 	// Owned by the goroutine in Receive.
-	returned frame.Brep    // the latest message, without its payload, if Receive is to acknowledge it
-	last     *brepconn.RelayError   // what the latest frame said, if that was an ERROR about no frame in particular
-	interval time.Duration // of PINGs; zero: none, and what follows is not used
-	heard    time.Time     // when the latest frame came, or reading began
+	returned frame.Brep           // the latest message, without its payload, if Receive is to acknowledge it
+	last     *brepconn.RelayError // what the latest frame said, if that was an ERROR about no frame in particular
+	interval time.Duration        // of PINGs; zero: none, and what follows is not used
+	heard    time.Time            // when the latest frame came, or reading began
 	nextPing time.Time
 	readBy   time.Time // the read deadline that is set
 }

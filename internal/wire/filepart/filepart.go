@@ -34,7 +34,7 @@ type Part struct {
 	Index    uint32
 	Last     bool
 	Header   *Header // of part 0, otherwise nil
-	Data     []byte          // of the file
+	Data     []byte  // of the file
 }
 
 // A Header says what a file is.

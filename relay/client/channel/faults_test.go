@@ -255,7 +255,7 @@ func TestSilentPeer(t *testing.T) {
 	})
 }
 
-func TestOldRelay(t *testing.T) {
+func TestSessionWithoutChannels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &tap{rewrite: func(m []byte) []byte { return bytes.ReplaceAll(m, []byte(`"channels"`), []byte(`"whatever"`)) }}
 		r := newRig(t, p.options(), nil)

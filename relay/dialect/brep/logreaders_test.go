@@ -82,7 +82,7 @@ func TestDemotingAWriterNeedsANewEpoch(t *testing.T) {
 		owner.must(owner.rosterFrame(newsRoster, false))
 		for _, isRepair := range []bool{false, true} {
 			reply := owner.refused(frame.CodeDenied, owner.rosterFrame(withAdmins(newsRoster, 1), isRepair))
-			require.Contains(t, reply.Reason, "upgrade")
+			require.Contains(t, reply.Reason, "must start a new epoch")
 			require.Equal(t, newsRoster.ID, reply.Roster)
 		}
 	})

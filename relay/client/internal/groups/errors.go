@@ -17,7 +17,7 @@ var (
 	ErrNotOwner       = errors.New("client: only the owner of a group can change it; admins may add and remove other members")
 
 	ErrKeyLost error = noKeyError("client: the group's current key has not arrived; any other member supplies it when it is online, " +
-		"but not to a secondary session; to do without that, upgrade the relay and the clients of the owner and the admins")
+		"but not to a secondary session")
 	ErrLosesLogs error = noKeyError("client: the group's current key has not arrived, and a change without it " +
 		"would lose the group's history; try again in a primary session when another member has been online, " +
 		"or use Group.AcceptingLoss")
