@@ -11,23 +11,25 @@ import { loadFullSDK } from './bundle.js';
 import { Disk } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
 import { PushService } from './pushservice.js';
-import { closeClients, idleClient, newClient, scratch, startRelay, until, WebSocket } from './relay.js';
-import { releasedProgram } from './releasedprograms.js';
+import { closeClients, idleClient, newClient, type Relay, scratch, startRelay, until, WebSocket } from './relay.js';
+import { startReleasedRelay } from './releasedprograms.js';
 import { pushFlags } from './releasedwriter.js';
 
 const seed = new Uint8Array(32).fill(7);
 
-async function setUp(t: TestContext, program?: string) {
+async function setUp(t: TestContext) {
   const service = await PushService.start();
-  const relay = await startRelay(['--data', scratch(), '--log-level', 'error', ...pushFlags(service)], 0, program);
+  const relay = await startRelay(['--data', scratch(), '--log-level', 'error', ...pushFlags(service)]);
+  return setUpAt(t, relay, service);
+}
+
+async function setUpAt(t: TestContext, relay: Relay, service: PushService) {
   t.after(() => closeClients().then(() => relay.stop()).then(() => service.close()));
   fakeUser('granted');
   const [ann, identity] = [await newClient(relay), await Identity.fromSeed(seed)];
 
-  async function device() {
-    const storage = new Disk();
+  async function device(storage = new Disk(), browser = fakeRegistration((key) => service.subscribe(key))) {
     await saveIdentity(storage, identity);
-    const browser = fakeRegistration((key) => service.subscribe(key));
     const worker = fakeWorker(storage);
     const pushes = () => service.pushes.filter((push) => push.endpoint === browser.endpoint());
     return {
@@ -140,15 +142,21 @@ test('an entry of a device log notifies the closed devices if it asks to, and no
 });
 
 test('devices leave the subscription of b8e068f6 alone, until it is upgraded', async (t) => {
-  const { service, relay, ann, key, device, subscribedDevice } = await setUp(t);
-  const [phone, laptop, released] = [await device(), await subscribedDevice(), await loadFullSDK('b8e068f6')];
-  const identity = await released.Identity.fromSeed(seed);
-  const old = new released.Client({ url: relay.url, WebSocket, identity, storage: phone.storage, secondary: true });
+  const service = await PushService.start();
+  const oldRelay = await startReleasedRelay('b8e068f6', pushFlags(service));
+  const released = await loadFullSDK('b8e068f6');
+  const storage = new Disk();
+  const browser = fakeRegistration((key) => service.subscribe(key));
+  const old = new released.Client({ url: oldRelay.url, WebSocket, identity: await released.Identity.fromSeed(seed), storage });
   t.after(() => old.close());
   await old.connect();
-  await released.enablePush(old, phone.registration);
+  fakeUser('granted');
+  await released.enablePush(old, browser.registration);
   await old.close();
 
+  const { ann, key, device, subscribedDevice } = await setUpAt(t, await oldRelay.upgrade(), service);
+  const phone = await device(storage, browser);
+  const laptop = await subscribedDevice();
   const tablet = await device();
   const onTablet = await tablet.open();
   await disablePush(onTablet, tablet.registration);
@@ -164,14 +172,6 @@ test('devices leave the subscription of b8e068f6 alone, until it is upgraded', a
     assert.deepEqual([await phone.notified(), await laptop.notified()], [text, text]);
   }
   assert.deepEqual(service.pushes, []);
-});
-
-test('a relay of b8e068f6 pushes to the device that has subscribed last', async (t) => {
-  const { ann, key, subscribedDevice } = await setUp(t, await releasedProgram('b8e068f6'));
-  const [phone, laptop] = [await subscribedDevice(), await subscribedDevice()];
-  await ann.send(key, 'as ever', { until: 'stored' });
-  assert.deepEqual([await laptop.notified(), phone.pushes()], ['as ever', []]);
-  await assert.rejects(silenceOthers(ann), { code: 'unsupported-version' });
 });
 
 test('a silenced phone gets no pushes until its page is opened', async (t) => {

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import type { Client, Key } from '../src/index.js';
 import type { FullSDK } from './bundle.js';
 import type { PushService } from './pushservice.js';
-import { next, type Relay, scratch, startRelay, WebSocket } from './relay.js';
+import { next, scratch, startRelay, WebSocket } from './relay.js';
+import type { ReleasedRelay } from './releasedprograms.js';
 
 /** Each has a FileStorage of that name. The producer has letters in its outbox, and the consumer a batch of seen keys. */
 export type Party = 'producer' | 'consumer';
@@ -17,7 +18,7 @@ export function handledLetters(to: Key) {
   return ['a', 'b', 'c'].map((idempotencyKey) => ({ to, body: 'handled', idempotencyKey }));
 }
 
-export async function writeBatchRecords(sdk: FullSDK, relay: Relay, _: PushService, dir: string) {
+export async function writeBatchRecords(sdk: FullSDK, relay: ReleasedRelay, _: PushService, dir: string) {
   const start = async (party: Party) => {
     mkdirSync(join(dir, party), { recursive: true, mode: 0o700 });
     const storage = await sdk.FileStorage.open(join(dir, party));
@@ -56,7 +57,7 @@ export async function writeBatchRecords(sdk: FullSDK, relay: Relay, _: PushServi
   return { time: Date.now(), deadlines: { early, late }, urgentID: urgent!.id, ...moved };
 }
 
-async function writeMovedGroup(sdk: FullSDK, relay: Relay, reader: Client) {
+async function writeMovedGroup(sdk: FullSDK, relay: ReleasedRelay, reader: Client) {
   const options = { url: relay.url, WebSocket, identity: await sdk.Identity.generate() };
   const owner = new sdk.Client(options);
   await owner.connect();
@@ -67,7 +68,7 @@ async function writeMovedGroup(sdk: FullSDK, relay: Relay, reader: Client) {
   await owner.invite(group, reader.key);
   await sdk.openChat(reader, reader.group(group.name));
 
-  const target = await startRelay(['--data', scratch()]);
+  const target = await startRelay(['--data', scratch()], 0, relay.program);
   const connected = next((f) => owner.on('connected', f));
   await owner.addServer(target.url);
   await owner.selectServer(target.url);

@@ -7,11 +7,16 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { buildProgram, scratch } from './relay.js';
+import { buildProgram, freePort, type Relay, scratch, startRelay } from './relay.js';
 import { root } from './vectors.js';
 
 /** The releases that releasedrecord.ts has recorded, the latest last. */
-export const releases = ['b8e068f6', 'd6342203', 'fa4b8bfe'];
+export const releases = ['b8e068f6', 'd6342203', 'fa4b8bfe', '0536fc56'];
+
+/** The only release whose programs must work beside the current ones. */
+export const latest = releases.at(-1)!;
+
+export const releasesFrom = (first: string) => releases.slice(releases.indexOf(first));
 
 const run = promisify(execFile);
 const cwd = fileURLToPath(root);
@@ -38,6 +43,24 @@ async function build(commit: string, name: string, source?: Buffer): Promise<str
 /** Returns the path of a release's `sotto`. */
 export function releasedProgram(commit: string): Promise<string> {
   return build(commit, commit);
+}
+
+export interface ReleasedRelay extends Relay {
+  program: string;
+  /** Stops the relay, and starts the current one with its address and data. */
+  upgrade(): Promise<Relay>;
+}
+
+export async function startReleasedRelay(commit: string, moreFlags: string[] = []): Promise<ReleasedRelay> {
+  const program = await releasedProgram(commit);
+  const flags = ['--data', scratch(), ...moreFlags];
+  const port = await freePort();
+  const relay = await startRelay(flags, port, program);
+  const upgrade = async () => {
+    await relay.stop();
+    return startRelay(flags, port);
+  };
+  return { ...relay, program, upgrade };
 }
 
 /** Returns the path of the Go client hostedpeer, of a commit or of the working tree. */

@@ -5,19 +5,27 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { loadFullSDK } from './bundle.js';
 import { PushService } from './pushservice.js';
-import { scratch, startRelay } from './relay.js';
 import { describeAPI } from './releasedapi.js';
 import { writeBatchRecords } from './releasedbatches.js';
 import { guestFlags, writeDeviceRecords } from './releaseddevices.js';
-import { releasedProgram } from './releasedprograms.js';
+import { writeMoveRecords } from './releasedmoves.js';
+import { startReleasedRelay } from './releasedprograms.js';
 import { pushFlags, writeRecords } from './releasedwriter.js';
 
 const commit = process.argv[2];
 if (commit === undefined) throw new Error('usage: node build/test/releasedrecord.js COMMIT');
 const pathOf = (name: string) => fileURLToPath(new URL(`../../test/released/${name}`, import.meta.url));
 
-writeFileSync(pathOf(`api-${commit}.ts`), describeAPI(commit));
+writeFileSync(pathOf('api.d.ts'), describeAPI(commit));
 
+/** Records the storages that a writer leaves in a directory, and what it returns. */
+async function record(name: string, write: (dir: string) => Promise<unknown>): Promise<void> {
+  rmSync(pathOf(`storage-${name}`), { recursive: true, force: true });
+  const written = await write(pathOf(`storage-${name}`));
+  writeFileSync(pathOf(`written-${name}.json`), `${JSON.stringify(written, undefined, 2)}\n`);
+}
+
+const sdk = await loadFullSDK(commit);
 const service = await PushService.start();
 const writers = [
   { name: commit, write: writeRecords, flags: [] },
@@ -25,10 +33,14 @@ const writers = [
   { name: `batches-${commit}`, write: writeBatchRecords, flags: [] },
 ];
 for (const { name, write, flags } of writers) {
-  const relay = await startRelay(['--data', scratch(), ...pushFlags(service), ...flags], 0, await releasedProgram(commit));
-  rmSync(pathOf(`storage-${name}`), { recursive: true, force: true });
-  const written = await write(await loadFullSDK(commit), relay, service, pathOf(`storage-${name}`));
-  writeFileSync(pathOf(`written-${name}.json`), `${JSON.stringify(written, undefined, 2)}\n`);
+  const relay = await startReleasedRelay(commit, [...pushFlags(service), ...flags]);
+  await record(name, (dir) => write(sdk, relay, service, dir));
   await relay.stop();
 }
 service.close();
+
+const former = await startReleasedRelay(commit);
+const destination = await startReleasedRelay(commit);
+await record(`moves-${commit}`, (dir) => writeMoveRecords(sdk, former, destination, dir));
+await former.stop();
+await destination.stop();

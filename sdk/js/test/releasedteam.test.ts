@@ -1,32 +1,62 @@
-// Groups of released and current clients, in Go and TypeScript, at the released and the current relay.
+// Clients of the latest release and current ones, at the released and the current relay.
 
-import { test } from 'node:test';
-import { loadFullSDK } from './bundle.js';
-import { buildHostedPeer, releasedProgram, releases } from './releasedprograms.js';
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { type FullSDK, loadFullSDK } from './bundle.js';
+import { collect } from './helpers.js';
+import { type Relay, startRelay, until, WebSocket } from './relay.js';
+import { buildHostedPeer, latest, releasedProgram } from './releasedprograms.js';
 import { goKind, Team, typeScriptKind } from './releasedteam.js';
 
-for (const commit of process.env.TEST_FULL_SIZE ? releases : [releases[0]!, releases.at(-1)!]) {
-  test(`a group with clients of ${commit} survives additions, removals and a restored relay`, async (t) => {
-    const oldGo = goKind(`Go of ${commit}`, await buildHostedPeer(commit));
-    const newGo = goKind('current Go', await buildHostedPeer());
-    const oldSDK = typeScriptKind(`TypeScript of ${commit}`, await loadFullSDK(commit));
-    const newSDK = typeScriptKind('current TypeScript', await loadFullSDK());
-    const kinds = [oldGo, newGo, oldSDK, newSDK];
-    const oldRelay = { name: `the relay of ${commit}`, program: await releasedProgram(commit) };
-    const newRelay = { name: 'the current relay', program: undefined };
+const released = await loadFullSDK(latest);
+const current = await loadFullSDK();
+const oldRelay = { name: `the relay of ${latest}`, program: await releasedProgram(latest) };
+const newRelay = { name: 'the current relay', program: undefined };
+const relays = [newRelay, oldRelay];
 
-    // Every group has plain members of all kinds. By default, each kind is the owner or the admin of one group.
-    const some = [
-      { owner: newSDK, admin: oldGo, relay: oldRelay },
-      { owner: oldSDK, admin: newGo, relay: newRelay },
-    ];
-    // At full size, all pairs of kinds take turns at the two relays. That takes minutes, so only the latest release does it.
-    const relays = [newRelay, oldRelay];
-    const all = kinds.flatMap((owner, i) => kinds.map((admin, j) => ({ owner, admin, relay: relays[(i + j) % 2]! })));
-    const isFullSize = process.env.TEST_FULL_SIZE && commit === releases.at(-1);
-    for (const { owner, admin, relay } of isFullSize ? all : some) {
-      const title = `owner: ${owner.name}, admin: ${admin.name}, at ${relay.name}`;
-      await t.test(title, (st) => new Team(st, kinds, relay.program).run(owner, admin));
+test(`a group with clients of ${latest} survives additions, removals and a restored relay`, async (t) => {
+  const oldGo = goKind(`Go of ${latest}`, await buildHostedPeer(latest));
+  const newGo = goKind('current Go', await buildHostedPeer());
+  const oldSDK = typeScriptKind(`TypeScript of ${latest}`, released);
+  const newSDK = typeScriptKind('current TypeScript', current);
+  const kinds = [oldGo, newGo, oldSDK, newSDK];
+
+  // Every group has plain members of all kinds. By default, each kind is the owner or the admin of one group.
+  const some = [
+    { owner: newSDK, admin: oldGo, relay: oldRelay },
+    { owner: oldSDK, admin: newGo, relay: newRelay },
+  ];
+  // At full size, all pairs of kinds take turns at the two relays.
+  const all = kinds.flatMap((owner, i) => kinds.map((admin, j) => ({ owner, admin, relay: relays[(i + j) % 2]! })));
+  for (const { owner, admin, relay } of process.env.TEST_FULL_SIZE ? all : some) {
+    const title = `owner: ${owner.name}, admin: ${admin.name}, at ${relay.name}`;
+    await t.test(title, (st) => new Team(st, kinds, relay.program).run(owner, admin));
+  }
+});
+
+async function connect(t: TestContext, sdk: FullSDK, relay: Relay) {
+  const client = new sdk.Client({ url: relay.url, WebSocket, identity: await sdk.Identity.generate(), acceptFile: () => true });
+  t.after(() => client.close());
+  const letters = collect(client, 'message');
+  const files = collect(client, 'file');
+  await client.connect();
+  return { client, letters, files };
+}
+
+for (const { name, program } of relays) {
+  test(`the SDK of ${latest} and the current one exchange letters and files at ${name}`, async (t) => {
+    const relay = await startRelay([], 0, program);
+    t.after(() => relay.stop('SIGKILL'));
+    const old = await connect(t, released, relay);
+    const fresh = await connect(t, current, relay);
+    const content = '0123456789'.repeat(60_000);
+    for (const [from, to] of [[old, fresh], [fresh, old]] as const) {
+      await from.client.send(to.client.key, 'hello', { until: 'read' });
+      assert.deepEqual(to.letters.map(({ text }) => text), ['hello']);
+
+      await from.client.sendFile(to.client.key, new Blob([content]), { name: 'digits.txt' });
+      await until(() => to.files.at(-1)?.blob !== undefined);
+      assert.equal(await to.files.at(-1)!.blob!.text(), content);
     }
   });
 }

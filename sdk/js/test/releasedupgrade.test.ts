@@ -1,4 +1,4 @@
-// What releasedwriter.ts, releaseddevices.ts and releasedbatches.ts write with a release opens in this SDK.
+// What releasedwriter.ts, releaseddevices.ts, releasedbatches.ts and releasedmoves.ts write with a release opens in this SDK.
 
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';
@@ -23,19 +23,20 @@ import { FakeRelay } from './fakerelay.js';
 import { collect } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
 import { PushService } from './pushservice.js';
-import { closeClients, freePort, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
+import { closeClients, idleClient, newClient, scratch, until } from './relay.js';
 import { handledLetters, type Party, writeBatchRecords, type WrittenInBatches } from './releasedbatches.js';
 import {
   type Device, guestFlags, pushOf, runWorker, token, writeDeviceRecords, type WrittenByDevices,
 } from './releaseddevices.js';
-import { releasedProgram, releases } from './releasedprograms.js';
+import { writeMoveRecords, type WrittenByMove } from './releasedmoves.js';
+import { type ReleasedRelay, releases, releasesFrom, startReleasedRelay } from './releasedprograms.js';
 import { attachment, pushFlags, type Role, writeRecords, type Written } from './releasedwriter.js';
 
 type NewClient = (options: Partial<ClientOptions> & { identity: Identity }) => Client | Promise<Client>;
-type Writer<W> = (sdk: FullSDK, relay: Relay, service: PushService, dir: string) => Promise<W>;
+type Writer<W> = (sdk: FullSDK, relay: ReleasedRelay, service: PushService, dir: string) => Promise<W>;
 
 /** Connects a client to its storage in a directory. */
-async function resume(t: TestContext, dir: string, role: Role | Device | Party, create: NewClient) {
+async function resume(t: TestContext, dir: string, role: Role | Device | Party | 'mover', create: NewClient) {
   chmodSync(join(dir, role), 0o700);
   const storage = await FileStorage.open(join(dir, role));
   const client = await create({ storage, identity: (await loadIdentity(storage))! });
@@ -71,13 +72,10 @@ function recorded<W extends { time: number }>(t: TestContext, name: string) {
 async function upgraded<W>(t: TestContext, commit: string, write: Writer<W>, moreFlags: string[] = []) {
   const service = await PushService.start();
   t.after(() => service.close());
-  const flags = ['--data', scratch(), ...pushFlags(service), ...moreFlags];
-  const port = await freePort();
   const dir = scratch();
-  const old = await startRelay(flags, port, await releasedProgram(commit));
+  const old = await startReleasedRelay(commit, [...pushFlags(service), ...moreFlags]);
   const written = await write(await loadFullSDK(commit), old, service, dir);
-  await old.stop();
-  const relay = await startRelay(flags, port);
+  const relay = await old.upgrade();
   t.after(() => closeClients().then(() => relay.stop()));
   return { written, dir, relay, service };
 }
@@ -165,7 +163,7 @@ for (const commit of releases) {
   });
 }
 
-for (const commit of releases.slice(releases.indexOf('d6342203'))) {
+for (const commit of releasesFrom('d6342203')) {
   test(`the records that devices of ${commit} wrote open whole`, async (t) => {
     const { written, dir } = recorded<WrittenByDevices>(t, `devices-${commit}`);
     const relay = await FakeRelay.start();
@@ -266,7 +264,7 @@ async function consume(producer: Client, consumer: Client) {
   return letters.slice(0, -1).map(({ text, deadline }) => [text, deadline?.getTime()]);
 }
 
-for (const commit of releases.slice(releases.indexOf('fa4b8bfe'))) {
+for (const commit of releasesFrom('fa4b8bfe')) {
   test(`the batches and deadlines that ${commit} wrote open whole`, async (t) => {
     const { written, dir } = recorded<WrittenInBatches>(t, `batches-${commit}`);
     const { early, late } = written.deadlines;
@@ -309,5 +307,35 @@ for (const commit of releases.slice(releases.indexOf('fa4b8bfe'))) {
     assert.deepEqual(chat.title, written.title);
     assert.deepEqual([group.moved?.url, group.moved?.relayKey], [written.move.url, written.move.relayKey]);
     assert.deepEqual([producer.errors, consumer.errors], [[], []]);
+  });
+}
+
+for (const commit of releasesFrom('0536fc56')) {
+  test(`the record of a move that ${commit} wrote opens whole`, async (t) => {
+    const { written, dir } = recorded<WrittenByMove>(t, `moves-${commit}`);
+    chmodSync(join(dir, 'mover'), 0o700);
+    const storage = await FileStorage.open(join(dir, 'mover'));
+    t.after(() => storage.close());
+    const taken = { version: 1, serial: written.serial, members: [written.keys.kept, written.keys.removed].toSorted() };
+    const moves = await new Records(storage, assert.ifError).list('move/');
+    assert.deepEqual(moves, [[`move/${written.group}/${written.formerRelay}`, taken]]);
+  });
+
+  test(`announcing a move of ${commit} after an upgrade spares those who have joined at the new relay`, async (t) => {
+    const dir = scratch();
+    const oldFormer = await startReleasedRelay(commit);
+    const oldDestination = await startReleasedRelay(commit);
+    const written = await writeMoveRecords(await loadFullSDK(commit), oldFormer, oldDestination, dir);
+    const former = await oldFormer.upgrade();
+    const destination = await oldDestination.upgrade();
+    t.after(() => closeClients().then(() => Promise.all([former.stop(), destination.stop()])));
+
+    const { kept, removed, newcomer } = written.keys;
+    const mover = await resume(t, dir, 'mover', (options) => idleClient(destination, options));
+    const atFormer = await newClient(former, { identity: (await loadIdentity(mover.storage))! });
+    const group = mover.client.group(written.group);
+    assert.deepEqual(await mover.client.announceMove(group, atFormer, destination.url), [removed]);
+    assert.deepEqual(group.members.toSorted(), [kept, newcomer].toSorted());
+    assert.deepEqual(mover.errors, []);
   });
 }

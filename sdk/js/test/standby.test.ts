@@ -11,7 +11,6 @@ import { Keyring } from '../src/e2ee/keyring.js';
 import type { Requests } from '../src/session/requests.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
-import { releasedProgram } from './releasedprograms.js';
 
 let relay: Relay;
 before(async () => (relay = await startRelay()));
@@ -19,8 +18,8 @@ after(() => relay.stop());
 afterEach(closeClients);
 
 /** Connects a device, and records what happens to it. */
-async function device(identity: Identity, options: Partial<ClientOptions> = { sharedIdentity: true }, at = relay) {
-  const client = idleClient(at, { identity, storage: new Disk(), ...options });
+async function device(identity: Identity, options: Partial<ClientOptions> = { sharedIdentity: true }) {
+  const client = idleClient(relay, { identity, storage: new Disk(), ...options });
   const roles: string[] = [];
   client.on('connected', () => roles.push(client.secondary ? 'secondary' : 'primary'));
   const events = { roles, errors: collect(client, 'error'), drops: collect(client, 'disconnected') };
@@ -131,25 +130,6 @@ test('a file is sent while the role moves', async () => {
     const bob = await newClient(relay, { acceptFile });
     await phone.sendFile(bob.key, new Blob([new Uint8Array(600_000)]), { name: 'file', until: 'read' });
   }
-});
-
-test('at the relay of b8e068f6, a device replaces nobody and takes over later', async (t) => {
-  const old = await startRelay([], 0, await releasedProgram('b8e068f6'));
-  t.after(() => old.stop());
-  const [alice, bob] = [await Identity.generate(), await newClient(old)];
-  const [phone, laptop] = [await device(alice, undefined, old), await device(alice, undefined, old)];
-  assert.deepEqual([phone.roles, laptop.roles], [['primary'], ['secondary']]);
-  await phone.claimPrimary();
-  await assert.rejects(laptop.claimPrimary(), /upgrade it/);
-  await reaches(bob, phone, 'one');
-  await laptop.close();
-
-  const ordinary = await newClient(old, { identity: alice });
-  await until(() => phone.roles.length === 2);
-  await reaches(bob, ordinary, 'two');
-  await ordinary.close();
-  await reaches(bob, phone, 'three');
-  assert.deepEqual(phone.roles, ['primary', 'secondary', 'primary']);
 });
 
 test('secondary excludes standby', async () => {
