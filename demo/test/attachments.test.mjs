@@ -5,11 +5,10 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { link, records } from './devicekit.mjs';
+import { link, records, recoveryKeyOf } from './devicekit.mjs';
 import { auditPage, browser, buildSotto, launch, loadSDK, Person, png, programAt, Relay, scratch } from './kit.mjs';
-import { User } from './programkit.mjs';
 import { until } from './pushkit.mjs';
-import { releasedPage, releasesFrom, upgrade } from './releasekit.mjs';
+import { Installation, releasesFrom } from './releasekit.mjs';
 
 const videoBytes = process.env.TEST_FULL_SIZE ? 40 << 20 : (10 << 20) + 1;
 
@@ -201,66 +200,30 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
     });
   });
 
-  test('a page of d6342203 chats with the current one, and as a second device it loses nothing', async (t) => {
-    const [[ann, bob], old] = await Promise.all([come(t, 2), releasedPage(chromium, relay, 'd6342203')]);
-    if (old === undefined) return t.skip('this checkout lacks the release');
-    t.after(() => old.context.close());
-    await befriend(ann, old);
-    for (const [from, to, name] of [[ann, old, 'new.png'], [old, ann, 'old.png']]) {
-      await pick(from, name);
-      await showsPhoto(to, name);
-    }
-    await row(ann, 'new.png').getByRole('button', { name: 'Message options' }).click();
-    assert.deepEqual(await ann.page.getByRole('menuitem').allTextContents(), ['Copy file name', 'Delete for me']);
-    await ann.page.keyboard.press('Escape');
+  test('the attachments and deletions that the page of d6342203 has stored as texts take effect after an upgrade', async (t) => {
+    const old = await Installation.start(t, chromium, 'd6342203');
+    const [ann, bob] = await Promise.all([old.person(), old.program()]);
+    await recoveryKeyOf(ann); // from now on, the page copies its letters
+    await ann.add(bob, 'Bob');
+    const sendPhoto = async (name) => {
+      const ref = await old.sdk.putFile(bob, new Blob([png()]), { name, type: 'image/png' });
+      return bob.send(ann.key, letter(name, ref), { until: 'read' });
+    };
+    await sendPhoto('kept.png');
+    const { id } = await sendPhoto('regret.png');
+    await bob.send(ann.key, `[Deleted message: ${id}]`, { until: 'read' });
+    for (const text of ['[File: kept.png]', '[File: regret.png]', '[Deleted message']) await ann.sees(text);
 
-    await link(old, bob);
-    await leave(old);
-    await bob.page.close();
-    await openChat(bob, ann);
-    await showsPhoto(bob, 'old.png');
-    await pick(bob, 'own.png');
-    await showsPhoto(ann, 'own.png');
-    const observer = await programAt(t, sdk, relay);
-    await until(() => observer.fetchesFiles(bob.key));
-    await leave(bob);
-    for (const name of ['kept.png', 'regret.png']) {
-      await pick(ann, name);
-      await ann.sees(name, '✓ sent');
-    }
-    await ann.choose('Delete for both', 'regret.png');
-
-    await openChat(old, ann);
-    await old.sees('[Deleted message');
-    const user = await User.come(t, relay.program, relay);
-    for (const name of ['own.png', 'kept.png']) {
-      const dir = scratch();
-      const text = await row(old, `[File: ${name}]`).locator('.said').textContent();
-      await user.runs('get --yes --dir', dir, text.split(' ').at(-1));
-      assert.ok(existsSync(join(dir, name)));
-    }
-    await old.choose('Delete', 'own.png');
-    await lacks(old, 'own.png');
-    await leave(old);
-    assert.ok(await exists(observer, await refOf(ann, 'own.png')));
-
-    await openChat(bob, ann);
-    await showsPhoto(bob, 'kept.png');
-    for (const text of ['own.png', 'regret.png', '[Deleted']) await lacks(bob, text);
-    await leave(bob);
-    await openChat(old, ann);
-    await old.sees('kept.png');
-    await lacks(old, 'regret.png');
-    await upgrade(old);
-    await showsPhoto(old, 'kept.png');
+    await old.upgrade();
+    await openChat(ann, bob);
+    await showsPhoto(ann, 'kept.png');
+    for (const text of ['regret.png', '[Deleted']) await lacks(ann, text);
   });
 
   for (const release of releasesFrom('fa4b8bfe')) {
     test(`an attachment that the page of ${release} has deleted offline is erased after an upgrade`, async (t) => {
-      const [[bob], ann] = await Promise.all([come(t, 1), releasedPage(chromium, relay, release)]);
-      if (ann === undefined) return t.skip('this checkout lacks the release');
-      t.after(() => ann.context.close());
-      const observer = await programAt(t, sdk, relay);
+      const old = await Installation.start(t, chromium, release);
+      const [ann, bob] = await Promise.all([old.person(), old.person()]);
       await befriend(ann, bob);
       for (const name of ['kept.png', 'regret.png']) {
         await pick(ann, name);
@@ -271,10 +234,14 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
       await ann.disconnect(`chats/${bob.key}`);
       await ann.choose('Delete for both', 'regret.png');
       await lacks(ann, 'regret.png');
-      assert.ok(await exists(observer, ref));
       assert.equal((await records(ann, 'retraction')).length, 1);
 
-      await upgrade(ann);
+      await old.upgrade();
+      const observer = await programAt(t, sdk, old.relay);
+      assert.ok(await exists(observer, ref));
+      await openChat(bob, ann);
+      await showsPhoto(bob, 'regret.png');
+      await openChat(ann, bob);
       await showsPhoto(ann, 'kept.png');
       await lacks(bob, 'regret.png');
       await until(async () => !(await exists(observer, ref)));

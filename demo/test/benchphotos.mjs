@@ -1,11 +1,10 @@
 // Measures sending photos to somebody whose page is closed, with the CPU slowed four times: the time until they are safe at the
-// relay, against the same in a group, and the bytes that a page with a second device sends, against the release d6342203.
+// relay, against the same in a group, and the bytes that a page with a second device sends.
 //
 //	node test/benchphotos.mjs [ROUNDS [PHOTOS]]
 
 import { link } from './devicekit.mjs';
 import { buildSotto, launch, Person, Relay } from './kit.mjs';
-import { releasedPage } from './releasekit.mjs';
 
 const rounds = Number(process.argv[2] ?? 5);
 const count = Number(process.argv[3] ?? 12);
@@ -31,13 +30,13 @@ async function sendPhotos({ names, state }) {
   return performance.now() - start;
 }
 
-async function measureBytes(p, recipient, state) {
+async function measureBytes(p, recipient) {
   const second = await Person.come(chromium, relay);
   await link(p, second);
   await second.page.close();
   await p.add(recipient, 'Bob');
   p.sent = [];
-  await p.page.evaluate(sendPhotos, { names: ['one.jpg'], state });
+  await p.page.evaluate(sendPhotos, { names: ['one.jpg'], state: '✓ sent' });
   await second.open();
   await second.go(`chats/${recipient.key}`);
   await second.page.getByRole('img', { name: 'one.jpg' }).waitFor();
@@ -65,8 +64,6 @@ for (let round = 0; round < rounds; round++) {
 const [inChat, inGroup] = cases.map(({ times }) => Math.round(times.toSorted((a, b) => a - b)[rounds >> 1]));
 console.log(`${count} photos: ${inChat} ms between two, ${inGroup} ms in a group, ratio ${(inChat / inGroup).toFixed(2)}`);
 
-const now = await measureBytes(await Person.come(chromium, relay), bob, '✓ sent');
-const before = await measureBytes(await releasedPage(chromium, relay, 'd6342203'), bob, 'stored by the relay');
-console.log(`one photo with a second device: ${now} bytes, ${before} at d6342203, ratio ${(now / before).toFixed(2)}`);
+console.log(`one photo with a second device: ${await measureBytes(await Person.come(chromium, relay), bob)} bytes`);
 await chromium.close();
 await relay.stop();

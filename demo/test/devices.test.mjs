@@ -9,7 +9,7 @@ import {
   auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay,
 } from './kit.mjs';
 import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
-import { releasedPage, releases, releasesFrom, upgrade } from './releasekit.mjs';
+import { Installation, latest, releasedPage, releases, releasesFrom } from './releasekit.mjs';
 
 const phoneSize = { viewport: { width: 390, height: 760 } };
 const frameTypes = { append: 0x30 };
@@ -44,9 +44,8 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
 
   test('a phone and a laptop chat with a friend and a released page, and a recovery key brings it all back', async (t) => {
     const [phone, laptop, bob, gran] = await Promise.all([
-      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay, 'b8e068f6'),
+      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay, latest),
     ]);
-    if (gran === undefined) return t.skip('this checkout lacks the release');
     t.after(() => gran.context.close());
     const [toBob, toAnn] = [`chats/${bob.key}`, `chats/${phone.key}`];
     let family;
@@ -107,23 +106,29 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     });
 
     await t.test('an offered file shows on both, and either answers it for both', async () => {
-      const send = (p, name) => p.page.setInputFiles('#pick', { name, mimeType: 'application/pdf', buffer: Buffer.alloc(40_000) });
-      await gran.go(toAnn); // a released page sends and takes live transfers
-      for (const p of [phone, laptop]) await p.go(`chats/${gran.key}`);
-      for (const [name, device, answer] of [['refused.pdf', phone, 'Refuse'], ['taken.pdf', laptop, 'Accept']]) {
-        await send(gran, name);
+      const bot = await programAt(t, sdk, relay, { acceptFile: () => true }); // a program sends and takes live transfers
+      const content = Buffer.alloc(40_000);
+      await phone.add(bot, 'Bot');
+      await laptop.go('chats');
+      await row(laptop, 'Bot').waitFor();
+      await laptop.go(`chats/${bot.key}`);
+      const offer = async (name, device, answer) => {
+        const sending = bot.sendFile(phone.key, new Blob([content]), { name, until: 'read' }).then(() => 'sent', ({ code }) => code);
         for (const p of [phone, laptop]) await p.sees(name, 'offered to you');
         await device.page.locator('#say').click();
         await device.click(`${answer} ${name}`);
-      }
-      await send(laptop, 'own.pdf');
-      await gran.click('Accept own.pdf');
+        return sending;
+      };
+      assert.equal(await offer('refused.pdf', phone, 'Refuse'), 'cancelled');
+      assert.equal(await offer('taken.pdf', laptop, 'Accept'), 'sent');
+      await laptop.page.setInputFiles('#pick', { name: 'own.pdf', mimeType: 'application/pdf', buffer: content });
       for (const p of [phone, laptop]) {
         await p.sees('refused.pdf', '· refused');
         for (const name of ['taken.pdf', 'own.pdf']) await p.page.getByRole('link', { name: `Save ${name}` }).waitFor();
         assert.equal(await p.page.getByRole('button', { name: /^Accept/ }).count(), 0);
       }
-      await gran.sees('taken.pdf', '✓✓');
+      await laptop.click('Details');
+      await laptop.click('Remove');
       for (const p of [phone, laptop]) await p.go(toBob);
     });
 
@@ -142,7 +147,6 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       await gran.sees('from the laptop');
       await gran.say('from Gran');
       for (const p of [phone, laptop, bob]) await p.go(family).then(() => p.sees('from Gran'));
-      await upgrade(gran);
       await gran.sees('from Gran');
       assert.deepEqual(await textsOf(gran), ['in the group', 'from the laptop', 'from Gran']);
       await gran.page.close();
@@ -241,17 +245,17 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
 
   for (const release of releases) {
     test(`a chat that the page of ${release} has stored opens whole`, async (t) => {
-      const [ann, bot] = await Promise.all([releasedPage(chromium, relay, release), programAt(t, sdk, relay)]);
-      if (ann === undefined) return t.skip('this checkout lacks the release');
-      t.after(() => ann.context.close());
+      const old = await Installation.start(t, chromium, release);
+      const [ann, bot] = await Promise.all([old.person(), old.program()]);
       bot.on('message', ({ from }) => bot.send(from, 'an old answer'));
       await ann.go(`chats/${bot.key}`);
       await ann.say('an old question');
       await ann.sees('an old answer');
       await bot.send(ann.key, 'and more', { until: 'read' });
 
-      await upgrade(ann);
-      const devices = releasesFrom('b8e068f6').includes(release) ? [ann, await recover(t, await recoveryKeyOf(ann))] : [ann];
+      await old.upgrade();
+      await ann.open();
+      const devices = releasesFrom('b8e068f6').includes(release) ? [ann, await old.device(await recoveryKeyOf(ann))] : [ann];
       for (const p of devices) {
         await p.go(`chats/${bot.key}`);
         await p.sees('and more');
@@ -262,11 +266,10 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
 
   for (const release of releasesFrom('d6342203')) {
     test(`the copies and choices of the page of ${release} reach a new device, and outlast an upgrade`, async (t) => {
-      const ann = await releasedPage(chromium, relay, release);
-      if (ann === undefined) return t.skip('this checkout lacks the release');
-      t.after(() => ann.context.close());
+      const old = await Installation.start(t, chromium, release);
+      const ann = await old.person();
       ann.name = 'Ann';
-      const [bob, eve, stranger] = await Promise.all(Array.from({ length: 3 }, () => programAt(t, sdk, relay)));
+      const [bob, eve, stranger] = await Promise.all(Array.from({ length: 3 }, () => old.program()));
       const toBob = `chats/${bob.key}`;
       bob.on('message', () => undefined); // so that it sends receipts
       const key = await recoveryKeyOf(ann);
@@ -294,7 +297,8 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
         await row(p, 'from a stranger').locator('.unread').waitFor();
         for (const text of ['muted', preview]) await row(p, 'Bobby').getByText(text).waitFor();
         await row(p, 'Bobby').locator('.unread').waitFor({ state: 'detached' });
-        await p.page.locator(`.contacts [data-key="${eve.key}"]`).waitFor({ state: 'detached' });
+        if (releasesFrom('0536fc56').includes(release)) await row(p, 'Eve (former contact)').waitFor();
+        else await p.page.locator(`.contacts [data-key="${eve.key}"]`).waitFor({ state: 'detached' });
         await p.go('more');
         await p.page.getByRole('button', { name: /^Unblock/ }).waitFor();
         await p.go('me');
@@ -305,21 +309,26 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
         assert.deepEqual(await textsOf(p), texts);
       }
 
-      // This comes before the upgrade, after which the current page could write everything anew.
-      const fresh = await recover(t, key);
-      await hasEverything(fresh, 'old.png', ['a question', 'deleted later', 'deleted offline', 'an answer']);
-      await fresh.say('from the new device');
+      // A second device shows when the relay has everything.
+      const second = await old.device(key);
+      await hasEverything(second, 'old.png', ['a question', 'deleted later', 'deleted offline', 'an answer']);
       await ann.go(toBob);
-      await ann.sees('from the new device');
       await ann.choose(/^Delete/, 'deleted later');
-      await message(fresh, 'deleted later').waitFor({ state: 'detached' });
-
+      await message(second, 'deleted later').waitFor({ state: 'detached' });
       await ann.disconnect(toBob);
       await ann.choose(/^Delete/, 'deleted offline');
       await message(ann, 'deleted offline').waitFor({ state: 'detached' });
       await ann.page.locator('#say').fill('a draft');
-      await upgrade(ann);
+      await old.upgrade();
+
+      // This comes before the first device returns, whose current page could write everything anew.
+      const fresh = await old.device(key);
+      await hasEverything(fresh, 'old.png', ['a question', 'deleted offline', 'an answer']);
+      await fresh.say('from the new device');
+      await ann.open();
       await message(fresh, 'deleted offline').waitFor({ state: 'detached' });
+      await ann.go(toBob);
+      await ann.sees('from the new device');
       await hasEverything(ann, 'a draft', ['a question', 'an answer', 'from the new device']);
       assert.equal(await ann.page.locator('#say').inputValue(), 'a draft');
       assert.deepEqual(fresh.faults, []);

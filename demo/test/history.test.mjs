@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { enter } from './devicekit.mjs';
 import { storeChat, waitForStored } from './historykit.mjs';
 import { browser, buildSotto, launch, loadSDK, Person, programAt, Relay } from './kit.mjs';
-import { releasedPage, releasesFrom, upgrade } from './releasekit.mjs';
+import { Installation, releasesFrom } from './releasekit.mjs';
 
 const count = process.env.TEST_FULL_SIZE ? 3000 : 1100;
 const skip = !existsSync(browser) && `there is no ${browser}`;
@@ -48,19 +48,23 @@ test('recovery brings a whole long chat, which is loaded as the user scrolls', {
 
 for (const release of releasesFrom('fa4b8bfe')) {
   test(`a long chat that the page of ${release} has stored in blocks opens whole`, { skip }, async (t) => {
-    const relay = new Relay(buildSotto());
-    const [chromium] = await Promise.all([launch(), relay.start()]);
-    t.after(() => chromium.close().then(() => relay.stop()));
-    const [ann, mum] = await Promise.all([releasedPage(chromium, relay, release), programAt(t, sdk, relay)]);
-    if (ann === undefined) return t.skip('this checkout lacks the release');
+    const chromium = await launch();
+    t.after(() => chromium.close());
+    const old = await Installation.start(t, chromium, release);
+    const seed = crypto.getRandomValues(new Uint8Array(32));
+    const ann = await old.person();
+    const mum = await old.program({ identity: await old.sdk.Identity.fromSeed(seed.slice()) });
     const texts = Array.from({ length: 520 }, (_, n) => `<${n}>`); // two blocks and 120 recent entries
     const ids = await storeChat(ann, mum.key, texts.length - 1);
     await mum.send(ann.key, texts.at(-1));
     await waitForStored(ann, texts.length);
-    await upgrade(ann);
+    await old.upgrade();
+    await ann.open();
+    await ann.go(`chats/${mum.key}`);
 
     // The first block is not loaded yet, so the page must find this message by the stored hashes.
-    await mum.send(ann.key, `[Deleted message: ${ids[1]}]`, { until: 'read' });
+    const mumNow = await programAt(t, sdk, old.relay, { identity: await sdk.Identity.fromSeed(seed) });
+    await mumNow.send(ann.key, `[Deleted message: ${ids[1]}]`, { until: 'read' });
     assert.deepEqual(await readFromStart(ann), texts.toSpliced(1, 1));
     assert.deepEqual(ann.faults, []);
   });

@@ -1,4 +1,4 @@
-// Moves of a group whose members and relays run different programs and releases.
+// Moves of a group whose members run different programs, also of the latest release.
 
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
@@ -7,11 +7,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
 import { buildTestProgram, Process, releasedProgram, User } from './programkit.mjs';
-
-process.setMaxListeners(20); // each relay waits for the exit
+import { latest } from './releasekit.mjs';
 
 const current = buildSotto();
-const released = await releasedProgram('d6342203'); // the last release without signed moves
+const released = await releasedProgram(latest);
 
 const address = (relay) => `ws://127.0.0.1:${relay.port}`;
 const linesOf = ({ stdout }) => stdout.split('\n').slice(0, -1);
@@ -20,10 +19,10 @@ const postsOf = (reader) => linesOf(reader).map((line) => JSON.parse(line).text)
 const newPosts = async (user) => postsOf(await user.runs('read team --json'));
 
 /** Starts two relays, and returns them with a user at the first for each of the programs. */
-async function setUp(t, programs, homeProgram = current, homeArgs = []) {
+async function setUp(t, programs, homeArgs = []) {
   const other = new Relay(current);
   await other.start();
-  const home = new Relay(homeProgram, ['--demo-relay', other.url, ...homeArgs]);
+  const home = new Relay(current, ['--demo-relay', other.url, ...homeArgs]);
   await home.start();
   t.after(() => Promise.all([home.stop(), other.stop()]));
   return [home, other, ...(await Promise.all(programs.map((program) => User.come(t, program, home))))];
@@ -112,51 +111,24 @@ test('the program, a bot, the messenger and a release move and return, without t
   assert.deepEqual(page.faults, []);
 });
 
-test('a released owner lifts a signed move by moving back', async (t) => {
-  const [home, other, owner, member] = await setUp(t, [current, current]);
+// That is the last release without signed moves.
+test('commands follow the forward that an owner of d6342203 has stored', async (t) => {
+  const program = await releasedProgram('d6342203');
+  const relays = [new Relay(program), new Relay(program)];
+  const [home, other] = relays;
+  await Promise.all(relays.map((relay) => relay.start()));
+  t.after(() => Promise.all(relays.map((relay) => relay.stop())));
+  const owner = await User.come(t, program, home);
+  const member = await User.come(t, program, home);
   await createTeam(owner, member);
-  assert.match((await owner.runs('group move team', address(other))).stderr, /now refuses posts/);
-  await member.runs('post team -m away');
-  assert.deepEqual(await newPosts(member), ['away']);
-
-  owner.program = released;
-  await owner.runs('group move team', address(home));
-  await owner.runs('post team -m back --relay', address(home));
-  await member.runs('post team -m followed');
-  assert.deepEqual(await newPosts(member), ['back', 'followed']);
-  assert.deepEqual(postsOf(await owner.runs('read team --json --last 2')), ['back', 'followed']);
-});
-
-test('commands follow the forward of a released owner, also while they run', async (t) => {
-  const [home, other, owner, member] = await setUp(t, [released, current]);
-  await createTeam(owner, member);
-  const reader = jobOf(member, home).start('read team --json --follow --last 100');
-  const lines = jobOf(member, home).start('post team');
-  lines.stdin.write('before\n');
-  await reader.prints('before');
-
   await owner.runs('group move team', address(other));
-  await lines.prints(`has moved to ${address(other)}`, 'stderr');
-  lines.stdin.write('piped\n');
-  await lines.exits(0);
-  await member.runs('post team -m single');
-  await reader.prints('single');
-  for (const posts of [postsOf(reader), await newPosts(owner)]) assert.deepEqual(posts, ['before', 'piped', 'single']);
-});
 
-test('a move from a released relay keeps a removal, warns, and lists the members', async (t) => {
-  const [, other, owner, admin, old, outcast] = await setUp(t, [current, current, released, current], released);
-  await createTeam(owner, admin, old, outcast);
-  await owner.runs('group promote team', admin.key);
-  await admin.runs('group remove team', outcast.key);
-
-  const { stderr } = await owner.runs('group move team', address(other));
-  assert.match(stderr, /too old to refuse posts/);
-  const roleOf = ({ key }) => new RegExp(`${key.slice(0, 8)}.*: (\\w+)`).exec(stderr)?.[1];
-  assert.deepEqual([admin, old, outcast].map(roleOf), ['admin', 'member', undefined]);
-  await admin.runs('post team -m current');
-  await old.runs('post team -m released');
-  assert.deepEqual(postsOf(await owner.runs('read team --json --last 2')), ['current', 'released']);
+  for (const relay of relays) await relay.stop();
+  for (const upgraded of [home, other, owner, member]) upgraded.program = current;
+  for (const relay of relays) await relay.start();
+  assert.match((await member.runs('post team -m single')).stderr, new RegExp(`has moved to ${address(other)}`));
+  await jobOf(member, home).runs('post team -m job');
+  assert.deepEqual(postsOf(await owner.runs('read team --json --last 2 --relay', address(other))), ['single', 'job']);
 });
 
 function signJWT(secret, claims) {
@@ -169,7 +141,7 @@ test('a JWT that may only write logs learns of a signed move', async (t) => {
   const secret = '0123456789abcdef'.repeat(2);
   const file = join(scratch(), 'secret');
   writeFileSync(file, secret, { mode: 0o600 });
-  const [home, other, owner, member] = await setUp(t, [current, current], current, ['--jwt-secret', file]);
+  const [home, other, owner, member] = await setUp(t, [current, current], ['--jwt-secret', file]);
   for (const { env } of [owner, member]) env.SOTTO_TOKEN = signJWT(secret, {});
   await createTeam(owner, member);
   const writers = [member, jobOf(member, home)];
