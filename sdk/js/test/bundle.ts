@@ -13,7 +13,6 @@ import type * as sdk from '../src/index.js';
 import type * as links from '../src/links/index.js';
 import type * as node from '../src/node/index.js';
 import type * as push from '../src/push/index.js';
-import type * as yjs from '../src/yjs/index.js';
 import { scratch } from './relay.js';
 import { root } from './vectors.js';
 
@@ -56,20 +55,6 @@ export async function loadFullSDK(commit?: string): Promise<FullSDK> {
   await build({
     stdin: { contents: contents.join('\n'), resolveDir },
     bundle: true, format: 'esm', external: ['node:*'], outfile, nodePaths,
-  });
-  return import(pathToFileURL(outfile).href);
-}
-
-/** Imports a commit's SDK with its Yjs provider, which uses the same copy of Yjs as the tests. */
-export async function loadSDKWithYjs(commit: string): Promise<typeof sdk & typeof yjs> {
-  const outfile = join(scratch(), 'sdk.mjs');
-  await build({
-    stdin: { contents: "export * from './index.ts'; export * from './yjs/index.ts';", resolveDir: sources(commit) },
-    bundle: true, format: 'esm', outfile, nodePaths,
-    plugins: [{
-      name: 'shared Yjs',
-      setup: (b) => b.onResolve({ filter: /^(yjs$|y-protocols\/)/ }, ({ path }) => ({ path: import.meta.resolve(path), external: true })),
-    }],
   });
   return import(pathToFileURL(outfile).href);
 }

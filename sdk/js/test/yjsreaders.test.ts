@@ -5,10 +5,12 @@ import { after, afterEach, test, type TestContext } from 'node:test';
 import * as Y from 'yjs';
 import { MemoryStorage, type SottoError } from '../src/index.js';
 import { SottoProvider } from '../src/yjs/index.js';
-import { withoutLetters } from './groupsetup.js';
+import { changingCapabilities, withoutLetters } from './groupsetup.js';
 import type { Person } from './historykit.js';
-import { owner, person, reader, readOnly, replaceableRelay, setWriters } from './readerkit.js';
+import { expect, open } from './logkit.js';
+import { owner, person, reader, readOnly, replaceableRelay, setWriters, skipOwnCheck } from './readerkit.js';
 import { closeClients, idleClient, startRelay, until } from './relay.js';
+import { releasedProgram } from './releasedprograms.js';
 import { copyOf, edit, entriesOf, eventually, logOf } from './yjskit.js';
 
 const flags = ['--log-level', 'error', '--limit', 'brep-connect-rate=1000'];
@@ -312,4 +314,32 @@ test("what Yjs deletes after concurrent formatting is not a reader's edit", asyn
   await viewer.provider.flush();
   viewer.text.delete(0, 1);
   await assert.rejects(viewer.provider.flush(), readOnly);
+});
+
+test("if a relay stores a reader's entries, a post is marked, and an edit is dropped", async (t) => {
+  const host = await replaceableRelay(t);
+  // The relay of d6342203 plays one that claims to refuse the writes of readers, and does not.
+  const deceived = { WebSocket: changingCapabilities((said) => ({ ...said, features: [...said.features, 'readers'] })) };
+  const ann = await owner(host, deceived);
+  const eve = await reader(host, ann, deceived);
+  await setWriters(ann, eve);
+  await setWriters(ann);
+  const newcomer = await reader(host, ann, deceived); // which knows only roughly when that was
+  await until(() => eve.group.members.length === 2);
+  await host.replace(await releasedProgram('d6342203'));
+  const editor = edit(t, ann);
+  const viewer = edit(t, newcomer);
+  await editor.type('ours');
+  await viewer.shows('ours');
+  await assert.rejects((await open(eve)).append('honest'), readOnly);
+  skipOwnCheck(eve);
+  await (await open(eve)).append('hers');
+  await expect(await open(ann), '', 'FORMER hers');
+
+  const forged = new Y.Doc();
+  forged.getText().insert(0, 'hers');
+  await (await logOf(eve)).append(Y.encodeStateAsUpdate(forged));
+  await until(() => [ann, newcomer].every((p) => /made as a reader/.test(p.errors.join())));
+  await viewer.shows('ours');
+  await editor.shows('ours');
 });
