@@ -68,7 +68,7 @@ func TestChat(t *testing.T) {
 	bob.types("//not a command \x1b[2J")
 	ann.wants(&ann.out, "not a command")
 	ann.types("a\xff")
-	ann.wants(&ann.errOut, "line 2 is not UTF-8 text and was not sent")
+	ann.wants(&ann.errOut, "line 2 is not UTF-8, or has a NUL byte, and was not sent")
 	bob.types("/who")
 	bob.wants(&bob.errOut, "in the room with 2 others")
 	bob.types("/wave")

@@ -82,11 +82,16 @@ func TestLiveStreamOutlastsARefusedLine(t *testing.T) {
 func TestOtherEncodingsInSettingsAndContacts(t *testing.T) {
 	t.Parallel()
 	dir := home(t)
-	require.NoError(t, os.Mkdir(dir, 0o700))
-	for _, name := range []string{"settings", "contacts"} {
-		text := "relay = ws://127.0.0.1:1\nca = /" + windows1251 + ".pem\n"
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	_, key := person(t)
+	for name, text := range map[string]string{
+		"settings": "relay = ws://127.0.0.1:1\nca = /" + windows1251 + ".pem\n",
+		"contacts": "bob = " + key + "\n" + windows1251 + " = " + key + "\n",
+	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	assert.Zero(t, sotto(t, "use").code)
-	assert.Regexp(t, "contacts: line 2: not UTF-8.*iconv", sotto(t, "contact", "list").errOut)
+	listed := sotto(t, "contact", "list")
+	assert.Regexp(t, "contacts:2: not UTF-8.*iconv", listed.errOut)
+	assert.Contains(t, listed.out, "bob")
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrEncoding is wrapped by the errors for input that is binary, damaged, or in an unsupported or mixed encoding.
-var ErrEncoding = errors.New("not UTF-8 text; convert it from its encoding with iconv -f ENCODING -t UTF-8")
+var ErrEncoding = errors.New("not UTF-8, or has a NUL byte; convert it from its encoding with iconv -f ENCODING -t UTF-8")
 
 // EncodingError returns the error for a line that is not text. The first line has the number 1.
 func EncodingError(line int) error { return fmt.Errorf("line %d: %w", line, ErrEncoding) }

@@ -27,7 +27,7 @@ func ReadFile(path string, limit int64) (string, error) {
 }
 
 // ReadFileAndInfo is like [ReadFile], and also describes the file that it has read, whatever path names by then.
-// It keeps invalid UTF-8, so the caller uses [CheckFile] unless the file may have paths that sotto has stored.
+// It keeps invalid UTF-8, so the caller uses [CheckFile] unless it checks each line, or the file may have stored paths.
 func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 	f, err := Open(path)
 	if err != nil {

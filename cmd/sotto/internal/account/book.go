@@ -63,7 +63,9 @@ func parseContacts(f *userFile) []contactLine {
 	all, first := make([]contactLine, len(f.entries)), make(map[string]int)
 	for i, line := range f.entries {
 		c, err := parseContactLine(line.Text)
-		if err != nil {
+		if !input.IsText(line.Text) {
+			err = fmt.Errorf("%s: %w", f.at(line), input.ErrEncoding)
+		} else if err != nil {
 			err = fmt.Errorf("%s: %w; correct or remove the line", f.at(line), err)
 		}
 		all[i] = contactLine{c, foldName(c.Name), line, err}

@@ -46,9 +46,6 @@ func readUserFile(con *console.Console, name string) (*userFile, error) {
 		return &userFile{path: path}, nil
 	}
 	text, source, err := input.ReadFileAndInfo(path, maxUserFile)
-	if err == nil && name == contactsFile { // sotto writes the others, and a path in them need not be UTF-8
-		err = input.CheckFile(path, text)
-	}
 	if err != nil {
 		return nil, WithRemedy(err)
 	}

@@ -164,7 +164,7 @@ func (r *RefusedLines) Add(line int) {
 		r.first = line
 	}
 	r.count++
-	r.Console.Warnf("warning: line %d is not UTF-8 text and was not sent; convert the input with iconv", line)
+	r.Console.Warnf("warning: line %d is not UTF-8, or has a NUL byte, and was not sent; convert the input with iconv", line)
 }
 
 // Err returns the error with which the command ends, or nil if no line was refused.
