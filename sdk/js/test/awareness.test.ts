@@ -55,6 +55,9 @@ test('cursors work in hundreds of documents, and leave the subscriptions to the 
   t.mock.timers.enable({ apis: ['setInterval'] }); // no state expires, however long the publications take
   const [anns, bobs] = [shareMany(t, w.ann, documents), shareMany(t, w.bob, documents)];
   t.mock.timers.reset();
+  // A cursor that moves before the other side has subscribed arrives only with the answer to a greeting, which waits its turn.
+  const hears = (peers: Peer[], others: Peer[]) => peers.some((peer, i) => stateOf(others[i]!, peer) !== undefined);
+  await until(() => hears(anns, bobs) && hears(bobs, anns));
   await exchange(anns[0]!, bobs[0]!);
   await exchange(anns.at(-1)!, bobs.at(-1)!);
   assert.ok(publish.mock.callCount() < 0.9 * documents, 'a cursor passes the documents that are waiting');
