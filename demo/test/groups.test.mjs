@@ -262,13 +262,15 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await dan.page.getByRole('button', { name: /Jump to the end \(\d+ unread/ }).click();
     assert.ok(await list.evaluate((e) => e.scrollHeight - e.scrollTop - e.clientHeight < 2));
 
+    // The key starts an animation, which goes on after the list has reached its top, and would move it again.
+    await list.evaluate((e) => e.addEventListener('scrollend', () => (window.restsAtTop = e.scrollTop === 0)));
     await list.press('Home');
     const deliver = await held;
     onPage = undefined;
     await dan.sees('Loading earlier messages');
     await log.delete([posted[60].id, posted[120].id]);
     await list.getByText('<120>').waitFor({ state: 'detached' });
-    await dan.page.waitForFunction(() => document.querySelector('.messages').scrollTop === 0);
+    await dan.page.waitForFunction(() => window.restsAtTop);
     const { y } = await list.getByText('<90>').boundingBox();
     deliver();
     await dan.sees('<40>');
