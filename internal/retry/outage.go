@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// outageBackoff makes about eight attempts in the first minute, so that many clients do not overwhelm a
+// OutageBackoff makes about eight attempts in the first minute, so that many clients do not overwhelm a
 // database that is trying to recover.
-var outageBackoff = Backoff{Min: time.Second, Max: 30 * time.Second, Jitter: HalfJitter}
+var OutageBackoff = Backoff{Min: time.Second, Max: 30 * time.Second, Jitter: HalfJitter}
 
 // A Policy says which failures are worth another attempt, and for how long. The zero Policy repeats nothing.
 type Policy struct {
@@ -34,7 +34,7 @@ func (p Policy) Next(o *Outage, err error) (pause time.Duration, ok bool) {
 	if !p.Covers(err) || o.paused >= p.Timeout {
 		return 0, false
 	}
-	pause = min(outageBackoff.Delay(o.failures), p.Timeout-o.paused)
+	pause = min(OutageBackoff.Delay(o.failures), p.Timeout-o.paused)
 	o.failures++
 	o.paused += pause
 	return pause, true

@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 // senderQuota returns the relay's default for InboxPerSender, or less in a quick run.
@@ -244,7 +245,10 @@ func TestUnobservedFailureIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		r := withQuota(t, relay.DialectLimits{InboxPerSender: 1})
-		alice := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		alice := r.client(testenv.NumberedIdentity(1), func(c *Config) {
+			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			c.RetryTimeout = -1
+		})
 		sendJobs(t, alice, testenv.NumberedIdentity(2), 0, 5, 0)
 		synctest.Wait()
 		assert.Equal(t, 3, strings.Count(log.String(), "brep-inbox-per-sender"), log.String())
@@ -264,6 +268,8 @@ func TestUnobservedRevocationIsLogged(t *testing.T) {
 		send(t, alice, bob, "handed, but never read", Clear())
 		require.NoError(t, reader.Close())
 		time.Sleep(time.Minute)
+		assert.NotContains(t, log.String(), "set Trace.Revoked", "it is still sent again")
+		r.skip(outbox.RetryTime)
 		alice.Close()
 		assert.Contains(t, log.String(), "set Trace.Revoked")
 	})

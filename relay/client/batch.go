@@ -24,8 +24,7 @@ type Outgoing struct {
 
 // SendBatch is like a call of [Client.Send] with [NoWait] for each letter, but up to 256 letters or 1 MiB share one write
 // to the Store. It returns when all are queued. Their results go to Trace.Settled, and [Client.Flush] waits for the relay.
-// Once a letter has failed because its recipient's inbox is full, so do those for that recipient that have not been sent yet.
-// With Config.Durable they all wait instead, and so does SendBatch.
+// Like Send, it waits while a recipient's inbox is full.
 //
 // A batch is not a transaction. At the first letter that cannot be queued, SendBatch returns the error, and the receipts of those
 // before it. If the Client has ended or the Store has failed, the next Client may still send some of the others. With
@@ -36,15 +35,11 @@ func (c *Client) SendBatch(ctx context.Context, letters []Outgoing) ([]Receipt, 
 	}
 	defer c.work.Sends.Leave()
 	receipts := make([]Receipt, 0, len(letters))
-	batch := make(outbox.Batch)
 	keyed := encapsulation.NewCache(c.cfg.Now)
 	defer keyed.Close()
 	options := c.sender.batchOptions(letters, keyed)
 	for len(receipts) < len(letters) {
 		part, prepareErr := c.sender.preparePart(ctx, letters[len(receipts):], options[len(receipts):])
-		for _, m := range part {
-			m.Batch = batch
-		}
 		queued, err := c.out.EnqueueBatch(ctx, part)
 		for _, m := range part[:queued] {
 			receipts = append(receipts, Receipt{ID: m.Frame.ID, Status: Queued})

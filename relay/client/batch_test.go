@@ -12,7 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -111,25 +110,6 @@ func TestMayRepeatBoundsWhatTheStoreLacks(t *testing.T) {
 		send(t, a, bob, "last", Until(Read))
 		require.NoError(t, b.Shutdown(t.Context()))
 		require.Equal(t, 26, recorded())
-	})
-}
-
-func TestNothingOvertakesARefusedLetterOfItsBatch(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		r.limit(relay.DialectLimits{InboxPerSender: 3})
-		bob, cat := testenv.NumberedIdentity(2), testenv.NumberedIdentity(3)
-		a := r.client(testenv.NumberedIdentity(1), func(c *Config) {
-			c.MessageRate = 1
-			c.MessageBurst = 1
-		})
-		time.Sleep(time.Minute)
-		_, err := a.SendBatch(t.Context(), append(batchTo(bob, 10, Clear()), batchTo(cat, 1, Clear())...))
-		require.NoError(t, err)
-		time.Sleep(5500 * time.Millisecond)
-		_, handled := handleWith(t, r.client(bob, nil), nil)
-		require.ErrorIs(t, a.Flush(t.Context()), ErrQuota)
-		require.Equal(t, 1, r.inboxLen(cat))
-		require.EqualValues(t, 3, handled.Load())
 	})
 }
 

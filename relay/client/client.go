@@ -102,7 +102,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 		<-c.done
 		return nil, c.Err()
 	case <-ctx.Done():
-		_ = c.Close()
+		c.closeNow()
 		return nil, c.link.loginError(ctx.Err())
 	}
 }
@@ -131,6 +131,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	parts.Standby = cfg.Standby
 	parts.Work = &c.work
 	parts.Retry = cfg.retryPolicy()
+	parts.RetryQueued = cfg.queuedRetryPolicy()
 	c.requests.Retry = cfg.retryPolicy()
 	life, requests := c.life, c.requests
 	parts.IsOffline = func() bool { return life.Err() == nil && !requests.Online() }
@@ -172,7 +173,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
-		requests: c.requests, attempted: c.link.attempted, shared: encapsulation.NewCache(cfg.Now),
+		directory: directory, requests: c.requests, attempted: c.link.attempted, shared: encapsulation.NewCache(cfg.Now),
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
 	c.records, err = openRecords(ctx, c, s)
@@ -237,30 +238,6 @@ func (c *Client) run() {
 	}))
 }
 
-// Close ends the Client and unblocks all calls that wait for a receipt or a letter. Messages
-// without a receipt fail with ErrClosed; if there is a Store, they remain in it (see
-// [Client.Send]). It logs how many queued messages it drops; [Client.Shutdown] delivers them first.
-//
-// Close waits up to a second to flush frames and acknowledgements that were
-// already passed to the connection. Before that it closes each channel.Mux, which may take
-// up to six seconds. If the Client is connected and has just joined a group, Close also waits
-// up to a second to record that for the identity's other devices.
-//
-// Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
-// if its handler succeeds after Close, unless it is recorded in the Store before the next
-// Client starts.
-//
-// Close may be called more than once. It returns nil after the Client's goroutines have
-// exited.
-func (c *Client) Close() error {
-	c.recordGroups()
-	c.channels.Close(ErrClosed)
-	c.channels.Wait() // channels need the connection to tell their peers
-	c.end(ErrClosed)
-	<-c.done
-	return nil
-}
-
 // Key returns the public key of the Client's identity, to which others send.
 func (c *Client) Key() crypto.PublicKey { return c.cfg.Identity.Public() }
 
@@ -276,17 +253,19 @@ func (c *Client) Err() error { return c.life.Reason() }
 // Done returns a channel that is closed when the Client has ended. Err then has the reason.
 func (c *Client) Done() <-chan struct{} { return c.life.Done() }
 
-// end ends the Client. Only the first call counts.
-func (c *Client) end(err error) {
-	if c.life.setReason(err) {
-		c.logDropped()
-		c.out.Close(err)
-		c.subs.Close(err)
-		c.channels.Close(err)
-		c.links.Close(err)
-		c.requests.Close(err)
-		c.life.cancel()
+// end ends the Client. Only the first call counts, and returns true.
+func (c *Client) end(err error) bool {
+	if !c.life.setReason(err) {
+		return false
 	}
+	c.logDropped()
+	c.out.Close(err)
+	c.subs.Close(err)
+	c.channels.Close(err)
+	c.links.Close(err)
+	c.requests.Close(err)
+	c.life.cancel()
+	return true
 }
 
 // A lifetime is a context that lasts as long as a Client. Its reason is set before the queues are

@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -391,7 +392,6 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.Default()
 	}
 	c.Standby = c.Standby || c.SharedIdentity && !c.Secondary
-	c.RetryTimeout = cmp.Or(c.RetryTimeout, 2*time.Minute)
 	orDefault(&c.BackoffMin, 500*time.Millisecond)
 	orDefault(&c.BackoffMax, 30*time.Second)
 	orDefault(&c.PendingMessages, 256)
@@ -409,7 +409,16 @@ func (c *Config) readsLetters() bool { return !c.Secondary && !c.GroupsOnly }
 func (c *Config) backoff() retry.Backoff { return retry.Backoff{Min: c.BackoffMin, Max: c.BackoffMax} }
 
 func (c *Config) retryPolicy() retry.Policy {
-	return retry.Policy{Timeout: c.RetryTimeout, IsTemporary: isTemporary}
+	return retry.Policy{Timeout: cmp.Or(c.RetryTimeout, 2*time.Minute), IsTemporary: isTemporary}
+}
+
+// queuedRetryPolicy is the policy for letters and log entries that no call is waiting for.
+func (c *Config) queuedRetryPolicy() retry.Policy {
+	policy := c.retryPolicy()
+	if c.RetryTimeout == 0 || c.Durable {
+		policy.Timeout = outbox.RetryTime
+	}
+	return policy
 }
 
 func orDefault[T int | int64 | float64 | time.Duration](v *T, d T) {

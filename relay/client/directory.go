@@ -91,3 +91,12 @@ func (d *cardDirectory) isLegacy(ctx context.Context, contact crypto.PublicKey) 
 	var answer struct{ Legacy bool }
 	return json.Unmarshal(r.Payload, &answer) == nil && answer.Legacy, nil
 }
+
+// isKnownLegacy is isLegacy, but returns false if the relay does not say.
+func (d *cardDirectory) isKnownLegacy(ctx context.Context, contact crypto.PublicKey) bool {
+	if !d.Online() {
+		return false
+	}
+	isLegacy, _ := d.isLegacy(ctx, contact)
+	return isLegacy
+}

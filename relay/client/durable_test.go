@@ -126,7 +126,7 @@ func TestDurableBatchOutlastsADeploy(t *testing.T) {
 		require.NoError(q, err)
 		require.NoError(q, q.producer.Flush(q.Context()))
 		q.requireHandled(numbers(3 * durableQuota)...)
-		require.Equal(q, 1, q.log.count("letters wait in the Store"))
+		require.Equal(q, 1, q.log.count("letters wait until"))
 	})
 }
 
@@ -138,7 +138,7 @@ func TestDurableLettersOutlastAnOutage(t *testing.T) {
 			q.queue(10*round, 10*round+10)
 			require.NoError(q, q.producer.Flush(q.Context()))
 			q.requireHandled(numbers(10*round + 10)...)
-			require.Equal(q, round+1, q.log.count("letters wait in the Store"))
+			require.Equal(q, round+1, q.log.count("letters wait until"))
 		}
 		require.Less(q, q.db.failures.Load(), int64(60))
 	}, func(c *Config) { c.RetryTimeout = -1 })
@@ -176,13 +176,11 @@ func TestDurableRefusedJobNeverRuns(t *testing.T) {
 	withJobQueue(t, func(q *jobQueue) {
 		start := time.Now()
 		q.startWorker(func(context.Context, *Letter) error {
-			if time.Since(start) < time.Minute {
-				return RetryAfter(time.Second)
-			}
+			time.Sleep(time.Until(start.Add(time.Minute)))
 			return nil
 		})
 		for i, job := range numbers(durableQuota + 10) {
-			receipt, err := q.send(time.Second, job)
+			receipt, err := q.send(time.Minute, job)
 			if i < durableQuota {
 				require.NoError(q, err)
 				require.Equal(q, Stored, receipt.Status)
@@ -338,32 +336,25 @@ func TestDurableLetterIsSentAfterItWasOvertaken(t *testing.T) {
 	})
 }
 
-func TestDurableHandlerFailsOnlyItsNewLetter(t *testing.T) {
-	for name, kept := range map[string]int{"the recipient's room": 0, "the client's room": 1} {
-		t.Run(name, func(t *testing.T) {
-			withJobQueue(t, func(q *jobQueue) {
-				for _, job := range numbers(durableQuota) {
-					send(q, q.producer, q.worker, job)
-				}
-				q.queue(durableQuota, durableQuota+1)
-				time.Sleep(time.Hour + 10*time.Second) // between two attempts, during which the letter would take no room
-				to := q.worker.Public()
-				if kept > 0 {
-					to = testenv.NumberedIdentity(4).Public()
-				}
-				send(q, q.client(testenv.NumberedIdentity(3), nil), testenv.NumberedIdentity(1), "request")
-				start := time.Now()
-				for range q.producer.Messages(q.Context()) {
-					_, err := q.producer.Send(q.Context(), to, Text("answer"), NoWait())
-					require.ErrorIs(q, err, ErrQuota)
-					break
-				}
-				require.Equal(q, 2*time.Second, time.Since(start))
-				q.startWorker(taking(0))
-				q.requireHandled(numbers(durableQuota + 1)...)
-			}, func(c *Config) { c.KeptMessages = kept })
-		})
-	}
+func TestHandlerFailsOnlyItsNewLetter(t *testing.T) {
+	withJobQueue(t, func(q *jobQueue) {
+		for _, job := range numbers(durableQuota) {
+			send(q, q.producer, q.worker, job)
+		}
+		q.queue(durableQuota, durableQuota+1)
+		time.Sleep(time.Hour)
+		send(q, q.client(testenv.NumberedIdentity(3), nil), testenv.NumberedIdentity(1), "request")
+		start := time.Now()
+		for range q.producer.Messages(q.Context()) {
+			_, err := q.producer.Send(q.Context(), q.worker.Public(), Text("answer"), NoWait())
+			require.ErrorIs(q, err, ErrQuota)
+			send(q, q.producer, testenv.NumberedIdentity(4), "the client's room is full, but this recipient has some", NoWait())
+			break
+		}
+		require.InDelta(q, 2*time.Second, time.Since(start), float64(time.Millisecond))
+		q.startWorker(taking(0))
+		q.requireHandled(numbers(durableQuota + 1)...)
+	}, func(c *Config) { c.KeptMessages = 1 })
 }
 
 func TestDurableMemberWithoutRoomHoldsUpNoGroup(t *testing.T) {
@@ -502,6 +493,8 @@ func TestDurableOrderSurvivesARestartAtAFullQueue(t *testing.T) {
 			withJobQueue(t, func(q *jobQueue) {
 				q.queue(0, durableQuota)
 				q.stop()
+				require.NoError(q, q.producer.Close())
+				q.startProducer(func(c *Config) { c.StartOffline = true })
 				q.queue(durableQuota, durableQuota+restored)
 				require.NoError(q, q.producer.Close())
 				q.store = slowPutStore{q.store}

@@ -351,11 +351,17 @@ func TestClose(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				start := time.Now()
+				var dropped atomic.Int64
+				closeClient := func() {
+					if incomplete, ok := errors.AsType[*ShutdownError](c.Close()); ok {
+						dropped.Add(int64(incomplete.Dropped))
+					}
+				}
 				for range 3 {
-					waiting.Go(func() { assert.NoError(t, c.Close()) })
+					waiting.Go(closeClient)
 				}
 				waiting.Go(func() {
-					assert.NoError(t, c.Close())
+					closeClient()
 					select {
 					case <-c.done:
 					default:
@@ -370,8 +376,9 @@ func TestClose(t *testing.T) {
 					}
 				})
 				waiting.Wait()
-				require.LessOrEqual(t, time.Since(start), 2*time.Second)
+				require.LessOrEqual(t, time.Since(start), closePatience+2*time.Second)
 				require.Equal(t, int64(2), unsettled.Load())
+				require.Equal(t, int64(2), dropped.Load(), "only one call reports them")
 				require.ErrorIs(t, c.Err(), ErrClosed)
 				require.NoError(t, c.Close())
 				_, err = c.Send(t.Context(), bob, Text("x"))

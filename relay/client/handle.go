@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,7 +45,7 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 // next with this identity. The exceptions are [RetryAfter], [ErrLater] and [ErrDiscarded], after which Handle
 // continues with another letter.
 //
-// With Config.Durable and Standby or SharedIdentity, the context of f is cancelled when the Client loses the primary role or its
+// With Config.Standby or SharedIdentity, the context of f is cancelled when the Client loses the primary role or its
 // connection, since another Client may then get the letter. An error of f then leaves the letter to the relay, and Handle goes on.
 // If f returns nil, the letter still counts as consumed. A link that goes silent is noticed only by its heartbeat.
 //
@@ -73,7 +71,7 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 	if consumer.unwritten > 0 {
 		defer c.seen.Flush()
 	}
-	if c.cfg.Durable && c.cfg.Standby {
+	if c.cfg.Standby {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel() // which releases the contexts of tenures
@@ -83,7 +81,7 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 		var running atomic.Int32
 		running.Add(1)
 		defer running.Add(-1)
-		if !c.cfg.Durable || !c.cfg.Standby || tenure == nil {
+		if !c.cfg.Standby || tenure == nil {
 			return f(withHandlers(ctx, &running), l)
 		}
 		err := f(withHandlers(tenures.get(tenure), &running), l)
@@ -204,7 +202,7 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 	}
 	letter := *letterOf(a) // which the application may keep and modify
 	letter.Attempt = a.Attempt
-	err = f(&letter, a.Tenure)
+	err = callHandler(f, &letter, a.Tenure)
 	delay, isRetry := errors.AsType[retryError](err)
 	switch {
 	case err == nil:
@@ -226,29 +224,4 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 		return err
 	}
 	return nil
-}
-
-// handlersKey is the key of a context's *atomic.Int32, which counts the handlers that may be waiting for
-// whoever sends with that context. A context can outlive its handler, and the count is then zero.
-type handlersKey struct{}
-
-func withHandlers(ctx context.Context, waiting *atomic.Int32) context.Context {
-	return context.WithValue(ctx, handlersKey{}, waiting)
-}
-
-// inHandler reports whether a letter stays unacknowledged until the caller returns: because ctx belongs
-// to a handler that is running, or because this goroutine is inside consumer.next. The stack is searched
-// too, since the body of a Messages loop gets no context, and a handler need not use the one that it gets.
-func inHandler(ctx context.Context) bool {
-	if waiting, ok := ctx.Value(handlersKey{}).(*atomic.Int32); ok && waiting.Load() > 0 {
-		return true
-	}
-	var callers [256]uintptr
-	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
-	for {
-		f, more := frames.Next()
-		if found := strings.HasSuffix(f.Function, "/relay/client.(*consumer).next"); found || !more {
-			return found
-		}
-	}
 }

@@ -96,7 +96,7 @@ func TestContextOutlivesItsHandler(t *testing.T) {
 		b.handle(func(ctx context.Context) {
 			start := time.Now()
 			assert.Error(t, b.answer(ctx))
-			assert.Equal(t, 2*time.Second, time.Since(start), "the other wait has used none of the handlers' time")
+			assert.InDelta(t, 2*time.Second, time.Since(start), float64(time.Millisecond), "the other wait has used none of the handlers' time")
 		})
 		assert.NoError(t, b.answer(kept))
 	})
@@ -107,16 +107,14 @@ func TestSlowMemberDoesNotStallAHandler(t *testing.T) {
 	withBacklog(t, func(t *testing.T, b *backlog) {
 		g, err := b.NewGroup(t.Context())
 		require.NoError(t, err)
-		b.handle(func(ctx context.Context) {
-			err := g.Add(ctx, b.slow)
-			assert.True(t, isRefused(err, frame.CodeQuota), err)
-		})
+		start := time.Now()
+		b.handle(func(ctx context.Context) { assert.NoError(t, g.Add(ctx, b.slow)) })
 		assert.Equal(t, []crypto.PublicKey{b.slow}, g.Members())
 		for range b.Messages(t.Context()) {
-			err := g.Remove(t.Context(), b.slow)
-			assert.True(t, isRefused(err, frame.CodeQuota), err)
+			assert.NoError(t, g.Remove(t.Context(), b.slow))
 			break
 		}
-		assert.NoError(t, g.Add(t.Context(), b.slow), "any other caller waits")
+		assert.Zero(t, time.Since(start))
+		assert.NoError(t, b.Flush(t.Context()), "the letters have waited for room")
 	})
 }

@@ -64,7 +64,7 @@ func TestSenderRestartsWhileResealing(t *testing.T) {
 				}
 				lose.Store(true)
 				r.visit(bob, func(c *Config) { c.Store = keys })
-				require.NoError(t, a.Close())
+				require.Equal(t, kind == "file", a.Close() != nil, "it drops a resealed part")
 
 				revoked, trace := revocations()
 				r.visit(alice, func(c *Config) { c.Store = store; trace(c) })

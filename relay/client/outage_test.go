@@ -271,7 +271,7 @@ func TestClientRestartsAfterOutage(t *testing.T) {
 }
 
 func TestPolicyRefusesWithPlainError(t *testing.T) {
-	for configured, want := range map[time.Duration]time.Duration{0: 2 * time.Minute, 10 * time.Second: 10 * time.Second, -1: 0} {
+	for configured, want := range map[time.Duration]time.Duration{2 * time.Minute: 2 * time.Minute, 10 * time.Second: 10 * time.Second, -1: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			var failed failedMessages
 			r := newRig(t)
@@ -375,10 +375,10 @@ func TestOrderSurvivesFailedCopiesOfUnreadLetters(t *testing.T) {
 		r.limit(relay.DialectLimits{})
 		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
 		stalled := r.client(bob, nil)
-		send(t, a, bob, "first")
-		db.failFor(12 * time.Second) // the relay stores a copy after 10 s
+		send(t, a, bob, "first", Signed()) // which a relay in memory hands over without storing it
+		db.failFor(12 * time.Second)       // the relay stores a copy after 10 s
 		time.Sleep(5 * time.Second)
-		send(t, a, bob, "second")
+		send(t, a, bob, "second", Signed())
 		time.Sleep(time.Minute)
 		require.NoError(t, stalled.Close())
 

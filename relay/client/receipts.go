@@ -24,22 +24,17 @@ import (
 // newOutbox returns an outbox with the limits and hooks of cfg.
 func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *outbox.Outbox {
 	return outbox.New(outbox.Config{
-		MaxPending: outbox.Load{Messages: cfg.PendingMessages, Bytes: cfg.PendingBytes},
-		MaxKept:    outbox.Load{Messages: cfg.KeptMessages, Bytes: cfg.KeptBytes},
-		Queue:      queue,
-		Shared:     shared,
-		InHandler:  inHandler,
-		Online:     online,
-		Retry:      cfg.retryPolicy(),
-		Durable:    cfg.Durable,
-		Waiting: func(to crypto.PublicKey, refusal error) {
-			if refused, ok := errors.AsType[*RefusedError](refusal); ok { // whose text would advise sending them again
-				cfg.Logger.Warn("client: letters wait in the Store until the relay accepts them; they are sent again automatically",
-					"to", to, "code", refused.Code.String())
-			}
-		},
-		ErrQuota:   &RefusedError{Code: frame.CodeQuota},
-		IsHarmless: isHarmless,
+		MaxPending:   outbox.Load{Messages: cfg.PendingMessages, Bytes: cfg.PendingBytes},
+		MaxKept:      outbox.Load{Messages: cfg.KeptMessages, Bytes: cfg.KeptBytes},
+		Queue:        queue,
+		Shared:       shared,
+		InHandler:    inHandler,
+		Online:       online,
+		LetterRetry:  cfg.queuedRetryPolicy().Timeout,
+		OtherRetry:   cfg.retryPolicy().Timeout,
+		WaitsForRoom: cfg.Durable,
+		Waiting:      logWaits(cfg.Logger),
+		IsHarmless:   isHarmless,
 		KeptFull: sync.OnceFunc(func() {
 			cfg.Logger.Warn("client: sending is blocked until recipients read the letters that wait for Until(Read); "+
 				"raise Config.KeptMessages and KeptBytes, or wait only for Stored", "kept_messages", cfg.KeptMessages)
@@ -82,6 +77,18 @@ func logFailures(logger *slog.Logger, message string) func(crypto.PublicKey, Rec
 	}
 }
 
+// logWaits returns the hook for letters that begin to wait. Like logFailures, it warns each time that their number has doubled.
+func logWaits(logger *slog.Logger) func(crypto.PublicKey, error) {
+	var waits atomic.Uint64
+	return func(to crypto.PublicKey, refusal error) {
+		refused, ok := errors.AsType[*RefusedError](refusal) // whose text would advise sending them again
+		if ok && bits.OnesCount64(waits.Add(1)) == 1 {
+			logger.Warn("client: letters wait until the relay accepts them; they are sent again automatically",
+				"to", to, "code", refused.Code.String())
+		}
+	}
+}
+
 func receiptOf(r outbox.Receipt) Receipt { return Receipt{r.ID, Status(r.Status)} }
 
 // awaitReceipt returns the result of an enqueued message, or Queued if it was sent with NoWait.
@@ -114,7 +121,7 @@ func (h *receiptHandler) handle(r *frame.Receipt, flags uint8) {
 	case frame.ReceiptAcknowledged:
 		h.handleRead(r)
 	case frame.ReceiptExpired:
-		h.out.Lose(r.ID, ErrUnread)
+		h.out.NoteExpired(r.ID, ErrUnread)
 	default:
 		h.handleRefusal(r.ID, flags, &RefusedError{r.Code, r.Reason})
 	}
@@ -124,12 +131,10 @@ func (h *receiptHandler) handleRefusal(id [16]byte, flags uint8, err *RefusedErr
 	switch {
 	case flags&frame.FlagOutOfTurn != 0:
 		h.out.Defer(id, err)
-	case err.Code == frame.CodeQuota, err.Code == frame.CodeInboxFull, err.Code == frame.CodeStorageFull && h.cfg.Durable:
-		h.out.Refuse(id, err)
 	case err.Code == frame.CodeNotInRoom && h.subs.IsRejoining():
-		h.out.Reject(id, &RefusedError{frame.CodeInternal, "the relay has not let the client rejoin the room yet; try again later"})
+		h.out.Refuse(id, &RefusedError{frame.CodeInternal, "the relay has not let the client rejoin the room yet; try again later"})
 	default:
-		h.out.Reject(id, err)
+		h.out.Refuse(id, err)
 	}
 }
 

@@ -12,7 +12,31 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/transport"
 )
+
+// withoutStoreFirst makes a Client send like one of 0536fc56, whose letters a relay hands over without storing them.
+func withoutStoreFirst(c *Config) {
+	dial := c.Dial
+	c.Dial = func(ctx context.Context) (transport.Conn, error) {
+		conn, err := dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return unflaggedConn{conn}, nil
+	}
+}
+
+type unflaggedConn struct{ transport.Conn }
+
+func (c unflaggedConn) Write(kind transport.Kind, messages [][]byte) (int, error) {
+	for _, message := range messages {
+		if f, err := frame.DecodeBrep(message); err == nil && isLetter(f.Type) {
+			message[frame.BrepFlagsOffset] &^= frame.FlagStore
+		}
+	}
+	return c.Conn.Write(kind, messages)
+}
 
 // The relay fails to store the letters that a worker has postponed, so their sender sends them again.
 func TestPostponedLettersOutlastOutage(t *testing.T) {
@@ -25,7 +49,7 @@ func TestPostponedLettersOutlastOutage(t *testing.T) {
 					r := newRig(t)
 					r.dialect.Durable = true
 					r.store = databaseStore{r.store, &db}
-					producer := r.start().client(testenv.NumberedIdentity(1), failed.watch)
+					producer := r.start().client(testenv.NumberedIdentity(1), allOf(failed.watch, withoutStoreFirst))
 					bob := testenv.NumberedIdentity(2)
 					worker := r.client(bob, nil)
 					synctest.Wait()
@@ -124,7 +148,7 @@ func TestNewContentAfterRefusedSkipIsDelivered(t *testing.T) {
 		send(t, producer, bob, "x", IdempotencyKey("1"), NoWait())
 		synctest.Wait()
 		require.NotZero(t, db.failures.Load())
-		require.NoError(t, producer.Close())
+		require.ErrorIs(t, producer.Close(), ErrClosed)
 
 		db.down.Store(false)
 		send(t, r.client(alice, nil), bob, "corrected", IdempotencyKey("1"))

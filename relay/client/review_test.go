@@ -80,7 +80,7 @@ func TestBadAcks(t *testing.T) {
 func TestStoredElsewhere(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
-		a := r.client(alice, nil)
+		a := r.client(alice, withoutStoreFirst)
 		require.Equal(t, Stored, send(t, a, bob, "x").Status)
 		r.stop()
 		r.store, r.dialect.Durable = inbox.NewMemory(nil), true

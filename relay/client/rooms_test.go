@@ -115,6 +115,7 @@ func TestRejoinRefused(t *testing.T) {
 		_, err := b.Send(t.Context(), nil)
 		var re *RefusedError
 		require.ErrorAs(t, err, &re)
+		require.ErrorAs(t, bob.Flush(t.Context()), &re, "the queued message")
 		require.NoError(t, bob.Close())
 	})
 }

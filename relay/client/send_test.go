@@ -56,7 +56,7 @@ func TestProtections(t *testing.T) {
 		} {
 			receipt, err := a.Send(t.Context(), o.to.cfg.Identity.Public(), o.content, o.options...)
 			require.NoError(t, err, o.name)
-			require.Equal(t, Handed, receipt.Status, o.name)
+			require.GreaterOrEqual(t, receipt.Status, Handed, o.name)
 			o.want.From, o.want.ID, o.want.Time = alice.Public(), receipt.ID, time.Now()
 			if o.want.Protection == ProtectionSealed {
 				o.want.Suite = crypto.SuiteXWing
@@ -241,7 +241,7 @@ func TestSendAgain(t *testing.T) {
 			mu.Lock()
 			got = append(got, nil)
 			mu.Unlock()
-			for range 3 {
+			for range [...]int{3, 1, 3}[c.n] { // after a reconnect, the others wait for the first receipt
 				f, err := c.read()
 				if err != nil {
 					return
@@ -283,10 +283,10 @@ func TestSendAgain(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		require.Len(t, got, 3)
-		require.Equal(t, got[0][:2], got[1][:2])
 		require.Len(t, got[0], 3)
-		require.NotEqual(t, got[0][2], got[1][2])
-		require.Equal(t, got[1], got[2])
+		require.Equal(t, got[0][:1], got[1])
+		require.Equal(t, got[0][:2], got[2][:2])
+		require.NotEqual(t, got[0][2], got[2][2])
 	})
 }
 

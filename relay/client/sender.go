@@ -37,6 +37,7 @@ type sender struct {
 	skew   *skew
 	shared *encapsulation.Cache // for the application's letters with random IDs
 
+	directory *cardDirectory
 	requests  *request.Table
 	attempted <-chan struct{} // closed when the first login has succeeded or failed
 }
@@ -47,23 +48,13 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content,
 	if err != nil {
 		return Receipt{}, err
 	}
-	if m.Until != outbox.Stored || !m.Awaited || s.out.IsDurable(m) {
-		return s.post(ctx, m)
-	}
-	first := *m
-	first.StoreFirst = true
-	r, err := s.post(ctx, &first)
-	if isFull(err) { // but the recipient may be online to read it
-		m.NotStored = err
-		return s.post(ctx, m)
-	}
-	return r, err
+	return s.post(ctx, m)
 }
 
 // retrying repeats an attempt to queue a letter while the relay fails to look up the recipient's card. An error of the Store
 // goes to the caller, since the letter may have been written all the same.
 func (s *sender) retrying(ctx context.Context, attempt func() error) error {
-	policy := s.cfg.retryPolicy()
+	policy := s.cfg.queuedRetryPolicy()
 	policy.IsTemporary = func(err error) bool { return isTemporary(err) && !errors.Is(err, store.ErrFailed) }
 	return policy.Do(ctx, new(retry.Outage), s.life.Done(), attempt)
 }
@@ -114,7 +105,9 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	if err := s.checkSize(ctx, to, o, len(m.Frame.Payload)); err != nil {
 		return nil, err
 	}
-	m.Transient = len(m.Frame.Payload) > maxPayload // the journal cannot hold it
+	if m.Until == outbox.Read && m.Frame.Type != frame.TypeSealed && s.directory.isKnownLegacy(ctx, to) {
+		m.Until = outbox.Stored // it would never be confirmed as read
+	}
 	return m, nil
 }
 

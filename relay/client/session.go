@@ -135,13 +135,10 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 
 func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.FeatureStandby != 0 }
 
-// firstRequest also asks for notices of rosters (spec logs.md, "Notices"), and names the device whose pushes the
-// session holds back (spec push.md, "Devices").
+// firstRequest also asks for notices of rosters (spec logs.md, "Notices") and for the order of messages (spec native.md,
+// "Refusals"), and names the device whose pushes the session holds back (spec push.md, "Devices").
 func (s *session) firstRequest() []byte {
-	request := []byte(`{"t":"capabilities","notices":true`)
-	if s.cfg.RetryTimeout > 0 || s.cfg.Durable { // spec native.md, "Temporary failures"
-		request = append(request, `,"ordered":true`...)
-	}
+	request := []byte(`{"t":"capabilities","notices":true,"ordered":true`)
 	if id := s.device.Sender().Device; id != nil && s.cfg.readsLetters() {
 		request = fmt.Appendf(request, `,"device":%q`, base64.RawURLEncoding.EncodeToString(id))
 	}
@@ -272,6 +269,10 @@ func (s *session) writeMessages(ctx context.Context) {
 			s.out.Fail(f.ID, &RefusedError{frame.CodeTooLarge, fmt.Sprintf("the relay accepts payloads of up to %d bytes", limit)})
 			continue
 		}
+		if s.out.MayBeDuplicate(m) && s.cards.directory.isKnownLegacy(ctx, m.To) {
+			s.out.Release(m)
+			continue
+		}
 		if s.pacer.wait(ctx, &f) != nil {
 			return
 		}
@@ -280,9 +281,6 @@ func (s *session) writeMessages(ctx context.Context) {
 		}
 		current, _ := s.role.get()
 		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
-		if s.out.IsDurable(m) && !legacy { // not in the journal, where the flag marks a resealed letter
-			f.Flags |= frame.FlagStore
-		}
 		if s.conn.Send(ctx, &f) != nil {
 			return
 		}
@@ -294,9 +292,7 @@ func (s *session) writeMessages(ctx context.Context) {
 
 // sessionFlags returns the flags of a message that depend on the features and the role of the session.
 func sessionFlags(m *outbox.Message, features uint32, current sessionRole) (flags uint8) {
-	// What a relay stores only in memory is resent until it is read. The recipient of an unsealed
-	// message may be a legacy client, which would never say so and would see every copy.
-	if m.StoreFirst && (m.Frame.Type == frame.TypeSealed || features&handshake.FeatureDurable != 0) {
+	if m.AsksToStore(features&handshake.FeatureDurable != 0) {
 		flags |= frame.FlagStore
 	}
 	if features&handshake.FeatureSecondary != 0 && current != rolePrimary && !m.IsEphemeral() {
@@ -350,7 +346,7 @@ func (s *session) read(ctx context.Context) error {
 		case f.Type == frame.TypeError:
 			if e, err := frame.DecodeError(f.Flags, f.Payload); err == nil {
 				refused := &RefusedError{e.Code, e.Sentence}
-				s.out.Reject(e.ID, refused)
+				s.out.Refuse(e.ID, refused)
 				s.requests.Fail(e.ID, refused)
 			}
 		}

@@ -14,25 +14,51 @@ var errShutdownInHandler = errors.New("client: Shutdown would wait for the handl
 // call, including letters from the Store. While offline, it waits for a connection. If ctx is done first, it returns
 // ctx.Err(), and the messages stay queued.
 //
-// For a letter, Flush waits for the first receipt, unless it was sent with Until(Stored). Only that option or a Store
-// makes a letter safe while its recipient is online but has not read it. With Config.Durable, Flush always waits for
-// Stored, also for letters that wait for room.
+// After two minutes without progress at a full inbox, Flush no longer waits for the letters to it, unless Config.Durable is set.
+// They stay queued, and the error counts them and matches [ErrQuota].
 //
 // If messages for which no call was waiting have failed instead, since the previous Flush, the error wraps that of
 // the latest. Trace.Settled reports each letter and publication. Flush may be called in a handler.
 func (c *Client) Flush(ctx context.Context) error {
 	reported := c.flushedFailures.Load()
-	err := c.whileRunning(ctx, c.work.Queue.Wait)
+	var stalled error
+	err := c.whileRunning(ctx, func(ctx context.Context) (err error) {
+		stalled, err = c.awaitQueue(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	failures := c.work.Queue.Failures()
 	if failures.Count == reported {
-		return nil
+		return stalled
 	}
 	c.flushedFailures.CompareAndSwap(reported, failures.Count)
-	return fmt.Errorf("client: %d of the queued messages failed, the latest with: %w", failures.Count-reported, failures.Latest)
+	failed := fmt.Errorf("client: %d of the queued messages failed, the latest with: %w", failures.Count-reported, failures.Latest)
+	return errors.Join(failed, stalled)
 }
+
+// awaitQueue waits for the queued messages. stalled is about those that it has not waited for.
+func (c *Client) awaitQueue(ctx context.Context) (stalled, err error) {
+	left, err := c.work.Queue.Wait(ctx)
+	if left.Count > 0 {
+		stalled = &stalledError{count: left.Count, refusal: left.Latest}
+	}
+	return stalled, err
+}
+
+// A stalledError wraps a refusal, but leaves out its text, which would advise sending the letters again.
+type stalledError struct {
+	count   uint64
+	refusal error
+}
+
+func (e *stalledError) Error() string {
+	return fmt.Sprintf("client: %d of the queued letters wait for room in an inbox that stays full; "+
+		"they are sent when the recipient has read its mail, if this Client or one with its Store is running then", e.count)
+}
+
+func (e *stalledError) Unwrap() error { return e.refusal }
 
 // Shutdown ends the Client without losing the work that it has accepted:
 //
@@ -46,7 +72,7 @@ func (c *Client) Flush(ctx context.Context) error {
 // handlers get that context too. Shutdown does not wait for loops over subscriptions and logs, for incoming files,
 // for transfers of package files, or for channels that carry no calls. It must not be called by one of this Client's handlers.
 //
-// If ctx is done first, Shutdown goes on with [Client.Close]. Give it a deadline, since it waits for a connection if
+// If ctx is done first, Shutdown closes the Client at once. Give it a deadline, since it waits for a connection if
 // anything is queued. It returns a [*ShutdownError] if work is left, or if a queued message has failed since the
 // last Flush.
 func (c *Client) Shutdown(ctx context.Context) error {
@@ -59,7 +85,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	if running == 0 && err != nil {
 		running = c.work.Callers.Running()
 	}
-	_ = c.Close()
+	c.closeNow()
 
 	left := c.work.Queue.Close()
 	failures := c.work.Queue.Failures()
@@ -73,7 +99,8 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	return &ShutdownError{Running: running, Stored: left.Stored, Dropped: left.Dropped + failed, Err: err}
 }
 
-// A ShutdownError says what [Client.Shutdown] could not finish. A message without a receipt may have arrived all the same.
+// A ShutdownError says what [Client.Shutdown] or [Client.Close] could not finish.
+// A message without a receipt may have arrived all the same.
 type ShutdownError struct {
 	Running int   // handlers, and calls such as Send, that had not returned; or else callers that lacked an answer
 	Stored  int   // queued messages without a receipt that the next Client with the same Store will send
@@ -105,7 +132,8 @@ func (c *Client) drain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.work.Queue.Wait(ctx)
+	stalled, err := c.awaitQueue(ctx)
+	return cmp.Or(err, stalled)
 }
 
 // whileRunning calls wait with a context that also ends with the Client, and returns why it has failed, or nil.

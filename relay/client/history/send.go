@@ -52,7 +52,7 @@ func (w *writer) sendOn(link *exchange.Link) error {
 			return err
 		case errors.Is(err, client.ErrTooLarge), errors.Is(err, errCannotDelete):
 			w.reject(t.entry, err)
-		case w.log.parts.Retry.Covers(err):
+		case w.log.parts.RetryQueued.Covers(err):
 			retry.Sleep(link.Context, w.postpone(t, err))
 		case err != nil:
 			w.failAll(err)
@@ -70,7 +70,7 @@ func (w *writer) postpone(t *transmission, err error) time.Duration {
 	}
 	t.entry.link = nil
 	w.seen = cmp.Or(w.seen, t.seen)
-	pause, ok := w.log.parts.Retry.Next(&w.outage, err)
+	pause, ok := w.log.parts.RetryQueued.Next(&w.outage, err)
 	if !ok {
 		w.outage = retry.Outage{}
 		for _, p := range w.queue {
@@ -152,7 +152,7 @@ func (w *writer) previous(i int) []byte {
 // transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
 func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	l, p := w.log, t.entry
-	if t.outdated != nil && l.parts.Retry.Covers(refusal(t.outdated.reply)) {
+	if t.outdated != nil && l.parts.RetryQueued.Covers(refusal(t.outdated.reply)) {
 		return refusal(t.outdated.reply) // the entry has to be postponed first
 	}
 	body, head := slices.Clone(p.Body), decodeLink(p.Body)
@@ -225,7 +225,7 @@ func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
 			p.inDoubt--
 		}
 		refused := outdatedBy(r, w.epoch)
-		if r.Code != 0 && w.log.parts.Retry.Covers(refusal(r)) && w.mayRetry(p) {
+		if r.Code != 0 && w.log.parts.RetryQueued.Covers(refusal(r)) && w.mayRetry(p) {
 			refused = &outdated{epoch: w.epoch, reply: r}
 		}
 		if refused != nil {

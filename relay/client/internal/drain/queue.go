@@ -3,6 +3,7 @@ package drain
 import (
 	"container/list"
 	"context"
+	"slices"
 	"sync"
 )
 
@@ -10,32 +11,46 @@ import (
 type Queue struct {
 	mu       sync.Mutex
 	items    list.List // of *Item, oldest first
-	added    uint64
 	failures Failures
 	closed   bool
-	advanced event // the oldest item has ended
+	changed  event // an item has ended, or a Block has changed
 }
 
-// A Kind says what becomes of a message if the client ends first.
+// A Kind says who waits for a message, and what becomes of it if the client ends first.
 type Kind struct {
-	Stored  bool // the next client with the same Store will send it
-	Awaited bool // a call is waiting for its result, and reports a failure
+	Stored   bool   // the next client with the same Store will send it
+	Awaited  bool   // a call is waiting for its result, and reports a failure
+	Fleeting bool   // it is an ephemeral letter, or belongs to a file transfer
+	Harmless bool   // the application need not know if it is lost
+	Block    *Block // may be nil
+}
+
+// A Block says whether the messages that share it lack room at the relay. It is guarded by the lock of their Queue.
+type Block struct {
+	refusal error // nil if they do not
+	stalled bool  // it has lasted so long that nobody waits for them
 }
 
 // An Item stands for a message in a Queue, whose lock guards it.
 type Item struct {
 	kind    Kind
-	number  uint64
 	element *list.Element // nil while it is not in the Queue
 }
 
-// Failures describes the items that have failed while no call was waiting for them.
+func (item *Item) block() Block {
+	if item.kind.Block == nil {
+		return Block{}
+	}
+	return *item.kind.Block
+}
+
+// Failures counts items, and has the error of the latest.
 type Failures struct {
 	Count  uint64
 	Latest error
 }
 
-// Left counts the items for which no call is waiting.
+// Left counts the items for which no call is waiting, except harmless ones.
 type Left struct{ Stored, Dropped int }
 
 // Add appends an item, unless the Queue already has it.
@@ -43,9 +58,7 @@ func (q *Queue) Add(item *Item, kind Kind) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if item.element == nil && !q.closed {
-		q.added++
 		item.kind = kind
-		item.number = q.added
 		item.element = q.items.PushBack(item)
 	}
 }
@@ -60,31 +73,72 @@ func (q *Queue) Done(item *Item, err error) {
 	if err != nil && !item.kind.Awaited {
 		q.failures = Failures{Count: q.failures.Count + 1, Latest: err}
 	}
-	if item.element == q.items.Front() {
-		q.advanced.fire()
-	}
 	q.items.Remove(item.element)
 	item.element = nil
+	q.changed.fire()
 }
 
-// Wait returns nil when the items that were added before it have ended, or else ctx.Err().
-func (q *Queue) Wait(ctx context.Context) error {
+// SetBlock records why some messages lack room, or with a nil error that they no longer do.
+func (q *Queue) SetBlock(b *Block, refusal error, stalled bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	last := q.added
-	for q.items.Len() > 0 && q.items.Front().Value.(*Item).number <= last {
-		advanced := q.advanced.await(false)
-		q.mu.Unlock()
-		err := wait(ctx, advanced)
-		q.mu.Lock()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	*b = Block{refusal: refusal, stalled: stalled}
+	q.changed.fire()
 }
 
-// Failures returns all failures so far.
+// Wait waits until the items that were added before it have ended or stalled, and returns the latter. It does not wait for
+// harmless ones that lack room. The error is ctx.Err().
+func (q *Queue) Wait(ctx context.Context) (stalled Failures, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	left, err := q.waitWhile(ctx, func(item *Item) bool {
+		block := item.block()
+		return block.refusal == nil || !block.stalled && !item.kind.Harmless
+	})
+	for _, item := range left {
+		if !item.kind.Harmless && !item.kind.Awaited {
+			stalled = Failures{Count: stalled.Count + 1, Latest: item.block().refusal}
+		}
+	}
+	return stalled, err
+}
+
+// WaitForUnstored waits for those items that were added before it, that the end of the client would drop, and that the relay
+// can be expected to accept soon.
+func (q *Queue) WaitForUnstored(ctx context.Context) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	_, _ = q.waitWhile(ctx, func(item *Item) bool {
+		kind := item.kind
+		return !kind.Stored && !kind.Awaited && !kind.Fleeting && item.block().refusal == nil
+	})
+}
+
+// waitWhile waits until isWorthWaiting holds for none of the present items that are left, and returns those. The caller holds mu.
+func (q *Queue) waitWhile(ctx context.Context, isWorthWaiting func(*Item) bool) ([]*Item, error) {
+	var items []*Item
+	for e := q.items.Front(); e != nil; e = e.Next() {
+		items = append(items, e.Value.(*Item))
+	}
+	hasEnded := func(item *Item) bool { return item.element == nil }
+	for slices.ContainsFunc(items, isWorthWaiting) {
+		for _, item := range items {
+			for !hasEnded(item) && isWorthWaiting(item) {
+				changed := q.changed.await(false)
+				q.mu.Unlock()
+				err := wait(ctx, changed)
+				q.mu.Lock()
+				if err != nil {
+					return nil, err
+				}
+			}
+		}
+		items = slices.DeleteFunc(items, hasEnded)
+	}
+	return items, nil
+}
+
+// Failures returns the items that have failed so far while no call was waiting for them.
 func (q *Queue) Failures() Failures {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -100,7 +154,7 @@ func (q *Queue) Close() Left {
 	for e := q.items.Front(); e != nil; e = e.Next() {
 		item := e.Value.(*Item)
 		switch {
-		case item.kind.Awaited:
+		case item.kind.Awaited, item.kind.Harmless:
 		case item.kind.Stored:
 			left.Stored++
 		default:

@@ -31,7 +31,9 @@ type Parts struct {
 	Device    *store.Device  // nil with neither a Store nor Standby
 	Work      *drain.Work
 	Logger    *slog.Logger
-	Retry     retry.Policy // for temporary failures of the relay
+
+	// Retry is for temporary failures of the relay, and RetryQueued for those of queued log entries.
+	Retry, RetryQueued retry.Policy
 
 	// Standby is Config.Standby, which suggests that the identity has other devices.
 	Standby bool

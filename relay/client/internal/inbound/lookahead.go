@@ -1,6 +1,10 @@
 package inbound
 
-import "time"
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+)
 
 // Limits of the lookahead (spec native.md, "Retries").
 const (
@@ -83,6 +87,9 @@ func (q *Queue) passLetters() {
 // relayCanStore reports whether the sender's quota has room for a and a whole window more. Otherwise the relay could
 // refuse letters that are handled all the same.
 func (q *Queue) relayCanStore(a *Arrival) bool {
+	if a.Frame.Flags&frame.FlagStore != 0 { // it has done so
+		return true
+	}
 	passed := a.line.passed
 	if q.quota.Messages > 0 && passed.Messages+1 > q.quota.Messages-WindowLetters {
 		return false

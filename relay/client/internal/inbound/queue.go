@@ -53,6 +53,7 @@ type Queue struct {
 	quota    outbox.Load                           // what the relay stores from one sender; zero is unknown or unlimited
 	ahead    lookahead
 	clock    clock
+	paused   bool // see Pause
 	closed   error
 	more     chan struct{} // closed when Take may have something; nil if nobody waits
 
@@ -176,7 +177,10 @@ func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-cha
 		return nil, nil, q.closed
 	}
 	a = q.next(pool)
-	if a == nil || q.clock.awaited && !a.Deadline.IsZero() || !q.cfg.Handlers.Enter() {
+	if a == nil || q.paused || q.clock.awaited && !a.Deadline.IsZero() || !q.cfg.Handlers.Enter() {
+		if a != nil && q.closed != nil { // after a shutdown
+			return nil, nil, q.closed
+		}
 		if q.more == nil {
 			q.more = make(chan struct{})
 		}
@@ -363,10 +367,18 @@ func (q *Queue) surrender() {
 	q.signalRoom()
 }
 
+// Pause makes Take return no letter until Close.
+func (q *Queue) Pause() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.paused = q.closed == nil
+}
+
 // Close drops the letters that the relay will deliver again, and makes Take fail with err when the others are gone.
 func (q *Queue) Close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = err
+	q.paused = false
 	q.surrender()
 }

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"context"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -58,4 +59,22 @@ func (b *waitBudget) credit(to crypto.PublicKey, read Load, now time.Time) {
 		earned := time.Duration(read.Messages)*time.Second/readLettersPerSecond + time.Duration(read.Bytes)*time.Second/readBytesPerSecond
 		b.charge(to, -min(earned, debt), now)
 	}
+}
+
+// handlerTime returns how much longer a handler may wait for a recipient.
+func (o *Outbox) handlerTime(to crypto.PublicKey) time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.budget.left(to, time.Now())
+}
+
+// chargeHandler records that the caller has waited for a recipient since the given time, if a handler has too.
+func (o *Outbox) chargeHandler(ctx context.Context, to crypto.PublicKey, since time.Time) {
+	if !o.inHandler(ctx) {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Now()
+	o.budget.charge(to, now.Sub(since), now)
 }

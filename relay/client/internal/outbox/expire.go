@@ -2,8 +2,6 @@ package outbox
 
 import (
 	"time"
-
-	"github.com/sotto-relay/sotto/frame"
 )
 
 // RetryTime is how long a message is resent. Recipients rely on it when
@@ -13,22 +11,6 @@ const RetryTime = 7 * 24 * time.Hour
 // QuietTime is the longest that a relay with an inbox takes to report more than Handed, since it
 // stores a message that is unacknowledged for 10 s. Otherwise the recipient sends no acknowledgements.
 const QuietTime = 15 * time.Second
-
-// makeRoomToKeep reports whether m would fit within MaxKept, after evicting messages if necessary. awaitsRead says that
-// stored ones had to stay because they wait for Until(Read).
-func (o *Outbox) makeRoomToKeep(m *Message) (fits, awaitsRead bool) {
-	now := time.Now()
-	for e := o.all.Front(); e != nil && !o.kept.fits(m, o.cfg.MaxKept); {
-		q, after := e.Value.(*Message), e.Next()
-		if q.stage == kept && (q.reported && q.best == Stored || q.isQuiet(now)) {
-			o.release(e)
-		} else if q.stage == kept && q.best == Stored {
-			awaitsRead = true
-		}
-		e = after
-	}
-	return o.kept.fits(m, o.cfg.MaxKept), awaitsRead
-}
 
 // Expire fails expired messages, and releases unsealed ones that have been Handed for QuietTime.
 // Their recipient is presumably a legacy client, which would see a resent message twice.
@@ -42,9 +24,9 @@ func (o *Outbox) Expire() {
 			end, why := m.end()
 			switch {
 			case !end.After(now) && m.ready: // otherwise its record could be erased before it is written
-				o.fail(e, why)
-			case m.isQuiet(now) && m.Frame.Type != frame.TypeSealed && o.isOnline():
-				o.release(e)
+				o.fail(m, why)
+			case m.isQuiet(now) && !m.lane.backlog.acknowledges && !m.isSealed() && o.isOnline():
+				o.release(m)
 			default:
 				if m.quietAt.After(now) && m.quietAt.Before(end) {
 					end = m.quietAt
@@ -55,21 +37,20 @@ func (o *Outbox) Expire() {
 			}
 			e = after
 		}
-		o.wake()
-		o.due = time.Time{}
+		o.room.fire()
+		o.expiry = time.Time{}
 		if !next.IsZero() {
 			o.expireAt(next)
 		}
-		o.scheduleRetries(now)
 	})
 }
 
 // expireAt schedules Expire for the given time, or up to a second later.
 func (o *Outbox) expireAt(at time.Time) {
-	if o.life.Err() != nil || !o.due.IsZero() && !at.Before(o.due) {
+	if o.life.Err() != nil || !o.expiry.IsZero() && !at.Before(o.expiry) {
 		return
 	}
-	o.due = at
+	o.expiry = at
 	d := max(time.Until(at), time.Second)
 	if o.timer == nil {
 		o.timer = time.AfterFunc(d, o.Expire)

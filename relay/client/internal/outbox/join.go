@@ -1,9 +1,11 @@
 package outbox
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
 // The relay deletes a letter only after its sender has heard that it was read or discarded. Until then, it would drop a repeat
@@ -33,53 +35,45 @@ func (o *Outbox) noteOutcome(id letterID, err error) {
 
 // join deals with a Keyed message whose ID another one has. Once that has come as far as the caller wants to wait, m ends with
 // its receipt, and is never sent. If the other leaves the Outbox before that, m takes its place: handled is then false.
-func (o *Outbox) join(m *Message) (w wait, handled bool) {
+func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
+	m := a.m
 	if err, ok := o.outcomes.Get(letterID{m.To, m.Frame.ID}, time.Now()); ok {
 		if err == nil {
 			m.best = Read
 		}
 		o.answer(m, err)
-		return wait{}, true
+		return nil, true
 	}
-	e := o.byID[m.Frame.ID]
-	if e != nil {
-		m.joins = e.Value.(*Message)
-		m.joins.watched = true
-	}
-	first := m.joins
+	first := cmp.Or(o.find(m.Frame.ID), a.joins)
 	if first == nil {
-		return wait{}, false
+		return nil, false
 	}
+	a.joins = first
+	isPending := first.stage != absent
+
 	// While a call is waiting for the first, it can still withdraw it.
-	willBeSent := e != nil && first.ready && (!first.Awaited || first.reported) && !first.isLate(time.Now())
-	hasArrived := first.best >= m.Until && (e != nil || first.isFinal())
+	willBeSent := isPending && first.ready && !first.isAwaited() && !first.isLate(time.Now())
+	hasArrived := o.hasReached(first, m.Until) && (isPending || first.isFinal())
 	switch {
 	case hasArrived, willBeSent && !m.Awaited:
-		m.receipt = Receipt{m.Frame.ID, first.best}
+		m.status = first.best
 		close(m.settled)
 		o.erase(m)
-		return wait{}, true
-	case e != nil:
-		return wait{changed: o.changed()}, true
+		return nil, true
+	case isPending:
+		return &obstacle{changed: first.changed.wait()}, true
 	case first.rejection != nil: // m was sealed before that, so it would fare no better
 		o.answer(m, first.rejection)
-		return wait{}, true
+		return nil, true
 	}
-	m.joins = nil
-	return wait{}, false
+	a.joins = nil
+	return nil, false
 }
 
 // answer gives a result to a message that is never added.
 func (o *Outbox) answer(m *Message, err error) {
-	o.track(m) // so that Flush reports a failure
+	o.cfg.Queue.Add(&m.item, drain.Kind{Awaited: m.Awaited}) // so that Flush reports a failure
 	o.cfg.Queue.Done(&m.item, err)
 	o.report(m, err)
 	o.erase(m)
-}
-
-// wakeJoiners is called when m has made progress.
-func (o *Outbox) wakeJoiners(m *Message) {
-	if m.watched {
-		o.wake()
-	}
 }

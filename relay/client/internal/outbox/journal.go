@@ -18,34 +18,28 @@ func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 	defer o.mu.Unlock()
 	o.journal = journal
 	for _, e := range entries {
-		o.restore(&Message{
-			To: e.To, Frame: e.Frame, Made: e.Made, Deadline: e.Deadline, Until: Status(e.Until),
-			settled: make(chan struct{}), number: e.Number, ready: true, transmissions: 1,
-		})
+		m := &Message{To: e.To, Frame: e.Frame, Made: e.Made, Deadline: e.Deadline, Until: Status(e.Until)}
+		m.settled = make(chan struct{})
+		m.progress = progress{number: e.Number, ready: true, transmissions: 1}
+		o.restore(m)
 	}
 	return nil
 }
 
 // restore appends a message from the journal. Of two with one ID, the first wins, unless it has ended or was sealed again.
 func (o *Outbox) restore(m *Message) {
-	o.applyDurable(m)
-	if e := o.byID[m.Frame.ID]; e != nil {
-		first := e.Value.(*Message)
+	if first := o.find(m.Frame.ID); first != nil {
 		if end, _ := first.end(); end.After(time.Now()) && !m.isResealed() {
 			o.erase(m)
 			return
 		}
-		o.remove(e)
-		o.lanes.withdraw(first)
+		o.remove(first)
 	}
 	o.append(m)
-	if m.durable {
-		m.lane.hasOlder = m.isFlowControlled()
-	}
 }
 
 func (o *Outbox) belongsInJournal(m *Message) bool {
-	return o.journal != nil && !m.IsEphemeral() && !m.Transient
+	return o.journal != nil && m.isLetter() && len(m.Frame.Payload) <= store.MaxPayload
 }
 
 // EnqueueBatch writes messages to the journal together, and then adds each like Enqueue. It returns how many it has added.
@@ -151,11 +145,10 @@ func (o *Outbox) record(ctx context.Context, messages ...*Message) error {
 func (o *Outbox) recorded(m *Message, err error) {
 	o.update(func() {
 		m.ready = true
-		o.wakeJoiners(m)
-		if e := o.byID[m.Frame.ID]; e != nil && err != nil {
+		m.changed.fire()
+		if m.stage != absent && err != nil {
 			m.reported = true // Enqueue returns the error
-			o.remove(e)
-			o.lanes.withdraw(m)
+			o.remove(m)
 		}
 		o.signal()
 	})

@@ -1,286 +1,146 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
 const (
-	// patience is how long senders wait for a recipient that acknowledges nothing. After that, the
-	// relay's quota decides.
-	patience = 10 * time.Second
-
-	// probeInterval is the silence after which one letter is let through, for the news in its receipt.
-	probeInterval = 3 * time.Second
-
-	minSweep = 1024 // lanes
-
-	// DefaultQuotaMessages applies at a relay that does not tell its quota.
-	DefaultQuotaMessages = 1000
+	unlimited = 1 << 30 // the window of a lane that has met no refusal
+	minSweep  = 1024    // lanes
 )
 
-var (
-	// defaultQuota is what a relay stores from one sender for one recipient, unless it says otherwise.
-	defaultQuota = Load{Messages: DefaultQuotaMessages, Bytes: 32 << 20}
+// A class tells apart the messages to one destination that must not wait for each other.
+type class uint8
 
-	// readerWindow keeps a reading recipient busy, since its relay delivers no more at a time. It leaves
-	// the rest of the inbox to other senders, and the rest of the quota to this one after a restart.
-	readerWindow = Load{Messages: 256, Bytes: 8 << 20}
-
-	// backlogWindow applies while the recipient has a backlog, so that hundreds of senders fit its inbox.
-	backlogWindow = Load{Messages: 16, Bytes: 256 << 10}
+const (
+	letters   class = iota
+	resealed        // each has a lane of its own, since it replaces an unreadable copy, and so may make the room that others wait for
+	transient       // publications, controls, and the parts of files, which have their own flow control
+	ephemeral       // letters that are of no use later
 )
 
-// A laneKey names the messages that must stay in order when one of them is sent again.
+// A laneKey names the messages that stay in order when one of them is sent again.
 type laneKey struct {
-	to      crypto.PublicKey
-	topic   string
-	unpaced bool // they are not flow controlled, so the lane matters only in an outage
-
-	resealed bool // durable ones can be held for days, which must not stop controls
+	to    crypto.PublicKey
+	topic string // or the ID of a resealed letter
+	class class
 }
 
-// A lane tracks the letters that one recipient has not read, so that their senders wait before the
-// relay would refuse them (spec native.md, "Flow control"). It is guarded by Outbox.mu.
+// A lane holds back the messages with one laneKey that cannot be sent yet. It is guarded by Outbox.mu.
 type lane struct {
-	unread []unreadLetter // oldest first
-	load   Load           // of unread
-	count  uint64         // of all letters so far
-	users  int            // messages in the Outbox that refer to the lane
+	key    laneKey
+	users  int    // the messages and the waiting senders that refer to it
+	places uint64 // given out so far
 
-	present  bool      // the recipient has been connected since the lane was last idle
-	reading  bool      // and acknowledges messages
-	backlog  bool      // the newest letter had to be stored
-	readAt   time.Time // when the recipient last acknowledged one
-	progress time.Time // the same, or when patience began anew
-	admitted time.Time // when the newest letter was added
-	probeAt  time.Time // when one letter may exceed the window
-
-	// See retry.go.
-	crowded  bool // a letter was refused
-	inFlight int
+	open     Load       // the messages that have no receipt on this connection
+	inFlight int        // those of them that were passed to the connection
+	window   int        // the limit of inFlight: one after a refusal, and one more with each receipt
 	held     []*Message // oldest first
-	retryAt  time.Time
+	isDue    bool       // it is in Outbox.due
 
-	// See durable.go.
-	durable   bool
-	wantsRoom error // why a letter was refused that has not been accepted since, or nil
-	wasFull   bool  // the recipient's inbox was full, and it has not caught up
-	nearQuota bool
-	hasOlder  bool // the inbox may have letters of this sender that the lane has not counted
-	untried   bool // no letter was accepted on this connection, so the relay may repeat a refusal that it remembers
-	isWaiting bool // Config.Waiting has been told
+	// The messages up to this place have waited through a whole outage, and get only one attempt of their own. A policy may be
+	// refusing some of them on purpose.
+	lastChance uint64
 
-	// See outage.go.
-	outage retry.Outage
-	streak int // messages accepted since the last failure
+	setback setback
+	block   drain.Block // tells Flush and Close of the setback
+	backlog backlog     // only of class letters
 
-	lastSent, lastAccepted, lastStored uint64 // places of messages, on this connection
+	turn    chan struct{} // see waiter; nil until a sender has to wait
+	changed event
 }
 
-type unreadLetter struct {
-	id   [16]byte
-	size int
-}
+// mustHold reports whether a queued message has to wait in the lane.
+func (l *lane) mustHold(m *Message) bool { return len(l.held) > 0 || !l.maySend(m) }
 
-// isWorthWaiting reports whether the recipient can be expected to make room.
-func (l *lane) isWorthWaiting(now time.Time) bool {
-	return l.present && now.Sub(l.progress) < patience
-}
-
-// wait returns how long m has to wait unless something changes, or zero. Only letters from a handler
-// may use the end of the quota, so two handlers that answer each other never both wait.
-func (l *lane) wait(m *Message, quota Load, fromHandler bool, now time.Time) time.Duration {
-	limit := quota
-	if !fromHandler {
-		limit = Load{quota.Messages - 1 - quota.Messages/64, quota.Bytes - quota.Bytes/8}
-		if l.reading && !m.durable {
-			window := readerWindow
-			if l.backlog {
-				window = backlogWindow
-			}
-			limit = Load{min(limit.Messages, window.Messages), min(limit.Bytes, window.Bytes)}
-		}
+// maySend reports whether the lane's oldest unsent message may be sent. One that was refused before goes alone, since a relay
+// keeps a message from overtaking only once. So do those to a crowded inbox, since not every store and mesh does that at all.
+func (l *lane) maySend(m *Message) bool {
+	if l.setback.pause != nil {
+		return false
 	}
-	switch {
-	case l.wantsRoom != nil:
-		return patience
-	case l.outage.Ongoing() && l.load.fits(m, quota): // senders go on, as if the client were offline
-		return 0
-	case len(l.held) > 0:
-		return patience
-	case !m.isFlowControlled(), m.durable && !l.reading:
-		return 0
-	case l.load.fits(m, limit), !l.isWorthWaiting(now):
-		return 0
-	}
-	return max(0, min(l.probeAt.Sub(now), patience-now.Sub(l.progress)))
+	return l.inFlight == 0 || l.inFlight < l.window && m.refusal == notRefused && !l.backlog.isCrowded()
 }
 
-// heard records what the relay says of the recipient.
-func (l *lane) heard(reading bool, now time.Time) {
-	l.present = true
-	if reading {
-		l.reading, l.readAt, l.progress, l.probeAt = true, now, now, now.Add(probeInterval)
-	}
+func (l *lane) mayResend() bool { return len(l.held) > 0 && l.maySend(l.held[0]) }
+
+func (l *lane) searchHeld(m *Message) int {
+	i, _ := slices.BinarySearchFunc(l.held, m, func(a, b *Message) int { return cmp.Compare(a.place, b.place) })
+	return i
 }
 
-// accepted records that the relay has taken a letter. After a silence, its receipt would have said
-// that the recipient is reading. Only a sealed letter is sure to have a recipient that acknowledges.
-func (l *lane) accepted(m *Message, s Status, now time.Time) {
-	l.present = l.present || s == Handed && m.Frame.Type == frame.TypeSealed
-	l.backlog = s == Stored && !m.StoreFirst
-	l.reading = l.reading && now.Sub(l.readAt) < probeInterval
-	l.lastAccepted = max(l.lastAccepted, m.place)
-	l.streak++
-	l.untried = false
-	l.wantsRoom = nil
-	l.isWaiting = l.isWaiting && l.wasFull
-	l.endOutage()
-	m.refusal = nil
-	m.lastAttempt = false
-}
+func (l *lane) addHeld(m *Message) { l.held = slices.Insert(l.held, l.searchHeld(m), m) }
 
-// drop forgets the unread letters from index i up to j.
-func (l *lane) drop(i, j int) {
-	for _, u := range l.unread[i:j] {
-		l.load.Add(u.size, -1)
-	}
-	if i == 0 {
-		l.unread = l.unread[j:]
-	} else {
-		l.unread = slices.Delete(l.unread, i, j)
-	}
-}
-
-func (l *lane) index(id [16]byte) int {
-	return slices.IndexFunc(l.unread, func(u unreadLetter) bool { return u.id == id })
-}
-
-// lanes holds a lane for each recipient with unread letters. It is guarded by Outbox.mu.
-type lanes struct {
-	durable bool // Config.Durable
-	quota   Load
-	to      map[laneKey]*lane
-	sweepAt int // the number of lanes at which idle ones are forgotten
-}
-
-// add counts m as unread.
-func (ls *lanes) add(m *Message, now time.Time) {
-	key, ok := m.laneKey()
-	if !ok {
+// removeHeld does not move a long list to remove its first message.
+func (l *lane) removeHeld(m *Message) {
+	if i := l.searchHeld(m); i > 0 {
+		l.held = slices.Delete(l.held, i, i+1)
 		return
 	}
-	l := ls.to[key]
+	l.held[0] = nil
+	l.held = l.held[1:]
+}
+
+// useLane returns a lane that lasts until leaveLane is called.
+func (o *Outbox) useLane(key laneKey) *lane {
+	l := o.lanes[key]
 	if l == nil {
-		ls.sweep(now)
-		l = &lane{durable: m.durable}
-		ls.to[key] = l
+		o.sweepLanes()
+		l = &lane{key: key, window: unlimited}
+		o.lanes[key] = l
 	}
-	if l.isIdle(now) {
-		l.present, l.reading, l.crowded, l.progress = false, false, false, now
-	}
-	if len(l.unread) > 2*ls.quota.Messages { // a legacy recipient never acknowledges
-		l.drop(0, 1)
-	}
-	l.unread = append(l.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
-	l.load.Add(m.Frame.Size(), 1)
-	l.count++
 	l.users++
-	l.admitted, l.probeAt = now, now.Add(probeInterval)
-	m.lane, m.place = l, l.count
+	return l
 }
 
-func (l *lane) isIdle(now time.Time) bool {
-	return len(l.held) == 0 && now.Sub(l.admitted) > patience && now.Sub(l.progress) > patience
-}
-
-func (ls *lanes) sweep(now time.Time) {
-	if len(ls.to) < max(ls.sweepAt, minSweep) {
-		return
-	}
-	for to, l := range ls.to {
-		if l.users == 0 && l.isIdle(now) {
-			delete(ls.to, to)
-		}
-	}
-	ls.sweepAt = 2 * len(ls.to)
-}
-
-// read records that a recipient has consumed a letter. It has then passed the earlier ones too,
-// whose receipts may have been lost. It returns the letters that are no longer unread.
-func (ls *lanes) read(to crypto.PublicKey, id [16]byte, now time.Time) Load {
-	key := laneKey{to: to}
-	l := ls.to[key]
-	if l == nil && ls.durable && len(ls.to) < minSweep {
-		l = &lane{durable: true} // to remember that the letter was another run's
-		ls.to[key] = l
-	}
-	if l == nil {
-		return Load{}
-	}
-	before := l.load
-	l.heard(true, now)
-	if !l.outage.Ongoing() {
-		l.retryAt = now
-	}
-	i := l.index(id)
-	l.hasOlder = l.durable && i < 0
-	if i >= 0 {
-		l.drop(0, i+1)
-		l.watchCatchUp(ls.quota)
-	}
-	l.watchQuota(ls.quota)
-	ls.removeIfEmpty(key, l)
-	return Load{before.Messages - l.load.Messages, before.Bytes - l.load.Bytes}
-}
-
-// leave records that m has left the Outbox. A flow-controlled letter still counts until it is read or withdrawn.
-func (ls *lanes) leave(m *Message) {
-	l := m.lane
-	if l == nil {
-		return
-	}
+func (o *Outbox) leaveLane(l *lane) {
 	l.users--
-	if m.refusal != nil {
-		l.wantsRoom = nil
+	o.review(l)
+}
+
+// review is called whenever a lane has changed. It wakes those who may now go on, and forgets a lane that has nothing to tell.
+func (o *Outbox) review(l *lane) {
+	if l.open.Messages == 0 {
+		o.endSetback(l)
 	}
-	if l.users == 0 {
-		l.endOutage()
+	if !l.isDue && l.mayResend() {
+		l.isDue = true
+		o.due = append(o.due, l)
+		o.signal()
 	}
-	if !m.isFlowControlled() {
-		ls.withdraw(m)
-	} else if l.durable {
-		ls.removeIfEmpty(laneKey{to: m.To}, l)
+	l.changed.fire()
+	if l.users == 0 && l.backlog.load.Messages == 0 && !l.backlog.uncounted {
+		delete(o.lanes, l.key)
 	}
 }
 
-// withdraw forgets a letter that has failed.
-func (ls *lanes) withdraw(m *Message) {
-	if l := m.lane; l != nil {
-		if i := l.index(m.Frame.ID); i >= 0 {
-			l.drop(i, i+1)
+// nextHeld returns a held message that may be sent, or nil.
+func (o *Outbox) nextHeld() *Message {
+	for len(o.due) > 0 {
+		l := o.due[0]
+		if l.mayResend() {
+			return l.held[0]
 		}
-		key, _ := m.laneKey()
-		ls.removeIfEmpty(key, l)
+		l.isDue = false
+		o.due = o.due[1:]
 	}
+	return nil
 }
 
-// removeIfEmpty spares a lane with a durable message. One that was overtaken may seem to have been read, and is still sent.
-func (ls *lanes) removeIfEmpty(to laneKey, l *lane) {
-	if len(l.unread) == 0 && ls.to[to] == l && (!l.durable || l.users == 0 && !l.hasOlder) {
-		delete(ls.to, to)
+// sweepLanes forgets the backlogs of recipients that have had no letter for a while, each time that the lanes have doubled.
+func (o *Outbox) sweepLanes() {
+	if len(o.lanes) < max(o.sweepAt, minSweep) {
+		return
 	}
-}
-
-// reconnected gives the recipients time to reconnect too. A probe is due, because read receipts may
-// have been lost.
-func (ls *lanes) reconnected(now time.Time) {
-	for _, l := range ls.to {
-		l.progress, l.probeAt = now, now
+	for key, l := range o.lanes {
+		if l.users == 0 && time.Since(l.backlog.addedAt) > readingTime && !l.backlog.isCrowded() {
+			delete(o.lanes, key)
+		}
 	}
+	o.sweepAt = 2 * len(o.lanes)
 }

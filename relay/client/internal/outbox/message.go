@@ -38,42 +38,45 @@ type Message struct {
 
 	Deadline   time.Time // from which it is not sent, or zero
 	Keyed      bool      // another message may have the same ID; see join.go
-	Batch      Batch     // may be nil
-	Transient  bool      // not for the journal, because its sender does not outlive the client
-	StoreFirst bool      // sent with frame.FlagStore
-	NotStored  error     // why an earlier attempt with StoreFirst was refused, or nil
+	Transient  bool      // a control or a part of a file, whose sender does not outlive the client
+	StoreFirst bool      // although it is Transient
 	AboutGroup bool      // the client sends it by itself, and must not wait for one member
 	Original   *Original // nil if it cannot be sealed again
 
-	durable bool          // see durable.go
+	outcome
+	progress
+}
+
+// An outcome is what the sender of a message is told. It is guarded by Outbox.mu until settled is closed.
+type outcome struct {
 	first   *Message      // if it was sealed again: the message that gets the result
-	settled chan struct{} // closed once receipt and err are set
-	wasHeld chan struct{} // with a capacity of one, or nil; signaled by hold
 	item    drain.Item    // in Config.Queue until the relay has accepted it
-	receipt Receipt
+	settled chan struct{} // closed once status and err are set
+	status  Status
 	err     error
+}
 
-	// Guarded by Outbox.mu.
-	number   uint64 // in the journal, or zero
-	ready    bool   // the journal has it, or does not need it
-	reported bool   // there is a result
-	best     Status // the highest receipt
-	safe     bool   // it is stored by a durable relay, or read
-	stage    stage
-	sentAt   time.Time // when it was last passed to a connection
-	quietAt  time.Time // when to stop expecting more than Handed; zero means never
-	lane     *lane     // nil if it is never held
-	place    uint64    // in the order of its lane
-	refusal  error     // why it is held, unless that is only for the order
+// progress is how far a message has come. It is guarded by Outbox.mu.
+type progress struct {
+	number uint64 // in the journal, or zero
+	ready  bool   // the journal has it, or does not need it
 
-	transmissions int // how often it may have been sent, also by an earlier client
+	// A message is on trial if the lanes were too full to hold it. Enqueue then waits for its first receipt.
+	onTrial bool
 
-	deferred    bool // on this connection, which a relay does only once; see Defer
-	lastAttempt bool // it has been held through a whole outage; see lane.backOff
+	lane          *lane
+	place         uint64 // in the order of its lane
+	stage         stage
+	refusal       refusal
+	sentAt        time.Time // when it was last passed to a connection
+	transmissions int       // how often it may have arrived, also from an earlier client
 
-	joins     *Message // the message with the same ID that it waits for, or has joined
-	watched   bool     // such a message may be waiting for this one
-	rejection error    // why its recipient has not read it, according to a notice; may be nil
+	best      Status    // the highest receipt
+	safe      bool      // it is stored by a durable relay, or read
+	quietAt   time.Time // when to stop expecting more than Handed; zero means never
+	reported  bool      // there is a result
+	rejection error     // why its recipient has not read it, according to a notice; may be nil
+	changed   event     // it was recorded or held, has had a receipt, or has ended
 }
 
 // Settled returns a channel that is closed when an enqueued message has a result.
@@ -88,16 +91,33 @@ func (m *Message) IsEphemeral() bool {
 // frame, so that the journal records it.
 func (m *Message) isResealed() bool { return m.Frame.Flags&frame.FlagStore != 0 }
 
-// isFlowControlled reports whether m waits for a slow recipient. File parts have their own flow
-// control, and controls and replacements must not wait for what they unblock.
-func (m *Message) isFlowControlled() bool { return !m.IsEphemeral() && !m.Transient && !m.isResealed() }
+func (m *Message) isSealed() bool { return m.Frame.Type == frame.TypeSealed }
 
-// laneKey returns the key of the lane for m, and false if m is never held. A late ephemeral letter is of no use.
-func (m *Message) laneKey() (key laneKey, ok bool) {
-	key = laneKey{to: m.To, topic: m.Topic, unpaced: !m.isFlowControlled()}
-	key.resealed = m.durable && m.isResealed()
-	return key, m.Frame.Flags&frame.FlagEphemeral == 0
+// isLetter reports whether m is worth keeping for days.
+func (m *Message) isLetter() bool { return !m.IsEphemeral() && !m.Transient }
+
+// AsksToStore reports whether m is sent with frame.FlagStore to a relay that is durable, or is not. What a relay stores only in
+// memory is sent again until it is read. The recipient of an unsealed message may be a legacy client, which would never say so.
+func (m *Message) AsksToStore(durable bool) bool {
+	return (m.isLetter() || m.StoreFirst) && (m.isSealed() || durable)
 }
+
+func (m *Message) laneKey() laneKey {
+	key := laneKey{to: m.To, topic: m.Topic}
+	switch {
+	case m.Frame.Flags&frame.FlagEphemeral != 0:
+		key.class = ephemeral
+	case !m.isLetter():
+		key.class = transient
+	case m.isResealed():
+		key.class = resealed
+		key.topic = string(m.Frame.ID[:])
+	}
+	return key
+}
+
+// isAwaited reports whether a call would return the failure of m.
+func (m *Message) isAwaited() bool { return (m.Awaited || m.onTrial) && !m.reported }
 
 // hasCaller reports whether the application is waiting for the result, and can decide what to do about a refusal. It does not
 // see single parts of a file.
@@ -120,7 +140,7 @@ func (m *Message) isFinal() bool {
 // mayRepeat reports whether it does no harm if m is sent again after a crash: it has arrived for
 // good, and its recipient drops duplicates.
 func (m *Message) mayRepeat() bool {
-	return m.best == Read || m.isFinal() && m.safe && m.Frame.Type == frame.TypeSealed
+	return m.best == Read || m.isFinal() && m.safe && m.isSealed()
 }
 
 func (m *Message) isLate(now time.Time) bool { return !m.Deadline.IsZero() && !m.Deadline.After(now) }

@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"container/list"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -11,43 +10,62 @@ import (
 // Confirm records a receipt.
 func (o *Outbox) Confirm(id [16]byte, s Status) {
 	o.update(func() {
-		e := o.byID[id]
-		if e == nil {
-			return
+		if m := o.find(id); m != nil {
+			o.confirm(m, s)
 		}
-		m := e.Value.(*Message)
-		if s != Handed || m.Until != Stored && !m.durable {
-			o.cfg.Queue.Done(&m.item, nil)
-		}
-		m.best = max(m.best, s)
-		if s == Read && m.Keyed {
-			o.noteOutcome(letterID{m.To, id}, nil)
-		}
-		o.wakeJoiners(m)
-		m.safe = m.safe || s == Read || s == Stored && o.durable
-		if m.stage == inFlight {
-			o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))
-			o.setStage(m, kept)
-			if m.lane != nil {
-				m.lane.accepted(m, s, time.Now())
-				o.failOvertaken(m)
-			}
-		}
-		if m.stage == kept && m.lane != nil && s >= Stored {
-			m.lane.lastStored = max(m.lane.lastStored, m.place)
-			o.failOvertaken(m)
-		}
-		switch {
-		case m.isFinal():
-			o.release(e)
-			return
-		case m.best >= m.Until:
-			o.report(m, nil)
-		}
-		m.quietAt = time.Time{}
-		if m.stage == kept && s == Handed {
-			m.quietAt = time.Now().Add(QuietTime)
-			o.expireAt(m.quietAt)
+	})
+}
+
+func (o *Outbox) confirm(m *Message, s Status) {
+	l := m.lane
+	if l.key.class == letters && m.best == Queued && (s == Handed || s == Stored) {
+		l.backlog.add(m, s, o.quota)
+	}
+	if s == Read && m.Keyed {
+		o.noteOutcome(letterID{m.To, m.Frame.ID}, nil)
+	}
+	m.best = max(m.best, s)
+	m.safe = m.safe || s == Read || s == Stored && o.durable
+	m.onTrial = false
+	m.quietAt = time.Time{}
+	m.changed.fire()
+	o.cfg.Queue.Done(&m.item, nil)
+
+	if m.stage == inFlight {
+		o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))
+		m.refusal = notRefused
+		l.window = min(l.window+1, unlimited)
+		o.endSetback(l)
+		o.setStage(m, kept)
+	}
+	if m.isFinal() {
+		o.release(m)
+		return
+	}
+	if o.hasReached(m, m.Until) {
+		o.report(m, nil)
+	}
+	if m.stage == kept && s == Handed {
+		m.quietAt = time.Now().Add(QuietTime)
+		o.expireAt(m.quietAt)
+	}
+	o.room.fire() // it may be possible to release it now
+}
+
+// hasReached reports whether m has had the receipt that a sender wants. If a relay hands a letter over although it was asked to
+// store it, it has no durable inbox for it, and that is the result.
+func (o *Outbox) hasReached(m *Message, wanted Status) bool {
+	if wanted == Stored && m.isLetter() && m.AsksToStore(o.durable) {
+		wanted = Handed
+	}
+	return m.best >= wanted
+}
+
+// Release ends a message with the receipt that it has, because no better one can be expected.
+func (o *Outbox) Release(m *Message) {
+	o.update(func() {
+		if m.stage != absent {
+			o.release(m)
 		}
 	})
 }
@@ -57,23 +75,34 @@ func (o *Outbox) Fail(id [16]byte, err error) {
 	o.failIf(id, func(*Message) bool { return true }, err)
 }
 
-// Lose is like Fail for a message that the relay had stored and has dropped.
-func (o *Outbox) Lose(id [16]byte, err error) {
+// NoteExpired is like Fail for a message that has expired at the relay. If it is late, the error is ErrDeadline.
+func (o *Outbox) NoteExpired(id [16]byte, err error) {
 	o.update(func() {
-		if e := o.byID[id]; e != nil {
-			o.fail(e, err)
-		} else {
+		switch m := o.find(id); {
+		case m == nil:
 			o.revokeStored(id, err)
+		case m.isLate(time.Now()):
+			o.fail(m, ErrDeadline)
+		default:
+			o.fail(m, err)
 		}
 	})
 }
 
 // revokeStored reports the failure of a message that has left the Outbox, if its original is still there.
 func (o *Outbox) revokeStored(id [16]byte, err error) {
-	if original := o.unread.get(id); original != nil {
-		o.unread.remove(id)
-		o.report(&Message{To: original.To, Frame: frame.Brep{ID: id}, reported: true, best: Stored}, err)
+	original := o.unread.get(id)
+	if original == nil {
+		return
 	}
+	o.unread.remove(id)
+	m := &Message{To: original.To, Frame: frame.Brep{ID: id}, Deadline: original.Deadline}
+	m.reported = true
+	m.best = Stored
+	if m.isLate(time.Now()) {
+		err = ErrDeadline
+	}
+	o.report(m, err)
 }
 
 // FailTo is like Fail for a message that the given recipient has rejected, and reports whether there was one.
@@ -94,24 +123,11 @@ func (o *Outbox) Cancel(id [16]byte) bool {
 
 func (o *Outbox) failIf(id [16]byte, match func(*Message) bool, err error) (failed bool) {
 	o.update(func() {
-		e := o.byID[id]
-		if e == nil || !match(e.Value.(*Message)) {
-			return
+		m := o.find(id)
+		failed = m != nil && match(m)
+		if failed {
+			o.fail(m, err)
 		}
-		o.fail(e, err)
-		failed = true
 	})
 	return failed
-}
-
-func (o *Outbox) fail(e *list.Element, err error) {
-	m := e.Value.(*Message)
-	err = m.qualify(err)
-	isHarmless := o.cfg.IsHarmless != nil && o.cfg.IsHarmless(m.Frame.ID, err)
-	if err != ErrCancelled && !isHarmless {
-		o.cfg.Queue.Done(&m.item, err)
-	}
-	o.report(m, err)
-	o.remove(e)
-	o.lanes.withdraw(m)
 }

@@ -63,11 +63,10 @@ func (s *originals) remove(id [16]byte) bool {
 func (o *Outbox) IsResealedTo(id [16]byte, card *crypto.Card) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	e := o.byID[id]
-	if e == nil {
+	m := o.find(id)
+	if m == nil {
 		return false
 	}
-	m := e.Value.(*Message)
 	sealed, err := frame.DecodeSealed(m.Frame.Payload)
 	return m.isResealed() && err == nil && sealed.KeyID == card.KeyID()
 }
@@ -77,14 +76,11 @@ func (o *Outbox) IsResealedTo(id [16]byte, card *crypto.Card) bool {
 func (o *Outbox) Unconfirmed(id [16]byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if e := o.byID[id]; e != nil {
-		m := e.Value.(*Message)
-		waitsInJournal := m.durable && m.stage == held
-		if m.isResealed() && m.stage != kept && !waitsInJournal {
-			return o.changed()
-		}
+	m := o.find(id)
+	if m == nil || !m.isResealed() || m.stage == kept || m.stage == held && m.number != 0 {
+		return nil
 	}
-	return nil
+	return m.changed.wait()
 }
 
 // OriginalOf returns the original of a message to a recipient, or nil.
@@ -92,8 +88,8 @@ func (o *Outbox) OriginalOf(to crypto.PublicKey, id [16]byte) *Original {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	found := o.unread.get(id)
-	if e := o.byID[id]; e != nil {
-		found = e.Value.(*Message).Original
+	if m := o.find(id); m != nil {
+		found = m.Original
 	}
 	if found == nil || found.To != to {
 		return nil
@@ -124,19 +120,25 @@ func (o *Outbox) Replace(ctx context.Context, m *Message) (err error) {
 func (o *Outbox) swap(m *Message) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	switch e := o.byID[m.Frame.ID]; {
+	switch old := o.find(m.Frame.ID); {
 	case o.life.Err() != nil:
 		return false
-	case e != nil:
-		old := e.Value.(*Message)
-		m.first, m.Until, m.Awaited, m.reported, m.best = cmp.Or(old.first, old), old.Until, old.Awaited, old.reported, old.best
-		o.remove(e)
+	case old != nil:
+		m.first = cmp.Or(old.first, old)
+		m.Until = old.Until
+		m.Awaited = old.Awaited
+		m.reported = old.reported
+		m.best = old.best
+		old.onTrial = false // it has arrived
+		o.remove(old)
 	case o.unread.remove(m.Frame.ID):
-		m.Until, m.reported, m.best = Stored, true, Stored
+		m.Until = Stored
+		m.reported = true
+		m.best = Stored
 	default:
 		return false
 	}
-	o.applyDurable(m)
+	m.transmissions = 1
 	o.admit(m)
 	return true
 }

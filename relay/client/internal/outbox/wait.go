@@ -1,59 +1,229 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
-
-	"github.com/sotto-relay/sotto/crypto"
 )
 
-// A wait says what a sender has to wait for. The zero value means that it need not.
-type wait struct {
-	changed <-chan struct{}
+// An event wakes those who wait for a change. It is guarded by Outbox.mu.
+type event struct{ waiting chan struct{} }
 
-	keptFull bool // see Config.KeptFull
-
-	// If limit is positive, the sender is a handler, and its time is charged to the recipient.
-	limit     time.Duration
-	recipient crypto.PublicKey
+// wait returns a channel that the next call of fire closes.
+func (e *event) wait() <-chan struct{} {
+	if e.waiting == nil {
+		e.waiting = make(chan struct{})
+	}
+	return e.waiting
 }
 
-// sleep waits until something has changed, the limit has passed or m has a result.
-func (o *Outbox) sleep(ctx context.Context, m *Message, w wait) error {
-	if w.keptFull && o.cfg.KeptFull != nil {
-		o.cfg.KeptFull()
+func (e *event) fire() {
+	if e.waiting != nil {
+		close(e.waiting)
+		e.waiting = nil
 	}
+}
+
+// An obstacle is what a sender has to wait for.
+type obstacle struct {
+	changed <-chan struct{}
+	until   time.Time // when it ends by itself, or zero
+	noRoom  error     // the refusal, if the recipient has to make room; a handler's wait for that is limited
+	turns   int       // how many of its waiter's turns it takes to watch it
+}
+
+// The values of obstacle.turns.
+const (
+	laneOnly      = 1
+	laneAndOutbox = 2
+)
+
+// A waiter is a call that waits for obstacles. Of the senders that wait for one lane or for the limits of the Outbox, only the
+// one that has the turn there is woken by a change. The others stand in line for the turn.
+type waiter struct {
+	outbox *Outbox
+	ctx    context.Context
+	m      *Message
+	late   <-chan time.Time // may be nil
+
+	turns [laneAndOutbox]chan struct{} // each with a capacity of one, and full while somebody has it
+	taken int
+}
+
+// waitToAdd calls tryAdd until nothing is in the way.
+func (o *Outbox) waitToAdd(ctx context.Context, a *admission) error {
+	w := &waiter{outbox: o, ctx: ctx, m: a.m}
+	if !a.m.Deadline.IsZero() {
+		w.late = time.After(time.Until(a.m.Deadline))
+	}
+	defer w.enterLane()()
+
+	a.inHandler = o.inHandler(ctx)
+	for {
+		blocked, err := o.tryAdd(a)
+		if blocked == nil {
+			return err
+		}
+		if a.inHandler || a.m.AboutGroup { // they may go on when those in line cannot
+			blocked.turns = 0
+		}
+		w.keepTurns(blocked.turns)
+		if w.taken < blocked.turns {
+			err = w.takeTurn()
+		} else {
+			err = w.sleep(blocked, a.inHandler)
+		}
+		if err != nil {
+			return err
+		}
+		a.inHandler = a.inHandler && o.inHandler(ctx) // a handler may return without waiting for this goroutine
+	}
+}
+
+// enterLane keeps the lane of the message, and so its turn, until leave is called.
+func (w *waiter) enterLane() (leave func()) {
+	o := w.outbox
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	l := o.useLane(w.m.laneKey())
+	if l.turn == nil {
+		l.turn = make(chan struct{}, 1)
+	}
+	w.turns = [...]chan struct{}{l.turn, o.turn}
+	return func() {
+		w.keepTurns(0)
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.leaveLane(l)
+	}
+}
+
+// keepTurns passes on all turns but the first n.
+func (w *waiter) keepTurns(n int) {
+	for w.taken > n {
+		w.taken--
+		<-w.turns[w.taken]
+	}
+}
+
+func (w *waiter) takeTurn() error {
+	select {
+	case w.turns[w.taken] <- struct{}{}:
+		w.taken++
+		return nil
+	case <-w.late:
+		return ErrDeadline
+	case <-w.ctx.Done():
+		return w.ctx.Err()
+	}
+}
+
+// sleep waits until an obstacle may have gone. It fails if that is a full inbox, and a handler has no time left for it.
+func (w *waiter) sleep(blocked *obstacle, inHandler bool) error {
+	o := w.outbox
 	var timeout <-chan time.Time
-	if w.limit > 0 {
-		timeout = time.After(w.limit)
-		defer o.chargeSince(ctx, time.Now(), w.recipient)
-	}
-	var late <-chan time.Time
-	if !m.Deadline.IsZero() {
-		late = time.After(time.Until(m.Deadline))
+	switch {
+	case inHandler && blocked.noRoom != nil && o.isOnline(): // no recipient is to blame while the client is offline
+		left := o.handlerTime(w.m.To)
+		if left <= 0 {
+			return fmt.Errorf("client: the recipient reads too slowly for a handler to wait any longer; "+
+				"drop the message, or send it from another goroutine with another context: %w", blocked.noRoom)
+		}
+		timeout = time.After(left)
+		defer o.chargeHandler(w.ctx, w.m.To, time.Now())
+	case !blocked.until.IsZero():
+		timeout = time.After(time.Until(blocked.until))
 	}
 	select {
-	case <-late:
-		return ErrDeadline
-	case <-w.changed:
+	case <-blocked.changed:
 	case <-timeout:
-	case <-m.settled:
-	case <-ctx.Done():
-		return ctx.Err()
+	case <-o.life.Done():
+	case <-w.late:
+		return ErrDeadline
+	case <-w.ctx.Done():
+		return w.ctx.Err()
 	}
 	return nil
 }
 
-func (o *Outbox) chargeSince(ctx context.Context, start time.Time, to crypto.PublicKey) {
-	if !o.inHandler(ctx) { // the handler has returned without waiting for this goroutine
+// Await waits for the result of an enqueued message. If ctx is done first, it withdraws the message.
+func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
+	err := o.awaitReceipt(ctx, m)
+	if err == nil {
+		select {
+		case <-m.settled:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	if err != nil {
+		o.update(func() { o.withdraw(m.Frame.ID, err) })
+		<-m.settled
+	}
+	if m.err != nil {
+		return Receipt{}, m.err
+	}
+	return Receipt{m.Frame.ID, m.status}, nil
+}
+
+// withdraw fails a message whose caller has stopped waiting, unless it has its result. If the relay has had no room for it, the
+// error says so too.
+func (o *Outbox) withdraw(id [16]byte, err error) {
+	m := o.find(id)
+	if m == nil || m.reported {
 		return
 	}
+	if setback := &m.lane.setback; m.stage == held && setback.lacksRoom() && !lacksRoom(err) {
+		err = fmt.Errorf("%w while waiting for room: %w", err, setback.err)
+	}
+	o.fail(m, err)
+}
+
+// awaitTrial waits until the relay has accepted a message that is on trial, or withdraws it.
+func (o *Outbox) awaitTrial(ctx context.Context, m *Message) (err error) {
+	waitErr := o.awaitReceipt(ctx, m)
+	o.update(func() {
+		if m.onTrial {
+			o.withdraw(m.Frame.ID, waitErr)
+			err = m.err
+		}
+	})
+	return err
+}
+
+// awaitReceipt returns nil when a message has had a receipt or has ended.
+func (o *Outbox) awaitReceipt(ctx context.Context, m *Message) error {
+	w := &waiter{outbox: o, ctx: ctx, m: m}
+	inHandler := false // that takes time to find out, and matters only while the message is held
+	for {
+		blocked, isHeld := o.obstacleOf(m, inHandler)
+		if blocked == nil {
+			return nil
+		}
+		wasInHandler := inHandler
+		inHandler = isHeld && o.inHandler(ctx)
+		if inHandler && !wasInHandler {
+			continue
+		}
+		if err := w.sleep(blocked, inHandler); err != nil {
+			return err
+		}
+	}
+}
+
+// obstacleOf returns what a message has to wait for until its first receipt, or nil.
+func (o *Outbox) obstacleOf(m *Message, inHandler bool) (blocked *obstacle, isHeld bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := time.Now()
-	o.budget.charge(to, now.Sub(start), now)
+	switch {
+	case m.best > Queued, m.reported, m.stage == absent:
+		return nil, false
+	case m.stage != held || !inHandler:
+		return &obstacle{changed: m.changed.wait()}, m.stage == held
+	case m.lane.setback.lacksRoom():
+		return &obstacle{changed: m.lane.changed.wait(), noRoom: m.lane.setback.err}, true
+	}
+	return &obstacle{changed: m.lane.changed.wait()}, true
 }
 
 func (o *Outbox) inHandler(ctx context.Context) bool {
@@ -61,131 +231,3 @@ func (o *Outbox) inHandler(ctx context.Context) bool {
 }
 
 func (o *Outbox) isOnline() bool { return o.cfg.Online == nil || o.cfg.Online() }
-
-// handlerWait returns a handler's wait for a recipient, and false if that has no time left. No recipient is
-// to blame while the client is offline.
-func (o *Outbox) handlerWait(to crypto.PublicKey) (wait, bool) {
-	if !o.isOnline() {
-		return wait{changed: o.changed()}, true
-	}
-	if left := o.budget.left(to, time.Now()); left > 0 {
-		return wait{changed: o.changed(), limit: left, recipient: to}, true
-	}
-	return wait{}, false
-}
-
-// tooSlow explains why a handler's letter fails instead of being sent again.
-func tooSlow(refusal error) error {
-	return fmt.Errorf("client: the recipient reads too slowly for a handler to wait any longer; "+
-		"drop the message, or send it from another goroutine with another context: %w", refusal)
-}
-
-// waitToAdd returns what has to happen before m can be added.
-func (o *Outbox) waitToAdd(ctx context.Context, m *Message) (wait, error) {
-	if w, err := o.waitForRecipient(ctx, m); w.changed != nil || err != nil {
-		return w, err
-	}
-	if !o.pending.fits(m, o.cfg.MaxPending) {
-		return wait{changed: o.changed()}, nil
-	}
-	return o.waitForRoomToKeep(ctx, m)
-}
-
-// waitForRecipient returns the wait until the recipient of m has read more, and makes sure that it ends.
-// When a handler has no time left, m fails. The relay might hand it over, but could not store it if the
-// recipient left.
-func (o *Outbox) waitForRecipient(ctx context.Context, m *Message) (wait, error) {
-	key, hasLane := m.laneKey()
-	l, now := o.lanes.to[key], time.Now()
-	if l == nil || !hasLane {
-		return wait{}, nil
-	}
-	if m.durable && m.AboutGroup && l.refusal() != nil {
-		return wait{}, l.admitAboutGroup()
-	}
-	d := l.wait(m, o.lanes.quota, false, now)
-	inHandler := d > 0 && o.inHandler(ctx)
-	if inHandler {
-		d = l.wait(m, o.lanes.quota, true, now)
-	}
-	if d == 0 {
-		return wait{}, nil
-	}
-	o.expireAt(now.Add(d))
-	refusal := l.refusal()
-	if !inHandler || len(l.held) > 0 && refusal == nil { // those are waiting for the relay
-		return wait{changed: o.changed()}, nil
-	}
-	w, ok := o.handlerWait(m.To)
-	if !ok {
-		return wait{}, tooSlow(cmp.Or(refusal, o.cfg.ErrQuota))
-	}
-	return w, nil
-}
-
-// waitForRoomToKeep returns the wait until m fits within MaxKept. A handler waits for the recipient of the
-// oldest message there. If that has no time left, its message is given up, or m if that one is durable.
-// One that is still waiting for Until(Read) is spared, since it would seem to have succeeded.
-func (o *Outbox) waitForRoomToKeep(ctx context.Context, m *Message) (wait, error) {
-	fits, awaitsRead := o.makeRoomToKeep(m)
-	if fits {
-		return wait{}, nil
-	}
-	if !o.inHandler(ctx) {
-		return wait{changed: o.changed(), keptFull: awaitsRead}, nil
-	}
-	for e := o.all.Front(); e != nil; {
-		old, after := e.Value.(*Message), e.Next()
-		if old.stage == kept && old.reported || old.stage == held && old.lane.refusal() != nil {
-			if w, ok := o.handlerWait(old.To); ok {
-				return w, nil
-			}
-			switch {
-			case old.stage == kept:
-				o.release(e)
-			case old.durable:
-				return wait{}, tooSlow(old.lane.refusal())
-			default:
-				o.fail(e, tooSlow(old.lane.refusal()))
-			}
-			if o.kept.fits(m, o.cfg.MaxKept) {
-				return wait{}, nil
-			}
-		}
-		e = after
-	}
-	return wait{changed: o.changed(), keptFull: awaitsRead}, nil
-}
-
-// awaitInHandler waits for the result of a message that the relay had no room for, while a handler is waiting
-// and ctx is not done. It fails the message if its recipient runs out of time before making room.
-func (o *Outbox) awaitInHandler(ctx context.Context, m *Message) {
-	for o.inHandler(ctx) {
-		var w wait
-		o.update(func() {
-			e, inTime := o.byID[m.Frame.ID], true
-			if e == nil || e.Value != m || m.reported {
-				return
-			}
-			if refusal := m.blockedBy(); refusal == nil {
-				w.changed = o.changed()
-			} else if w, inTime = o.handlerWait(m.To); !inTime {
-				o.fail(e, tooSlow(refusal))
-			}
-		})
-		if w.changed == nil || o.sleep(ctx, m, w) != nil {
-			return
-		}
-	}
-}
-
-// blockedBy returns the refusal because of which m gets no result until its recipient has read more, or nil.
-func (m *Message) blockedBy() error {
-	switch m.stage {
-	case held:
-		return m.lane.refusal()
-	case kept:
-		return m.NotStored
-	}
-	return nil
-}

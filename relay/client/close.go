@@ -1,0 +1,65 @@
+package client
+
+import (
+	"context"
+	"time"
+)
+
+// closePatience is how long Close waits for queued messages.
+const closePatience = 5 * time.Second
+
+// Close ends the Client and unblocks all calls that wait for a receipt or a letter. [Client.Shutdown] finishes more work first.
+//
+// If the Client is connected, Close waits up to 5 s for the relay to accept the queued letters, publications and log entries
+// that no Store keeps, and hands over no letters meanwhile. It does not wait for files, for ephemeral letters, for messages that
+// a call is waiting for, or for letters to a full inbox. Messages without a receipt then fail with ErrClosed, or remain in the
+// Store (see [Client.Send]). If queued ones are dropped or refused during the call, the error is a [*ShutdownError] that
+// counts them. The Client is closed in any case.
+//
+// Close also waits up to a second to flush frames and acknowledgements that were
+// already passed to the connection. Before that it closes each channel.Mux, which may take
+// up to six seconds. If the Client is connected and has just joined a group, Close waits
+// up to a second to record that for the identity's other devices.
+//
+// Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
+// if its handler succeeds after Close, unless it is recorded in the Store before the next
+// Client starts.
+//
+// Close returns after the Client's goroutines have exited. If the Client has already ended, it returns nil.
+func (c *Client) Close() error {
+	failedBefore := c.work.Queue.Failures().Count
+	if c.requests.Online() {
+		c.awaitUnstored()
+	}
+	if !c.closeNow() {
+		return nil
+	}
+	left, failures := c.work.Queue.Close(), c.work.Queue.Failures()
+	closeErr := &ShutdownError{Stored: left.Stored, Dropped: left.Dropped, Err: ErrClosed}
+	if failures.Count > failedBefore {
+		closeErr.Dropped += int(failures.Count - failedBefore)
+		closeErr.Err = failures.Latest
+	}
+	if closeErr.Dropped == 0 {
+		return nil
+	}
+	return closeErr
+}
+
+func (c *Client) awaitUnstored() {
+	c.receiver.in.Pause()
+	c.work.Sends.Close()
+	ctx, cancel := context.WithTimeout(c.life, closePatience)
+	defer cancel()
+	c.work.Queue.WaitForUnstored(ctx)
+}
+
+// closeNow ends the Client without waiting for queued messages, and reports whether it was still running.
+func (c *Client) closeNow() bool {
+	c.recordGroups()
+	c.channels.Close(ErrClosed)
+	c.channels.Wait() // channels need the connection to tell their peers
+	wasRunning := c.end(ErrClosed)
+	<-c.done
+	return wasRunning
+}

@@ -1,0 +1,175 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// This file decides whether a new message is added, or what it has to wait for.
+
+// maxHeldAboutGroups limits the letters about groups that wait for room at one recipient.
+const maxHeldAboutGroups = 64
+
+var errDuplicate = errors.New("client: a message with this ID is already pending")
+
+// Enqueue waits for room, adds a message, and waits until it is in the journal if it belongs there.
+func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
+	m.settled = make(chan struct{})
+	isRecorded := m.ready // by EnqueueBatch
+	a := admission{m: m}
+	blocked, err := o.tryAdd(&a)
+	if blocked != nil {
+		err = o.waitToAdd(ctx, &a)
+	}
+	if err != nil || !a.isAdded {
+		return err
+	}
+	if m.number != 0 && !isRecorded {
+		err = o.record(ctx, m)
+		o.recorded(m, err)
+	}
+	if err != nil || !a.onTrial {
+		return err
+	}
+	return o.awaitTrial(ctx, m)
+}
+
+// An admission is the state of one call of Enqueue.
+type admission struct {
+	m         *Message
+	inHandler bool     // a letter's handler is waiting for the call
+	joins     *Message // the message with the same ID that it waits for
+
+	isAdded bool // false if another message stands for it
+	onTrial bool // see Message
+}
+
+// tryAdd adds a message, or returns what is in its way.
+func (o *Outbox) tryAdd(a *admission) (blocked *obstacle, err error) {
+	o.update(func() {
+		err = context.Cause(o.life)
+		handled := err != nil
+		if !handled && a.m.Keyed {
+			blocked, handled = o.join(a)
+		}
+		if handled {
+			return
+		}
+		blocked, err = o.findObstacle(a)
+		if blocked != nil || err != nil {
+			return
+		}
+		a.isAdded = true
+		a.onTrial = !a.m.Awaited && !o.held.fits(a.m, o.cfg.MaxKept)
+		a.m.onTrial = a.onTrial
+		o.admit(a.m)
+	})
+	return blocked, err
+}
+
+func (o *Outbox) findObstacle(a *admission) (*obstacle, error) {
+	m := a.m
+	if o.find(m.Frame.ID) != nil {
+		return nil, errDuplicate
+	}
+	if l := o.lanes[m.laneKey()]; l != nil {
+		blocked, err := o.findObstacleInLane(l, a)
+		if blocked != nil || err != nil {
+			return blocked, err
+		}
+	}
+	if !o.pending.fits(m, o.cfg.MaxPending) || !o.makeRoomToKeep(m, a.inHandler) {
+		return &obstacle{changed: o.room.wait(), turns: laneAndOutbox}, nil
+	}
+	return nil, nil
+}
+
+func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
+	m, setback := a.m, &l.setback
+	switch {
+	case m.AboutGroup: // waiting would hold up the other members
+		if setback.lacksRoom() && l.heldAboutGroups() >= maxHeldAboutGroups {
+			return nil, setback.err
+		}
+		return nil, nil
+	case setback.stalled:
+		return nil, setback.err
+	case setback.lacksRoom():
+		return &obstacle{changed: l.changed.wait(), turns: laneOnly, noRoom: setback.err}, nil
+	case l.key.class != letters:
+		return nil, nil
+	}
+
+	// Beyond the limit, letters go one at a time, so that a refused one has none behind it.
+	unread := Load{l.backlog.load.Messages + l.open.Messages, l.backlog.load.Bytes + l.open.Bytes}
+	limit := o.quota
+	if until := l.backlog.readingUntil(); !a.inHandler && time.Now().Before(until) {
+		together, singly := l.backlog.limits(o.quota)
+		if !unread.fits(m, singly) {
+			return &obstacle{changed: l.changed.wait(), turns: laneOnly, until: until}, nil
+		}
+		limit = together
+	}
+	if !unread.fits(m, limit) && l.open.Messages > 0 {
+		return &obstacle{changed: l.changed.wait(), turns: laneOnly}, nil
+	}
+	return nil, nil
+}
+
+func (l *lane) heldAboutGroups() (count int) {
+	for _, m := range l.held {
+		if m.AboutGroup {
+			count++
+		}
+	}
+	return count
+}
+
+// makeRoomToKeep reports whether m fits within MaxKept, after releasing the oldest messages that have their result and that the
+// relay has stored or is quiet about. A handler cannot wait for the others, so for its sake those with a result go too.
+func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
+	awaitsRead := false
+	for e := o.all.Front(); e != nil && !o.kept.fits(m, o.cfg.MaxKept); {
+		old := e.Value.(*Message)
+		e = e.Next()
+		switch {
+		case old.stage != kept:
+		case old.reported && (old.best == Stored || inHandler), old.isQuiet(time.Now()):
+			o.release(old)
+		case old.best == Stored:
+			awaitsRead = true
+		}
+	}
+	fits := o.kept.fits(m, o.cfg.MaxKept)
+	if !fits && awaitsRead && o.cfg.KeptFull != nil {
+		o.notes = append(o.notes, o.cfg.KeptFull)
+	}
+	return fits
+}
+
+// admit appends a new message. If that belongs in the journal, it gets a number and is held back until it is recorded.
+func (o *Outbox) admit(m *Message) {
+	if o.belongsInJournal(m) && !m.ready {
+		m.number = o.journal.Next()
+	} else {
+		m.ready = true
+	}
+	o.append(m)
+}
+
+func (o *Outbox) append(m *Message) {
+	e := o.all.PushBack(m)
+	o.byID[m.Frame.ID] = e
+	m.lane = o.useLane(m.laneKey())
+	m.lane.places++
+	m.place = m.lane.places
+	o.setStage(m, queued)
+	o.track(m)
+	if o.unsent == nil {
+		o.unsent = e
+	}
+	end, _ := m.end()
+	o.expireAt(end)
+	o.signal()
+}

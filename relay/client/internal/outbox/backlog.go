@@ -1,0 +1,152 @@
+package outbox
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+const (
+	// readingTime is how long senders wait for a recipient that acknowledges nothing. After that, the relay's quota decides.
+	readingTime = 10 * time.Second
+
+	caughtUp = 16 // unread letters
+
+	// DefaultQuotaMessages applies at a relay that does not tell its quota.
+	DefaultQuotaMessages = 1000
+)
+
+var (
+	// defaultQuota is what a relay stores from one sender for one recipient, unless it says otherwise.
+	defaultQuota = Load{Messages: DefaultQuotaMessages, Bytes: 32 << 20}
+
+	// relayWindow is what a relay delivers without an acknowledgement.
+	relayWindow = Load{Messages: 256, Bytes: 8 << 20}
+)
+
+// A backlog estimates which letters a recipient has not read, so that their senders wait before the relay would refuse them
+// (spec native.md, "Flow control"). Receipts can be lost, so it only sets the pace. It is guarded by Outbox.mu.
+type backlog struct {
+	unread  []unreadLetter // oldest first
+	load    Load           // of unread
+	addedAt time.Time      // of the newest
+	handed  bool           // the newest is in a relay's queue, which holds less than an inbox
+
+	// uncounted says that the inbox has more than the estimate, from an earlier run or other senders. That lasts until the
+	// recipient has nearly caught up.
+	uncounted bool
+
+	readAt       time.Time // when the recipient was last reading, or first connected; zero if it was not on this connection
+	hasRead      bool      // it has been reading
+	acknowledges bool      // it is known to be no legacy client
+}
+
+type unreadLetter struct {
+	id   [16]byte
+	size int
+}
+
+// add counts a letter that the relay has accepted.
+func (b *backlog) add(m *Message, s Status, quota Load) {
+	if !b.load.fits(m, quota) { // so the estimate was too high
+		b.drop(len(b.unread))
+	}
+	b.unread = append(b.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
+	b.load.Add(m.Frame.Size(), 1)
+	b.addedAt = time.Now()
+	b.handed = s == Handed
+	if b.handed && m.isSealed() { // only a connected recipient that acknowledges is handed such a letter
+		b.notePresence(false)
+	}
+}
+
+// drop forgets the n oldest letters.
+func (b *backlog) drop(n int) {
+	for _, u := range b.unread[:n] {
+		b.load.Add(u.size, -1)
+	}
+	b.unread = b.unread[n:]
+}
+
+// read records that a letter was consumed. The recipient has then passed the earlier ones too, whose receipts may have been
+// lost. It returns what is no longer unread.
+func (b *backlog) read(id [16]byte, quota Load) Load {
+	before := b.load
+	i := slices.IndexFunc(b.unread, func(u unreadLetter) bool { return u.id == id })
+	b.drop(i + 1)
+	b.uncounted = i < 0 || b.uncounted && b.load.Messages > min(caughtUp, quota.Messages/4)
+	b.notePresence(true)
+	return Load{before.Messages - b.load.Messages, before.Bytes - b.load.Bytes}
+}
+
+// notePresence records that the recipient is connected. It gets the time to read its first letter, but only once.
+func (b *backlog) notePresence(isReading bool) {
+	b.acknowledges = true
+	b.hasRead = b.hasRead || isReading
+	if isReading || b.readAt.IsZero() {
+		b.readAt = time.Now()
+	}
+}
+
+// readingUntil returns until when the recipient can be expected to make room.
+func (b *backlog) readingUntil() time.Time { return b.readAt.Add(readingTime) }
+
+// isCrowded reports whether room may run out unexpectedly, and also come back at any moment.
+func (b *backlog) isCrowded() bool { return b.uncounted && time.Now().Before(b.readingUntil()) }
+
+// limits returns up to which load the letters to a reading recipient are sent without waiting for each other, and at all. The
+// first is lower because a relay reports a letter as read before it deletes it. The second leaves the end of the quota to
+// handlers, so that two which answer each other never both wait.
+func (b *backlog) limits(quota Load) (together, singly Load) {
+	together = Load{
+		Messages: quota.Messages - min(quota.Messages/4, relayWindow.Messages),
+		Bytes:    quota.Bytes - min(quota.Bytes/4, relayWindow.Bytes),
+	}
+	singly = Load{Messages: quota.Messages - 1 - quota.Messages/64, Bytes: quota.Bytes - quota.Bytes/8}
+	if b.handed && b.hasRead {
+		singly = Load{Messages: min(singly.Messages, relayWindow.Messages), Bytes: min(singly.Bytes, relayWindow.Bytes)}
+	}
+	return together, singly
+}
+
+// SetQuota sets what the relay stores from one sender for one recipient. Zero selects the default.
+func (o *Outbox) SetQuota(q Load) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.quota = Load{cmp.Or(max(q.Messages, 0), defaultQuota.Messages), cmp.Or(max(q.Bytes, 0), defaultQuota.Bytes)}
+	for _, l := range o.lanes {
+		l.changed.fire()
+	}
+}
+
+// NoteConnected records the relay's word that the recipient of a message is connected, and whether it is acknowledging messages.
+func (o *Outbox) NoteConnected(id [16]byte, isReading bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := o.find(id)
+	if m == nil {
+		return
+	}
+	m.lane.backlog.notePresence(isReading)
+	if isReading {
+		o.noteProgress(m.lane)
+	}
+}
+
+// NoteConsumed records that a recipient has read or discarded a message, which may have left the Outbox.
+func (o *Outbox) NoteConsumed(to crypto.PublicKey, id [16]byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if m := o.find(id); m != nil && m.lane.key.class == transient {
+		return
+	}
+	l := o.useLane(laneKey{to: to, class: letters})
+	defer o.leaveLane(l)
+	o.budget.credit(to, l.backlog.read(id, o.quota), time.Now())
+	if l.setback.lacksRoom() {
+		o.noteProgress(l)
+		l.setback.endPause()
+	}
+}

@@ -1,0 +1,217 @@
+package outbox
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
+)
+
+// There is one rule for a message that the relay refuses (spec native.md, "Refusals"): its lane holds it and the later ones, and
+// sends it again after growing pauses, until the time that giveUpAt returns.
+
+// stallTime is for how long a full inbox without progress holds up new letters, Flush and Shutdown.
+const stallTime = 2 * time.Minute
+
+// A refusal says how a message was last refused.
+type refusal uint8
+
+const (
+	notRefused refusal = iota
+	refused
+	outOfTurn // on this connection, only because an earlier message was refused
+)
+
+// A setback is the state of a lane from a refusal until the relay accepts one of its messages. It is guarded by Outbox.mu.
+type setback struct {
+	err      error       // the latest refusal; nil if there is no setback
+	since    time.Time   // of the first refusal, or of the latest progress or reconnect
+	attempts int         // since then
+	pause    *time.Timer // nil unless the lane waits for its next attempt
+	stalled  bool        // it has lacked room for stallTime
+}
+
+func lacksRoom(err error) bool { return errors.Is(err, cause.ErrQuota) }
+
+func (s *setback) lacksRoom() bool { return s.err != nil && lacksRoom(s.err) }
+
+func (s *setback) endPause() {
+	if s.pause != nil {
+		s.pause.Stop()
+		s.pause = nil
+	}
+}
+
+// giveUpAt returns from when a refusal with err is the result of m, if its lane's setback began at the given time. The zero
+// time stands for at once. Expire ends a message in any case.
+func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
+	class := m.lane.key.class
+	if lacksRoom(err) {
+		reading := m.lane.backlog.readingUntil()
+		switch retried := since.Add(o.cfg.LetterRetry); {
+		case class == transient, class == ephemeral:
+			return time.Time{}
+		case m.stage == kept && m.best == Stored: // it was evicted, and sending it again would evict another
+			return time.Time{}
+		case m.hasCaller(), retried.Before(reading):
+			return reading
+		default:
+			return retried
+		}
+	}
+	switch {
+	case !errors.Is(err, cause.ErrTemporary), class == ephemeral, m.hasCaller(), m.place <= m.lane.lastChance:
+		return time.Time{}
+	case class == transient:
+		return since.Add(o.cfg.OtherRetry)
+	}
+	return since.Add(o.cfg.LetterRetry)
+}
+
+// Refuse handles the relay's refusal of a message.
+func (o *Outbox) Refuse(id [16]byte, err error) {
+	o.update(func() {
+		if m := o.find(id); m != nil {
+			o.refuse(m, err)
+		} else if lacksRoom(err) {
+			o.revokeStored(id, err) // it was evicted
+		}
+	})
+}
+
+func (o *Outbox) refuse(m *Message, err error) {
+	l, now := m.lane, time.Now()
+	isNew := l.setback.err == nil || l.setback.lacksRoom() != lacksRoom(err)
+	since := l.setback.since
+	if isNew {
+		since = now
+	}
+	if m.stage == inFlight && lacksRoom(err) {
+		m.transmissions--
+		l.backlog.uncounted = l.key.class == letters
+	}
+	giveUp := o.giveUpAt(m, err, since)
+	if !now.Before(giveUp) {
+		if !isNew && !giveUp.IsZero() && !lacksRoom(err) {
+			l.lastChance = l.places
+		}
+		o.fail(m, err)
+		return
+	}
+	if m.stage == queued || m.stage == held { // the refusal is about an earlier attempt
+		return
+	}
+	if isNew {
+		o.beginSetback(m, err)
+	}
+	l.setback.err = err
+	o.pauseLane(l, giveUp)
+	o.holdRefused(m, refused)
+	o.watchStall(l)
+}
+
+// Defer handles the refusal of a message that would have overtaken a refused one. That does not count as an attempt.
+func (o *Outbox) Defer(id [16]byte, err error) {
+	o.update(func() {
+		switch m := o.find(id); {
+		case m == nil:
+		case m.stage != inFlight, m.refusal == outOfTurn, m.lane.key.class == ephemeral:
+			o.refuse(m, err)
+		default:
+			m.transmissions--
+			o.holdRefused(m, outOfTurn)
+		}
+	})
+}
+
+func (o *Outbox) holdRefused(m *Message, how refusal) {
+	m.refusal = how
+	m.quietAt = time.Time{}
+	m.lane.window = 1
+	o.track(m) // it may have been handed to a session that has ended
+	o.setStage(m, held)
+}
+
+func (o *Outbox) beginSetback(m *Message, err error) {
+	l := m.lane
+	o.endSetback(l)
+	l.setback = setback{err: err, since: time.Now()}
+	if lacksRoom(err) {
+		o.cfg.Queue.SetBlock(&l.block, err, false)
+	}
+	if l.key.class == letters && !m.hasCaller() && o.cfg.Waiting != nil {
+		o.notes = append(o.notes, func() { o.cfg.Waiting(m.To, err) })
+	}
+}
+
+func (o *Outbox) endSetback(l *lane) {
+	if l.setback.lacksRoom() {
+		o.cfg.Queue.SetBlock(&l.block, nil, false)
+	}
+	l.setback.endPause()
+	l.setback = setback{}
+}
+
+// pauseLane sets the time of the next attempt. There is one when a message is about to be given up, or the lane to stall.
+func (o *Outbox) pauseLane(l *lane, giveUp time.Time) {
+	s := &l.setback
+	if s.pause != nil { // several messages were on their way together
+		return
+	}
+	delay := min(retry.OutageBackoff.Delay(s.attempts), time.Until(giveUp))
+	if untilStall := stallTime - time.Since(s.since); untilStall > 0 {
+		delay = min(delay, untilStall)
+	}
+	s.attempts++
+	var timer *time.Timer
+	timer = time.AfterFunc(delay, func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if s.pause == timer {
+			s.pause = nil
+			o.review(l)
+		}
+	})
+	s.pause = timer
+}
+
+// watchStall stops all waiting for a lane that has lacked room for stallTime. The letters that it has accepted stay.
+func (o *Outbox) watchStall(l *lane) {
+	s := &l.setback
+	if o.cfg.WaitsForRoom || !s.lacksRoom() || time.Since(s.since) < stallTime {
+		return
+	}
+	s.stalled = true
+	err := s.err
+	o.cfg.Queue.SetBlock(&l.block, err, true)
+	for _, m := range slices.Clone(l.held) {
+		if m.isAwaited() && m.best == Queued {
+			o.fail(m, err)
+		}
+	}
+}
+
+// noteProgress is called when the recipient is making room.
+func (o *Outbox) noteProgress(l *lane) {
+	s := &l.setback
+	if !s.lacksRoom() {
+		return
+	}
+	s.since = time.Now()
+	s.attempts = 0
+	if s.stalled {
+		s.stalled = false
+		o.cfg.Queue.SetBlock(&l.block, s.err, false)
+	}
+}
+
+// qualify adds to the failure of a letter that an earlier transmission may have been handled.
+func (m *Message) qualify(err error) error {
+	if m.transmissions == 0 || !m.isLetter() || err != ErrDeadline && !lacksRoom(err) {
+		return err
+	}
+	return fmt.Errorf("%w; the outcome is unknown, because the letter may have reached its recipient earlier", err)
+}

@@ -1,0 +1,133 @@
+package outbox
+
+import (
+	"context"
+	"time"
+)
+
+// Next waits for the next message to send on the current connection.
+func (o *Outbox) Next(ctx context.Context) (*Message, error) {
+	for {
+		if m := o.pop(); m != nil {
+			return m, nil
+		}
+		select {
+		case <-o.work:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// signal wakes Next.
+func (o *Outbox) signal() {
+	select {
+	case o.work <- struct{}{}:
+	default:
+	}
+}
+
+func (o *Outbox) pop() *Message {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := o.nextHeld()
+	if m == nil {
+		m = o.nextQueued()
+	}
+	limit := o.cfg.MaxPending
+	if o.cfg.Shared != nil && o.cfg.Shared() {
+		limit.Bytes = min(limit.Bytes, o.share.bytes())
+	}
+	if m == nil || !o.inFlight.fits(m, limit) {
+		return nil
+	}
+	if m.stage == queued {
+		o.unsent = o.unsent.Next()
+	}
+	if m.refusal != notRefused {
+		m.lane.window = 1
+	}
+	m.sentAt = time.Now()
+	m.transmissions++
+	o.setStage(m, inFlight)
+	return m
+}
+
+// nextQueued returns the oldest queued message that its lane need not hold, or nil.
+func (o *Outbox) nextQueued() *Message {
+	for ; o.unsent != nil; o.unsent = o.unsent.Next() {
+		m := o.unsent.Value.(*Message)
+		if !m.ready {
+			return nil
+		}
+		if !m.lane.mustHold(m) {
+			return m
+		}
+		o.setStage(m, held)
+	}
+	return nil
+}
+
+// MaySend reports whether a message from Next is still to be sent, after a wait for the relay's rate.
+func (o *Outbox) MaySend(m *Message) (ok bool) {
+	o.update(func() {
+		switch l := m.lane; {
+		case m.stage != inFlight:
+		case m.isLate(time.Now()):
+			m.transmissions--
+			o.fail(m, ErrDeadline)
+		case len(l.held) > 0 && l.held[0].place < m.place: // that one was refused in the meantime
+			m.transmissions--
+			o.setStage(m, held)
+		default:
+			ok = true
+		}
+	})
+	return ok
+}
+
+// MayBeDuplicate reports whether a relay in memory has stored m before, and the recipient may be a legacy client, which would
+// not notice that.
+func (o *Outbox) MayBeDuplicate(m *Message) bool {
+	if m.isSealed() || !m.isLetter() {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return m.best == Stored && !m.lane.backlog.acknowledges
+}
+
+// Rewind queues all messages for a new connection. durable says whether its relay is.
+func (o *Outbox) Rewind(durable bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.durable = durable
+	for e := o.all.Front(); e != nil; e = e.Next() {
+		m := e.Value.(*Message)
+		m.quietAt = time.Time{}
+		m.refusal = min(m.refusal, refused)
+		if m.isLetter() && m.transmissions > 0 { // the relay may repeat a refusal that it remembers, and accept the next letter
+			m.lane.window = 1
+		}
+		o.setStage(m, queued)
+	}
+	for _, l := range o.lanes {
+		l.backlog.readAt = time.Time{} // receipts may have been lost, and the next letter brings news
+		l.setback.since = time.Now()   // time offline does not count
+		l.changed.fire()
+	}
+	o.budget = newWaitBudget()
+	o.share = share{}
+	o.unsent = o.all.Front()
+	o.signal()
+}
+
+// IsSending reports whether messages were passed to the connection and have no receipt yet.
+func (o *Outbox) IsSending() bool { return o.BytesInFlight() > 0 }
+
+// BytesInFlight returns the size of those messages.
+func (o *Outbox) BytesInFlight() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.inFlight.Bytes
+}
