@@ -45,6 +45,10 @@ type Entry struct {
 	// increases with each entry of a recipient, possibly with gaps, and is never reused while
 	// the store is open. An entry never becomes visible after one of its recipient with a higher Seq.
 	Seq uint64
+
+	// Turn stands for this put, and After for an earlier one to the same recipient, which it must not overtake. Either
+	// may be nil. They are not stored, and a store may ignore them; see [Turn].
+	Turn, After *Turn
 }
 
 // A Quota limits the contents of one recipient's inbox. A zero field means no limit.
@@ -85,7 +89,7 @@ type Result struct {
 	// of the same recipient only, and need not remove any. Their Data is nil. Purge will not report them.
 	Expired []*Entry
 	// Err is nil if the entry is stored (durably, in a persistent store). Otherwise it is or
-	// wraps ErrInboxFull, ErrSenderQuota, ErrStorageFull, ErrExpired, ErrClosed, the context's
+	// wraps ErrInboxFull, ErrSenderQuota, ErrStorageFull, ErrExpired, ErrOutOfTurn, ErrClosed, the context's
 	// error, or an error of the implementation. If there are several reasons to refuse an entry, it may be any
 	// of them. A refused entry evicts nothing.
 	Err error
@@ -100,6 +104,7 @@ var (
 	ErrSenderQuota = errors.New("too many from one sender") // Quota.PerSender, SenderBytes or SenderTotal
 	ErrStorageFull = errors.New("storage full")             // the store as a whole
 	ErrExpired     = errors.New("expired")                  // Entry.Expires was past already
+	ErrOutOfTurn   = errors.New("out of turn")              // the put in Entry.After has not passed
 	ErrClosed      = errors.New("inbox: store is closed")
 )
 

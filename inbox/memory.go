@@ -132,7 +132,12 @@ func (m *Memory) lock(ctx context.Context, to Address) (*shard, error) {
 
 // Put implements [Store].
 func (m *Memory) Put(ctx context.Context, e *Entry, q Quota, done func(Result)) {
-	done(m.put(ctx, e, q, nil))
+	res := Result{Err: ErrOutOfTurn}
+	if e.After.Passed() {
+		res = m.put(ctx, e, q, nil)
+	}
+	e.Turn.Decide(res.Err)
+	done(res)
 }
 
 func (m *Memory) put(ctx context.Context, e *Entry, q Quota, replacements []*Entry) (res Result) {

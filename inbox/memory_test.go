@@ -29,7 +29,7 @@ var (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestMemory(t *testing.T) {
-	options := &inboxtest.Options{SenderBytes: true, Seed: testenv.FreshSeed(t)}
+	options := &inboxtest.Options{SenderBytes: true, Turns: true, Seed: testenv.FreshSeed(t)}
 	inboxtest.TestStore(t, func(*testing.T) inbox.Store { return inbox.NewMemory(nil) }, options)
 }
 

@@ -33,7 +33,7 @@ var inverting = inbox.Hooks{
 func TestWrapConforms(t *testing.T) {
 	t.Parallel()
 	open := func(*testing.T) inbox.Store { return inbox.Wrap(inbox.NewMemory(nil), inverting) }
-	inboxtest.TestStore(t, open, &inboxtest.Options{SenderBytes: true})
+	inboxtest.TestStore(t, open, &inboxtest.Options{SenderBytes: true, Turns: true})
 }
 
 func has[T any](s inbox.Store) bool {

@@ -31,7 +31,7 @@ func TestStores(t *testing.T) {
 		join(t, n)
 		return n
 	}
-	inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return joined(t).Inbox() }, &inboxtest.Options{SenderBytes: true})
+	inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return joined(t).Inbox() }, &inboxtest.Options{SenderBytes: true, Turns: true})
 	inboxtest.TestState(t, func(t *testing.T) inbox.State { return joined(t).State() }, nil)
 	assert.True(t, inbox.IsDurable(joined(t).Inbox(), false))
 }

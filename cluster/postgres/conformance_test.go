@@ -32,6 +32,7 @@ func TestStoreConformance(t *testing.T) {
 		Seed:        testenv.FreshSeed(t),
 		Clock:       clock,
 		SenderBytes: true,
+		Turns:       true,
 		Reopen:      func(t *testing.T, s inbox.Store) inbox.Store { return reopen(t, s.(store).db).Inbox() },
 	})
 }

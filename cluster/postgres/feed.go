@@ -101,7 +101,7 @@ func (db *DB) runRewrites(s *session, rewrites []*rewrite) error {
 			room = max(room, 1)
 		}
 		db.commitPuts(s, puts, func(b *pgx.Batch, growth *int64) {
-			db.queuePutEntries(b, puts, room, growth)
+			db.queuePutEntries(b, puts, false, room, growth)
 			b.Queue(replaceEntries, r.inbox,
 				column(r.replacements, func(e inbox.Entry) int64 { return int64(e.Seq) }),
 				column(r.replacements, func(e inbox.Entry) []byte { return e.ID[:] }),

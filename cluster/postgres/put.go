@@ -22,11 +22,14 @@ type put struct {
 	lock              int64
 	absent, connected inbox.Quota
 	wantsRows         bool
+	turn, after       *inbox.Turn
+	chain             int32 // see linkChains
 
 	result inbox.Result
 	rows   []cluster.Row
 }
 
+func (p *put) isDecided() bool      { return p.result.Seq != 0 || p.result.Err != nil }
 func (p *put) hasSenderTotal() bool { return p.absent.SenderTotal > 0 || p.connected.SenderTotal > 0 }
 
 // Put implements [inbox.Store].
@@ -52,6 +55,7 @@ func (db *DB) post(s *session, e *inbox.Entry, absent, connected inbox.Quota, do
 
 func (db *DB) queuePut(s *session, e *inbox.Entry, p *put, done func(inbox.Result, []cluster.Row)) {
 	p.entryRow, p.lock = newEntryRow(e), db.inboxLock(e.To)
+	p.turn, p.after = e.Turn, e.After
 	finish := func(err error) {
 		if err != nil {
 			p.result, p.rows = inbox.Result{Err: err}, nil
@@ -91,23 +95,47 @@ func groupByInbox(puts []*put) (groups [][]*put) {
 	return groups
 }
 
-// storePuts takes one transaction, or two if only some of the puts are simple.
+// storePuts usually takes one transaction, or two if only some of the puts are simple.
 func (db *DB) storePuts(s *session, groups [][]*put) {
+	for i, puts := range groups {
+		groups[i], _ = linkChains(puts)
+	}
+	groups = slices.DeleteFunc(groups, func(puts []*put) bool { return len(puts) == 0 })
 	if simple := findSimple(nanos(db.now()), db.inboxUsage.room(), groups); simple != nil {
 		db.commitPuts(s, simple.puts, simple.queue)
+		decideTurns(simple.puts)
 	}
-	rest := slices.DeleteFunc(slices.Concat(groups...), func(p *put) bool { return p.result.Seq != 0 || p.result.Err != nil })
-	if len(rest) == 0 {
-		return
-	}
-	db.commitPuts(s, rest, func(b *pgx.Batch, growth *int64) { db.queuePutEntries(b, rest, db.inboxUsage.room(), growth) })
+	db.storeOneByOne(s, slices.DeleteFunc(slices.Concat(groups...), (*put).isDecided))
 }
 
-// queuePutEntries adds the statement that decides puts one by one, and sets their results.
-func (db *DB) queuePutEntries(b *pgx.Batch, puts []*put, room int64, growth *int64) {
-	b.Queue(`SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`,
-		putArguments(nanos(db.now()), room, puts)...,
-	).Query(func(rows pgx.Rows) (err error) {
+// storeOneByOne takes one transaction. If that would store a put out of turn, each half of the puts gets its own.
+func (db *DB) storeOneByOne(s *session, puts []*put) {
+	puts, linked := linkChains(puts)
+	if len(puts) == 0 {
+		return
+	}
+	db.commitPuts(s, puts, func(b *pgx.Batch, growth *int64) { db.queuePutEntries(b, puts, linked, db.inboxUsage.room(), growth) })
+	if !linked || !wasOutOfTurn(puts[0].result.Err) {
+		decideTurns(puts)
+		return
+	}
+	for _, p := range puts {
+		p.result = inbox.Result{}
+	}
+	db.storeOneByOne(s, puts[:len(puts)/2])
+	db.storeOneByOne(s, puts[len(puts)/2:])
+}
+
+const putEntries = `SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
+
+// queuePutEntries adds the statement that decides puts one by one, and sets their results. linked is as for linkChains.
+func (db *DB) queuePutEntries(b *pgx.Batch, puts []*put, linked bool, room int64, growth *int64) {
+	statement, arguments := putEntries, putArguments(nanos(db.now()), room, puts)
+	if linked {
+		statement = putEntriesInTurn
+		arguments = append(arguments, column(puts, func(p *put) int32 { return p.chain }))
+	}
+	b.Queue(statement, arguments...).Query(func(rows pgx.Rows) (err error) {
 		*growth, err = scanOutcomes(rows, puts)
 		return err
 	})

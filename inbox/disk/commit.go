@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,15 @@ type group struct {
 	postponed bool          // the disk has no room for the changes
 	written   chan struct{} // closed when the batch is durable or has failed; nil if it is not being written
 	answered  chan struct{} // closed when acknowledge has stopped waiting for that
+}
+
+// followsFailure reports whether the group has accepted a put whose predecessor has been taken back since. It must then
+// be taken back too, even if the disk has room again.
+func (g *group) followsFailure() bool {
+	return slices.ContainsFunc(g.ops, func(o op) bool {
+		p, ok := o.(*put)
+		return ok && p.stored && p.e.After.Failed()
+	})
 }
 
 const (
@@ -63,6 +73,8 @@ type committer struct {
 
 	// Owned by acknowledge, and so available to op.finish.
 	taken map[uint64]bool // by Seq; see takeBack
+
+	lastFailed bool // the previous group has failed; owned by the holder of the turn
 }
 
 func newCommitter(e *engine, catalog *catalog, clock *clock) *committer {
@@ -241,7 +253,7 @@ func (c *committer) write(g *group) <-chan struct{} {
 		return nil
 	}
 	c.catalog.logs.recordHeads(g)
-	if c.engine.stalled() {
+	if c.engine.stalled() || c.lastFailed && g.followsFailure() {
 		g.postponed = !g.batch.Empty()
 		c.postpone(g)
 		return nil
@@ -286,6 +298,7 @@ func (c *committer) acknowledge() {
 		for _, o := range g.ops {
 			o.finish(err)
 		}
+		c.lastFailed = err != nil
 		c.turn <- struct{}{}
 	}
 }

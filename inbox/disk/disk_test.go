@@ -49,6 +49,7 @@ func TestStore(t *testing.T) {
 	inboxtest.TestStore(t, func(t *testing.T) inbox.Store { return openMem(t).Inbox() }, &inboxtest.Options{
 		Seed:        testenv.FreshSeed(t),
 		SenderBytes: true,
+		Turns:       true,
 		Reopen: func(t *testing.T, s inbox.Store) inbox.Store {
 			require.NoError(t, s.Close())
 			return reopen(t, &s.(store).o).Inbox()

@@ -289,6 +289,31 @@ func TestTakenBack(t *testing.T) {
 	})
 }
 
+// The second put is accepted while the first waits for room, which comes just after the first has been taken back.
+func TestSuccessorIsTakenBackToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, fault := failing(vfs.NewMem(), errorfs.OpFileWrite)
+		db := reopen(t, &Options{FS: fs, tune: quiet})
+		defer db.Close()
+		require.NoError(t, putTo(db, bob, "kept", inbox.Quota{}).Err)
+		fault.Store(new(error(syscall.ENOSPC)))
+
+		first := &inbox.Entry{To: bob, From: alice, Data: []byte("first"), Turn: new(inbox.Turn)}
+		db.Inbox().Put(ctx, first, inbox.Quota{}, func(r inbox.Result) {
+			assert.ErrorIs(t, r.Err, inbox.ErrStorageFull)
+			fault.Store(nil)
+			time.Sleep(2 * roomPause)
+		})
+		synctest.Wait()
+		answer := make(chan error, 1)
+		second := &inbox.Entry{To: bob, From: alice, Data: []byte("second"), After: first.Turn}
+		db.Inbox().Put(ctx, second, inbox.Quota{}, func(r inbox.Result) { answer <- r.Err })
+		assert.ErrorIs(t, <-answer, inbox.ErrStorageFull)
+		require.NoError(t, putTo(db, bob, "later", inbox.Quota{}).Err)
+		assert.Equal(t, []string{"kept", "later"}, held(t, db, bob))
+	})
+}
+
 // TestLastByteShort: a disk that is full for a moment delays a put.
 func TestLastByteShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

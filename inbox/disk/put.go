@@ -84,6 +84,7 @@ func (s store) submit(ctx context.Context, p *put, e *inbox.Entry) {
 	if e.To.Realm == logRealm {
 		s.migration.Do(s.migrate)
 	}
+	p.e.Turn = e.Turn // also if it is refused here
 	switch err := ctx.Err(); {
 	case err != nil:
 		p.res.Err = err
@@ -126,12 +127,12 @@ func (p *put) encode(e *inbox.Entry) {
 }
 
 func (p *put) apply(g *group) {
-	if p.res.Err != nil {
-		return
-	}
 	id, isLog := logOf(p.e.To)
 	c := &p.db.catalog
 	switch {
+	case p.res.Err != nil:
+	case !p.e.After.Passed():
+		p.res.Err = inbox.ErrOutOfTurn
 	case !isLog:
 		p.res.Err = p.applyToInbox(g, false)
 	case !c.isUnmigrated(p.e.To):
@@ -141,6 +142,7 @@ func (p *put) apply(g *group) {
 	default:
 		p.res.Err = errMigrating
 	}
+	p.e.Turn.Decide(p.res.Err)
 }
 
 // applyToInbox adds the entry to the index.
@@ -229,6 +231,7 @@ func (p *put) finish(err error) {
 	}
 	if err != nil && p.res.Err == nil { // what it pushed out is gone all the same
 		p.res.Seq, p.res.Previous, p.res.Repeat, p.res.Err = 0, 0, false, err
+		p.e.Turn.Decide(err)
 	}
 	p.done(p.res)
 	*p = put{db: p.db, entry: draft{body: p.entry.body[:0]}}

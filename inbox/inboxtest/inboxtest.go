@@ -48,6 +48,9 @@ type Options struct {
 	// SenderBytes declares that the store enforces inbox.Quota.SenderBytes, which is then tested.
 	SenderBytes bool
 
+	// Turns declares that the store supports inbox.Turn, which is then tested.
+	Turns bool
+
 	// Timeout limits each case, in real time. A store that hangs for longer ends the test program, which prints
 	// the stacks of all goroutines. Zero means five minutes.
 	Timeout time.Duration

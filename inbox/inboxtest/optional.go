@@ -40,6 +40,7 @@ var optionalCases = []storeCase{
 		"the store has no method DoubtsClock, so a relay with a wrong clock erases what seems to have expired"),
 	optional[expiry.NewestReader]("Newest", (*rig).newestEntries,
 		"the store has no method Newest, so a wrong clock can hide a roster; "+onlyForOurs),
+	{"Turns", (*rig).turns},
 }
 
 // optional returns a case that is skipped unless the store has the interface T.

@@ -29,14 +29,16 @@ type Message struct {
 	From Address // overwritten when a session sends or publishes, so it cannot be spoofed
 	ID   ID      // zero if the message has no id
 
+	Data []byte
+	TTL  time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
+
 	// Form and Flags are defined by the dialect and stored with the message. Form tells
 	// Render how Data is encoded.
 	Form  uint8
 	Flags uint8
-	Data  []byte
 
-	Ephemeral bool          // never stored: delivered now or refused
-	TTL       time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
+	Ephemeral bool // never stored: delivered now or refused
+	Retained  bool // set for Render when a topic's retained value is replayed
 
 	// StoreFirst passes the message through the inbox even if its recipient is online, so that
 	// the outcome is Stored. It has no effect without an inbox, or on an ephemeral message. See
@@ -51,7 +53,10 @@ type Message struct {
 	// Receipt.
 	Note []byte
 
-	Retained bool // set for Render when a topic's retained value is replayed
+	// Turn and After keep the order of a sender that repeats refused messages. Either may be nil. After is the Turn of
+	// an earlier message to the same recipient whose Outcome was Pending. If that is not stored, this one is refused
+	// with Outcome.OutOfTurn, provided that the inbox supports it. The server retains Turn only if the Outcome is Pending.
+	Turn, After *inbox.Turn
 }
 
 // A Status says what became of a message.
@@ -73,6 +78,7 @@ type Outcome struct {
 
 	Screened  bool // Port.Keep refused it because of the recipient's relay.Screener
 	Uncharged bool // from Port.Published: it did not count against DialectLimits.PublicationRate
+	OutOfTurn bool // refused with CodeInternal only because of Message.After
 }
 
 // A Receipt tells a session what became of a message whose outcome was Pending.

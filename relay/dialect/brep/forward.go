@@ -30,7 +30,7 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if on, err := s.admit(f); !on {
 		return err
 	}
-	m := &s.msg // it is zero between messages
+	m := &s.msg // it is zero between messages, but admit may have set its turns
 	m.To = relay.Address{Realm: relay.RealmBrep, Name: borrow(f.Payload[:recipientSize])}
 	m.ID, m.Form, m.Data = f.ID, s.form, msg
 	if s.form == formExtended {
@@ -46,6 +46,9 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 		o = s.port.Send(m)
 	} else {
 		s.port.Ignored("blocked")
+	}
+	if o.Status == relay.Pending && m.Turn != nil {
+		s.sent.keepTurn(m, s)
 	}
 	if f.ID != (relay.ID{}) || o.Status == relay.Refused { // otherwise there is nothing to record or report
 		about := m.To

@@ -35,6 +35,8 @@ type entry struct {
 	earlier uint16 // the number of the next message in the chain
 	tick    uint8  // when it arrived; see memory.tick
 	status  frame.ReceiptStatus
+
+	storeFirst bool // a direct message with FlagStore
 }
 
 func (h *history) len() int      { return int(h.next - h.first) }

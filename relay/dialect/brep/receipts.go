@@ -52,12 +52,11 @@ func (s *session) answerFor(to relay.Address, id relay.ID, flags uint8, o relay.
 	if o.Uncharged {
 		result.flags |= frame.FlagUncharged
 	}
-	s.report(id, flags, result, false)
-	if x := s.sent; x != nil && o.Status == relay.Refused && o.Code == relay.CodeGoingAway {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.forget(id) // that was no decision about the message, so a resend counts as new
+	if o.OutOfTurn {
+		s.port.Ignored("out of turn")
+		result = outOfTurn
 	}
+	s.report(id, flags, result, false)
 }
 
 // readingTime is how long after an acknowledgement a recipient counts as reading.
@@ -86,6 +85,9 @@ func (s *session) report(id relay.ID, flags uint8, o outcome, later bool) {
 	if x := s.sent; x != nil && id != (relay.ID{}) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
+		if !later {
+			x.endTurn(id)
+		}
 		asks, news := x.learn(id, o, s.number)
 		if !news {
 			return

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -14,8 +15,8 @@ import (
 // with the original outcome and is not delivered again (spec native.md, "Delivery"). A message
 // that was refused on arrival may be retried, but only in a session that was told of the
 // refusal. A sender that was disconnected before learning of it has sent later messages, so
-// accepting its resend would break the order. After a temporary failure, any session may retry a
-// message that has not been overtaken.
+// accepting its resend would break the order. After a temporary failure or a refusal for lack of room, any
+// session may retry a message that has not been overtaken.
 type sent struct {
 	memory *memory
 	sender crypto.PublicKey
@@ -29,11 +30,13 @@ type sent struct {
 	// recipient or in the inbox. For a moment a sender may have two sessions, and the
 	// newer one repeats what the older one has not done with: what it sends after that
 	// must not come first.
-	turn sync.Mutex
+	turn  sync.Mutex
+	spare *inbox.Turn // for the next message, so that only a pending one allocates; guarded by turn
 
-	mu      sync.Mutex // held by the callers of all methods but expire
+	mu      sync.Mutex // held by the callers of all methods but expire and keepTurn
 	history history
-	failing uint8 // for how many more sweeps followsFailure has to search
+	open    []openTurn // oldest first
+	failing uint8      // for how many more sweeps followsFailure has to search
 }
 
 // An outcome is what a receipt says of a message. The zero value stands for a
@@ -65,16 +68,13 @@ type detail struct {
 	shared  bool // another session has sent a message with this id too
 }
 
-// forgotten is the status of an entry that no longer counts.
-const forgotten frame.ReceiptStatus = 0xff
-
 // recall reports whether a message that has arrived in the session s is a duplicate, and if so, returns the
 // outcome of the original. Otherwise it remembers the message from now on. In an ordered session, a message that would
 // overtake a failed one is treated like a duplicate of that, once.
 func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bool) {
 	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
 	mustWait := s.requests.ordered && m.Flags&(frame.FlagReceipt|frame.FlagEphemeral) == frame.FlagReceipt
-	n, known := x.findHash(id)
+	n, known := h.find(id)
 	shared := known && (h.detail(n).shared || h.detail(n).owner != s.owner())
 	if known && h.entry(n).content == content {
 		mustWait = mustWait && h.detail(n).told != s.number
@@ -82,7 +82,7 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 			h.entry(n).status = 0
 			h.entry(n).tick = uint8(x.memory.tick.Load())
 			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole(), shared: shared})
-			return x.checkTurn(n, s, mustWait)
+			return x.checkTurn(m, n, s, mustWait)
 		}
 		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
@@ -100,11 +100,14 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 	if h.len() == h.capacity() {
 		x.grow()
 	}
-	n = h.add(entry{id: id, content: content, to: x.hashDestination(m), tick: uint8(x.memory.tick.Load())})
+	n = h.add(entry{
+		id: id, content: content, to: x.hashDestination(m), tick: uint8(x.memory.tick.Load()),
+		storeFirst: m.Flags&frame.FlagStore != 0 && isStorable(m),
+	})
 	if owner := s.owner(); owner != 0 || shared {
 		h.setDetail(n, detail{owner: owner, hadRole: s.hasRole(), shared: shared})
 	}
-	return x.checkTurn(n, s, mustWait)
+	return x.checkTurn(m, n, s, mustWait)
 }
 
 // learn records the outcome of a message. news is false if a higher status is already known.
@@ -128,7 +131,7 @@ func (x *sent) learn(id relay.ID, o outcome, by uint32) (asks *session, news boo
 		return nil, false
 	}
 	asks, d.asks = d.asks, nil
-	if isTemporary(o.code) {
+	if mayPass(o.code) {
 		x.failing = failingSweeps
 	}
 	if e.status == 0 && o.status == frame.ReceiptRefused {
@@ -153,20 +156,8 @@ func (x *sent) concerns(s *session, id relay.ID) bool {
 	return d.shared || s.follows(d)
 }
 
-// forget makes a resend of a message count as new.
-func (x *sent) forget(id relay.ID) {
-	if n, ok := x.find(id); ok {
-		x.history.entry(n).status = forgotten
-	}
-}
-
 // find returns the number in the history of the newest message with an id.
-func (x *sent) find(id relay.ID) (n uint16, ok bool) { return x.findHash(x.hashID(id)) }
-
-func (x *sent) findHash(id uint64) (n uint16, ok bool) {
-	n, ok = x.history.find(id)
-	return n, ok && x.history.entry(n).status != forgotten
-}
+func (x *sent) find(id relay.ID) (n uint16, ok bool) { return x.history.find(x.hashID(id)) }
 
 func (x *sent) hashID(id relay.ID) uint64 { return maphash.Bytes(x.memory.seed, id[:]) }
 
@@ -192,6 +183,9 @@ func (x *sent) expire(now uint8) {
 	defer x.mu.Unlock()
 	if x.failing > 0 {
 		x.failing--
+	}
+	if len(x.open) == 0 {
+		x.open = nil // frees its array
 	}
 	h := &x.history
 	for h.len() > 0 && now-h.entry(h.first).tick > uint8(rememberFor/sweepInterval) {

@@ -3,12 +3,16 @@ package brep
 import (
 	"encoding/binary"
 	"hash/maphash"
+	"slices"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // This file keeps a sender's order when a message fails and is sent again (spec native.md, "Temporary failures").
+// A message is checked against the outcomes in the history. If its predecessor has none yet, it names that, and the
+// inbox checks it; see inbox.Turn.
 
 // failingSweeps makes a failure count for at least one whole interval between sweeps.
 const failingSweeps = 2
@@ -22,9 +26,30 @@ func isTemporary(code relay.Code) bool {
 	return code == relay.CodeInternal || code == relay.CodeOverloaded
 }
 
-// checkTurn refuses the message that has just arrived if it must wait for its predecessor, and that has failed.
-func (x *sent) checkTurn(n uint16, s *session, mustWait bool) (o outcome, refused bool) {
-	if !mustWait || x.failing == 0 || !x.followsFailure(n) {
+// mayPass reports whether the same message may be accepted later, after a refusal on arrival with this code.
+func mayPass(code relay.Code) bool {
+	switch code {
+	case relay.CodeQuota, relay.CodeInboxFull, relay.CodeStorageFull, relay.CodeGoingAway:
+		return true
+	}
+	return isTemporary(code)
+}
+
+// isRetriable reports whether a message has been refused, and its sender is likely to repeat it. That is not so for one
+// that was accepted and then evicted.
+func (d detail) isRetriable() bool { return isTemporary(d.code) || d.told != 0 && mayPass(d.code) }
+
+// isOrderedWith reports whether a message tells where its sender stands with another one to the same destination. Clients
+// repeat their letters, which ask to be stored first, independently of their other messages.
+func (e *entry) isOrderedWith(other *entry) bool { return e.storeFirst || !other.storeFirst }
+
+// checkTurn refuses the message that has just arrived if it must wait for its predecessor, and that has failed. Otherwise it
+// gives a direct message of an ordered session its turn.
+func (x *sent) checkTurn(m *frame.Brep, n uint16, s *session, mustWait bool) (o outcome, refused bool) {
+	if !mustWait || x.failing == 0 || !x.followsFailure(n, s) {
+		if s.requests.ordered && isStorable(m) {
+			x.giveTurn(x.history.entry(n), s, mustWait)
+		}
 		return outcome{}, false
 	}
 	d := x.history.detail(n)
@@ -36,35 +61,113 @@ func (x *sent) checkTurn(n uint16, s *session, mustWait bool) (o outcome, refuse
 	return outOfTurn, true
 }
 
-// followsFailure reports whether the latest outcome of an earlier message to the same destination is a temporary failure.
-func (x *sent) followsFailure(n uint16) bool {
+// followsFailure reports whether an earlier message to the same destination has been refused for a cause that may pass,
+// and the sender has not gone on since.
+func (x *sent) followsFailure(n uint16, s *session) bool {
 	h := &x.history
-	to := h.entry(n).to
+	own := h.entry(n)
 	for n != h.first {
 		n--
 		e := h.entry(n)
-		if e.to == to && e.status != 0 {
-			return isTemporary(h.detail(n).code)
+		if e.to != own.to {
+			continue
+		}
+		d := h.detail(n)
+		if isTemporary(d.code) || d.told == s.number && mayPass(d.code) {
+			return true
+		}
+		// The inbox checks against a letter that is still pending.
+		wentOn := e.status == 0 && e.storeFirst || e.status != 0 && d.told == 0
+		if wentOn && d.owner == s.owner() && e.isOrderedWith(own) {
+			return false
 		}
 	}
 	return false
 }
 
-// mayRetry reports whether a message has failed temporarily, and no later one to the same destination has been
-// accepted or may still be.
+// mayRetry reports whether a message has been refused for a cause that may pass, and no later one to the same destination
+// has been accepted or may still be.
 func (x *sent) mayRetry(n uint16) bool {
 	h := &x.history
-	if !isTemporary(h.detail(n).code) {
+	d := h.detail(n)
+	if !d.isRetriable() {
 		return false
 	}
-	to := h.entry(n).to
+	if d.code == relay.CodeGoingAway { // that was no decision about the message
+		return true
+	}
+	own := h.entry(n)
 	for later := n + 1; later != h.next; later++ {
 		e := h.entry(later)
-		if e.to == to && e.status <= frame.ReceiptAcknowledged {
+		if e.to == own.to && e.status <= frame.ReceiptAcknowledged && e.isOrderedWith(own) {
 			return false
 		}
 	}
 	return true
+}
+
+// An openTurn belongs to a direct message of an ordered session whose first outcome is pending.
+type openTurn struct {
+	id    uint64 // see entry, also for to
+	to    uint32
+	owner uint32 // see detail
+	turn  *inbox.Turn
+}
+
+// giveTurn sets the turns of the message that s is about to send. The caller also holds x.turn.
+func (x *sent) giveTurn(e *entry, s *session, mustWait bool) {
+	var previous *inbox.Turn
+	for _, open := range slices.Backward(x.open) {
+		if open.to == e.to && open.owner == s.owner() {
+			previous = open.turn
+			break
+		}
+	}
+	if mustWait {
+		s.msg.After = previous
+	} else if previous != nil && !e.storeFirst {
+		return // its success must not hide the failure of the previous one
+	}
+	if x.spare == nil {
+		x.spare = new(inbox.Turn)
+	}
+	*x.spare = 0
+	s.msg.Turn = x.spare
+}
+
+// keepTurn lets later messages name m, whose outcome was Pending. The caller holds x.turn, but not x.mu.
+func (x *sent) keepTurn(m *relay.Message, s *session) {
+	x.spare = nil
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	n, ok := x.find(m.ID)
+	if !ok || x.history.entry(n).status != 0 { // it has been settled meanwhile
+		return
+	}
+	if len(x.open) == rememberMax {
+		x.open = x.open[1:]
+	}
+	e := x.history.entry(n)
+	x.open = append(x.open, openTurn{id: e.id, to: e.to, owner: s.owner(), turn: m.Turn})
+}
+
+// endTurn is called for the first outcome of a message, for which the history answers from then on.
+func (x *sent) endTurn(id relay.ID) {
+	if len(x.open) == 0 {
+		return
+	}
+	hash := x.hashID(id)
+	i := slices.IndexFunc(x.open, func(open openTurn) bool { return open.id == hash })
+	if i < 0 {
+		return
+	}
+	copy(x.open[1:], x.open[:i]) // it is usually the oldest, so this moves less than slices.Delete
+	x.open = x.open[1:]
+}
+
+// isStorable reports whether m is a direct message that is not ephemeral.
+func isStorable(m *frame.Brep) bool {
+	return m.Type != frame.TypePublish && m.Type != frame.TypeRoomSend && m.Flags&frame.FlagEphemeral == 0
 }
 
 // hashDestination tells apart the recipients, topics and rooms of messages. A collision only delays a retry.

@@ -22,7 +22,7 @@ func (rc *recipient) noteLeftovers() {
 func (rc *recipient) watchLeftovers(result inbox.Result) {
 	isFull := errors.Is(result.Err, inbox.ErrSenderQuota) || errors.Is(result.Err, inbox.ErrInboxFull)
 	if !isFull && !result.Repeat {
-		if result.Err != nil {
+		if result.Err != nil && !errors.Is(result.Err, inbox.ErrOutOfTurn) {
 			rc.noteLeftovers()
 		}
 		return

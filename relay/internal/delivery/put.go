@@ -29,12 +29,12 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 			return delivered
 		}
 	}
-	if !r.hasShare(e.origin.Sender, e.Message) {
+	if err := r.checkPut(e.origin.Sender, e.Message); err != nil {
 		rc.release()
-		return r.countPut(inbox.Result{Err: inbox.ErrStorageFull}, e.ID, e.origin.Sender)
+		return r.countPut(inbox.Result{Err: err}, e.ID, e.origin.Sender)
 	}
 	p := &put{
-		recipient: rc, sender: e.origin.Sender,
+		recipient: rc, sender: e.origin.Sender, turn: e.Turn,
 		ordered: reason != unfit, // an unfit message waits for another session, and later ones pass it
 		receipt: msg.Receipt{To: rc.addr, ID: e.ID, Flags: e.Flags, Note: bytes.Clone(e.Note)},
 	}
@@ -49,6 +49,21 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 		return p.receipt.Outcome
 	}
 	return pending
+}
+
+// checkPut returns the error with which a new message is refused before the inbox is asked, or nil.
+func (r *Router) checkPut(sender Sender, m *msg.Message) error {
+	var err error
+	switch {
+	case m.After.Failed():
+		err = inbox.ErrOutOfTurn
+	case !r.hasShare(sender, m):
+		err = inbox.ErrStorageFull
+	default:
+		return nil
+	}
+	m.Turn.Decide(err)
+	return err
 }
 
 // reporting returns the callback for the put of e, which serves Config.Storing and then calls done. sender may be nil.
@@ -72,6 +87,7 @@ func (r *Router) reporting(e *inbox.Entry, sender Sender, done func(inbox.Result
 type put struct {
 	recipient *recipient
 	sender    Sender
+	turn      *inbox.Turn
 	ordered   bool
 	receipt   msg.Receipt
 
@@ -82,6 +98,7 @@ type put struct {
 func (p *put) done(result inbox.Result) {
 	rc := p.recipient
 	defer rc.release()
+	p.turn.Decide(result.Err) // a wrapper may have failed it, and delivery may be live again after this call
 	p.receipt.Outcome = rc.router.countPut(result, p.receipt.ID, p.sender)
 	rc.endPutFrom(p.sender, result.Seq, p.ordered)
 	rc.watchLeftovers(result)
@@ -96,6 +113,8 @@ func (r *Router) countPut(result inbox.Result, id msg.ID, sender Sender) msg.Out
 	r.countDisplaced(result, id)
 	sender.Limited(exceededLimit(result))
 	switch counts := r.config.Ledger; {
+	case errors.Is(result.Err, inbox.ErrOutOfTurn): // it will be sent again, and is no fault of the relay
+		return outOfTurn
 	case result.Err != nil:
 		return counts.Refuse(refusalCode(result.Err))
 	case result.Repeat:
@@ -117,7 +136,7 @@ type idMapper interface {
 func (rc *recipient) newEntry(m *msg.Message, received, ttl time.Duration) *inbox.Entry {
 	e := &inbox.Entry{
 		To: rc.addr, From: m.From, ID: m.ID, Form: m.Form, Flags: m.Flags, Data: m.Data,
-		Stored: sendq.Redate(rc.router.start).Add(received),
+		Stored: sendq.Redate(rc.router.start).Add(received), Turn: m.Turn, After: m.After,
 	}
 	if ids, ok := rc.router.config.Extension(rc.addr.Realm).(idMapper); ok {
 		e.ID = ids.EntryID(e)

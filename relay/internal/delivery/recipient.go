@@ -59,7 +59,7 @@ type offerResult uint8
 
 const (
 	accepted    offerResult = iota
-	unavailable             // there is no session, or it has a backlog, is closing or is unproven
+	unavailable             // there is no session, or it has a backlog, is closing or is unproven; or it is out of turn
 	overflow                // its queue is full
 	unfit                   // it cannot read this message
 	storeFirst              // the message must pass through the inbox
@@ -75,7 +75,7 @@ func (rc *recipient) offer(e *envelope) offerResult {
 		rc.mu.Lock()
 	}
 	e.offered = true
-	if !rc.isLive() {
+	if !rc.isLive() || e.After.Failed() { // under the lock, since that failure may be what has ended the backlog
 		rc.mu.Unlock()
 		return unavailable
 	}

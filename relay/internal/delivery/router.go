@@ -142,6 +142,7 @@ type envelope struct {
 var (
 	delivered = msg.Outcome{Status: msg.Delivered}
 	pending   = msg.Outcome{Status: msg.Pending}
+	outOfTurn = msg.Outcome{Status: msg.Refused, Code: msg.CodeInternal, OutOfTurn: true}
 )
 
 // Send routes a message that was received at the given time, or now if that is zero.
@@ -160,6 +161,9 @@ func (r *Router) Send(m *msg.Message, origin *Origin, received time.Time) msg.Ou
 		if result = rc.offer(&e); result == accepted {
 			return delivered
 		}
+	}
+	if m.After.Failed() {
+		return outOfTurn
 	}
 	if r.forward(&e, result) {
 		return pending

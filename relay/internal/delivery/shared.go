@@ -28,14 +28,15 @@ func (f PutFunc) Put(_ context.Context, e *inbox.Entry, _ inbox.Quota, done func
 // Post stores m with put, and calls done with the outcome. m must not change until then. Post does
 // not wake the recipient.
 func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put PutFunc, done func(msg.Outcome)) {
-	if !r.hasShare(origin.Sender, m) {
-		done(r.countPut(inbox.Result{Err: inbox.ErrStorageFull}, m.ID, origin.Sender))
+	if err := r.checkPut(origin.Sender, m); err != nil {
+		done(r.countPut(inbox.Result{Err: err}, m.ID, origin.Sender))
 		return
 	}
 	rc := r.recipients.acquire(m.To)
 	entry := rc.newEntry(m, r.sinceStart(received), origin.Quota.TTL)
 	finish := r.reporting(entry, origin.Sender, func(result inbox.Result) {
 		rc.release()
+		m.Turn.Decide(result.Err)
 		done(r.countPut(result, m.ID, origin.Sender))
 	})
 	r.puts.Put(r.config.Context, rc.storeFor(m, put, nil), entry, r.QuotaFor(m, origin.Quota.Quota), finish)

@@ -18,7 +18,7 @@ func IsFailure(err error) bool {
 		return false
 	}
 	for _, expected := range []error{
-		inbox.ErrInboxFull, inbox.ErrSenderQuota, inbox.ErrExpired, context.Canceled,
+		inbox.ErrInboxFull, inbox.ErrSenderQuota, inbox.ErrExpired, inbox.ErrOutOfTurn, context.Canceled,
 		inbox.ErrStorageFull,   // see relay.Server.OnLimit
 		cluster.ErrUnavailable, // the node reports that itself
 	} {
