@@ -293,10 +293,18 @@ func TestTakenBack(t *testing.T) {
 func TestSuccessorIsTakenBackToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, fault := failing(vfs.NewMem(), errorfs.OpFileWrite)
+		var isHeld atomic.Bool
+		release := make(chan struct{})
+		fs = errorfs.Wrap(fs, changes(func(int64, errorfs.Op) error {
+			if isHeld.Load() {
+				<-release
+			}
+			return nil
+		}))
 		db := reopen(t, &Options{FS: fs, tune: quiet})
 		defer db.Close()
 		require.NoError(t, putTo(db, bob, "kept", inbox.Quota{}).Err)
-		fault.Store(new(error(syscall.ENOSPC)))
+		isHeld.Store(true)
 
 		first := &inbox.Entry{To: bob, From: alice, Data: []byte("first"), Turn: new(inbox.Turn)}
 		db.Inbox().Put(ctx, first, inbox.Quota{}, func(r inbox.Result) {
@@ -308,6 +316,9 @@ func TestSuccessorIsTakenBackToo(t *testing.T) {
 		answer := make(chan error, 1)
 		second := &inbox.Entry{To: bob, From: alice, Data: []byte("second"), After: first.Turn}
 		db.Inbox().Put(ctx, second, inbox.Quota{}, func(r inbox.Result) { answer <- r.Err })
+		synctest.Wait()
+		fault.Store(new(error(syscall.ENOSPC)))
+		close(release)
 		assert.ErrorIs(t, <-answer, inbox.ErrStorageFull)
 		require.NoError(t, putTo(db, bob, "later", inbox.Quota{}).Err)
 		assert.Equal(t, []string{"kept", "later"}, held(t, db, bob))
