@@ -33,6 +33,7 @@ type Type uint8
 //	0x1F WAITED          r→c   when the relay accepted the next message, ms since 1970 u64
 //	0x20 to 0x26         r→r   see mesh.go
 //	0x30 to 0x36         both  see spec logs.md
+//	0x39 LIFETIME        c→r   n u8: the next frame, a direct message with this header's id, is kept for at most 2^n minutes
 const (
 	TypeHandshake     Type = 0x01
 	TypeData          Type = 0x02
@@ -83,7 +84,12 @@ const (
 
 	TypeFile      Type = 0x37
 	TypeFileReply Type = 0x38
+
+	TypeLifetime Type = 0x39
 )
+
+// FeatureDeadlines is listed in the capabilities of a relay that knows TypeLifetime.
+const FeatureDeadlines = "deadlines"
 
 // Forms of a brep message that a relay holds: whether flags and id are those of an
 // extended session, as on a link between relays, or as a legacy peer sent them

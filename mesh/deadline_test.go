@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
 )
@@ -39,6 +40,22 @@ func TestDeadlineAcrossRelays(t *testing.T) {
 		require.NotEmpty(t, revoked)
 		require.ErrorIs(t, <-revoked, relayclient.ErrDeadline)
 		require.Zero(t, a.stored()+b.stored())
+		w.balanced()
+	})
+}
+
+func TestLifetimeAtTheSendersRelay(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		w.start("b", "a")
+		settle()
+		ann := a.login(testenv.NumberedIdentity(1))
+		ann.send(frame.TypeLifetime, textID("poll"), 0, []byte{1})
+		ann.sealed(testenv.NumberedIdentity(2), "poll")
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, a.stored())
+		time.Sleep(3 * time.Minute)
+		require.Zero(t, a.stored())
 		w.balanced()
 	})
 }

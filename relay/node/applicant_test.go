@@ -108,7 +108,7 @@ func TestAPassAllowsOnlyAskingToJoin(t *testing.T) {
 				assert.Equal(t, frame.CodeDenied, code, verb)
 			}
 		}
-		silent := []frame.Type{frame.TypePing, frame.TypePong, frame.TypeAck, frame.TypeSkip, frame.TypeNodeInfo}
+		silent := []frame.Type{frame.TypePing, frame.TypePong, frame.TypeAck, frame.TypeSkip, frame.TypeNodeInfo, frame.TypeLifetime}
 		for kind := range frame.Type(0x50) {
 			if !slices.Contains(silent, kind) && kind != frame.TypeRequest && kind != frame.TypeSealed && kind != 0 {
 				assert.Equal(t, frame.CodeDenied, a.try(frame.Brep{Type: kind, Payload: maker[:]}), "type %#x", kind)
@@ -123,6 +123,7 @@ func TestAPassAllowsOnlyAskingToJoin(t *testing.T) {
 			assert.Equal(t, frame.CodeDenied, a.try(f), name)
 		}
 
+		require.NoError(t, a.conn.Send(t.Context(), &frame.Brep{Type: frame.TypeLifetime, Payload: []byte{1}}))
 		for range 5 {
 			assert.Zero(t, a.try(letterTo(maker, 0, 400, 0)))
 		}

@@ -124,7 +124,7 @@ func (s *session) selectsForApplicant(selects func(*relay.Message) bool) func(*r
 // receiveFromApplicant takes a frame after the handshake.
 func (s *session) receiveFromApplicant(ctx context.Context, f *frame.Brep, msg []byte) error {
 	switch f.Type {
-	case frame.TypePing, frame.TypePong, frame.TypeAck, frame.TypeSkip:
+	case frame.TypePing, frame.TypePong, frame.TypeAck, frame.TypeSkip, frame.TypeLifetime:
 		return s.receiveExtended(ctx, f, msg)
 	case frame.TypeNodeInfo: // clients ask for other relays by themselves
 		return nil

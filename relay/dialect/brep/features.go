@@ -50,7 +50,7 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 
 	answer.Features = []string{
 		"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence", "channels",
-		recordwire.Feature,
+		recordwire.Feature, frame.FeatureDeadlines,
 	}
 	add("mesh", unless(c.dialect.Mesh != nil, reasonNoMesh))
 	add("durable", unless(c.port.Durable(c.dialect.Durable), reasonNotDurable))

@@ -273,7 +273,7 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	h.listLifetimes(&c.Limits)
 	switch p := h.pushes(); {
 	case h.restriction == asApplicant:
-		restrictFeatures(&c, reason.Applicant, "receipts", "cards", "durable")
+		restrictFeatures(&c, reason.Applicant, "receipts", "cards", "durable", frame.FeatureDeadlines)
 		c.Features = append(c.Features, passwire.ApplicantFeature)
 	case h.restriction == asNewDevice:
 		restrictFeatures(&c, reason.NewDevice, "matchmaking", "channels")

@@ -30,6 +30,7 @@ type session struct {
 	life        *life           // nil unless the relay sends PINGs
 	keepalive   *keepalive      // nil without Dialect.Keepalive
 	sent        *sent           // by the peer, before; nil in a legacy session
+	lifetime    *lifetime       // nil until the peer sends LIFETIME
 	msg         relay.Message   // the one that is being sent, so that none is allocated
 	secondary   *secondaryState // nil unless this is a secondary or standby session
 }
@@ -59,6 +60,7 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 		return s.authenticate(ctx, &f)
 	}
 	s.heard = true
+	s.lifetime.advance(&f)
 	switch {
 	case s.restriction == asApplicant:
 		return s.receiveFromApplicant(ctx, &f, msg)
@@ -99,6 +101,8 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:
 		return s.skip(f.Payload)
+	case frame.TypeLifetime:
+		return s.receiveLifetime(f)
 	case frame.TypeAppend, frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase, frame.TypeDelete:
 		s.receiveLog(f, msg)
 	case frame.TypeFile:

@@ -1,0 +1,55 @@
+package brep
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay"
+)
+
+// This file implements the LIFETIME frame (spec native.md, "Lifetimes").
+
+// maxLifetimeExponent stands for 127 years. Not much more would fit into a time.Duration.
+const maxLifetimeExponent = 26
+
+var errLifetime = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the payload of LIFETIME must be one byte"}
+
+// A lifetime carries what a LIFETIME frame says to the next frame of the session. A nil lifetime sets no limit.
+type lifetime struct {
+	id      relay.ID
+	next    time.Duration // for the next frame, if it has that id
+	current time.Duration // for the frame that is being received
+}
+
+// receiveLifetime handles a LIFETIME frame.
+func (s *session) receiveLifetime(f *frame.Brep) error {
+	if len(f.Payload) != 1 {
+		return errLifetime
+	}
+	if s.lifetime == nil {
+		s.lifetime = new(lifetime)
+	}
+	s.lifetime.id = f.ID
+	s.lifetime.next = time.Minute << min(f.Payload[0], maxLifetimeExponent)
+	return nil
+}
+
+// advance is called for each frame, before it is handled.
+func (l *lifetime) advance(f *frame.Brep) {
+	if l == nil {
+		return
+	}
+	l.current = 0
+	if f.ID == l.id {
+		l.current = l.next
+	}
+	l.next = 0
+}
+
+// ttl returns the relay.Message.TTL of the frame that is being received.
+func (l *lifetime) ttl() time.Duration {
+	if l == nil {
+		return 0
+	}
+	return l.current
+}
