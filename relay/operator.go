@@ -25,6 +25,7 @@ func (s *Server) Erase(ctx context.Context, to Address, seqs ...uint64) (int, er
 		s.announceLog(to)
 	} else {
 		s.ledger.Move(ledger.Stored, ledger.DroppedErased, n)
+		s.router.Removed(canonical(to), seqs...)
 	}
 	return n, err
 }

@@ -15,17 +15,10 @@ func quotaOf(l *DialectLimits) delivery.Quota {
 	}
 	messages, bytes := l.OutboxMessages, int64(l.OutboxBytes)
 	return delivery.Quota{TTL: l.InboxTTL, Quota: q, Connected: inbox.Quota{
-		Messages: raise(q.Messages, messages), Bytes: raise(q.Bytes, bytes), SenderBytes: raise(q.SenderBytes, bytes),
-		PerSender: raise(q.PerSender, messages), SenderTotal: raise(q.SenderTotal, messages), DropOldest: q.DropOldest,
+		Messages: delivery.Raise(q.Messages, messages), Bytes: delivery.Raise(q.Bytes, bytes),
+		PerSender: delivery.Raise(q.PerSender, messages), SenderBytes: delivery.Raise(q.SenderBytes, bytes),
+		SenderTotal: delivery.Raise(q.SenderTotal, messages), DropOldest: q.DropOldest,
 	}}
-}
-
-// raise adds n to a limit, unless that is absent or would overflow.
-func raise[T int | int64](limit, n T) T {
-	if limit <= 0 {
-		return limit
-	}
-	return max(limit, limit+n)
 }
 
 // realmQuotas remembers the inbox quota of the dialect whose sessions have addresses in each realm.

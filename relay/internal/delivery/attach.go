@@ -219,6 +219,7 @@ func (rc *recipient) addSecondary(s *Session, c *Claim) error {
 // called endHandover. The caller holds order and mu.
 func (rc *recipient) setConsumer(s *Session, confirm confirmation) (handover bool) {
 	rc.consumer = s
+	rc.skipped = nil
 	rc.flow.newGeneration(rc.hasInbox())
 	if s == nil || !rc.hasInbox() {
 		return false

@@ -95,6 +95,7 @@ func (r *Router) Remove(ctx context.Context, a msg.Address, seqs ...uint64) (int
 	}
 	n, err := r.config.Inbox.Delete(ctx, a, seqs...)
 	r.config.Ledger.Move(ledger.Stored, ledger.Delivered, n)
+	r.Removed(a, seqs...)
 	return n, err
 }
 
@@ -136,6 +137,7 @@ func (r *Router) Erase(ctx context.Context, a msg.Address) (n int, err error) {
 		}
 		deleted, err := r.config.Inbox.Delete(ctx, a, seqs...)
 		r.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, deleted)
+		r.Removed(a, seqs...)
 		n += deleted
 		if err != nil {
 			return n, err
@@ -158,6 +160,7 @@ func (r *Router) Purge() {
 			}
 		})
 		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n-inLogs)
+		r.removedEntries(expired)
 		r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
 		if isUnexpected(err) {
 			r.config.Log.Error("cannot purge expired messages from the inbox", "err", err)
@@ -172,11 +175,19 @@ func (r *Router) countDisplaced(result inbox.Result, id msg.ID) {
 	r.config.Ledger.Move(ledger.Stored, ledger.DroppedEvicted, len(result.Dropped))
 	r.config.Ledger.Move(ledger.Stored, ledger.Expired, len(result.Expired))
 	r.notifySenders(result.Dropped, msg.NoticeDropped, msg.CodeInboxFull)
+	r.removedEntries(result.Dropped)
+	r.removedEntries(result.Expired)
 	expired := result.Expired
 	if result.Err == nil && id != (msg.ID{}) {
 		expired = slices.DeleteFunc(slices.Clone(expired), func(e *inbox.Entry) bool { return e.ID == id })
 	}
 	r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
+}
+
+func (r *Router) removedEntries(entries []*inbox.Entry) {
+	for _, e := range entries {
+		r.Removed(e.To, e.Seq)
+	}
 }
 
 func (r *Router) notifySenders(entries []*inbox.Entry, kind msg.NoticeKind, code msg.Code) {

@@ -39,7 +39,7 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 		receipt: msg.Receipt{To: rc.addr, ID: e.ID, Flags: e.Flags, Note: bytes.Clone(e.Note)},
 	}
 	rc.beginPut(p.ordered)
-	quota := r.QuotaFor(e.Message, e.origin.Quota.Quota)
+	quota := rc.quotaFor(e.Message, e.origin.Quota.Quota)
 	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL)
 	done := r.reporting(entry, e.origin.Sender, p.done)
 	rc.order.RLock()

@@ -62,7 +62,7 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 		// But a session can skip any number of messages.
 		var quota inbox.Quota
 		if l.Skipped {
-			quota = rc.router.QuotaFor(&l.Message, s.Quota.Quota)
+			quota = rc.quotaFor(&l.Message, s.Quota.Quota)
 		}
 		rc.retain()
 		entry := rc.newEntry(&l.Message, l.Received, s.Quota.TTL)
@@ -83,6 +83,11 @@ func (rc *recipient) putBackDone(s *Session, l *sendq.Leftover, result inbox.Res
 		seq = 0
 	}
 	original := s.queue.Entries().Stored(l, seq)
+	rc.mu.Lock()
+	if seq != 0 && rc.consumer == s && s.queue.Entries().HasSkipped(l.From, l.ID) {
+		rc.noteSkipped(seq, l.From, len(l.Data))
+	}
+	rc.mu.Unlock()
 	counts := rc.router.config.Ledger
 	switch {
 	case result.Repeat:

@@ -32,6 +32,7 @@ type recipient struct {
 	reader      *backlogReader  // the newest one that is running, or nil
 	wake        chan struct{}   // signals a change of flow to the running backlog reader
 	watchers    []chan struct{} // see Router.Watch
+	skipped     *skippedEntries // by the consumer; nil if there are none
 	duplicates  duplicateQueue
 }
 

@@ -86,6 +86,7 @@ func (s *replacingStore) offer(newer *inbox.Entry, seq uint64, quota inbox.Quota
 		case err != nil:
 			done(inbox.Result{Err: err})
 		case gone:
+			s.recipient.router.Removed(newer.To, seq)
 			if s.delayed != nil {
 				s.delayed()
 			}

@@ -19,7 +19,8 @@
 //   - A session that ends or is replaced returns its unwritten and unacknowledged messages before its
 //     successor receives anything live.
 //   - An entry is deleted only after it has been written or, if the session acknowledges, acknowledged.
-//   - A skipped message stays in the inbox, and is not delivered to the same session again.
+//   - A skipped message stays in the inbox, and is not delivered to the same session again. While that
+//     session lasts, the inbox has more room; see skipped.go.
 //   - A message with StoreFirst starts a backlog like any other stored one. If all messages of a
 //     backlog are refused, it ends before their senders are told, so that a retry can be delivered
 //     live.

@@ -155,10 +155,14 @@ func (s *Session) Skip(from msg.Address, id msg.ID) {
 		defer s.flusher.Release()
 	}
 	var flush, wasStored bool
-	rc.storeCopies(s, func() (unstored []sendq.Leftover) {
-		unstored, flush = s.queue.Skip(from, id)
-		wasStored = len(unstored) == 0 && s.queue.Entries().HasSkipped(from, id)
-		return unstored
+	rc.storeCopies(s, func() []sendq.Leftover {
+		var skipped sendq.Skipped
+		skipped, flush = s.queue.Skip(from, id)
+		if skipped.Seq != 0 {
+			rc.noteSkipped(skipped.Seq, skipped.From, skipped.Size)
+		}
+		wasStored = len(skipped.Unstored) == 0 && s.queue.Entries().HasSkipped(from, id)
+		return skipped.Unstored
 	})
 	if wasStored {
 		rc.announceKept()

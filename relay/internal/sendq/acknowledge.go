@@ -28,15 +28,25 @@ func (q *Queue) Acknowledge(from msg.Address, id msg.ID) (found, flush bool) {
 	return found, q.leaveWindow(b, s)
 }
 
-// Skip removes a message from the window without counting it as delivered. It returns the message
-// if the caller must store it, and whether the caller must have the queue flushed.
-func (q *Queue) Skip(from msg.Address, id msg.ID) (unstored []Leftover, flush bool) {
+// A Skipped describes a message that has left the window by [Queue.Skip].
+type Skipped struct {
+	Unstored []Leftover // the message, if the caller must store it
+
+	Seq  uint64      // of its entry, or zero if it is not in the inbox yet
+	From msg.Address // which may be retained
+	Size int
+}
+
+// Skip removes a message from the window without counting it as delivered. It also reports whether
+// the caller must have the queue flushed.
+func (q *Queue) Skip(from msg.Address, id msg.ID) (skipped Skipped, flush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b, s := q.findUnacked(messageKey{from, id}, nil)
 	if s == nil || s.acked {
-		return nil, false
+		return Skipped{}, false
 	}
+	skipped = Skipped{From: s.from, Size: int(s.size)}
 	s.skipped = true
 	entry, onlyCopy := s.copy, s.isOnlyCopy()
 	if entry != nil {
@@ -50,11 +60,14 @@ func (q *Queue) Skip(from msg.Address, id msg.ID) (unstored []Leftover, flush bo
 	case onlyCopy:
 		entry = q.entries.newCopy()
 		entry.original, entry.unordered = TakenBack, true
-		unstored = []Leftover{newLeftover(s, b.bytesOf(s))}
-		unstored[0].copy = entry
+		skipped.Unstored = []Leftover{newLeftover(s, b.bytesOf(s))}
+		skipped.Unstored[0].copy = entry
+	}
+	if entry != nil {
+		skipped.Seq = entry.seq
 	}
 	q.entries.rememberSkip(messageKey{s.from, id}, entry)
-	return unstored, q.leaveWindow(b, s)
+	return skipped, q.leaveWindow(b, s)
 }
 
 // UseAckCredit uses one ack credit and reports whether there was one. Each message that requires
