@@ -194,7 +194,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.files = transfer.New(c.life, fileLink{c.sender}, cfg.Files.toTransfer(c.saved), cfg.Logger)
 	notices := &noticeWorker{
 		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
-		work: make(chan struct{}, 1),
+		links: c.links, work: make(chan struct{}, 1),
 	}
 	c.consumer = &consumer{in: in, count: c.count, notices: notices}
 	c.receiver = &receiver{

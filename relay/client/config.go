@@ -105,17 +105,9 @@ type Config struct {
 	// has its own result of state.Open.
 	Store inbox.State
 
-	// Durable makes letters a durable queue. It requires a Store, and applies to all letters there:
-	//
-	//   - The relay stores each letter before it delivers it. Send without NoWait, Flush and Shutdown wait for Stored at least.
-	//   - A queued letter that the relay refuses with [ErrQuota] or [ErrTemporary] is sent again until its deadline or for
-	//     7 days, whatever RetryTimeout says. Only letters that were already on their way can overtake it.
-	//   - A Send that waits for its receipt returns such a refusal instead.
-	//   - While a recipient has a letter that waits for room, queueing another for it waits for the context.
-	//   - With Standby or SharedIdentity, a handler is told when it may have been replaced; see [Client.Handle].
-	//
-	// If the relay's inbox is in memory, the Client logs a warning, and keeps letters until they are read.
-	// docs/services.md is the guide.
+	// Durable makes queueing a letter, Flush and Shutdown wait for room in a full inbox until their context ends. Otherwise they
+	// give up after two minutes without progress. It requires a Store, and exempts letters and log entries from RetryTimeout.
+	// The Client logs a warning if the relay's inbox is in memory. docs/services.md is the guide.
 	Durable bool
 
 	// ForgetEntries keeps unconfirmed log entries (package history) out of the Store, so that no
@@ -206,11 +198,12 @@ type Config struct {
 	// ended, the Client waits at least 4·BackoffMin, which doubles likewise.
 	BackoffMin, BackoffMax time.Duration
 
-	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with frame.CodeInternal
-	// or frame.CodeOverloaded, as it does when its database is down. It applies to letters, publications and log
-	// entries for which no call is waiting, to SendFile, and to subscriptions, rooms, watches and the readers of logs. After that,
-	// a reader ends, and each queued message gets one more attempt. Only the pauses between attempts count.
-	// The default is 2 minutes. If it is negative, the first such refusal is final. It does not limit Durable letters.
+	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with [ErrTemporary], as it does when
+	// its database is down. After that, a reader ends, and each queued message gets one more attempt. Time offline does not count.
+	// If it is negative, the first such refusal is final.
+	//
+	// For queued publications, SendFile, subscriptions, rooms, watches and the readers of logs, the default is 2 minutes. For
+	// queued letters and log entries it is 7 days, and it also limits how long a letter waits for room in an inbox.
 	RetryTimeout time.Duration
 
 	// # Limits
@@ -223,10 +216,11 @@ type Config struct {
 	// KeptMessages and KeptBytes limit the messages that have a receipt but are still pending
 	// (see the package comment). At the limit, the Client forgets the oldest ones that have
 	// been Handed for 15 s, or are Stored and not waiting for Until(Read). If there are none,
-	// Send blocks; in a handler only for a limited time (see [Client.Send]), after which the oldest are
-	// forgotten too. The defaults are 4,096 and 64 MiB. The same limits apply to the stored messages
-	// whose content stays in memory so that they can be sealed again (see [ErrUnreadable]). The Client logs
-	// one warning if letters that wait for Until(Read) block Send.
+	// Send blocks, or in a handler the oldest are forgotten too. The Client logs one warning if letters that
+	// wait for Until(Read) block Send. The defaults are 4,096 and 64 MiB.
+	//
+	// The same limits apply to the stored messages whose content stays in memory so that they can be sealed again (see
+	// [ErrUnreadable]), and to those that wait because the relay has refused one. Beyond the last, NoWait waits for a receipt.
 	KeptMessages, KeptBytes int
 
 	// These fields configure the token buckets that pace sending, in messages and in bytes per

@@ -4,9 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 )
 
 // A letter with a deadline has the content version u8 ‖ deadline u64 ms ‖ inner content (spec native.md, "Deadlines").
@@ -25,8 +27,8 @@ var errInvalidDeadline = errors.New("client: invalid deadline: it must be betwee
 // recipient discards it if its own clock or its relay's has reached t. Both report [ErrDeadline]. A handler that has
 // begun in time is not interrupted.
 //
-// The deadline is inside the letter, which must be sealed. A recipient of a release that has no such option never handles the
-// letter, and leaves it at the relay.
+// The deadline is inside the letter, which must be sealed. The relay learns the remaining time, rounded up to a power of two
+// minutes, and then deletes the letter, so that it takes no room from later ones.
 func Deadline(t time.Time) SendOption {
 	return func(o *sendOptions) {
 		if t.Before(time.UnixMilli(1)) || t.After(time.UnixMilli(maxDeadlineMillis)) {
@@ -35,6 +37,12 @@ func Deadline(t time.Time) SendOption {
 		// Without a monotonic reading, the time in which the machine sleeps counts too.
 		o.deadline = time.UnixMilli(t.UnixMilli())
 	}
+}
+
+// lifetimeFrame returns the frame that tells the relay for how long to keep a letter (spec native.md, "Lifetimes").
+func lifetimeFrame(id [16]byte, remaining time.Duration) *frame.Brep {
+	exponent := bits.Len64(uint64(max(remaining-1, 0) / time.Minute))
+	return &frame.Brep{Type: frame.TypeLifetime, ID: id, Payload: []byte{byte(exponent)}}
 }
 
 func wrapDeadline(inner crypto.Content, deadline time.Time) (crypto.Content, error) {

@@ -20,15 +20,16 @@ import (
 func dueIn(d time.Duration) SendOption { return Deadline(time.Now().Add(d)) }
 
 func TestLateLettersAreDiscarded(t *testing.T) {
+	const late = 90 * time.Second // after the deadline, but before the relay drops the letter
 	for name, c := range map[string]struct {
 		absent, busy time.Duration
 		config       func(*Config)
 	}{
-		"at the relay":          {absent: 2 * time.Minute},
-		"in the client's queue": {busy: 2 * time.Minute},
-		"slow clock":            {absent: 2 * time.Minute, config: skewed(-time.Hour)},
+		"at the relay":          {absent: late},
+		"in the client's queue": {busy: late},
+		"slow clock":            {absent: late, config: skewed(-time.Hour)},
 		"fast clock":            {config: skewed(2 * time.Minute)},
-		"slow clock, and the relay's time comes after the letter": {absent: 2 * time.Minute, config: func(cfg *Config) {
+		"slow clock, and the relay's time comes after the letter": {absent: late, config: func(cfg *Config) {
 			skewed(-time.Hour)(cfg)
 			cfg.StartOffline = true
 			cfg.Trace = &Trace{Connected: func(handshake.Relay) { time.Sleep(time.Second) }}
@@ -39,7 +40,7 @@ func TestLateLettersAreDiscarded(t *testing.T) {
 				return true
 			})(cfg)
 		}},
-		"held back by a relay that lies about the time": {absent: 2 * time.Minute, config: filterIncoming(func(f *frame.Brep) bool {
+		"held back by a relay that lies about the time": {absent: late, config: filterIncoming(func(f *frame.Brep) bool {
 			f.Payload = bytes.Replace(f.Payload, []byte(`"time":9`), []byte(`"time":8`), 1)
 			return f.Type != frame.TypeWaited
 		})},
@@ -49,7 +50,7 @@ func TestLateLettersAreDiscarded(t *testing.T) {
 				revoked, trace := revocations()
 				a, bob := r.client(testenv.NumberedIdentity(1), trace), testenv.NumberedIdentity(2)
 				deadline := time.Now().Add(time.Hour)
-				send(t, a, bob, "unlock", dueIn(time.Minute))
+				send(t, a, bob, "unlock", dueIn(61*time.Second))
 				_, err := a.Send(t.Context(), bob.Public(), File("plan", []byte("in time")), Deadline(deadline))
 				require.NoError(t, err)
 				time.Sleep(c.absent)

@@ -68,17 +68,13 @@
 // A Read receipt carries the recipient's signature, which
 // is verified; all other receipts are unverified claims of the relay.
 //
-// [Client.Send] may therefore return, for example with [Handed], while the message is still
-// pending. If it is refused or expires afterwards, Trace.Revoked is called.
+// The relay stores each letter before it delivers it. If it is not durable, [Client.Send] returns while the message is still
+// pending. If a message is refused or expires after its result, Trace.Revoked is called. A queued letter that the relay refuses
+// because its store fails or the inbox is full is sent again, in order; see [NoWait].
 //
-// A sealed message that never gets beyond Handed stays pending for its whole lifetime, which is
-// harmless because only clients that drop duplicates can receive it. An unsealed message may
-// have gone to a legacy session, which neither acknowledges nor drops duplicates. The Client
-// assumes so, and stops resending, if the message is still only Handed after 15 s on one
-// connection; by then a relay with an inbox would have stored it for an extended session. If
-// the connection breaks earlier, or a relay that is not durable has stored the message, a
-// legacy recipient may get it twice. This is the price of not losing messages to other
-// recipients.
+// An unsealed message may go to a legacy session, which neither acknowledges nor drops duplicates. Unless the recipient
+// is known to do both, the Client stops resending one that is still only Handed after 15 s on one connection, or whose recipient the
+// relay knows as a legacy client. A legacy recipient may get it twice only if a relay in memory restarts.
 //
 // The relay keeps an incoming letter until the application has consumed it (see
 // [Client.Messages] and [Client.Handle]). The Client then remembers its ID for 14 days (see
@@ -86,8 +82,7 @@
 // The relay delivers up to 256 unacknowledged letters or 8 MiB. Receipts keep arriving when
 // that window is full, so an application may send from its handler, or never read letters at
 // all. Letters that are unconsumed when the connection or the Client ends are delivered again
-// after the next login, in order. If the relay then has no room to store one that was only Handed,
-// its sender's [Trace].Revoked is called; [Until](Stored) rules that out.
+// after the next login, in order.
 //
 // As long as both Clients run, nothing is lost and nothing reaches the application twice, even
 // if connections are cut and relays are killed. With [Config].Store this also holds for a
@@ -100,9 +95,6 @@
 // a part of a batch; after a crash in that time they are sent again. Without a Store,
 // pending messages are lost with the Client, and the next Client gets a letter again if its
 // acknowledgement did not reach the relay.
-//
-// By default, a queued letter fails if its recipient's inbox stays full, or if the relay's store fails for minutes.
-// Config.Durable keeps it instead.
 //
 // These guarantees do not cover ephemeral messages, messages without an ID, or legacy
 // sessions. The relay forgets such a message once it has written it, so those in transit or

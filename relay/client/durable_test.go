@@ -54,7 +54,7 @@ func (q *jobQueue) startProducer(set ...func(*Config)) {
 		c.Durable = true
 		c.Store = q.state
 	}
-	q.producer = q.client(testenv.NumberedIdentity(1), allOf(append(set, isDurable, q.failed.watch, q.log.watch)...))
+	q.producer = q.client(testenv.NumberedIdentity(1), allOf(isDurable, q.failed.watch, q.log.watch, allOf(set...)))
 }
 
 // startWorker starts a worker, whose handler records a job after work has succeeded.
@@ -306,7 +306,7 @@ func TestDurableLetterEnds(t *testing.T) {
 	}
 }
 
-func TestDurableLetterIsSentAfterItWasOvertaken(t *testing.T) {
+func TestSmallLetterDoesNotOvertakeALargeOne(t *testing.T) {
 	withJobQueue(t, func(q *jobQueue) {
 		q.limit(relay.DialectLimits{InboxSenderBytes: 64 << 10})
 		time.Sleep(time.Minute)
@@ -329,7 +329,7 @@ func TestDurableLetterIsSentAfterItWasOvertaken(t *testing.T) {
 		paused.Done()
 		synctest.Wait()
 		worker := q.client(q.worker, nil)
-		for _, size := range []int{40 << 10, len("first"), len("small"), 40 << 10} {
+		for _, size := range []int{40 << 10, len("first"), 40 << 10, len("small")} {
 			require.Len(q, next(q, worker).Data, size)
 		}
 		require.Empty(q, q.failed.all())

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,7 +115,7 @@ func TestStoredFileWithoutRoom(t *testing.T) {
 		bob, data := testenv.NumberedIdentity(2), content(3*part)
 		r.storeFile(bob, data)
 		_, err := r.client(testenv.NumberedIdentity(1), nil).SendOrStoreFile(t.Context(), bob.Public(), source("g", data))
-		require.True(t, isFull(err), "%v", err)
+		require.True(t, errors.Is(err, ErrQuota), "%v", err)
 		b := r.receiver(bob, nil)
 		next(t, b.Client)
 		require.Zero(t, r.inboxLen(bob))

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -82,7 +83,7 @@ func (c *Client) awaitLetters(ctx context.Context) error {
 		switch {
 		case err == nil || isRefused(err, frame.CodeDenied): // a policy may forbid the signal
 			return nil
-		case !isFull(err):
+		case !errors.Is(err, ErrQuota):
 			return err
 		}
 		if err := c.pause(ctx, syncRetry); err != nil {

@@ -208,11 +208,11 @@ func TestNoticeOutlastsTheWorker(t *testing.T) {
 			r.start()
 			alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
 			a := r.client(alice, nil)
-			send(t, a, bob, "x", Deadline(time.Now().Add(time.Minute)))
+			send(t, a, bob, "x", dueIn(61*time.Second)) // the relay keeps it for two minutes
 			require.NoError(t, a.Close())
 			synctest.Wait() // until the relay knows that she is away, so that the notice has to be stored
 			if want == ErrDeadline {
-				time.Sleep(time.Minute)
+				time.Sleep(61 * time.Second)
 			}
 			db.failFor(10 * time.Second)
 			for range 2 {

@@ -2,13 +2,17 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -22,7 +26,8 @@ type notice struct {
 	card *crypto.Card // the recipient's current one; nil if the message was discarded
 	late bool         // it was discarded because of its deadline
 
-	again bool // it answers a repeat, so it must not pass for a duplicate of the first notice, which may have been read
+	refusals int  // how often the relay has refused it
+	again    bool // it answers a repeat, so it must not pass for a duplicate of the first notice, which may have been read
 }
 
 const (
@@ -73,6 +78,7 @@ type noticeWorker struct {
 	sender *sender
 	cards  *cardPublisher
 	files  *transfer.Manager
+	links  *exchange.Table
 
 	warned sync.Once
 	work   chan struct{} // with a capacity of one; signaled when the queue has jobs
@@ -150,9 +156,13 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}) {
 	done = make(chan struct{})
 	answer := func(err error) {
-		if isTemporary(err) || w.life.Reason() != nil {
+		switch {
+		case w.life.Reason() != nil:
 			a.Skip()
-		} else {
+		case errors.Is(err, ErrTemporary):
+			a.Skip()
+			w.discardLater(a, n)
+		default: // also if the sender has no room: one that never reads its mail would fill this inbox with skipped letters
 			a.Discard()
 		}
 		close(done)
@@ -161,8 +171,8 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		answer(nil)
 		return done
 	}
-	sent, err := w.sender.sendNotice(senderOf(&a.Frame), n)
-	queued := !isFull(err) && w.post(func(ctx context.Context) {
+	sent, _ := w.sender.sendNotice(senderOf(&a.Frame), n)
+	queued := w.post(func(ctx context.Context) {
 		var err error
 		if sent != nil { // otherwise an earlier job has waited for the same notice
 			err = w.secure(ctx, sent)
@@ -174,6 +184,24 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		close(done)
 	}
 	return done
+}
+
+// noticeBackoff spaces the attempts to send a notice after an outage of the relay.
+var noticeBackoff = retry.Backoff{Min: 10 * time.Second, Max: 10 * time.Minute, Jitter: retry.HalfJitter}
+
+// discardLater repeats discard after a while, unless the connection ends, since the next one brings the letter again.
+func (w *noticeWorker) discardLater(a *inbound.Arrival, n notice) {
+	link := w.links.Current()
+	if link == nil {
+		return
+	}
+	delay := noticeBackoff.Delay(n.refusals)
+	n.refusals++
+	time.AfterFunc(delay, func() {
+		if link.Context.Err() == nil {
+			w.post(func(context.Context) { w.discard(a, n) })
+		}
+	})
 }
 
 // secure waits for a notice's receipt. One that is only handed over goes into the Store, since that session may end while the

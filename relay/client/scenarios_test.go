@@ -138,7 +138,9 @@ func (s *scene) start() {
 	require.NoError(s.t, err)
 	ctx, cancel := context.WithCancel(s.t.Context())
 	go func() {
-		for errors.Is(worker.Handle(ctx, s.handle), errSceneHandler) {
+		// The handler goes on when it has lost the role, as one does that ignores its context.
+		handle := func(_ context.Context, l *client.Letter) error { return s.handle(ctx, l) }
+		for errors.Is(worker.Handle(ctx, handle), errSceneHandler) {
 		}
 	}()
 	s.worker = worker

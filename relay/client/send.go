@@ -122,38 +122,38 @@ func IdempotencyKey(key string) SendOption {
 // NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
 // Store if there is one. Send still blocks while the outbox is full or the recipient is
 // behind. Afterwards the context has no effect, and the result goes to Trace.Settled. Messages
-// that one goroutine sends to one recipient arrive in order. After a temporary failure of the
-// relay they are sent again (see Config.RetryTimeout). One that fails for good is dropped while
-// later ones go on, so leave NoWait out if a gap would matter.
+// that one goroutine sends to one recipient arrive in order. While the relay fails or the
+// recipient's inbox is full, they are sent again (see Config.RetryTimeout). One that fails for good
+// is dropped while later ones go on, so leave NoWait out if a gap would matter.
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
-// Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status: Handed
-// (the default), Stored or Read. If Send waits for Stored, the relay stores the message at once
-// even if the recipient is online; a message that is not sealed, only if the relay is durable.
+// Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status. By default they wait for the first
+// receipt, which is Stored, since the relay stores a letter before it delivers it. So only Until(Read) makes a difference.
 //
-// A lower Status is reported if no better one can be expected. In a legacy session that is
-// Written. It is Handed if there is no further receipt for 15 s and the message either is
-// unsealed, so that its recipient may never acknowledge it, or is evicted as described at
-// Config.KeptMessages.
+// A lower Status is reported if no better one can be expected. In a legacy session that is Written, and for a recipient that
+// uses MERK-BREP it is at most Stored. It is Handed instead of Stored if the relay has no inbox, has passed the letter
+// to a relay whose inbox is in memory, or is in memory itself and the letter is not sealed. It is Handed instead of Read if there is
+// no further receipt for 15 s, and the letter is evicted as described at Config.KeptMessages.
 func Until(s Status) SendOption { return func(o *sendOptions) { o.until = s } }
 
 // maxPayload is what relays accept by default (spec brep.md, "Frame").
 const maxPayload = store.MaxPayload
 
-// Send sends a message and waits for the first receipt (Handed, Stored or Read), or for the
-// one requested with [Until]. If the relay refuses the message, the error is a
+// Send sends a message and waits until the relay has stored it, or for the receipt
+// requested with [Until]. If the relay refuses the message, the error is a
 // [*RefusedError]. While offline, Send waits for a connection. After it returns, the content
 // may be modified, although the message may still be pending (see [Client.Pending]).
 //
-// If ctx is done first, Send returns ctx.Err() and the message is not sent again. After this
-// or any other error that occurs once the message is queued, it may or may not have arrived,
+// If ctx is done first, Send returns ctx.Err(), wrapped together with the refusal if the message was waiting for room. It is
+// not sent again. After this or any other error that occurs once the message is queued, it may or may not have arrived,
 // so sending the same content again can create a duplicate. If the Client ends, Send returns
 // the reason; with a Store, the message remains there and the next Client sends it.
 //
 // Messages to one recipient are sent in the order in which Send queued them. While that recipient
 // is connected but falling behind, Send waits before it queues more, which delays no other
 // recipient. The relay's quota is an error only if the recipient is absent, or has acknowledged
-// nothing for 10 s.
+// nothing for 10 s. While an earlier letter waits for room, Send waits behind it, and fails with [ErrQuota] after two
+// minutes without progress, unless Config.Durable is set.
 //
 // In a handler or the body of a [Client.Messages] loop, that wait delays all other senders. There it is
 // limited to 2 s in all for one recipient, or less while several are slow, plus 5 ms for each letter that the
@@ -161,8 +161,6 @@ const maxPayload = store.MaxPayload
 // *RefusedError. A service should log it and continue. Until a handler returns, the limit also applies to other
 // goroutines that send with its context. To wait without a limit, send from another goroutine with another context.
 // The wait for Until(Read) is limited only by ctx.
-//
-// Config.Durable changes what Send waits for, and when it gives up.
 func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content, options ...SendOption) (Receipt, error) {
 	if !c.work.Sends.Enter() {
 		return Receipt{}, ErrClosed

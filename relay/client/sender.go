@@ -59,11 +59,6 @@ func (s *sender) retrying(ctx context.Context, attempt func() error) error {
 	return policy.Do(ctx, new(retry.Outage), s.life.Done(), attempt)
 }
 
-// isFull reports whether the relay had no room to store a message.
-func isFull(err error) bool {
-	return isRefused(err, frame.CodeQuota) || isRefused(err, frame.CodeInboxFull) || isRefused(err, frame.CodeStorageFull)
-}
-
 func (s *sender) post(ctx context.Context, m *outbox.Message) (Receipt, error) {
 	if err := s.out.Enqueue(ctx, m); err != nil {
 		return Receipt{}, err

@@ -273,21 +273,33 @@ func (s *session) writeMessages(ctx context.Context) {
 			s.out.Release(m)
 			continue
 		}
-		if s.pacer.wait(ctx, &f) != nil {
-			return
+		frames := []*frame.Brep{&f}
+		if !m.Deadline.IsZero() && !m.IsEphemeral() && s.hasFeature(ctx, frame.FeatureDeadlines) {
+			frames = []*frame.Brep{lifetimeFrame(f.ID, time.Until(m.Deadline)), &f}
+		}
+		for _, f := range frames {
+			if s.pacer.wait(ctx, f) != nil {
+				return
+			}
 		}
 		if !s.out.MaySend(m) { // after the wait
 			continue
 		}
 		current, _ := s.role.get()
 		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
-		if s.conn.Send(ctx, &f) != nil {
+		if s.conn.Send(ctx, frames...) != nil {
 			return
 		}
 		if legacy {
 			s.out.Confirm(f.ID, outbox.Written)
 		}
 	}
+}
+
+// hasFeature waits for the relay's capabilities, and reports whether they list a feature.
+func (s *session) hasFeature(ctx context.Context, feature string) bool {
+	link, err := s.links.Link(ctx)
+	return err == nil && slices.Contains(link.Features, feature)
 }
 
 // sessionFlags returns the flags of a message that depend on the features and the role of the session.

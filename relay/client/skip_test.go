@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
@@ -73,25 +72,22 @@ func TestSkippedLettersBlockNothing(t *testing.T) {
 	})
 }
 
+// Skipped letters give their sender at most a window of room beyond its quota.
 func TestSkippingKeepsTheQuota(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		r.limit(relay.DialectLimits{InboxPerSender: 2})
 		limit := r.lastLimit()
-		revoked, trace := revocations()
-		a, bob := r.client(testenv.NumberedIdentity(1), trace), testenv.NumberedIdentity(2)
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
 		handleWith(t, r.client(bob, nil), ErrLater)
-		for range 3 {
-			_, err := a.Send(t.Context(), bob.Public(), Text("x"))
-			if err != nil { // the refusal has overtaken Handed
-				revoked <- err
-			}
+		for range 2 + windowLetters {
+			send(t, a, bob, "x")
 			synctest.Wait()
 		}
-		require.Equal(t, 2, r.inboxLen(bob))
-		require.Len(t, revoked, 1)
+		_, err := a.Send(t.Context(), bob.Public(), Text("x"))
+		require.ErrorIs(t, err, ErrQuota)
+		require.Equal(t, 2+windowLetters, r.inboxLen(bob))
 		require.Contains(t, limit.Load(), "InboxPerSender")
-		require.True(t, isRefused(<-revoked, frame.CodeQuota))
-		require.Equal(t, Read, send(t, a, bob, "needs no room", Until(Stored)).Status)
+		require.Equal(t, Read, send(t, r.client(testenv.NumberedIdentity(3), nil), bob, "from another sender", Until(Read)).Status)
 	})
 }
 
@@ -115,21 +111,4 @@ type slowReadStore struct{ inbox.Store }
 func (s slowReadStore) Entries(ctx context.Context, to inbox.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
 	time.Sleep(time.Second)
 	return s.Store.Entries(ctx, to, from)
-}
-
-// Until(Stored) falls back to live delivery when the inbox is full. The refused attempt must not
-// leave a backlog behind, which would send the second attempt to the inbox as well.
-func TestRefusedStoreLeavesNoBacklog(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		r.store = slowReadStore{r.store}
-		r.limit(relay.DialectLimits{InboxPerSender: 1})
-		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
-		send(t, a, bob, "x")
-		handleWith(t, r.client(bob, nil), ErrLater)
-		time.Sleep(time.Minute)
-		for range 3 {
-			require.Equal(t, Read, send(t, a, bob, "needs no room", Until(Stored)).Status)
-		}
-		require.Equal(t, 1, r.inboxLen(bob))
-	})
 }

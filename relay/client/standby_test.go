@@ -203,10 +203,12 @@ func TestRoleReturnsDuringAHandler(t *testing.T) {
 		phone, laptop := s.device(alice, shared), s.device(alice, shared)
 		send(t, s.device(testenv.NumberedIdentity(2)), alice, "keep me")
 		failed := errors.New("failed")
-		require.Equal(t, failed, phone.Handle(t.Context(), func(ctx context.Context, _ *Letter) error {
-			require.NoError(t, laptop.ClaimPrimary(ctx))
-			require.NoError(t, phone.ClaimPrimary(ctx))
-			time.Sleep(time.Second)
+		require.Equal(t, failed, phone.Handle(t.Context(), func(_ context.Context, l *Letter) error {
+			if l.Attempt == 1 { // whose error leaves the letter to the relay
+				require.NoError(t, laptop.ClaimPrimary(t.Context()))
+				require.NoError(t, phone.ClaimPrimary(t.Context()))
+				time.Sleep(time.Second)
+			}
 			return failed
 		}))
 		require.NoError(t, phone.Close())

@@ -126,7 +126,7 @@ func TestJournalWhileOffline(t *testing.T) {
 		time.Sleep(time.Second)
 		third := send(t, a, bob, "third", NoWait())
 		before := a.Pending()
-		require.NoError(t, a.Close())
+		require.Equal(t, &ShutdownError{Stored: 2, Dropped: 1, Err: ErrClosed}, a.Close())
 		require.ErrorIs(t, <-waiting, ErrClosed)
 		require.Equal(t, 1, ended, "the ephemeral one; the others have not")
 		require.Len(t, keys(t, store, outboxBucket, alice), 3)

@@ -148,6 +148,7 @@ func TestPublicationIsNotStored(t *testing.T) {
 				_, err := c.Publish(t.Context(), "a", []byte("x"), NoWait())
 				require.NoError(t, err)
 				require.Len(t, c.Pending(), 1)
+				require.ErrorIs(t, c.Close(), ErrClosed)
 			} else {
 				r.start()
 				publish(t, c, "b", "y")

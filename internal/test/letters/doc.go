@@ -1,6 +1,6 @@
 // Package letters tests that no letter is lost in silence, whatever options and faults meet. Several producers and workers
 // act at the same time, through public packages only, and never repeat a call because it has failed. A seed chooses their
-// options, the relays and the faults; an odd one sets Config.Durable.
+// options, the relays and the faults. Only one seed in five sets Config.Durable.
 //
 //	go test -tags medium ./internal/test/letters -v                           # 12 seeds, and how often each exception was used
 //	TEST_SEED=1000 go test -tags medium ./internal/test/letters -v -seeds 200 # other seeds; -trace prints every event
@@ -8,7 +8,8 @@
 // The parts are separate:
 //
 //   - model_test.go has the rules, and exceptions_test.go all that the specification excepts from them;
-//   - history_test.go records what has happened to each job, and judge_test.go applies the rules to that;
+//   - history_test.go and tap_test.go record what has happened to each job, and judge_test.go applies the rules to that;
+//   - drain_test.go checks the results of Flush, Shutdown and Close;
 //   - world_test.go chooses the relays, and faults_test.go what goes wrong;
 //   - program_test.go starts and stops the clients, which producer_test.go and worker_test.go use;
 //   - letters_test.go runs the seeds.

@@ -22,27 +22,31 @@ var exceptions = []struct {
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
 			isAway := w.since(b.job, b.job.producer(), stops, disconnected)
 			isUnreported := w.since(b.job, b.job.relays(), storeMisreports)
-			return w.mayVanish() && (b.job.unsealed || isAway || isUnreported)
+			mayVanish := w.mayVanish() || b.job.isLate(time.Now().Add(-time.Second))
+			return mayVanish && (b.job.unsealed || isAway || isUnreported)
 		},
 	},
 	{
-		"a producer without a Store has ended",
+		"a sender has crashed without a Store, or has lost it",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
-			accepted := b.job.lastAccepted()
-			return accepted != nil && !accepted.run.program.hasStore && accepted.run.pending[b.job.id]
+			run := b.job.calls[len(b.job.calls)-1].run
+			if accepted := b.job.lastAccepted(); accepted != nil {
+				run = accepted.run
+			}
+			return !run.program.hasStore && run.ending == crash || w.since(b.job, b.job.producer(), storeLost)
+		},
+	},
+	{
+		"a relay in memory has restarted, and the sender has ended without a Store",
+		[]rule{notLost}, func(w *world, b breach) bool {
+			run := b.job.lastAccepted().run
+			return w.layout == inMemory && w.since(b.job, b.job.relays(), relayDown) && !run.program.hasStore && run.ending != ""
 		},
 	},
 	{
 		"a letter that is not sealed gets no notice",
 		[]rule{callsEnd}, func(_ *world, b breach) bool {
 			return b.job.unsealed && b.job.ended(discarded)
-		},
-	},
-	{
-		"an outage or a silent link makes the recipient of an unsealed letter seem a legacy one",
-		[]rule{notLost}, func(w *world, b breach) bool {
-			isUnanswered := w.hasOutage(b.job, 10*time.Second) || w.since(b.job, b.job.producer(), longSilence)
-			return !w.durable && b.job.unsealed && isUnanswered
 		},
 	},
 	{
@@ -57,7 +61,7 @@ var exceptions = []struct {
 	{
 		"the sender's inbox has no room for a notice",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
-			isAway := w.since(b.job, b.job.producer(), stops, disconnected)
+			isAway := w.since(b.job, b.job.producer(), stops, disconnected) || b.job.stream.producer.config.Secondary
 			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
 			isCutOff := w.layout == aMesh && w.since(b.job, append(b.job.relays(), "the mesh"), relayDown, linkCut)
 			needsNotice := b.job.needsNotice() || w.since(b.job, b.job.worker(), storeLost)
@@ -112,9 +116,9 @@ var exceptions = []struct {
 		},
 	},
 	{
-		"an outage has outlasted RetryTimeout, so a notice waits for the next login",
-		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
-			return b.job.needsNotice() && w.hasOutage(b.job, time.Minute)
+		"a notice has reached one device of a sender, while the other has sealed the letter again",
+		[]rule{trueResult}, func(w *world, b breach) bool {
+			return errors.Is(b.err, client.ErrUnreadable) && b.job.stream.producer.config.SharedIdentity && w.sealings[b.job.id] > 1
 		},
 	},
 	{
@@ -127,7 +131,7 @@ var exceptions = []struct {
 			if b.job.ended(done) {
 				return hasRestarted
 			}
-			return w.mayVanish() && (hasRestarted || w.since(b.job, []string{"the mesh"}, linkCut))
+			return (w.mayVanish() || b.job.lifetime > 0) && (hasRestarted || w.since(b.job, []string{"the mesh"}, linkCut))
 		},
 	},
 	{"in a mesh, a letter that was stored on its way is overtaken", []rule{inOrder}, (*world).wasStoredOnItsWay},
@@ -146,12 +150,6 @@ var exceptions = []struct {
 		},
 	},
 	{
-		"a letter that was refused for a quota or an outage had been handed over",
-		[]rule{trueResult}, func(w *world, b breach) bool {
-			return !w.durable && (errors.Is(b.err, client.ErrQuota) || errors.Is(b.err, client.ErrTemporary))
-		},
-	},
-	{
 		"a letter was reported as evicted after one device had got it, and another device went on",
 		[]rule{inOrder}, func(w *world, b breach) bool {
 			isEvicted := slices.ContainsFunc(w.reports[b.job.id], func(r report) bool { return errors.Is(r.err, client.ErrQuota) })
@@ -159,9 +157,10 @@ var exceptions = []struct {
 		},
 	},
 	{
-		"unreadable letters leave no room for durable ones",
+		"in a cluster or a mesh, unreadable letters leave no room for others",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
-			return w.durable && w.hasSmallQuota() && w.happened(b.job.worker(), time.Time{}, storeLost) && !w.wasStored(b.job)
+			hasLostStore := w.happened(b.job.worker(), time.Time{}, storeLost)
+			return (w.layout == aCluster || w.layout == aMesh) && w.hasSmallQuota() && hasLostStore && !w.wasStored(b.job)
 		},
 	},
 	{
@@ -171,26 +170,18 @@ var exceptions = []struct {
 		},
 	},
 	{
-		"a durable letter was refused, and overtaken by one that was on its way",
+		"in a mesh, a letter was refused, and overtaken by one that was on its way",
 		[]rule{inOrder}, func(w *world, b breach) bool {
 			mayBeRefused := w.hasSmallQuota() || w.since(b.job, b.job.relays(), storeFails, relayDown)
-			return w.durable && mayBeRefused && w.wasOnItsWay(b.earlier.job, b.job)
+			return w.layout == aMesh && mayBeRefused && w.wasOnItsWay(b.earlier.job, b.job)
 		},
 	},
-}
-
-// hasOutage reports whether the store of one of a job's relays has failed for longer than d, since the job was sent.
-func (w *world) hasOutage(j *job, d time.Duration) bool {
-	return slices.ContainsFunc(w.periods, func(p *period) bool {
-		isLong := p.kind == storeFails && p.ended.time.Sub(p.began.time) > d
-		return isLong && slices.Contains(j.relays(), p.who) && j.calls[0].began.before(p.ended)
-	})
 }
 
 func (w *world) mayVanish() bool { return w.limits.InboxTTL > 0 || w.limits.DropOldest }
 
 func (w *world) hasSmallQuota() bool {
-	return w.limits.InboxPerSender > 0 || w.limits.InboxMessages > 0
+	return w.limits.InboxPerSender > 0 || w.limits.InboxMessages > 0 || w.limits.InboxSenderBytes > 0
 }
 
 func (w *world) wasStoredOnItsWay(b breach) bool {

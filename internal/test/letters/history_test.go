@@ -59,6 +59,7 @@ type job struct {
 type call struct {
 	job          *job
 	run          *run
+	content      string
 	began, ended moment
 	status       client.Status
 	err          error
@@ -68,6 +69,7 @@ var errRestOfBatch = errors.New("the batch has failed at this letter or an earli
 
 // A report is a call of Trace.Settled or Trace.Revoked.
 type report struct {
+	run    *run
 	hook   string
 	at     moment
 	status client.Status
@@ -166,11 +168,11 @@ func (h *history) finish(s *stream) {
 	s.finished = true
 }
 
-func (h *history) beginCall(r *run, j *job) *call {
+func (h *history) beginCall(r *run, j *job, letter client.Outgoing) *call {
 	h.trace("%s is sent: %+v", j.name, j.options)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := &call{job: j, run: r, began: h.now()}
+	c := &call{job: j, run: r, content: string(letter.Content.Data), began: h.now()}
 	j.calls = append(j.calls, c)
 	return c
 }
@@ -189,9 +191,6 @@ func (h *history) endCall(c *call, receipt client.Receipt, err error) {
 	if err == nil {
 		c.job.id = receipt.ID
 	}
-	if err == nil && c.run.ending != "" {
-		c.run.pending[receipt.ID] = true
-	}
 }
 
 func (h *history) report(r *run, hook string, receipt client.Receipt, err error) {
@@ -199,7 +198,7 @@ func (h *history) report(r *run, hook string, receipt client.Receipt, err error)
 	defer h.mu.Unlock()
 	if r.ending != crash {
 		h.trace("%s: %s of %x: %v, %v", r.program.name, hook, receipt.ID[:4], receipt.Status, err)
-		h.reports[receipt.ID] = append(h.reports[receipt.ID], report{hook, h.now(), receipt.Status, err})
+		h.reports[receipt.ID] = append(h.reports[receipt.ID], report{r, hook, h.now(), receipt.Status, err})
 	}
 }
 
@@ -219,6 +218,10 @@ func (h *history) beginHandling(r *run, l *client.Letter) *handling {
 	name, _, _ := strings.Cut(l.Text(), " ")
 	j := h.jobs[name]
 	j.id = l.ID
+	isAuthentic := l.From == j.stream.producer.config.Identity.Public() && r.client.Key() == j.stream.worker.key
+	if !isAuthentic || !slices.ContainsFunc(j.calls, func(c *call) bool { return c.content == l.Text() }) {
+		h.test.Errorf("%s has got %s with another sender, recipient or content than was sent", r.program.name, j.name)
+	}
 	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, began: h.now()}
 	j.handlings = append(j.handlings, started)
 	h.trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
@@ -237,15 +240,10 @@ func (h *history) endHandling(started *handling) bool {
 }
 
 func (h *history) endRun(r *run, how ending) {
-	pending := make(map[[16]byte]bool)
-	for _, p := range r.client.Pending() {
-		pending[p.ID] = true
-	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r.ending = how
 	r.ended = h.now()
-	r.pending = pending
 }
 
 func (h *history) hasCrashed(r *run) bool {

@@ -25,7 +25,7 @@ func (t *tally) String() string {
 }
 
 func (w *world) streams() (all []*stream) {
-	for _, p := range w.producers {
+	for _, p := range slices.Concat(w.producers, w.handlers) {
 		all = append(all, p.streams...)
 	}
 	return all

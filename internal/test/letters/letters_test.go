@@ -34,13 +34,6 @@ func TestLetters(t *testing.T) {
 	t.Log(used)
 }
 
-// TestKeptSeeds runs seeds whose fault has no test of its own. A change to the simulation gives them other steps.
-func TestKeptSeeds(t *testing.T) {
-	testenv.Long(t)
-	runSeed(t, 950752890, newTally()) // a mesh reported not-here for resealed letters that it was still delivering
-	runSeed(t, 586110496, newTally()) // notices that were stored first evicted each other
-}
-
 func runSeed(t *testing.T, seed uint64, used *tally) {
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {
 		t.Setenv("TEST_SEED", fmt.Sprint(seed))

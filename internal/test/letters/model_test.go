@@ -20,8 +20,6 @@ const (
 	onlyOnce   rule = "a letter is handled to its end only once"
 	trueResult rule = "every result is true, or says that the outcome is unknown"
 	callsEnd   rule = "every call ends once the faults have stopped"
-
-	// These apply with Config.Durable.
 	notDropped rule = "an accepted letter is not dropped for a quota or an outage"
 	neverRuns  rule = "a letter that was refused for lack of room never runs, unless the error says so"
 )
@@ -41,6 +39,7 @@ func (h *history) breaches(s *stream) (all []breach) {
 		finals, results := j.finals(), h.results(j)
 		if accepted := j.lastAccepted(); accepted != nil {
 			isTold := slices.ContainsFunc(results, func(r report) bool { return r.err != nil && accepted.began.before(r.at) })
+			isTold = isTold || accepted.run.dropped[j]
 			if !isTold && !j.ended(done) && !(j.unsealed && j.ended(discarded)) {
 				all = append(all, breach{rule: notLost, job: j})
 			}
@@ -66,14 +65,12 @@ func (h *history) breaches(s *stream) (all []breach) {
 		if slices.ContainsFunc(j.calls, func(c *call) bool { return c.ended.number == 0 }) {
 			all = append(all, breach{rule: callsEnd, job: j})
 		}
-		if s.producer.config.Durable {
-			all = append(all, durableBreaches(j, results)...)
-		}
+		all = append(all, refusalBreaches(j, results)...)
 	}
 	return all
 }
 
-func durableBreaches(j *job, results []report) (all []breach) {
+func refusalBreaches(j *job, results []report) (all []breach) {
 	for _, r := range results {
 		isFull := errors.Is(r.err, client.ErrQuota)
 		switch {
@@ -81,8 +78,6 @@ func durableBreaches(j *job, results []report) (all []breach) {
 			all = append(all, breach{rule: notDropped, job: j, err: r.err})
 		case isFull && len(j.handlings) > 0 && len(j.calls) == 1 && !strings.Contains(r.err.Error(), "outcome is unknown"):
 			all = append(all, breach{rule: neverRuns, job: j})
-		case r.err == nil && r.status == client.Handed:
-			all = append(all, breach{rule: trueResult, job: j})
 		}
 	}
 	return all
@@ -92,7 +87,9 @@ func durableBreaches(j *job, results []report) (all []breach) {
 func (j *job) isTrue(r report) bool {
 	switch {
 	case r.err == nil && r.status == client.Read:
-		return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == done && h.ended.before(r.at) })
+		return j.wasDoneBefore(r.at)
+	case r.err == nil && r.status == client.Handed && !j.unsealed: // a mesh says so if the receipt of its recipient comes first
+		return j.until < client.Read && j.wasDoneBefore(r.at)
 	case r.err == nil:
 		return r.status >= j.until || r.status == client.Queued && j.noWait || j.unsealed
 	case errors.Is(r.err, client.ErrDeadline):
@@ -133,6 +130,10 @@ func (j *job) lastAccepted() *call {
 func (j *job) finals() []*handling {
 	isOpen := func(h *handling) bool { return h.ended.number == 0 || !h.result.isFinal() }
 	return slices.DeleteFunc(slices.Clone(j.handlings), isOpen)
+}
+
+func (j *job) wasDoneBefore(at moment) bool {
+	return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == done && h.ended.before(at) })
 }
 
 func (j *job) ended(with result) bool {

@@ -5,13 +5,14 @@ package letters
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// A producer sends a stream of jobs to each worker.
+// A producer sends streams of jobs to each worker.
 type producer struct {
 	*program
 	streams []*stream
@@ -37,7 +38,9 @@ func newProducer(w *world, index int) *producer {
 	p.config.Secondary = role == "secondary"
 	w.note("%s: store %v, pending %d, %s", p.name, p.hasStore, p.config.PendingMessages, role)
 	for _, to := range w.workers {
-		p.streams = append(p.streams, &stream{name: fmt.Sprint("p", index, to.name), producer: p, worker: to, dice: d.split()})
+		for i := range pick(d, 1, 1, 1, 3) {
+			p.streams = append(p.streams, &stream{name: fmt.Sprint("p", index, to.name, "g", i), producer: p, worker: to, dice: d.split()})
+		}
 	}
 	return p
 }
@@ -56,7 +59,7 @@ func (s *stream) produce() {
 		time.Sleep(time.Duration(d.Int64N(int64(faultyTime / 6))))
 		o := chooseOptions(d)
 		count := pick(d, 1, 1, 1, 3, 3, 12)
-		if d.oneIn(100) {
+		if d.oneIn(150) {
 			count = 300 // more than a window
 		}
 		var jobs []*job
@@ -87,6 +90,7 @@ type options struct {
 	inBatch  bool
 	unsealed bool
 	keyed    bool
+	padding  int           // bytes of content
 	lifetime time.Duration // until its deadline, or zero
 	timeout  time.Duration // of the call, or zero
 }
@@ -98,6 +102,7 @@ func chooseOptions(d dice) options {
 	if o.unsealed && !o.noWait && o.until > client.Handed { // if it is discarded, the call could wait for 7 days
 		o.timeout = 30 * time.Second
 	}
+	o.padding = pick(d, 0, 0, 0, 100, 6000)
 	o.inBatch = o.noWait && d.oneIn(2)
 	o.keyed = !o.unsealed && d.oneIn(3)
 	if !o.unsealed && d.oneIn(5) {
@@ -124,6 +129,7 @@ func (j *job) outgoing() client.Outgoing {
 		options = append(options, client.Deadline(j.deadline))
 	}
 	text := fmt.Sprint(j.name, " ", time.Now().UnixMilli()) // so that a later repeat has another content
+	text += strings.Repeat(j.name, j.padding/len(j.name))
 	return client.Outgoing{To: j.stream.worker.key, Content: client.Text(text), Options: options}
 }
 
@@ -149,8 +155,12 @@ func (s *stream) send(j *job) {
 		return
 	}
 	defer cancel()
-	w, letter := s.producer.world, j.outgoing()
-	c := w.beginCall(r, j)
+	r.send(ctx, j)
+}
+
+func (r *run) send(ctx context.Context, j *job) {
+	w, letter := r.program.world, j.outgoing()
+	c := w.beginCall(r, j, letter)
 	receipt, err := r.client.Send(ctx, letter.To, letter.Content, letter.Options...)
 	w.endCall(c, receipt, err)
 }
@@ -165,8 +175,9 @@ func (s *stream) sendBatch(jobs []*job) {
 	var letters []client.Outgoing
 	var calls []*call
 	for _, j := range jobs {
-		letters = append(letters, j.outgoing())
-		calls = append(calls, w.beginCall(r, j))
+		letter := j.outgoing()
+		letters = append(letters, letter)
+		calls = append(calls, w.beginCall(r, j, letter))
 	}
 	receipts, err := r.client.SendBatch(ctx, letters)
 	for i, c := range calls {
@@ -178,11 +189,10 @@ func (s *stream) sendBatch(jobs []*job) {
 	}
 }
 
-// flush ignores its result, which is about all streams. Each job has a result of its own.
 func (s *stream) flush() {
 	if r, ctx, cancel := s.begin(0); r != nil {
 		defer cancel()
 		s.producer.world.trace("%s calls Flush", s.name)
-		_ = r.client.Flush(ctx)
+		r.checkDrain("Flush", func() error { return r.client.Flush(ctx) })
 	}
 }

@@ -43,7 +43,7 @@ type run struct {
 	// These are guarded by history.mu.
 	ending  ending // empty while it runs
 	ended   moment
-	pending map[[16]byte]bool // the letters that its client may still have had to send
+	dropped map[*job]bool // the jobs that an error of Shutdown or Close has counted
 }
 
 type ending string
@@ -75,7 +75,7 @@ func (p *program) current() *run {
 func (p *program) start() {
 	w := p.world
 	w.note("%s starts", p.name)
-	r := &run{program: p}
+	r := &run{program: p, dropped: make(map[*job]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	config := p.config
 	if p.hasStore {
@@ -128,8 +128,9 @@ func (p *program) stop(how ending) {
 	case shutDown:
 		ctx, cancel := context.WithTimeout(r.ctx, 30*time.Second)
 		defer cancel()
-		err := r.client.Shutdown(ctx)
-		w.note("Shutdown of %s returns %v", p.name, err)
+		r.checkDrain("Shutdown", func() error { return r.client.Shutdown(ctx) })
+	case closed:
+		r.checkDrain("Close", r.client.Close)
 	}
 	_ = r.client.Close()
 	r.cancel()

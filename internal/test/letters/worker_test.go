@@ -22,6 +22,14 @@ type worker struct {
 	handlers  int
 	mayRepeat int
 	results   []result // that its handlers have before the final one
+
+	// relaying has a stream for each device and each stream of jobs, since a worker handles those in order.
+	relaying map[relayingKey]*stream
+}
+
+type relayingKey struct {
+	device *program
+	origin *stream
 }
 
 // A result is what a handler returns.
@@ -42,6 +50,7 @@ type step struct {
 	takes  time.Duration
 	result result
 	delay  time.Duration // of a retry
+	sends  *options      // how the handler sends a job of its own, or nil
 }
 
 var errJobFailed = errors.New("the job has failed")
@@ -72,13 +81,33 @@ func (k *worker) plan(d dice, among int) (steps []step) {
 		return pick(d, 0, 10*time.Millisecond)
 	}
 	for len(k.results) > 0 && d.oneIn(4+among) {
-		steps = append(steps, step{takes(), pick(d, k.results...), pick(d, 0, time.Second, 5*time.Second, 40*time.Second)})
+		steps = append(steps, step{takes: takes(), result: pick(d, k.results...), delay: pick(d, 0, time.Second, 5*time.Second, 40*time.Second)})
 	}
 	final := done
 	if d.oneIn(10) {
 		final = discarded
 	}
-	return append(steps, step{takes: takes(), result: final})
+	last := step{takes: takes(), result: final}
+	if d.oneIn(5) {
+		last.sends = &options{until: client.Handed, noWait: d.oneIn(2)}
+	}
+	return append(steps, last)
+}
+
+// addRelaying lets the handlers send jobs to another worker, or to their own.
+func (k *worker) addRelaying(to *worker) {
+	k.relaying = make(map[relayingKey]*stream)
+	for _, device := range k.devices {
+		p := &producer{program: device}
+		for _, from := range k.world.producers {
+			for _, origin := range from.streams {
+				s := &stream{name: device.name + origin.name, producer: p, worker: to, finished: true}
+				k.relaying[relayingKey{device, origin}] = s
+				p.streams = append(p.streams, s)
+			}
+		}
+		k.world.handlers = append(k.world.handlers, p)
+	}
 }
 
 // work handles jobs until the run ends. After a handler's error, it calls Handle again.
@@ -102,6 +131,9 @@ func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
 	case <-time.After(h.takes):
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+	if h.sends != nil {
+		r.send(ctx, k.world.newJob(k.relaying[relayingKey{r.program, h.job.stream}], *h.sends, []step{{result: done}}))
 	}
 	if h.result != done {
 		select {

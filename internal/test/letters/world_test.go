@@ -58,6 +58,7 @@ type world struct {
 	meshLinks *relaytest.Network
 	producers []*producer
 	workers   []*worker
+	handlers  []*producer // the workers' devices, as far as they send
 	programs  []*program
 
 	exposed    chan *program // a worker whose handler is about to return; see causeFaults
@@ -67,7 +68,7 @@ type world struct {
 func newWorld(t *testing.T, seed uint64) *world {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	w := &world{t: t, dice: d, exposed: make(chan *program), layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
-	w.durable = seed%2 == 1
+	w.durable = seed%5 == 4
 	w.history.init(t)
 	if d.oneIn(3) {
 		w.limits.InboxPerSender = pick(d, 4, 20, 300)
@@ -76,17 +77,23 @@ func newWorld(t *testing.T, seed uint64) *world {
 		w.limits.InboxMessages = pick(d, 10, 50)
 		w.limits.DropOldest = d.oneIn(2)
 	}
+	if d.oneIn(5) {
+		w.limits.InboxSenderBytes = pick[int64](d, 16<<10, 200<<10)
+	}
 	if d.oneIn(6) {
 		w.limits.InboxTTL = time.Minute
 	}
-	w.note("%s; per sender %d, per inbox %d, evicts %v, lifetime %v; durable clients: %v",
-		w.layout, w.limits.InboxPerSender, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL, w.durable)
+	w.note("%s; per sender %d and %d bytes, per inbox %d, evicts %v, lifetime %v; durable clients: %v", w.layout,
+		w.limits.InboxPerSender, w.limits.InboxSenderBytes, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL, w.durable)
 	w.addHosts()
 	for i := range 1 + d.IntN(2) {
 		w.workers = append(w.workers, newWorker(w, i))
 	}
 	for i := range 2 + d.IntN(2) {
 		w.producers = append(w.producers, newProducer(w, i))
+	}
+	for i, k := range w.workers {
+		k.addRelaying(w.workers[(i+1)%len(w.workers)])
 	}
 	return w
 }

@@ -125,7 +125,8 @@ func TestEntryLeavesTheQueueBeforeItsResultIsKnown(t *testing.T) {
 			for range 8 { // waking several takes long enough for the first to run
 				callers.Go(func() {
 					assert.ErrorIs(w, entry.wait(w.Context()), client.ErrReadOnly)
-					assert.NoError(w, log.parts.Work.Queue.Wait(noWaiting), "the entry is still queued")
+					_, err := log.parts.Work.Queue.Wait(noWaiting)
+					assert.NoError(w, err, "the entry is still queued")
 				})
 			}
 			synctest.Wait()

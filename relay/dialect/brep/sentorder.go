@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// This file keeps a sender's order when a message fails and is sent again (spec native.md, "Temporary failures").
+// This file keeps a sender's order when a message fails and is sent again (spec native.md, "Order").
 // A message is checked against the outcomes in the history. If its predecessor has none yet, it names that, and the
 // inbox checks it; see inbox.Turn.
 

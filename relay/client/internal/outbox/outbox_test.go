@@ -15,7 +15,7 @@ import (
 func message(id byte, size int) *Message {
 	return &Message{
 		Frame: frame.Brep{Type: frame.TypeSealed, ID: [16]byte{id}, Payload: make([]byte, size)},
-		Made:  time.Now(), Until: Handed, Awaited: true, settled: make(chan struct{}),
+		Made:  time.Now(), Until: Handed, Awaited: true,
 	}
 }
 
@@ -26,16 +26,13 @@ func TestOutboxBounds(t *testing.T) {
 	o := New(small)
 	defer o.Close(io.EOF)
 	for id := range byte(20) {
-		for _, p := range []*Message{message(id, 300), message(id+100, 300)} { // 840 bytes
-			full, err := o.tryAdd(t.Context(), p)
-			require.NoError(t, err)
-			require.Nil(t, full.changed)
-		}
-		full, err := o.tryAdd(t.Context(), message(200, 300))
+		require.NoError(t, o.Enqueue(t.Context(), message(id, 300)))
+		require.NoError(t, o.Enqueue(t.Context(), message(id+100, 300))) // 840 bytes
+		blocked, err := o.tryAdd(&admission{m: message(200, 300)})
 		require.NoError(t, err)
-		require.NotNil(t, full.changed)
+		require.NotNil(t, blocked)
 		o.Confirm([16]byte{id}, Read)
-		<-full.changed
+		<-blocked.changed
 		o.Confirm([16]byte{id + 100}, Read)
 	}
 }

@@ -63,7 +63,10 @@ func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
 		}
 	}
 	switch {
-	case !errors.Is(err, cause.ErrTemporary), class == ephemeral, m.hasCaller(), m.place <= m.lane.lastChance:
+	case !errors.Is(err, cause.ErrTemporary), class == ephemeral, m.hasCaller():
+		return time.Time{}
+	case class == transient && m.reported: // nobody would repeat it
+	case m.place <= m.lane.lastChance:
 		return time.Time{}
 	case class == transient:
 		return since.Add(o.cfg.OtherRetry)
