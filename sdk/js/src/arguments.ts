@@ -62,7 +62,7 @@ export function checkConfiguration(options: ClientOptions): void {
   check('the option url', options.url, aServerList);
   checkOptions(options, {
     secondary: aFlag, standby: aFlag, sharedIdentity: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
-    fetchesFiles: aFlag,
+    fetchesFiles: aFlag, acceptUnsealed: aFlag, discardUnreadable: aFlag, shareToken: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction), retryTimeout: anAmount,
     sealedOnly: aFlag, durable: aFlag, mayRepeat: aRepeatLimit,
   });

@@ -2,7 +2,7 @@ import { anySignal, untilAborted } from './util/abort.js';
 import { Acks } from './inbound/acks.js';
 import { aDelay, aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './session/attach.js';
-import { fromHex } from './util/bytes.js';
+import { fromHex, hex } from './util/bytes.js';
 import { Capabilities, type Lifetimes, lifetimesOf } from './session/capabilities.js';
 import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
 import {
@@ -121,6 +121,7 @@ export class Client extends Emitter<ClientEvents> {
   private login: Promise<void> | undefined; // pending until the session's card is published
   private warned = false;
   private warnedOfMemory = false;
+  private warnedOfUnsealed = false;
   private readonly standby: boolean;
   private lacksRole = false; // as a standby client, in its latest session
   private heldRoleAt = -Infinity; // when the latest session ended, if it was the primary one
@@ -184,10 +185,11 @@ export class Client extends Emitter<ClientEvents> {
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
       seen: new Seen({ storage, prefix: of('seen'), batchPrefix: of('seenbatch'), mayRepeat: options.mayRepeat ?? 0, onError }),
-      acks: this.acks, role: this.role, onError, stopsListeners: Boolean(options.durable) && this.standby,
+      acks: this.acks, role: this.role, onError, stopsListeners: this.standby,
       looksAhead: () => options.acceptFile !== undefined || this.groupKeys.consent.isPossible || this.groups.length > 0,
+      crowding: () => this.receiver.crowding(),
       senderQuota: () => this.relay.senderQuota,
-      open: (f, secondary) => this.receiver.open(f, secondary),
+      open: (f, session) => this.receiver.open(f, session),
       discardAgain: (f) => this.receiver.discardAgain(f),
       deliver: (delivery, opened) => this.receiver.deliver(delivery, opened),
     });
@@ -261,17 +263,24 @@ export class Client extends Emitter<ClientEvents> {
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
       patience, lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
-      relay: this.relay, sealedOnly: Boolean(options.sealedOnly),
+      relay: this.relay, acceptUnsealed: Boolean(options.acceptUnsealed), sealedOnly: Boolean(options.sealedOnly),
+      discardUnreadable: Boolean(options.discardUnreadable),
+      isManualContact: (key) => options.x25519?.(key) !== undefined,
       hasSent: (id) => this.outbox.find(id) !== undefined,
       onLetter: (letter) => this.deliver(letter),
       onListenerFailure: ({ id, from }, err) => {
         this.logIfUnheard('error', `a listener has failed to handle the message ${id} from ${from} (${err.message})`);
       },
       onUnreadable: (message) => this.warn('unreadable', message, message.error),
+      onUnsealed: (err) => {
+        if (!this.warnedOfUnsealed) this.logIfUnheard('error', err.message); // only once, since anybody can send such messages
+        this.warnedOfUnsealed = true;
+        onError(err);
+      },
     });
     this.connection = new Connection({
       identity, storage, credentials, servers: this.known, role: this.role, asksStandby: this.standby,
-      allowLegacy: options.allowLegacy ?? false,
+      allowLegacy: options.allowLegacy ?? false, shareToken: Boolean(options.shareToken),
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
       onPace: (fast) => this.requests.tell('set_pace', { fast }),
@@ -297,6 +306,14 @@ export class Client extends Emitter<ClientEvents> {
   /** Whether the client is secondary at the moment. A change is followed by a `connected` event. */
   get secondary(): boolean {
     return this.role.secondary || this.lacksRole;
+  }
+
+  /**
+   * How many messages wait at the relay that this client cannot read, as far as its present session has seen. See the event
+   * `unreadable` and the option `discardUnreadable`.
+   */
+  get unreadableCount(): number {
+    return this.receiver.leftUnread.size;
   }
 
   /**
@@ -441,8 +458,8 @@ export class Client extends Emitter<ClientEvents> {
    * that the relay has no room for rejects with `quota` or `inbox-full`.
    *
    * It rejects with `too-large` if the message exceeds 4 MiB once padded and sealed, with `card`
-   * if the recipient's card cannot be trusted, and with the relay's code if the relay refuses
-   * it.
+   * if the recipient's card cannot be trusted or it uses MERK-BREP (with the detail `legacy-recipient`), and with the relay's
+   * code if the relay refuses it.
    */
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
     checkSend(options);
@@ -748,7 +765,7 @@ export class Client extends Emitter<ClientEvents> {
     return lifetimesOf(await this.capabilities());
   }
 
-  /** Renews the authorization of the connection with a token. */
+  /** Renews the authorization of the connection with a token. It rejects with `denied` at a relay that gets no `token`. */
   async authorize(token: string): Promise<void> {
     check('the token', token, aString);
     await this.requests.ask('auth', { token });
@@ -865,6 +882,7 @@ export class Client extends Emitter<ClientEvents> {
     signal.addEventListener('abort', () => {
       this.session = undefined;
       this.requests.disconnect();
+      this.receiver.leftUnread.clear(); // the next session gets them again
       if (this.standby) this.inbox.surrender();
       this.heldRoleAt = session.secondary ? -Infinity : performance.now();
     });
@@ -913,6 +931,7 @@ export class Client extends Emitter<ClientEvents> {
   private changeRole(session: Session): void {
     if (session.secondary) {
       this.inbox.surrender();
+      this.receiver.leftUnread.clear();
     } else {
       this.filesIn.rewind();
       this.groupKeys.promoted();
@@ -953,7 +972,10 @@ export class Client extends Emitter<ClientEvents> {
   private async receive(f: Frame, session: Session): Promise<void> {
     try {
       if (isChannelFrame(f)) return await this.channelPort.user?.receive(f);
-      if (isLetter(f.type)) return await this.inbox.receive(f, session);
+      if (isLetter(f.type)) {
+        this.contacts.heardFrom(hex(f.sender));
+        return await this.inbox.receive(f, session);
+      }
       switch (f.type) {
         case Type.receipt:
           return await this.sender.receipt(f, session);

@@ -20,7 +20,7 @@ export type RelayCode = Exclude<(typeof relayCodes)[number], ''> | `code-${numbe
  * - `key-mismatch`: the key of the relay, or of a json peer, differs from the pinned or remembered one
  * - `legacy-relay`: the relay supports only handshake v1, which is not allowed
  * - `legacy-session`: the operation is not available after handshake v1
- * - `card`: a contact's card is forged, rolled back, withheld or expired
+ * - `card`: a contact's card is forged, rolled back, withheld or expired, or the contact's client cannot have one
  * - `identity`: an identity is damaged, or cannot be exported
  * - `disconnected`: there is no connection, or it ended before the answer
  * - `timeout`, `aborted`, `closed`: time ran out, the caller gave up, or the client was closed

@@ -9,6 +9,7 @@ import type { Identity, Key } from './crypto/identity.js';
 import { openSealed, type OpenKey, type Suite } from './crypto/seal.js';
 import { openSigned } from './crypto/signed.js';
 import { malformed, SottoError } from './errors.js';
+import { isSubstitute, markID } from './inbound/acks.js';
 import { localName, wireName } from './transfer/filename.js';
 import { type Frame, Type } from './wire/frame.js';
 import { decodeSealed } from './wire/payload.js';
@@ -85,7 +86,7 @@ export class Letter {
     time = new Date(),
     /** The sender's deadline, which had not passed when the listeners were called. */
     readonly deadline?: Date,
-    /** Starts at 1, and grows with each `retryAfter`. A new Client starts again. */
+    /** Starts at 1, and grows with each `retryAfter` and each failure of a listener. A new Client starts again. */
     readonly attempt = 1,
     signal?: AbortSignal,
   ) {
@@ -94,7 +95,7 @@ export class Letter {
   }
 
   /**
-   * With the option `durable` and `standby` or `sharedIdentity`, it is aborted when the client loses the primary role or its
+   * With the option `standby` or `sharedIdentity`, it is aborted when the client loses the primary role or its
    * connection, since another client may then get the message. A listener that fails after that leaves the message to the
    * relay, and one that returns has still handled it. A link that goes silent is noticed only by its heartbeat.
    */
@@ -162,5 +163,7 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
 export function letterOf(f: Frame, opened: Opened, attempt = 1, signal?: AbortSignal): Letter {
   const time = new Date(f.time ?? Date.now());
   const deadline = opened.deadline === undefined ? undefined : new Date(opened.deadline);
-  return new Letter(hex(f.sender), hex(f.id), opened.protection, opened.content, opened.suite, time, deadline, attempt, signal);
+  // An application that remembers ids would otherwise take the real letter for a repeat.
+  const id = isSubstitute(f) ? markID(f.id, false) : f.id;
+  return new Letter(hex(f.sender), hex(id), opened.protection, opened.content, opened.suite, time, deadline, attempt, signal);
 }

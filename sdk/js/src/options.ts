@@ -35,7 +35,7 @@ export interface ClientOptions {
   /**
    * Makes messages a durable queue, and requires `storage`. The relay stores each message before it delivers it, and `flush`,
    * `shutdown` and a `send` that waits for a receipt wait for `stored` at least. A queued message is sent again while the relay
-   * fails or has no room, until its deadline or for 7 days. With `standby` or `sharedIdentity`, see also `Letter.signal`.
+   * fails or has no room, until its deadline or for 7 days.
    * Default: false.
    */
   durable?: boolean;
@@ -70,10 +70,21 @@ export interface ClientOptions {
    */
   fetchesFiles?: boolean;
   /**
-   * Discards every message that is not sealed, with an `error` event whose detail is `not-sealed`. A relay can make up an
-   * unsigned message from any sender, and repeat a signed one. Default: false.
+   * Passes messages that are not sealed to the listeners too. A relay can make up an unsigned message from any sender, and
+   * repeat a signed one, so check `Letter.protection`. By default they stay at the relay, with an `error` event whose detail is
+   * `not-sealed`, unless `x25519` or `allowLegacy` admits them.
+   */
+  acceptUnsealed?: boolean;
+  /**
+   * Deletes every message that is not sealed, whatever other options admit, with an `error` event whose detail is `not-sealed`.
+   * Default: false.
    */
   sealedOnly?: boolean;
+  /**
+   * Deletes the messages of the event `unreadable`, instead of leaving them at the relay. Set it only if no other device has
+   * keys of this identity. Default: false.
+   */
+  discardUnreadable?: boolean;
   /**
    * Accepts that up to so many messages, including those being handled, reach the listeners again after a crash or in another
    * tab. The ids of handled messages are then stored in batches, which is much faster. From 1 to 10,000. By default, each
@@ -84,21 +95,25 @@ export interface ClientOptions {
   WebSocket?: WebSocketClass;
   /**
    * Allows relays that support only handshake v1. They are not authenticated and cannot carry
-   * sealed messages.
+   * sealed messages, so all messages from such a relay reach the listeners.
    */
   allowLegacy?: boolean;
   /**
-   * The access token for a private relay. It is sent in the URL's query. A string goes to every
-   * relay that the client uses, including discovered ones.
+   * The access token for a private relay. It is sent in the URL's query, and only to the relays in `url`.
    * A function is called with the relay's URL for every connection, and again after a token has expired.
    */
   token?: Token;
+  /**
+   * Presents the token to added and discovered relays too. Set it in a private mesh that no stranger can link with, or if
+   * `token` is a function that returns each relay's own. Default: false.
+   */
+  shareToken?: boolean;
   /** Extra HTTP headers for a proxy in front of the relays in `url`. In a browser, the constructor throws. */
   headers?: ExtraHeaders;
   /**
    * Returns a contact's separate X25519 key (32 bytes), as MERK-BREP users exchange by hand.
-   * Messages to that contact are then `encrypted` instead of `sealed`. Return undefined for all
-   * other contacts.
+   * Messages to that contact are then `encrypted` instead of `sealed`, and its `signed` and `encrypted` messages reach the
+   * listeners. Return undefined for all other contacts.
    */
   x25519?(contact: Key): Bytes | undefined;
   /** Decides whether to accept a file sent with `sendFile`. Default: 'later'. */
@@ -143,7 +158,8 @@ export interface ClientEvents {
   /**
    * A message arrived. Messages are delivered one at a time, and wait while there is no
    * listener. A message is acknowledged once all listeners have returned and their promises have
-   * resolved. If one fails, the message is redelivered after the next login.
+   * resolved. If one fails, all are called again after a growing pause, while that sender's later messages wait.
+   * After ten attempts, which take about two minutes, the message stays at the relay until the next login.
    */
   message: Letter;
   /**
@@ -157,7 +173,10 @@ export interface ClientEvents {
    * may be unknown to this client: that of a file, or of a message from an earlier run or another tab.
    */
   refused: Receipt & { error: SottoError };
-  /** A message cannot be read here, and stays at the relay. Without a listener it is an `error` event. */
+  /**
+   * A message cannot be read here. It stays at the relay, and counts in `unreadableCount`, unless `discardUnreadable` is set.
+   * Without a listener it is an `error` event.
+   */
   unreadable: Unreadable;
   /** At a login, the local clock was over 5 minutes off the relay's. Without a listener it is an `error` event. */
   clock: ClockSkew;
@@ -180,7 +199,8 @@ export interface ClientEvents {
   warning: Warning;
   /**
    * An error that no method call reports. It is ignored if there is no listener, except that the failure of a `message`
-   * listener, the first wait because unread messages fill `pending`, and the warnings of the option `durable` then go to `console.warn`.
+   * listener, the first message that is left at the relay because it is not sealed, the first wait because unread messages
+   * fill `pending`, and the warnings of the option `durable` then go to `console.warn`.
    */
   error: Error;
   /** The list of servers or the selected server changed. */

@@ -21,7 +21,9 @@ test('unread letters that hold up files are reported once', (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   let [now, warnings] = [0, 0];
   t.mock.method(performance, 'now', () => now);
-  const ahead = new LookAhead<number>(() => true, () => undefined, () => warnings++);
+  const ahead = new LookAhead<number>({
+    isWanted: () => true, isCrowded: () => false, isStored: () => false, skip: () => undefined, onFull: () => warnings++,
+  });
   const after = (letters: number[]) => {
     for (const letter of letters) ahead.add(letter, 32 << 20);
     now += 1000;

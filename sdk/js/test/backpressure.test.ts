@@ -29,6 +29,7 @@ after(async () => {
 });
 
 const clear = { protection: 'clear' } as const;
+const readsClear = { acceptUnsealed: true };
 const numbers = (n: number, first = 0) => Array.from({ length: n }, (_, i) => String(first + i));
 const textOf = (letter: { bytes: Uint8Array }) => Buffer.from(letter.bytes).toString();
 
@@ -43,7 +44,7 @@ function work(client: Client, ms: number): string[] {
 
 test('letters far beyond the quota reach a slow listener in order, and delay no other recipient', async () => {
   const letters = process.env.TEST_FULL_SIZE ? 3000 : 1200;
-  const [alice, bob, carol] = [await newClient(relay), await newClient(relay), await newClient(relay)];
+  const [alice, bob, carol] = [await newClient(relay), await newClient(relay, readsClear), await newClient(relay)];
   const [done, refused] = [work(bob, 1), collect(alice, 'refused')];
   const all = Promise.all(numbers(letters).map((job) => alice.send(bob.key, job, { ...clear, until: 'queued' })));
   await until(() => done.length > 100);
@@ -60,7 +61,7 @@ test('two listeners answer each other while both sides flood', async (t) => {
   t.mock.method(WaitBudget.prototype, 'credit', function (this: WaitBudget, to: string, letters: number, bytes: number) {
     credit.call(this, to, 1000 * letters, bytes);
   });
-  const pair = [await newClient(tight), await newClient(tight)];
+  const pair = [await newClient(tight, readsClear), await newClient(tight, readsClear)];
   // The clients learn the quota, and that the other is connected.
   await Promise.all(pair.map((client, i) => client.send(pair[1 - i]!.key, '...', clear)));
   let finished = -2;
@@ -83,7 +84,7 @@ test('a quota that an earlier client has filled delays letters, and keeps their 
   for (const job of numbers(10)) await first.send(b.key, job, clear);
   await assert.rejects(first.send(b.key, 'absent', clear), { code: 'quota', message: /brep-inbox-per-sender.*send again/ });
   await first.close();
-  const [alice, bob] = [await newClient(small, { identity: a }), await newClient(small, { identity: b })];
+  const [alice, bob] = [await newClient(small, { identity: a }), await newClient(small, { ...readsClear, identity: b })];
   const all = Promise.all(numbers(40, 10).map((job) => alice.send(b.key, job, clear)));
   const lane = () => alice['sender'].lanes['lanes'].get(b.key);
   await until(() => lane()?.crowded === true && lane()!.inFlight.size === 0);

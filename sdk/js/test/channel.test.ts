@@ -41,7 +41,7 @@ async function party(options: ChannelsOptions = {}, at = relay) {
       super.send(data);
     }
   }
-  const client = await newClient(at, { WebSocket: Tapped as unknown as WebSocketClass });
+  const client = await newClient(at, { WebSocket: Tapped as unknown as WebSocketClass, acceptUnsealed: true });
   return { client, key: client.key, channels: new Channels(client, options), tap };
 }
 

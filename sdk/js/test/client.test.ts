@@ -38,7 +38,7 @@ test('two clients exchange text, JSON, bytes and a file, sealed, and hear that t
 });
 
 test('signed and clear messages say that they are', async () => {
-  const [alice, bob] = [await newClient(relay), await newClient(relay)];
+  const [alice, bob] = [await newClient(relay), await newClient(relay, { acceptUnsealed: true })];
   const letters = next<Letter>((f) => bob.on('message', f), 2);
   await alice.send(bob.key, 'for all to see', { protection: 'signed' });
   await alice.send(bob.key, 'whoever says so', { protection: 'clear' });
@@ -70,7 +70,7 @@ test('an ephemeral message for somebody who is away is refused', async () => {
 test('the Go client reads what we send, and we read what it sends', async () => {
   const go = new GoClient(relay);
   const goKey = await go.key();
-  const alice = await newClient(relay);
+  const alice = await newClient(relay, { acceptUnsealed: true });
   await alice.send(goKey, 'from a browser');
   await alice.send(goKey, { name: 'b.bin', bytes: Uint8Array.of(1, 2, 3) });
   await alice.send(goKey, 'signed too', { protection: 'signed' });

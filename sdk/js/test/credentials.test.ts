@@ -10,7 +10,9 @@ import { inspect } from 'node:util';
 import { WebSocket as Socket } from 'ws';
 import { Client, type ClientOptions, Identity, MemoryStorage, type WebSocketClass } from '../src/index.js';
 import { JsonClient } from '../src/json/index.js';
-import { collect } from './helpers.js';
+import type { Servers } from '../src/session/servers.js';
+import { FakeRelay } from './fakerelay.js';
+import { collect, requestIn } from './helpers.js';
 import { type Relay, scratch, startRelay, until, WebSocket } from './relay.js';
 
 const token = 's3cret-0123456789abcdef';
@@ -125,6 +127,62 @@ test('a discovered relay gets no headers, and a token function can refuse it the
   const server = await recorder(t);
   const storage = new MemoryStorage();
   await storage.set('servers', { others: [{ url: server.url, discovered: true }], selected: server.url });
-  const request = await server.firstOf(await open(t, Client, relay.url, { storage, token: (url) => (url === server.url ? undefined : token), headers: { 'X-Key': 's3cret' } }));
+  const tokenFor = (url: string) => (url === server.url ? undefined : token);
+  const options = { storage, token: tokenFor, shareToken: true, headers: { 'X-Key': 's3cret' } };
+  const request = await server.firstOf(await open(t, Client, relay.url, options));
   assert.doesNotMatch(`${request.url} ${request.rawHeaders.join()}`, /s3cret/);
+});
+
+/** Connects a client to a fake relay, which every URL leads to, and records the URLs. */
+async function roaming(t: TestContext, options: Partial<ClientOptions>) {
+  const fake = await FakeRelay.start({
+    onFrame(f, conn) {
+      if (requestIn(f).t === 'auth') conn.respond(f, {});
+    },
+  });
+  const urls: URL[] = [];
+  class Recording extends fake.WebSocket {
+    constructor(url: string) {
+      super(url);
+      urls.push(new URL(url));
+    }
+  }
+  const client = await fake.client({ ...options, WebSocket: Recording });
+  t.after(() => client.close());
+  await client.connect();
+  const select = async (url: string) => {
+    const connected = new Promise((resolve) => client.once('connected', resolve));
+    await client.selectServer(url);
+    await connected;
+    return urls.at(-1)!.searchParams.get('access_token');
+  };
+  const renewals = () => fake.conns.flatMap((conn) => conn.got).filter((f) => requestIn(f).t === 'auth').length;
+  return { fake, client, select, renewals };
+}
+
+test('a token goes only to the relays in the option url, unless shareToken is set', async (t) => {
+  for (const options of [{ token }, { token: () => token }, { token, shareToken: true }]) {
+    const { fake, client, select } = await roaming(t, options);
+    const expected = 'shareToken' in options ? token : null;
+    const [discovered, moved, sameHost] = ['ws://discovered.example/', 'ws://moved.example/', `${fake.url}other`];
+    await (client as unknown as { known: Servers }).known.discover([{ address: discovered }]);
+    await client.addServer(moved);
+    await client.addServer(sameHost);
+    for (const url of [discovered, moved, sameHost]) assert.equal(await select(url), expected, url);
+    assert.equal(await select(fake.url), token);
+  }
+});
+
+test('a renewal does not follow the client to another relay', async (t) => {
+  const { client, renewals } = await roaming(t, { token });
+  await client.authorize(token);
+  client.disconnect();
+  const refusal = { code: 'denied', message: /shareToken/ };
+  const waiting = assert.rejects(client.authorize(token), refusal);
+  await client.addServer('ws://moved.example/');
+  await client.selectServer('ws://moved.example/');
+  await client.connect();
+  await waiting;
+  await assert.rejects(client.authorize(token), refusal);
+  assert.equal(renewals(), 1);
 });

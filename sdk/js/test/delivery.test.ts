@@ -26,7 +26,7 @@ const small = large.subarray(0, 600_000);
 
 /** Connects a client that records its events. */
 async function login(options: Partial<ClientOptions> = {}) {
-  const client = idleClient(relay, { identity: await Identity.generate(), ...options });
+  const client = idleClient(relay, { identity: await Identity.generate(), acceptUnsealed: true, ...options });
   const events = {
     letters: collect(client, 'message'), unreadable: collect(client, 'unreadable'), files: collect(client, 'file'),
     failures: collect(client, 'refused'), ends: collect(client, 'disconnected'),

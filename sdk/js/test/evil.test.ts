@@ -151,7 +151,7 @@ test('a letter is handed over once and acknowledged, however often it comes', as
 });
 
 test('ephemeral letters and those without an id are not acknowledged, and forged ones are dropped', async () => {
-  const { relay, client } = await start();
+  const { relay, client } = await start({}, { acceptUnsealed: true });
   const [from, other] = [await Identity.generate(), await Identity.generate()];
   const errors: string[] = [];
   client.on('error', (e) => errors.push((e as SottoError).code));
@@ -177,7 +177,7 @@ test('ephemeral letters and those without an id are not acknowledged, and forged
 
 test('a ciphertext that comes again under another id gets no signature for that', async () => {
   const [from, self] = [await Identity.generate(), await Identity.generate()];
-  const { relay, client } = await start({}, { identity: self });
+  const { relay, client } = await start({}, { identity: self, acceptUnsealed: true });
   const got = next<Letter>((f) => client.on('message', f));
   await client.connect();
   const conn = await relay.conn();

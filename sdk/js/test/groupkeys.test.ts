@@ -130,7 +130,7 @@ test('publications that wait for a key are bounded, and are a gap if they do not
 
 test('a key arrives behind more unread letters than the window holds, and no letter is lost', async () => {
   const identity = await Identity.generate();
-  const { owner, group, members: [bob] } = await groupOf(relay, { identity });
+  const { owner, group, members: [bob] } = await groupOf(relay, { identity, acceptUnsealed: true });
   const texts = Array.from({ length: 550 }, (_, i) => String(i));
   for (let i = 0; i < texts.length; i += 110) {
     const sender = await newClient(relay); // one alone would wait for the reader

@@ -98,7 +98,7 @@ test('an offer that waits for a person does not keep parts of the file from bein
 });
 
 test('what a relay hands over without an id, or beyond the window, is bounded', async () => {
-  const { relay, client } = await start();
+  const { relay, client } = await start({}, { acceptUnsealed: true });
   let go!: () => void;
   const gate = new Promise<void>((resolve) => (go = resolve));
   let heard = 0;

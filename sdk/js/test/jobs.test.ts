@@ -236,7 +236,7 @@ test('a retry comes after its delay, and the wait ends at the deadline', async (
 
 test('one sender has a limited share of the letters that wait', () => {
   for (const [size, limit] of [[1, 5096], [1 << 20, 48]] as const) {
-    const lanes = new InboxLanes();
+    const lanes = new InboxLanes(() => 0);
     const job = { lane: 'application', sender: 'a', size, place: 0, run: async () => {}, setAside: () => true, drop: () => {} };
     const quota = { messages: 1000, bytes: 32 << 20 };
     lanes.pause(job, 1000);
@@ -266,7 +266,7 @@ test('letters that the relay has stored beyond its quota keep their place behind
 for (const options of [{}, { standby: true, mayRepeat: 10 }]) {
   test(`a stalled sender blocks nobody, and keeps its order through a reconnect: ${JSON.stringify(options)}`, async () => {
     const [stalled, other] = [await newClient(real), await newClient(real)];
-    const worker = idleClient(real, { identity: await Identity.generate(), ...options });
+    const worker = idleClient(real, { identity: await Identity.generate(), acceptUnsealed: true, ...options });
     const jobs = numbers(270); // more than the relay's window
     await stalled.sendBatch(jobs.map((body) => ({ to: worker.key, body, protection: 'clear' })));
     await stalled.flush();

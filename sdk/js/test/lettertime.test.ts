@@ -26,7 +26,7 @@ test('a stored letter has the time at which the relay accepted it', async (t) =>
 });
 
 test('WAITED concerns one letter, and cannot date it later than now', async (t) => {
-  const { relay, client } = await withFakeRelay(t);
+  const { relay, client } = await withFakeRelay(t, {}, { acceptUnsealed: true });
   const letters = collect(client, 'message');
   await client.connect();
   const conn = await relay.conn();

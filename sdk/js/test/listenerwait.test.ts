@@ -27,7 +27,7 @@ const clear = { protection: 'clear' } as const;
 
 /** Returns a client that answers each letter, and the errors of its answers. */
 async function newService(at: Relay, how: { send?: SendOptions; client?: Partial<ClientOptions>; awaitsFirst?: boolean } = {}) {
-  const [client, failed] = [await newClient(at, how.client), [] as SottoError[]];
+  const [client, failed] = [await newClient(at, { ...how.client, acceptUnsealed: true }), [] as SottoError[]];
   client.on('message', async (letter) => {
     if (how.awaitsFirst) await turn();
     await client.send(letter.from, 'answer', { ...clear, ...how.send }).catch((err: SottoError) => failed.push(err));
@@ -37,7 +37,7 @@ async function newService(at: Relay, how: { send?: SendOptions; client?: Partial
 
 /** Returns a client that has asked questions, and takes `ms` for each answer. */
 async function newAsker(at: Relay, service: Client, questions: number, ms: number) {
-  const asker = { client: await newClient(at), ms, answers: 0 };
+  const asker = { client: await newClient(at, { acceptUnsealed: true }), ms, answers: 0 };
   asker.client.on('message', async () => {
     if (asker.ms > 0) await wait(asker.ms);
     asker.answers++;

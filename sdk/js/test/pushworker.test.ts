@@ -37,20 +37,20 @@ async function sender() {
   return { client, last };
 }
 
-async function subscriber() {
+async function subscriber(options: { acceptUnsealed?: boolean } = {}) {
   const storage = new Disk();
   const client = idleClient(relay, { storage, identity: await loadOrCreateIdentity(storage), acceptGroup: () => true });
-  return { client, storage, worker: fakeWorker(storage) };
+  return { client, storage, worker: fakeWorker(storage, options) };
 }
 
 async function subscribe(client: Client, storage: Disk, logs: { group: string; name: string }[]): Promise<void> {
   await storage.set(`push/${client.key}`, { version: 1, title: 'Stored', url: `${scope}#all`, muted: [], ...(await readChoice(client, { logs }, scope)) });
 }
 
-test('it shows no late letter, and with sealedOnly no signed one', async (t) => {
+test('it shows no late letter, and by default no signed one', async (t) => {
   const { client: ann, last } = await sender();
   const { client: bob, storage } = await subscriber();
-  const worker = fakeWorker(storage, { sealedOnly: true });
+  const worker = fakeWorker(storage);
   const deadline = new Date(Date.now() + 3600_000);
   const command = pushOf(await last(ann.send(bob.key, 'unlock', { deadline })));
   assert.equal((await worker.push(command)).body, 'unlock');
@@ -61,7 +61,9 @@ test('it shows no late letter, and with sealedOnly no signed one', async (t) => 
 });
 
 test('it opens authentic letters to its identity, and no others', async (t) => {
-  const [{ client: ann, last }, { client: bob, worker }, { client: cat }] = [await sender(), await subscriber(), await subscriber()];
+  const { client: ann, last } = await sender();
+  const { client: bob, worker } = await subscriber({ acceptUnsealed: true });
+  const { client: cat } = await subscriber();
   const early = await last(ann.send(bob.key, 'to the derived key'));
   await bob.connect();
   await bob.close();

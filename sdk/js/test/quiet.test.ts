@@ -25,7 +25,7 @@ const entries = (sent: Frame[]): boolean[] => sent.splice(0).filter((f) => f.typ
 test('letters are quiet on request, and notices and all of a file but its offer always', async () => {
   const [a, b] = [recorded(), recorded()];
   const ann = await newClient(relay, a);
-  const bob = await newClient(relay, { ...b, acceptFile: () => true });
+  const bob = await newClient(relay, { ...b, acceptFile: () => true, acceptUnsealed: true });
   bob.on('message', (m) => m.text === 'unwanted' && bob.discard(m));
   const refused = collect(ann, 'refused');
   await ann.send(bob.key, 'hush', { quiet: true, until: 'read' });

@@ -17,7 +17,7 @@ const job = { type: ContentType.text, data: utf8('job') };
 
 async function setUp(t: TestContext) {
   const identity = await Identity.generate();
-  const { relay, client } = await withFakeRelay(t, {}, { identity });
+  const { relay, client } = await withFakeRelay(t, {}, { identity, acceptUnsealed: true });
   await client.connect();
   const conn = await relay.conn();
   const id = markID(random(16), true);

@@ -10,7 +10,7 @@ test('a letter right after the first connect is post-quantum, and both sides see
   const relay = await startRelay(['--data', scratch()]);
   t.after(() => closeClients().then(() => relay.stop()));
   const alice = await newClient(relay);
-  const bob = await newClient(relay, { storage: new Disk() });
+  const bob = await newClient(relay, { storage: new Disk(), acceptUnsealed: true });
   const letters = collect(bob, 'message');
   assert.equal((await alice.send(bob.key, 'at once', { until: 'read' })).suite, 3);
   assert.equal((await alice.send(bob.key, 'ephemeral', { ephemeral: true })).suite, 3);

@@ -1,17 +1,119 @@
 // Unsealed letters, which any relay can forge and which MERK-BREP sends in any size.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { concat, isZero, utf8 } from '../src/util/bytes.js';
+import { test, type TestContext } from 'node:test';
+import { markID } from '../src/inbound/acks.js';
+import { concat, hex, isZero, utf8 } from '../src/util/bytes.js';
+import { encrypt } from '../src/crypto/encrypted.js';
 import { keyBytes, newID } from '../src/crypto/identity.js';
 import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { openSigned, signContent } from '../src/crypto/signed.js';
-import { Identity } from '../src/index.js';
+import { type ClientOptions, Identity, type SottoError } from '../src/index.js';
 import { Flag, Type } from '../src/wire/frame.js';
-import { collect, withFakeRelay } from './helpers.js';
+import type { Behaviour } from './fakerelay.js';
+import { collect, requestIn, settled, withFakeRelay } from './helpers.js';
+
+const alice = await Identity.generate();
+const unsealedKinds = ['clear', 'unsigned', 'legacy', 'signed', 'encrypted'];
+
+/** Sends a client one letter of each unsealed kind under Alice's key. */
+async function offerAll(t: TestContext, options: Partial<ClientOptions>, behave: Behaviour = {}) {
+  const identity = await Identity.generate();
+  const { relay, client } = await withFakeRelay(t, behave, { ...options, identity });
+  const [messages, errors] = [collect(client, 'message'), collect(client, 'error')];
+  await client.connect();
+  const conn = await relay.conn();
+  const to = identity.public;
+  const content = { type: 1, data: utf8('unlock') };
+  const embedded = async (text: string) => ({ payload: concat(to, await alice.sign(utf8(text)), utf8(text)) });
+  const frames = [
+    [Type.data, { payload: concat(to, utf8('unlock')) }],
+    [Type.signedData, await embedded('a challenge of a v1 handshake...')],
+    [Type.signedData, await embedded('\x01meant for somebody else')],
+    [Type.signedData, await signContent(alice, to, content)],
+    [Type.encryptedData, await encrypt(alice, to, identity.x25519.public, content)],
+  ] as const;
+  for (const [type, fields] of frames) conn.send(type, { id: newID(), sender: alice.public, ...fields });
+  await settled(() => messages.length + errors.length === frames.length);
+  const count = (type: number, size: number) => conn.got.reduce((n, f) => n + (f.type === type ? f.payload.length / size : 0), 0);
+  if (behave.version !== 1) await settled(() => count(Type.skip, 48) + count(Type.ack, 112) === frames.length);
+  return { handed: messages.map((m) => m.protection), errors: errors as SottoError[], skipped: count(Type.skip, 48) };
+}
+
+test('unsealed letters stay at the relay, and are reported with the option that admits them', async (t) => {
+  const { handed, errors, skipped } = await offerAll(t, {});
+  assert.deepEqual([handed, skipped], [[], 5]);
+  for (const err of errors) {
+    assert.equal(err.detail, 'not-sealed');
+    assert.match(err.message, /acceptUnsealed/);
+  }
+});
+
+test('acceptUnsealed and a v1 session admit all, but allowLegacy alone does not', async (t) => {
+  assert.deepEqual((await offerAll(t, { acceptUnsealed: true })).handed, unsealedKinds);
+  assert.deepEqual((await offerAll(t, { allowLegacy: true }, { version: 1 })).handed, unsealedKinds);
+  assert.deepEqual((await offerAll(t, { allowLegacy: true })).handed, []);
+});
+
+test('a configured contact admits only what it has signed or encrypted for this client', async (t) => {
+  const x25519Of = (contact: string) => (key: string) => (key === contact ? alice.x25519.public : undefined);
+  const { handed, skipped } = await offerAll(t, { x25519: x25519Of(alice.key) });
+  assert.deepEqual([handed, skipped], [['signed', 'encrypted'], 3]);
+  assert.deepEqual((await offerAll(t, { x25519: x25519Of((await Identity.generate()).key) })).handed, []);
+});
+
+test('sealedOnly deletes what other options admit', async (t) => {
+  const { handed, skipped } = await offerAll(t, { sealedOnly: true, acceptUnsealed: true, x25519: () => alice.x25519.public });
+  assert.deepEqual([handed, skipped], [[], 0]);
+});
+
+test('without a listener for errors, the console is told of the first unsealed letter', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => undefined);
+  const { relay, client } = await withFakeRelay(t);
+  await client.connect();
+  const conn = await relay.conn();
+  for (let n = 0; n < 2; n++) conn.send(Type.data, { id: newID(), sender: alice.public, payload: keyBytes(client.key) });
+  await conn.frame(Type.skip, 1);
+  assert.deepEqual(warn.mock.calls.map((call) => /acceptUnsealed/.test(call.arguments[0])), [true]);
+});
+
+test('a forgery shares neither the place nor the id of a sealed letter', async (t) => {
+  for (const acceptUnsealed of [false, true]) {
+    const { relay, client } = await withFakeRelay(t, {}, { acceptUnsealed });
+    const messages = collect(client, 'message');
+    collect(client, 'error');
+    await client.connect();
+    const conn = await relay.conn();
+    const [id, to] = [markID(newID(), true), keyBytes(client.key)];
+    conn.send(Type.data, { id, sender: alice.public, payload: concat(to, utf8('forged')) });
+    const sealed = await seal(alice, derivedSealKey(to), id, { type: 1, data: utf8('genuine') });
+    conn.send(Type.sealed, { id, sender: alice.public, ...sealed });
+    await settled(() => messages.length === (acceptUnsealed ? 2 : 1));
+    assert.deepEqual(messages.filter((m) => m.id === hex(id)).map((m) => m.text), ['genuine']);
+  }
+});
+
+test('a sealed letter to a client of MERK-BREP is refused after one lookup', async (t) => {
+  const { relay, client } = await withFakeRelay(t, {
+    onFrame(f, conn) {
+      const { key, legacy } = requestIn(f);
+      if (key !== alice.key || !legacy) return false;
+      conn.respond(f, { legacy: true });
+      return true;
+    },
+  });
+  await client.connect();
+  const conn = await relay.conn();
+  const refusal = { code: 'card', detail: 'legacy-recipient', message: /option x25519, or send with protection: 'signed'/ };
+  await Promise.all(['one', 'two'].map((text) => assert.rejects(client.send(alice.key, text, { until: 'queued' }), refusal)));
+  await client.send(alice.key, 'three', { until: 'queued', protection: 'signed' });
+  await conn.frame(Type.signedData);
+  assert.equal(conn.got.filter((f) => requestIn(f).key === alice.key).length, 1);
+  assert.equal(conn.got.filter((f) => f.type === Type.sealed).length, 0);
+});
 
 test('a forgery does not hide the sealed letter with its id', { timeout: 60_000 }, async (t) => {
-  const { relay, client } = await withFakeRelay(t);
+  const { relay, client } = await withFakeRelay(t, {}, { acceptUnsealed: true });
   const messages = collect(client, 'message');
   await client.connect();
   const conn = await relay.conn();
@@ -26,7 +128,7 @@ test('a forgery does not hide the sealed letter with its id', { timeout: 60_000 
 });
 
 test('a letter over 4 MiB is received', { timeout: 60_000 }, async (t) => {
-  const { relay, client } = await withFakeRelay(t);
+  const { relay, client } = await withFakeRelay(t, {}, { acceptUnsealed: true });
   const messages = collect(client, 'message');
   await client.connect();
   const conn = await relay.conn();
@@ -36,7 +138,7 @@ test('a letter over 4 MiB is received', { timeout: 60_000 }, async (t) => {
 });
 
 test('only sealed ids are marked, and no substitute gets a receipt for one', { timeout: 60_000 }, async (t) => {
-  const { relay, client } = await withFakeRelay(t);
+  const { relay, client } = await withFakeRelay(t, {}, { acceptUnsealed: true });
   client.on('message', () => undefined);
   await client.connect();
   const conn = await relay.conn();

@@ -45,6 +45,7 @@ interface Contact {
   card?: Card; // the one with the highest serial that was seen
   asked: number; // when the relay has answered, ms since 1970
   took?: number; // how long it took to answer that there is no card, in ms
+  isLegacy?: boolean; // the latest answer was that the contact has logged in only with handshake v1
 }
 
 /** The relay has no card, or an older one than is known. An absence, a restore and a move cause that as well as an attack. */
@@ -97,16 +98,17 @@ export class Contacts {
    * Returns the card to seal to, or undefined if the contact never had one. Only the relay's
    * answer establishes that, however long it takes. A stored card is checked with the relay
    * before its first use, unless the client is offline. With `quiet`, a StaleCard is not reported if the stored card serves.
+   * It rejects for a client of MERK-BREP, which would never get a sealed message.
    */
   cardOf(who: Key, signal?: AbortSignal, quiet = false): Promise<Card | undefined> {
     return this.inTurn(who, async (k) => {
       const now = Date.now();
       const usable = usableCard(k);
       const young = usable !== undefined && now < halfLife(usable);
-      const first = k.card === undefined && k.floor === 0n;
+      const first = neverHadCard(k);
       const recent = Math.abs(now - k.asked) < (first ? Math.min(missTime + (k.took ?? 0), maxMissTime) : askAgain); // the clock may be put back
       if (usable !== undefined && (recent || (young && k.asked !== 0))) return usable;
-      if (first && recent) return undefined;
+      if (first && recent) return noCard(who, k);
       try {
         const stops = [signal, usable && (await this.options.online())].filter((s) => s !== undefined);
         return await this.ask(who, k, anySignal(stops));
@@ -120,7 +122,7 @@ export class Contacts {
           k.asked = Date.now();
           k.took = k.asked - now;
         }
-        if (first && none) return undefined;
+        if (first && none) return noCard(who, k);
         if (usable === undefined || (e.code === 'card' && !young && !isStale)) throw withheld;
         if (e.code === 'card') k.asked = now;
         if (withheld.code === 'card') this.options.onError(withheld);
@@ -144,7 +146,7 @@ export class Contacts {
 
   /** Says whether a contact has a card, for all that was heard. */
   hasCard(who: Key): Promise<boolean> {
-    return this.inTurn(who, async (k) => k.card !== undefined || k.floor > 0n);
+    return this.inTurn(who, async (k) => !neverHadCard(k));
   }
 
   /** Reports whether a message to a contact would be sealed without a card. */
@@ -181,6 +183,13 @@ export class Contacts {
   /** Makes the next message to a contact look up its card again. */
   expire(who: Key): Promise<void> {
     return this.inTurn(who, async (k) => void (k.asked = 0));
+  }
+
+  /** Notes that a contact has been online, so that it has probably published the card that the relay lacked before. */
+  heardFrom(who: Key): void {
+    const k = this.all.peek(who);
+    if (k === undefined || !neverHadCard(k)) return;
+    this.expire(who).catch((err: unknown) => this.options.onError(asError(err)));
   }
 
   /** Forgets which card a contact had, so that the next message is sealed as to somebody new. */
@@ -232,7 +241,10 @@ export class Contacts {
 
   /** Gets the contact's card from the relay. */
   private async ask(who: Key, k: Contact, signal: AbortSignal): Promise<Card> {
-    const answer = await this.options.requests.ask('get_card', { key: who }, signal);
+    k.isLegacy = false;
+    const answer = await this.options.requests.ask('get_card', { key: who, legacy: true }, signal);
+    k.isLegacy = answer.legacy === true;
+    if (k.isLegacy) throw new SottoError('not-found', 'the contact has no card', true);
     const card = await this.verified(who, fromBase64(textField(answer, 'card')));
     if (card.serial >= k.floor && card.serial !== k.card?.serial) await this.keep(who, k, card.serial, card);
     if (card.serial < k.floor || !equal(k.card!.id, card.id)) throw staleCard(who, 'it is older than one that was seen before');
@@ -263,6 +275,18 @@ function hasExpiredCard(value: unknown): value is StoredContact {
 
 function meansNoCard({ code }: SottoError): boolean {
   return code === 'not-found' || code === 'unknown-verb' || code === 'legacy-session';
+}
+
+function neverHadCard({ card, floor }: Contact): boolean {
+  return card === undefined && floor === 0n;
+}
+
+/** Returns what `cardOf` does for a contact that never had a card, or throws if nothing can be sealed to it. */
+function noCard(who: Key, { isLegacy }: Contact): undefined {
+  if (!isLegacy) return undefined;
+  const message = `the relay says that ${who} uses MERK-BREP, which cannot open sealed messages; if the contact confirms that, ` +
+    "return its X25519 key from the option x25519, or send with protection: 'signed', which relays can read";
+  throw new SottoError('card', message, false, 'legacy-recipient');
 }
 
 function usableCard({ card, floor }: Contact): Card | undefined {

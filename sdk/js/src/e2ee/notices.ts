@@ -62,8 +62,8 @@ export class Notices {
     return true;
   }
 
-  /** Queues a notice, and reports whether that has succeeded. */
-  private async trySend(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again: boolean): Promise<boolean> {
+  /** Is like `send`, and resolves with whether the notice has been queued. */
+  async trySend(to: Key, id: Bytes, reason: Notice['reason'], reply: boolean, again = false): Promise<boolean> {
     if (this.waiting >= maxWaiting) return false;
     this.waiting++;
     try {

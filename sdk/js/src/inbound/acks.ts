@@ -16,6 +16,11 @@ export function markID(id: Bytes, sealed: boolean): Bytes {
   return concat(id.subarray(0, 12), sealed ? sealedMarker : new Uint8Array(4));
 }
 
+/** Reports whether a frame is not sealed, although its id says so. A relay can forge one under the id of a sealed message. */
+export function isSubstitute(f: Frame): boolean {
+  return f.type !== Type.sealed && equal(f.id.subarray(12), sealedMarker);
+}
+
 export class Acks {
   private waiting: Bytes[] = [];
   private session: Session | undefined;
@@ -26,8 +31,7 @@ export class Acks {
   /** Acknowledges a frame that a session brought, if the relay keeps it until then. */
   async add(f: Frame, session: Session): Promise<void> {
     if (session.legacy || !isKept(f)) return;
-    // A relay can forge an unsealed message under the id of a sealed one that it withholds.
-    const wanted = (f.flags & Flag.receipt) !== 0 && (f.type === Type.sealed || !equal(f.id.subarray(12), sealedMarker));
+    const wanted = (f.flags & Flag.receipt) !== 0 && !isSubstitute(f);
     const signature = wanted ? await this.identity.sign(ackToSign(f.sender, f.id)) : new Uint8Array(64);
     if (session !== this.session) this.flush();
     this.session = session;

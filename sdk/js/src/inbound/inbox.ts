@@ -5,6 +5,7 @@ import { type Acks, isKept } from './acks.js';
 import { concat, equal, hex, isZero, sha256, utf8 } from '../util/bytes.js';
 import { ContentType } from '../crypto/content.js';
 import { decodeNotice } from '../crypto/notice.js';
+import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import { isAboutGroup } from '../groups/letters.js';
 import { InboxLanes, type Job } from './inboxlanes.js';
@@ -13,7 +14,7 @@ import { LookAhead } from './lookahead.js';
 import type { Role } from '../session/role.js';
 import type { Seen } from '../store/seen.js';
 import type { Session } from '../session/session.js';
-import { Flag, type Frame, newFrame, Type } from '../wire/frame.js';
+import { Flag, type Frame, isStoredFirst, newFrame, Type } from '../wire/frame.js';
 
 /** For so many ms a client that closes waits for its storage. */
 const finishTime = 1000;
@@ -51,6 +52,12 @@ export interface Delivery {
   notice?: Promise<boolean>;
 }
 
+/**
+ * The result of opening a frame: its content, 'discard' if nobody needs it, a notice after which it is discarded, or undefined
+ * if it is to stay with the relay.
+ */
+export type Opening = Opened | 'discard' | { notice: Promise<boolean> } | undefined;
+
 interface Arrival extends Delivery {
   session: Session; // where it came, the last time
   attempt: number;
@@ -68,10 +75,11 @@ export interface InboxOptions {
   stopsListeners?: boolean;
   /** Reports whether a group key or a file may be behind the unread letters. */
   looksAhead(): boolean;
+  /** Returns the senders whose letters are being handled, if at most one place is left for others. */
+  crowding(): Set<Key> | undefined;
   /** Returns what the relay stores from one sender. */
   senderQuota(): { messages: number; bytes: number };
-  /** Returns undefined for a letter that is to stay with the relay, and 'discard' for one that nobody needs. */
-  open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined>;
+  open(f: Frame, session: Session): Promise<Opening>;
   /** Hands a letter over. Unless it settles the letter, that is taken, or skipped if it throws. */
   deliver(delivery: Delivery, opened: Opened): Promise<void>;
   /** Called for the repeat of a sealed message that was discarded. */
@@ -85,13 +93,18 @@ export class Inbox {
   private waiting = 0; // letters, with those that have no key
   private waitingBytes = 0;
   private places = 0;
-  private readonly lanes = new InboxLanes();
+  private readonly lanes = new InboxLanes((jobs) => this.nextOf(jobs));
   private readonly attempts = new Map<string, number>(); // by key, since a standby client drops its letters with each connection
-  readonly ahead = new LookAhead<Arrival>(
-    () => this.options.looksAhead(),
-    (a) => this.skip(a),
-    () => this.options.onError(new SottoError('overloaded', "unread messages are holding up files and group keys; consume them with a listener for 'message'")),
-  );
+  readonly ahead = new LookAhead<Arrival>({
+    isWanted: () => this.options.looksAhead(),
+    isCrowded: () => this.options.crowding() !== undefined,
+    isStored: (a) => isStoredFirst(a.frame),
+    skip: (a) => this.skip(a),
+    onFull: () => {
+      const message = "unread messages are holding up files and group keys; consume them with a listener for 'message'";
+      this.options.onError(new SottoError('overloaded', message));
+    },
+  });
   private readonly settling = new Set<Promise<void>>();
 
   constructor(private readonly options: InboxOptions) {}
@@ -116,9 +129,9 @@ export class Inbox {
     if (before !== undefined) return this.receiveAgain(before, frame, session);
     // The relay keeps it, or has no window and drops it.
     if (this.isFull) return;
-    let opened: Opened | 'discard' | undefined;
+    let opened: Opening;
     try {
-      opened = await this.options.open(frame, session.secondary);
+      opened = await this.options.open(frame, session);
     } catch (err) {
       this.options.onError(asError(err));
       // What is no letter would come again for ever. What could not be looked at, as a
@@ -130,6 +143,7 @@ export class Inbox {
       await acks.add(unsigned(frame), session);
       return acks.flush(); // at once, since a copy that is sealed again has the same id
     }
+    if ('notice' in opened) return this.discardAfter(opened.notice, this.arrival('', frame, session));
     this.queue(this.arrival(isRepeatable(opened) ? '' : key, frame, session), opened);
   }
 
@@ -211,6 +225,17 @@ export class Inbox {
     // The relay cannot store it either, and tells the sender. So one stalled sender does not take the room of all.
     forget();
     this.skip(a);
+  }
+
+  /**
+   * Returns the index of the job in a lane that runs next. The application's last place for unfinished work goes to a sender
+   * who has none, so that one sender's slow letters do not hold up the others.
+   */
+  private nextOf(jobs: Job[]): number {
+    const busy = jobs[0]!.lane === 'application' ? this.options.crowding() : undefined;
+    if (busy === undefined) return 0;
+    this.ahead.schedule(); // the others' letters may be beyond the window
+    return Math.max(0, jobs.findIndex((job) => !busy.has(job.sender)));
   }
 
   /** Makes a letter, and its sender's later ones, wait for the next attempt. */
@@ -303,7 +328,11 @@ export class Inbox {
    * the letter comes again after the next login, and gets its notice as a repeat.
    */
   private discardAfter(notice: Promise<boolean>, a: Arrival): void {
-    const answered = notice.then((mayDelete) => (mayDelete ? this.acknowledge(a, unsigned(a.frame)) : this.skip(a)));
+    const answered = notice.then(async (mayDelete) => {
+      if (!mayDelete) return this.skip(a);
+      await this.acknowledge(a, unsigned(a.frame));
+      this.options.acks.flush(); // at once, since the notice may make the sender send another copy with the same id
+    });
     this.track(answered).catch((err: unknown) => this.options.onError(asError(err)));
   }
 

@@ -22,7 +22,10 @@ interface Pause {
   timers: Set<ReturnType<typeof setTimeout>>; // several if the letters were being handled at the same time
 }
 
-/** Beyond its quota, a relay stores what was on its way when a session ended. Those letters must keep their place too. */
+/**
+ * Beyond its quota, a relay accepts a window of letters while that many are skipped, and stores what was on its way when a
+ * session ended. Those letters must keep their place too.
+ */
 const margin = { messages: 4096, bytes: 16 << 20 };
 
 const pauseName = (job: Job): string => job.sender + job.lane;
@@ -32,6 +35,9 @@ export class InboxLanes {
   closed = false;
   private readonly lanes = new Map<string, Job[]>();
   private readonly pauses = new Map<string, Pause>();
+
+  /** nextOf returns the index of the job that runs next, among those that wait in a lane. */
+  constructor(private readonly nextOf: (jobs: Job[]) => number) {}
 
   add(job: Job): void {
     const pause = this.pauses.get(pauseName(job));
@@ -101,7 +107,8 @@ export class InboxLanes {
   private async run(lane: string, jobs: Job[]): Promise<void> {
     this.lanes.set(lane, jobs);
     while (!this.closed && jobs.length > 0) {
-      await jobs.shift()!.run();
+      const [job] = jobs.splice(this.nextOf(jobs), 1);
+      await job!.run();
       await pauseIfBusy();
     }
     this.lanes.delete(lane);

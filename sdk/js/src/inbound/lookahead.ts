@@ -1,5 +1,5 @@
-// Lets group keys and files pass letters that the application has not read (spec groups.md, "Publications").
-// Letters that wait for a retry leave the window in the same way.
+// Lets group keys, files and other senders' letters pass those that the application has not read (spec groups.md,
+// "Publications"). Letters that wait for a retry leave the window in the same way.
 
 /** Half of the relay's window. */
 const busyCount = 128;
@@ -14,6 +14,18 @@ interface Waiting {
   since: number;
 }
 
+export interface LookAheadOptions<T> {
+  /** Reports whether a group key or a file may be behind the unread letters. */
+  isWanted(): boolean;
+  /** Reports whether unfinished letters take all of the application's places, or all but one. */
+  isCrowded(): boolean;
+  /** Reports whether the relay has stored a letter already, so that it cannot refuse it when it is skipped. */
+  isStored(letter: T): boolean;
+  skip(letter: T): void;
+  /** Called once, when the limit is first reached. */
+  onFull(): void;
+}
+
 /** Takes unread letters out of the relay's window once they have waited, within a limit on memory. */
 export class LookAhead<T> {
   /** The letters that have left the window, and are still unread. */
@@ -25,8 +37,7 @@ export class LookAhead<T> {
   private warned = false;
   private timer: ReturnType<typeof setTimeout> | undefined;
 
-  /** onFull is called once, when the limit is first reached. */
-  constructor(private readonly isWanted: () => boolean, private readonly skip: (letter: T) => void, private readonly onFull: () => void) {}
+  constructor(private readonly options: LookAheadOptions<T>) {}
 
   add(letter: T, size: number): void {
     this.window.set(letter, { size, since: performance.now() });
@@ -36,7 +47,7 @@ export class LookAhead<T> {
 
   /** Notes that the relay has delivered a letter again. */
   again(letter: T): void {
-    if (this.outside.has(letter)) this.skip(letter);
+    if (this.outside.has(letter)) this.options.skip(letter);
   }
 
   /** Takes a letter out of the window at once, and returns false if the limit does not allow that. */
@@ -44,7 +55,7 @@ export class LookAhead<T> {
     const { skipped } = this;
     if (this.outside.has(letter)) return true;
     if (skipped.count >= maxCount || skipped.bytes + size > maxBytes) {
-      if (!this.warned) this.onFull();
+      if (!this.warned) this.options.onFull();
       this.warned = true;
       return false;
     }
@@ -52,7 +63,7 @@ export class LookAhead<T> {
     this.outside.set(letter, size);
     skipped.count++;
     skipped.bytes += size;
-    this.skip(letter);
+    this.options.skip(letter);
     return true;
   }
 
@@ -76,15 +87,22 @@ export class LookAhead<T> {
     this.bytes = 0;
   }
 
-  private schedule(): void {
+  /** Looks ahead soon, if the window is busy and there is a reason. */
+  schedule(): void {
     if (this.timer !== undefined || (this.window.size < busyCount && this.bytes < busyBytes)) return;
-    if (this.uploads === 0 && !this.isWanted()) return;
+    if (!this.expectsControls && !this.options.isCrowded()) return;
     this.timer = setTimeout(() => this.makeRoom(), patience / 4);
+  }
+
+  private get expectsControls(): boolean {
+    return this.uploads > 0 || this.options.isWanted();
   }
 
   private makeRoom(): void {
     this.timer = undefined;
+    const skipsAll = this.expectsControls;
     for (const [letter, { size, since }] of this.window) {
+      if (!skipsAll && !this.options.isStored(letter)) continue;
       if (performance.now() - since < patience || !this.takeOut(letter, size)) break;
     }
     this.schedule();

@@ -16,12 +16,13 @@ import type { FileSender } from '../transfer/filesend.js';
 import type { Groups } from '../groups/groups.js';
 import { isAboutGroup, isDispensable } from '../groups/letters.js';
 import { reasonOf } from '../groups/machine/errors.js';
-import type { Delivery, Outcome } from './inbox.js';
+import type { Delivery, Opening, Outcome } from './inbox.js';
 import type { Keyring } from '../e2ee/keyring.js';
 import { type LateReceipts, lateReceiptIn } from './latereceipts.js';
-import { type Letter, letterOf, openFrame, type Opened } from '../letter.js';
+import { type Letter, letterOf, openFrame, type Opened, type Protection } from '../letter.js';
 import type { Notices } from '../e2ee/notices.js';
 import type { Patience } from '../util/patience.js';
+import type { Session } from '../session/session.js';
 import { type Frame, Type, wantsReply } from '../wire/frame.js';
 import { decodeSealed } from '../wire/payload.js';
 
@@ -29,6 +30,13 @@ const maxReply = 4 << 10;
 
 /** The most letters that wait for the application's work at a time. */
 const maxUnfinished = 32;
+
+/** A listener that throws gets so many attempts. The pause between them doubles, so that they take about two minutes. */
+const maxAttempts = 10;
+const firstPause = 250;
+
+/** So many unreadable messages are counted. It is more than an inbox holds by default. */
+const maxUnreadable = 16_384;
 
 /** What the listeners of a letter have asked for. */
 interface Handling {
@@ -55,7 +63,11 @@ export interface ReceiverOptions {
   patience: Patience;
   lateReceipts: LateReceipts | undefined;
   relay: Capabilities;
+  acceptUnsealed: boolean;
   sealedOnly: boolean;
+  discardUnreadable: boolean;
+  /** Reports whether the application has configured a contact's X25519 key. */
+  isManualContact(key: Key): boolean;
   /** Reports whether this client has sent the message with this id. */
   hasSent(id: Bytes): boolean;
   /** Calls the listeners, unless the letter is late or the client has closed by the time that they can be called. */
@@ -64,6 +76,8 @@ export interface ReceiverOptions {
   onListenerFailure(letter: Letter, err: SottoError): void;
   onLateReceipt(from: Key, id: string): void;
   onUnreadable(message: Unreadable): void;
+  /** A message was not handed over, because it is not sealed. */
+  onUnsealed(err: SottoError): void;
   onError(err: SottoError): void;
 }
 
@@ -72,12 +86,14 @@ export class Receiver {
   private readonly handlings = new Map<Letter, Handling>();
   /** The letter whose work holds up the later ones, because it has taken the last place. */
   private last: { letter: Letter; proceed: Delivery['proceed'] } | undefined;
+  /** The unreadable messages that this session has left at the relay, by sender and id. */
+  readonly leftUnread = new Set<string>();
 
   constructor(private readonly options: ReceiverOptions) {}
 
-  /** Opens a frame. It returns undefined for one that must stay at the relay, and throws for an invalid one. */
-  async open(f: Frame, secondary: boolean): Promise<Opened | 'discard' | undefined> {
-    if (secondary) return this.openReply(f).catch(() => undefined);
+  /** Opens a frame, and throws for an invalid one. */
+  async open(f: Frame, session: Session): Promise<Opening> {
+    if (session.secondary) return this.openReply(f).catch(() => undefined);
     if (this.options.sealedOnly && f.type !== Type.sealed) {
       const message = `a message that claims to be from ${hex(f.sender)} was discarded, because it is not sealed`;
       throw new SottoError('denied', message, false, 'not-sealed');
@@ -88,32 +104,52 @@ export class Receiver {
     } catch (err) {
       if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
       if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
-        return this.unreadable(f, 'was encrypted to another X25519 key, and stays at the relay; read it with the identity file that has that key');
+        return this.unreadable(f, 'was encrypted to another X25519 key', 'read it with the identity file that has that key');
       }
       if (asError(err).code !== 'unknown-key') throw err;
       const { suite, keyID } = decodeSealed(f.payload);
-      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite; upgrade this client to read it');
+      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite', 'upgrade this client to read it');
       if (isDispensable(f.id)) { // the group's key is in its roster too
         this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
         return 'discard';
       }
-      void this.lacksKey(f, keyID); // it may wait for an answer of the relay, which comes after this frame
-      return undefined;
+      this.countUnreadable(f);
+      const notice = this.lacksKey(f, keyID); // it may wait for an answer of the relay, which comes after this frame
+      return this.options.discardUnreadable ? { notice } : undefined;
     }
-    if (opened.content.type > ContentType.link) return this.unreadable(f, 'has an unknown content type; upgrade this client to read it');
+    if (!this.admits(f, opened.protection, session)) return this.leaveUnsealed(f);
+    if (opened.content.type > ContentType.link) {
+      return this.unreadable(f, 'has an unknown content type', 'upgrade this client to read it');
+    }
+    // A copy that was sealed again has replaced the unreadable one.
+    if (this.leftUnread.size > 0 && f.type === Type.sealed) this.leftUnread.delete(hex(f.sender) + hex(f.id));
     // Malformed content would be left at the relay if it were found only on delivery.
     validators[opened.content.type]?.(opened.content.data);
     return opened;
   }
 
-  /** Asks the sender to seal a letter again, unless another device has shared its key. */
-  private async lacksKey(f: Frame, keyID: Bytes): Promise<void> {
+  private admits(f: Frame, protection: Protection, session: Session): boolean {
+    // There is a legacy session only with the option allowLegacy.
+    if (protection === 'sealed' || this.options.acceptUnsealed || session.legacy) return true;
+    return (protection === 'signed' || protection === 'encrypted') && this.options.isManualContact(hex(f.sender));
+  }
+
+  private leaveUnsealed(f: Frame): undefined {
+    const fate = isKept(f) ? 'stays at the relay' : 'was dropped';
+    const message = `a message that claims to be from ${hex(f.sender)} ${fate}, because it is not sealed; ` +
+      'set the option acceptUnsealed to receive such messages, or sealedOnly to delete them';
+    this.options.onUnsealed(new SottoError('denied', message, false, 'not-sealed'));
+  }
+
+  /** Asks the sender to seal a letter again, unless another device has shared its key. It reports whether that is queued. */
+  private async lacksKey(f: Frame, keyID: Bytes): Promise<boolean> {
     const { keyring: { former }, notices } = this.options;
-    if (former !== undefined && (await former.find(keyID))) return;
-    notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+    if (former !== undefined && (await former.find(keyID))) return false;
+    const isQueued = notices.trySend(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+    const remedy = 'read it on the device that used this identity before, or wait for the sender, who is asked to send it again';
     const advice = former === undefined ? '; if several devices use this identity, set the option sharedIdentity on each' : '';
-    this.unreadable(f, 'was sealed to a key that this client does not have, and stays at the relay; ' +
-      `read it on the device that used this identity before, or wait for the sender, who is asked to send it again${advice}`);
+    this.reportUnreadable(f, 'was sealed to a key that this client does not have', remedy, advice);
+    return isQueued;
   }
 
   /** A secondary session takes only the controls and notices about what it has sent itself. */
@@ -132,9 +168,25 @@ export class Receiver {
     return keyring.openKeys(decodeSealed(f.payload).keyID, f.time).then((keys) => openFrame(identity, keys, f));
   }
 
-  private unreadable(f: Frame, why: string): undefined {
+  /** Deals with an unreadable message for which its sender gets no notice. */
+  private unreadable(f: Frame, why: string, remedy: string): 'discard' | undefined {
+    this.countUnreadable(f);
+    this.reportUnreadable(f, why, remedy);
+    return this.options.discardUnreadable ? 'discard' : undefined;
+  }
+
+  private countUnreadable(f: Frame): void {
+    const stays = isKept(f) && !this.options.discardUnreadable;
+    if (stays && this.leftUnread.size < maxUnreadable) this.leftUnread.add(hex(f.sender) + hex(f.id));
+  }
+
+  private reportUnreadable(f: Frame, why: string, remedy: string, advice = ''): void {
     const from = hex(f.sender);
-    this.options.onUnreadable({ from, id: hex(f.id), error: new SottoError('unknown-key', `a message from ${from} ${why}`) });
+    const fate = this.options.discardUnreadable
+      ? 'is deleted because of the option discardUnreadable'
+      : `stays at the relay; ${remedy}; the option discardUnreadable deletes such messages (${this.leftUnread.size} waiting)`;
+    const error = new SottoError('unknown-key', `a message from ${from} ${why}, and ${fate}${advice}`);
+    this.options.onUnreadable({ from, id: hex(f.id), error });
   }
 
   async deliver(delivery: Delivery, opened: Opened): Promise<void> {
@@ -184,7 +236,7 @@ export class Receiver {
     const handling: Handling = { choice: 'take', work: [] };
     this.handlings.set(letter, handling);
     try {
-      const result = await this.options.onLetter(letter);
+      const result = await this.callListeners(letter, handling);
       if (result === 'late') return await this.discardLate(delivery, letter);
       if (result === 'closed') {
         delivery.retryAfter = 0; // so that it is not answered, and the next client gets it
@@ -221,6 +273,26 @@ export class Receiver {
       if (this.last?.letter !== letter) this.last?.proceed?.();
       this.last = undefined;
     }
+  }
+
+  /** Turns the failure of a listener into a retry, while there are attempts left. */
+  private async callListeners(letter: Letter, handling: Handling): ReturnType<ReceiverOptions['onLetter']> {
+    try {
+      return await this.options.onLetter(letter);
+    } catch (err) {
+      if (letter.signal.aborted || letter.attempt >= maxAttempts) throw err;
+      this.options.onListenerFailure(letter, asError(err));
+      this.options.onError(asError(err));
+      handling.choice = { retryAfter: firstPause * 2 ** (letter.attempt - 1) };
+      handling.work = [];
+      return 'handled';
+    }
+  }
+
+  /** Returns the senders whose letters are being handled, if at most one place is left for others. */
+  crowding(): Set<Key> | undefined {
+    if (this.handlings.size < maxUnfinished - 1) return undefined;
+    return new Set(Array.from(this.handlings.keys(), (letter) => letter.from));
   }
 
   private discardLate(delivery: Delivery, { id, from }: Letter): Promise<void> {

@@ -463,7 +463,11 @@ export class Sender {
     const { outbox } = this.options;
     const r = decodeReceipt(f.payload);
     if (f.flags & Flag.uncharged) this.options.pacer.refund();
-    if (r.status === ReceiptStatus.acknowledged) this.lanes.consumed(hex(r.recipient!), r.id); // unverified, since it only sets the pace
+    if (r.status === ReceiptStatus.acknowledged) { // unverified, since it only sets the pace and may cause a lookup
+      const recipient = hex(r.recipient!);
+      this.lanes.consumed(recipient, r.id);
+      this.options.contacts.heardFrom(recipient);
+    }
     const p = outbox.find(r.id);
     if (p === undefined) return;
     this.options.channels.letters.confirmed(p, performance.now());

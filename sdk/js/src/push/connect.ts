@@ -3,7 +3,7 @@
 
 import { anySignal, untilAborted } from '../util/abort.js';
 import { type Bytes, equal, fromBase64url, hex } from '../util/bytes.js';
-import { aFunction, anObject, aString, check, checkOptions, type Rule, withMethod } from '../util/check.js';
+import { aFlag, aFunction, anObject, aString, check, checkOptions, type Rule, withMethod } from '../util/check.js';
 import { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
@@ -24,8 +24,8 @@ import { Visit } from './visit.js';
 import type { PushNotification, ReceivedPush, WorkerConnection } from './worker.js';
 import { WorkerStorage } from './workerstorage.js';
 
-/** The options `relay`, `token` and `WebSocket` are those of the page's client. */
-export interface ConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 'WebSocket'> {
+/** The options `relay`, `token`, `shareToken` and `WebSocket` are those of the page's client. */
+export interface ConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 'shareToken' | 'WebSocket'> {
   /** As for the page's client, or a function that returns that. The relay that the page has selected is used. */
   url: ClientOptions['url'] | (() => Promise<ClientOptions['url']>);
   /** Returns the names of the feeds that notify in a group which the page has yet to join. Default: none. */
@@ -88,7 +88,7 @@ const aURL: Rule = {
 export function connectWhenNeeded(options: ConnectOptions): WorkerConnection {
   checkOptions(options, {
     relay: aString, WebSocket: aFunction, logs: aFunction, acceptGroup: aFunction, isLoud: aFunction, stopped: anObject,
-    admit: withMethod('onPush', 'from admitNewcomers'),
+    shareToken: aFlag, admit: withMethod('onPush', 'from admitNewcomers'),
   });
   check('the option url', options.url, aURL);
   return {
@@ -239,9 +239,9 @@ export class Errand {
   }
 
   private async newClient(storage: Storage): Promise<Client> {
-    const { url, relay, token, WebSocket } = this.options;
+    const { url, relay, token, shareToken, WebSocket } = this.options;
     return new Client({
-      url: typeof url === 'function' ? await url() : url, relay, token, WebSocket,
+      url: typeof url === 'function' ? await url() : url, relay, token, shareToken, WebSocket,
       identity: this.around.identity, storage, secondary: true, backoff: { max: 3000 },
       acceptGroup: async (owner, id, inviter) => {
         const subscribed = new Set((await this.choice())?.logs.map((log) => log.group));

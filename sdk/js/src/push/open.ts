@@ -27,7 +27,7 @@ import type { PushRecord, SubscribedLog } from './record.js';
 
 /** What a verified frame says. `group` is as in `group.name`. Names are the sender's text. */
 type PushContent =
-  /** A sealed or signed letter. `text` is undefined unless its type is `text`. */
+  /** A sealed letter, or with `acceptUnsealed` a signed one. `text` is undefined unless its type is `text`. */
   | { kind: 'letter'; letter: Letter; text: string | undefined }
   /**
    * An entry by a present member, or by another device in a device log. `log` is the name of its log, and `text` is its first
@@ -105,11 +105,11 @@ export class Opener {
   constructor(private readonly identity: Identity, private readonly storage: Storage, private readonly record: PushRecord | undefined) {}
 
   /** Returns undefined, or rejects, unless the push has an authentic message for the user. */
-  async open(data: PushData, sealedOnly = false): Promise<PushMessage | undefined> {
+  async open(data: PushData, acceptUnsealed = false): Promise<PushMessage | undefined> {
     const encoded = typeof data.frame === 'string' ? fromBase64url(data.frame) : undefined;
     if (encoded === undefined) return undefined;
     const f = decodeFrame(encoded);
-    if (sealedOnly && isLetter(f.type) && f.type !== Type.sealed) return undefined;
+    if (!acceptUnsealed && isLetter(f.type) && f.type !== Type.sealed) return undefined;
     const content = await (isLetter(f.type) ? this.openLetter(f) : this.openEntry(f, encoded));
     return content && { ...content, from: hex(f.sender), count: hintOf(data).count };
   }

@@ -22,14 +22,16 @@ export interface HandlePushOptions {
   storage: Storage;
   /** The name under which the identity is stored. Default: "identity". */
   identityName?: string;
-  /** Treats a letter that is only signed as invalid, like the client's option of this name. Default: false. */
+  /** Passes a letter that is only signed to `show`, although a relay can repeat it. By default it goes to `fallback`. */
+  acceptUnsealed?: boolean;
+  /** Overrides `acceptUnsealed`, like the client's option of this name. Default: false. */
   sealedOnly?: boolean;
   /**
    * Chooses the notification for a verified message. If it throws, or has not answered 5 s after the push (15 s with
    * `connect`), only the title is shown.
    */
   show(message: PushMessage): Shown | Promise<Shown>;
-  /** Likewise for a message that is invalid, late or too long for a push, or whose key or log the page has not stored yet. */
+  /** Likewise for a message that is invalid, unsealed, late or too long for a push, or whose key or log the page lacks. */
   fallback?(hint: PushHint): Shown | Promise<Shown>;
   /** From `connectWhenNeeded`. Without it, new groups, new keys and a dropped subscription wait until the page is opened. */
   connect?: WorkerConnection;
@@ -88,7 +90,8 @@ const ignore = (): undefined => undefined;
  */
 export function handlePush(options: HandlePushOptions): void {
   checkOptions(options, {
-    identityName: aString, sealedOnly: aFlag, fallback: aFunction, connect: withMethod('onPush', 'from connectWhenNeeded'),
+    identityName: aString, acceptUnsealed: aFlag, sealedOnly: aFlag, fallback: aFunction,
+    connect: withMethod('onPush', 'from connectWhenNeeded'),
   });
   check('the option storage', options.storage, aStorage);
   check('the option show', options.show, aFunction);
@@ -110,7 +113,7 @@ async function notify({ registration }: Scope, options: HandlePushOptions, event
     const record = identity && ((await storage.get(recordName(identity.key))) as PushRecord | undefined);
     if (record) Object.assign(plain, { title: record.title, url: record.url });
     const opener = identity && new Opener(identity, storage, record);
-    let message = await opener?.open(data, options.sealedOnly).catch(ignore);
+    let message = await opener?.open(data, options.acceptUnsealed && !options.sealedOnly).catch(ignore);
     if (identity && record && options.connect) {
       const { invitation, request } = opener!;
       const push = { registration, options, identity, data, message, invitation, request, event };

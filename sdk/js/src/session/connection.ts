@@ -1,7 +1,7 @@
 // One session after the other, until the end.
 
 import { rememberKey, expectedKey } from './trust.js';
-import type { Credentials } from './credentials.js';
+import { type Credentials, tokenRule } from './credentials.js';
 import type { Identity } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import { untilAborted } from '../util/abort.js';
@@ -18,6 +18,7 @@ export interface ConnectionOptions {
   servers: Servers;
   storage: Storage;
   credentials: Credentials;
+  shareToken: boolean;
   allowLegacy: boolean;
   retry: Retry;
   role: Role;
@@ -83,7 +84,7 @@ export class Connection {
         await untilAborted(Promise.resolve(role.promotion), this.life.signal);
         continue;
       }
-      if (await this.mustStop(end.reason, up)) return withRemedy(end.reason);
+      if (await this.mustStop(end.reason, up)) return this.withRemedy(end.reason);
       await this.follow(end.elsewhere);
       if (end === reconnecting) {
         retry.reset();
@@ -148,6 +149,7 @@ export class Connection {
         ...options,
         url: server.url,
         WebSocket: await untilAborted(this.socketClassFor(server), ended.signal),
+        getsTokens: this.getsTokens(server),
         ...(expect && { expect }),
         secondary: options.role.secondary,
         standby: options.asksStandby && !options.role.secondary,
@@ -173,9 +175,26 @@ export class Connection {
     }
   }
 
-  private async socketClassFor({ url }: Server): Promise<WebSocketClass> {
+  private async socketClassFor(server: Server): Promise<WebSocketClass> {
     const { credentials, servers } = this.options;
-    return credentials.socketClass(await credentials.token(url), servers.hasFixedOrigin(url));
+    const token = this.getsTokens(server) ? await credentials.token(server.url) : undefined;
+    return credentials.socketClass(token, servers.hasFixedOrigin(server.url));
+  }
+
+  /** Others choose the address of a discovered relay or a moved group, and could log in with a token that is sent there. */
+  private getsTokens({ url }: Server): boolean {
+    return this.options.shareToken || this.options.servers.isFixed(url);
+  }
+
+  private withRemedy(err: SottoError): SottoError {
+    const hasRemedy = err.detail === 'invitation' || err.detail === 'device-code';
+    if (err.code !== 'not-authenticated' || !err.byRelay || hasRemedy) return err;
+    if (this.getsTokens(this.options.servers.selected)) {
+      err.message += '; set the option token to a valid token from the relay\'s operator';
+    } else {
+      err.message += `; ${tokenRule}`;
+    }
+    return err;
   }
 
   /** A relay that goes away may name another one: a hint, for those who have it configured. */
@@ -183,14 +202,6 @@ export class Connection {
     const there = address === '' ? undefined : this.options.servers.configured(address);
     if (there !== undefined) await this.options.servers.select(there.url);
   }
-}
-
-function withRemedy(err: SottoError): SottoError {
-  const hasRemedy = err.detail === 'invitation' || err.detail === 'device-code';
-  if (err.code === 'not-authenticated' && err.byRelay && !hasRemedy) {
-    err.message += '; set the option token to a valid token from the relay\'s operator';
-  }
-  return err;
 }
 
 const reconnecting = new SessionEnd(new SottoError('disconnected', 'reconnecting'));

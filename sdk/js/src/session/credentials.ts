@@ -11,6 +11,8 @@ export type Token = string | ((url: string) => string | undefined | Promise<stri
 /** Extra HTTP headers: an object of names and values, a Headers, or a list of pairs. */
 export type ExtraHeaders = Record<string, string> | Iterable<readonly [string, string]>;
 
+export const tokenRule = 'a token goes only to the relays in the option url; add this relay there, or set the option shareToken';
+
 const aToken: Rule = { wanted: 'a string, or a function that returns one', test: (value) => !value || typeof value === 'string' || typeof value === 'function' };
 
 const someHeaders: Rule = {

@@ -4,6 +4,7 @@ import { fromUTF8, utf8 } from '../util/bytes.js';
 import { malformed, relayCodeNamed, SottoError } from '../errors.js';
 import { untilAborted } from '../util/abort.js';
 import { type Backoff, mayPass, Patience } from '../util/patience.js';
+import { tokenRule } from './credentials.js';
 import { refusal } from './refusal.js';
 import type { Session } from './session.js';
 import { newFrame, Type } from '../wire/frame.js';
@@ -65,7 +66,7 @@ export class Requests {
       };
       this.open.set(number, { body, standing: false, settle });
     });
-    if (this.session !== undefined) send(this.session, body);
+    if (this.session !== undefined) sendOpen(this.session, this.open.get(number)!);
     this.asking++;
     try {
       return await untilAborted(answer, signal);
@@ -89,7 +90,7 @@ export class Requests {
       return;
     }
     for (const ask of first) this.restore(session, ask);
-    for (const r of waiting) send(session, r.body);
+    for (const r of waiting) sendOpen(session, r);
   }
 
   private restore(session: Session, ask: Ask, backoff?: Backoff): void {
@@ -141,6 +142,12 @@ export class Requests {
     this.error = err;
     for (const r of [...this.open.values()]) r.settle(undefined, err);
   }
+}
+
+/** A token is checked for each session, since a request that waits for a connection may get one to another relay. */
+function sendOpen(session: Session, { body, settle }: OpenRequest): void {
+  if (body.t === 'auth' && !session.getsTokens) settle(undefined, new SottoError('denied', tokenRule));
+  else send(session, body);
 }
 
 function send(session: Session, body: Answer): void {

@@ -113,6 +113,11 @@ export class Servers {
     return this.all.slice(0, this.fixed).some((s) => new URL(s.url).origin === new URL(url).origin);
   }
 
+  /** Whether a URL is that of a relay from the options. Another path may lead to another operator's relay. */
+  isFixed(url: string): boolean {
+    return this.all.slice(0, this.fixed).some((s) => addressOf(s.url) === addressOf(url));
+  }
+
   /** Returns the configured relay at an address, if it is one. */
   configured(address: string): Server | undefined {
     const s = this.find(address);

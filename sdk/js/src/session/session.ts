@@ -30,6 +30,8 @@ export interface SessionOptions {
   identity: Identity;
   expect?: Bytes;
   allowLegacy: boolean;
+  /** Whether this relay may be given the client's tokens. */
+  getsTokens?: boolean;
   secondary?: boolean;
   /** Asks for a standby session. */
   standby?: boolean;
@@ -131,6 +133,10 @@ export class Session {
     this.#socket.addEventListener('close', ({ code, reason }) => this.finish(code, reason));
     options.signal.addEventListener('abort', () => this.close(), { once: true });
     if (options.signal.aborted) this.close();
+  }
+
+  get getsTokens(): boolean {
+    return this.options.getsTokens ?? false;
   }
 
   get legacy(): boolean {

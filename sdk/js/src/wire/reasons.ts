@@ -17,14 +17,15 @@
  * - `several-links`: a text contains more than one link
  * - `card-expired`: the contact has probably been away for so long that its card has expired
  * - `deadline`: the deadline of a message has passed
- * - `not-sealed`: a message was discarded because of the option `sealedOnly`
+ * - `not-sealed`: an incoming message was not handed over, because it is not sealed
+ * - `legacy-recipient`: the relay says that the recipient uses MERK-BREP, which cannot open sealed messages
  * - `waiting`: messages wait for the relay because of the option `durable`, and none has failed
  * - `unreachable`: somebody was waiting with a pairing code, but no channel to them opened
  */
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
   | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting'
-  | 'unreachable' | 'relay-too-old';
+  | 'unreachable' | 'relay-too-old' | 'legacy-recipient';
 
 export const readOnlyReason = 'only the owner and the admins can write in this group';
 
