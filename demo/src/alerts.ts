@@ -16,7 +16,7 @@ export function undelivered(to: Key, name: string, err: Error): Alert {
 }
 
 export function unreadable(name: string, err: Error, isShared: boolean): Alert {
-  const cause = sentenceOf(err.message.replace(/; if several devices .*/, '')); // the SDK's advice is for programmers
+  const cause = sentenceOf(err.message.replace(/; the option discardUnreadable .*/, '')); // the SDK's advice is for programmers
   const advice = ' If you use sotto on several devices, choose “Show my recovery key” under “Me” on each, ' +
     'so that all of them can open new messages.';
   return { text: `A message from ${name} cannot be opened on this device.`, details: isShared ? cause : cause + advice };

@@ -10,7 +10,7 @@ import type { AlertKind } from './alertqueue.js';
 import { newerData, undelivered, unreadable, unshared, wrongClock } from './alerts.js';
 import { Blocks } from './blocks.js';
 import { Book, isFormer } from './book.js';
-import { Chat } from './chat.js';
+import { Chat, chatOf } from './chat.js';
 import { Choices } from './choices.js';
 import { Copies } from './copies.js';
 import { watchExpiry } from './expiry.js';
@@ -292,6 +292,8 @@ export class App {
         return this.requests.decide(owner, id, inviter);
       },
       token: (relay) => (this.pass?.isInUse && this.pass.relay === relay ? this.pass.token : this.tokens.get(relay)),
+      shareToken: true, // each relay gets only its own
+      acceptUnsealed: true, // for users of MERK-BREP; see chatOf
       lateReceipts: true,
       fetchesFiles: true,
       sharedIdentity: this.isShared,
@@ -328,10 +330,11 @@ export class App {
       const play = m.type === 'json' && m.protection === 'sealed' ? playOf(m.text) : undefined;
       if (play !== undefined && isIntroduction(play)) return this.introductions.take(m.from, play);
       if (play !== undefined) return this.tables.take(m.from, play);
-      this.introductions.heardFrom(m.from);
+      const chat = chatOf(m);
+      this.introductions.heardFrom(chat);
       if (await this.isBlocked(m.from)) return client.discard(m);
       const what = `${m.protection} ${m.type} from ${shortKey(m.from)}, ${m.bytes.length} bytes`;
-      if (!this.book.hasPlaceFor(m.from) || this.book.unreadable.has(m.from)) {
+      if (!this.book.hasPlaceFor(chat) || this.book.unreadable.has(chat)) {
         client.skip(m);
         return log.add(`${what}: left at the relay, because the contact list is full or the conversation is unreadable`, true);
       }

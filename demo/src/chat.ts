@@ -5,7 +5,7 @@ import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from './copies.js';
 import { Downloads } from './downloads.js';
 import { EarlyReceipts } from './earlyreceipts.js';
-import { type Entry, idOf, isLarge, isPhoto, lettersOf, notes, type Progress } from './entry.js';
+import { type Entry, idOf, isLarge, isPhoto, lettersOf, notes, type Progress, unsignedChat } from './entry.js';
 import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
 import { Offers } from './offers.js';
@@ -123,37 +123,41 @@ export class Chat {
 
   /** Takes a message of somebody's. It is acknowledged when it is stored, also for the user's other devices. */
   async receive(m: Letter): Promise<void> {
+    const chat = chatOf(m);
     const entry = entryFor(m);
+    if (chat === unsignedChat) entry.note = `${notes.unsealed} (${m.protection}): it claims to be from ${this.labelOf(m.from)}`;
     if (this.copies.isDeleted(entry)) return;
     const retracted = retractedBy(m.from, entry);
     if (retracted !== undefined) {
       await this.copies.withdraw(m.from, retracted, entry.at);
       return this.client().acknowledgeAfter(m, this.copies.finishDeletions());
     }
-    if (!this.hasRoom(m.from)) return this.client().skip(m);
+    if (!this.hasRoom(chat)) return this.client().skip(m);
     this.copies.arrived(entry);
     // The sender chooses the id. A repeat must neither replace an old message, nor undo the user's answer to a file.
-    const isRepeat = (await this.book.find(m.from, entry.id)) !== undefined;
-    if (m.type === 'file' && !isRepeat) return this.receiveFile(m, entry);
-    if (entry.ref !== undefined && this.book.get(m.from)?.known) entry.progress = 'done';
-    const stored = isRepeat ? this.book.save(m.from) : this.book.put(m.from, entry);
-    this.client().acknowledgeAfter(m, stored.then(() => this.copies.secure(m.from, entry.id)));
+    const isRepeat = (await this.book.find(chat, entry.id)) !== undefined;
+    if (m.type === 'file' && !isRepeat) return this.receiveFile(chat, m, entry);
+    if (entry.ref !== undefined && this.book.get(chat)?.known) entry.progress = 'done';
+    const stored = isRepeat ? this.book.save(chat) : this.book.put(chat, entry);
+    this.client().acknowledgeAfter(m, stored.then(() => this.copies.secure(chat, entry.id)));
   }
 
-  private async receiveFile(m: Letter, entry: Entry): Promise<void> {
+  private async receiveFile(chat: Key, m: Letter, entry: Entry): Promise<void> {
     const content = new Blob([m.bytes]);
-    if (!this.book.get(m.from)?.known) {
-      return this.offers.admitsStranger(m.from) ? this.offers.hold(m.from, entry, content) : this.client().skip(m);
+    if (!this.book.get(chat)?.known) {
+      return this.offers.admitsStranger(chat) ? this.offers.hold(chat, entry, content) : this.client().skip(m);
     }
-    await this.book.putFile(m.from, entry, content);
-    await this.copies.secure(m.from, entry.id);
+    await this.book.putFile(chat, entry, content);
+    await this.copies.secure(chat, entry.id);
   }
 
   /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
   private hasRoom(from: Key): boolean {
     if (!this.book.isFull(from)) return true;
     this.postponed.add(from);
-    const text = `More messages from ${this.labelOf(from)} are waiting at the relay. Add them as a contact to get those.`;
+    const text = from === unsignedChat
+      ? 'More unsigned messages are waiting at the relay. Delete that chat, then reload the page.'
+      : `More messages from ${this.labelOf(from)} are waiting at the relay. Add them as a contact to get those.`;
     this.alert({ text, details: '', isOver: () => !this.postponed.has(from) });
     return false;
   }
@@ -295,7 +299,6 @@ export class Chat {
     const entry = this.book.talk(r.to).findLast((e) => (e.sentAs ?? e.id) === r.id); // it may have got its id meanwhile
     if (entry === undefined) return this.early.add(r);
     if (steps.indexOf(r.status) > steps.indexOf(entry.progress)) await this.advance(r.to, entry, r.status);
-    if (r.status === 'stored') await this.warnIfLegacy(r.to, entry.id);
   }
 
   /** Of the files that have arrived, only small ones are kept, such as photos. */
@@ -304,13 +307,6 @@ export class Chat {
       progress, ...(progress === 'stored' && { storedAt: Date.now() }), ...(e.progress === 'failed' && { note: undefined }), ...more,
     }));
     if (progress === 'read' && e.kind === 'file' && e.size! > mostPhotoBytes) await this.book.deleteFile(e.id);
-  }
-
-  /** Explains why a sealed message stays at the relay, if the reason is the recipient's client. */
-  private async warnIfLegacy(to: Key, id: string): Promise<void> {
-    if (!(await this.client().isLegacy(to))) return;
-    const note = `${notes.legacy} and cannot open it; if that is true, send it as “signed only”, under “Developer options”`;
-    await this.book.change(to, id, (e) => ({ note: e.note === notes.signed ? e.note : note }));
   }
 
   /** Marks a message as failed, and returns whether a conversation has it. */
@@ -423,6 +419,9 @@ function isAbsence(err: unknown): boolean {
 }
 
 function noteOf(err: unknown): string {
+  if ((err as Partial<SottoError>).detail === 'legacy-recipient') {
+    return `${notes.legacy} and cannot open it; if that is true, send it as “signed only”, under “Developer options”`;
+  }
   return isAbsence(err) ? notes.absent : messageOf(err);
 }
 
@@ -440,10 +439,15 @@ function isUnannounced(e: Entry): boolean {
   return e.mine && e.ref !== undefined && e.sentAs === undefined;
 }
 
+/** Returns the conversation that gets a letter. */
+export function chatOf({ from, protection }: Letter): Key {
+  return protection === 'unsigned' || protection === 'clear' ? unsignedChat : from;
+}
+
 function entryFor(m: Letter): Entry {
   const sealed = m.protection === 'sealed' || m.protection === 'encrypted';
   const entry: Entry = {
-    id: idOf(m.from, m.id), mine: false, at: m.time.getTime(), kind: 'text', text: '', progress: 'received',
+    id: idOf(chatOf(m), m.id), mine: false, at: m.time.getTime(), kind: 'text', text: '', progress: 'received',
     ...(!sealed && { note: `${notes.unsealed} (${m.protection}): relays could read it` }),
     ...(m.suite === 2 && { note: notes.classical }),
   };

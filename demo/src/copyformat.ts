@@ -2,7 +2,7 @@
 // letters").
 
 import type { Key } from '../../sdk/js/src/index.js';
-import { type Entry, interruptedNote, type Progress, type State } from './entry.js';
+import { type Entry, interruptedNote, isUnsigned, type Progress, type State, unsignedChat } from './entry.js';
 import { attachmentLetter, recognizeAttachment } from './letters.js';
 
 export type Message = State & Pick<Entry, 'id' | 'mine' | 'at' | 'arrival' | 'kind' | 'text' | 'size' | 'signed'>;
@@ -80,7 +80,12 @@ export function decodeItem(data: Uint8Array): Item | undefined {
   }
   const item = fieldsOf(value);
   if (item.version !== version || typeof item.chat !== 'string' || !/^[0-9a-f]{64}$/.test(item.chat)) return undefined;
-  return isComplete(item, item.chat) ? (value as Item) : undefined;
+  return isComplete(item, item.chat) ? apartIfUnsigned(value as Item) : undefined;
+}
+
+/** A device with an earlier release copies an unsigned letter as part of the conversation with the sender that it claims. */
+function apartIfUnsigned(item: Item): Item {
+  return item.type === 'message' && isUnsigned(item.message) ? { ...item, chat: unsignedChat } : item;
 }
 
 function isComplete(item: Record<string, unknown>, chat: Key): boolean {

@@ -62,6 +62,17 @@ export const notes = {
   unsealed: 'not sealed',
 };
 
+/**
+ * The conversation that has the letters without a valid signature, since a relay can make those up under any contact's key. Nobody
+ * can own this key, and earlier releases show the copies as a stranger's.
+ */
+export const unsignedChat: Key = '0'.repeat(64);
+
+/** Reports whether the note of an entry says that it has come without a valid signature. */
+export function isUnsigned({ mine, note = '' }: Pick<Entry, 'mine' | 'note'>): boolean {
+  return !mine && ['unsigned', 'clear'].some((protection) => note.startsWith(`${notes.unsealed} (${protection})`));
+}
+
 /** How far a message of the user's has come. */
 export type State = Pick<Entry, 'progress' | 'note' | 'sentAs' | 'sentBefore' | 'attempt' | 'storedAt'>;
 

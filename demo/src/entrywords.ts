@@ -2,7 +2,7 @@
 // put into plain words here.
 
 import { parseRef } from '../../sdk/js/src/files/index.js';
-import { type Entry, interruptedNote, notes } from './entry.js';
+import { type Entry, interruptedNote, isUnsigned, notes } from './entry.js';
 import { plainly, type Problem } from './problems.js';
 import { day } from './text.js';
 
@@ -23,6 +23,7 @@ type Sentences = [part: string, sentence: string][];
 
 const ownFailures: Sentences = [
   [notes.absent, 'They have been away for a long time. Ask them to open sotto.'],
+  [notes.legacy, 'Their app may be too old to open this.'],
   [notes.expired, 'They did not pick it up in time.'],
   [notes.needsBoth, 'Send this file when you are both online.'],
   [notes.fileMissing, 'This device no longer has the file. Pick it again.'],
@@ -69,6 +70,7 @@ export function explanationOf(e: Entry): Problem | undefined {
 
 function sentenceFor({ mine, progress }: Entry, note: string): string {
   const among = (sentences: Sentences): string | undefined => sentences.find(([part]) => note.includes(part))?.[1];
+  if (isUnsigned({ mine, note })) return 'Anybody could have written this.';
   if (progress !== 'failed') return among(remarks) ?? 'There was a problem on the way.';
   if (!mine) return among(theirFailures) ?? 'It did not arrive. Ask for it again.';
   return among(ownFailures) ?? plainly({ code: note.split(':')[0] }).text;

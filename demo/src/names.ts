@@ -2,6 +2,7 @@
 
 import type { Key } from '../../sdk/js/src/index.js';
 import { confusables } from './confusables.js';
+import { unsignedChat } from './entry.js';
 import type { GroupRecord } from './grouprecord.js';
 import { cutName, shortKey } from './text.js';
 
@@ -40,6 +41,7 @@ export interface Person {
 }
 
 export function personOf(key: Key, circle: Circle): Person {
+  if (key === unsignedChat) return { key, name: '?', label: 'Unsigned messages', known: false };
   const contact = circle.contacts.find((c) => c.key === key && c.known);
   if (contact !== undefined) return { key, name: contact.name, label: contact.name || shortKey(key), known: true };
   const groups = circle.groups.filter(({ removed }) => !removed);

@@ -135,11 +135,13 @@ const withCount = (notice: PushNotification, count: number): PushNotification =>
 
 handlePush({
   storage,
+  acceptUnsealed: true, // only signed letters, as users of MERK-BREP send them
   show: async (m) => withCount(await describe(m), m.count),
   fallback: async (hint) => withCount(await guess(hint), hint.count),
   connect: connectWhenNeeded({
     url: async () => (await loadRelayURLs(relayBeside(scope))).map((url) => ({ url })),
     token: (relay) => new Tokens(storage).get(relay),
+    shareToken: true, // each relay gets only its own
     logs: async (group) => ((await read<GroupRecord>('group', group))?.muted ? [] : [chatLog]),
     acceptGroup,
     admit: admitNewcomers(),

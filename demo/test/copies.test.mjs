@@ -196,3 +196,9 @@ test('the receipts of another device’s messages outlast a visit and a stranger
   const found = [[chat, 'by the phone'], [chat, 'a move in a game'], ['eve', '0'], ['eve', '1999']].map((key) => second.take(...key));
   assert.deepEqual(found.map((receipt) => receipt?.status), ['read', undefined, undefined, 'read']);
 });
+
+test("the copy of an unsigned letter stays out of a contact's conversation, also if an earlier release has made it", () => {
+  const chatFor = (note) => decodeItem(bytes(encodeItem(copyOf({ ...theirs('a', 1), note })))).chat;
+  const chats = ['clear', 'unsigned', 'signed'].map((protection) => chatFor(`not sealed (${protection}): relays could read it`));
+  assert.deepEqual(chats, ['0'.repeat(64), '0'.repeat(64), chat]);
+});

@@ -88,6 +88,7 @@ async function v1Client(t, relay, contact) {
   return {
     key: me.key,
     send: (content) => write(4, Buffer.concat([to, content])),
+    sendClear: (content) => write(2, Buffer.concat([to, content])),
     async receive() {
       const payload = await read(4);
       const key = { kty: 'OKP', crv: 'Ed25519', x: to.toString('base64url') };
@@ -126,6 +127,27 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
   assert.equal(await accept.count(), 8);
   await accept.last().click();
   await ann.page.locator('.theirs').getByRole('link', { name: 'Save a.txt' }).waitFor();
+});
+
+test('an unsigned letter is shown apart from the conversation of the contact that it names', options, async (t) => {
+  const merk = await v1Client(t, home, ben.key);
+  await ben.add(merk, 'Merk');
+  merk.send(Buffer.from('\x01really mine'));
+  await ben.sees('really mine', 'not sealed');
+  merk.sendClear(Buffer.from('made up'));
+  const row = (name) => ben.page.locator('.contacts li').filter({ hasText: name });
+  await row('Unsigned messages').getByText('7 bytes').waitFor();
+  assert.match(await row('Merk').textContent(), /really mine/);
+  assert.equal(await ben.page.locator('.talk').getByText('7 bytes').count(), 0);
+
+  await ben.page.reload();
+  await row('Unsigned messages').getByRole('link').click();
+  await ben.sees('7 bytes', 'claims to be from Merk');
+  assert.equal(await ben.page.locator('#say').isVisible(), false);
+  await auditPage(ben, 'unsigned messages');
+  await ben.click('Delete chat');
+  await row('Unsigned messages').waitFor({ state: 'detached' });
+  assert.deepEqual(ben.faults, []);
 });
 
 test('an allowed relay can be used, and another one is explained', options, async () => {

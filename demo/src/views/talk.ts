@@ -5,7 +5,7 @@ import type { App } from '../app.js';
 import { isFormer } from '../book.js';
 import { announce, button, coalesced, copyButton, h } from '../dom.js';
 import type { Drafts } from '../drafts.js';
-import type { Entry } from '../entry.js';
+import { type Entry, unsignedChat } from '../entry.js';
 import { icon } from '../icons.js';
 import type { Person } from '../names.js';
 import { because, PlainError, plainly, type Problem } from '../problems.js';
@@ -40,18 +40,8 @@ export class TalkView {
   private readonly unwatch: () => void;
 
   constructor(private readonly app: App, drafts: Drafts, private readonly who: Key) {
-    const fingerprintWords = h('strong', { class: 'words' }, '…');
-    void fingerprint(who).then((w) => (fingerprintWords.textContent = w));
-    this.details.append(
-      this.actions,
-      h('p', {}, 'Fingerprint, to compare with theirs under “Me”: ', fingerprintWords),
-      h('p', { class: 'copy-row' }, h('span', { class: 'mono' }, who), copyButton('key', () => who)),
-      h('details', { change: () => (this.unsealed.hidden = !this.signed.checked) },
-        h('summary', {}, 'Developer options'),
-        h('p', { class: 'composer-row' },
-          this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
-          this.signed, h('label', { for: 'signed', title: 'For MERK-BREP users. Relays can read such messages.' }, 'signed only (not encrypted)'))),
-    );
+    this.details.append(this.actions);
+    if (who !== unsignedChat) this.addDetailsOfPerson();
     this.timeline = new Timeline({
       label: 'Messages',
       head: this.start,
@@ -70,6 +60,7 @@ export class TalkView {
       id: who, area: this.element, say: (text) => this.say(text), sendFile: (file) => this.sendFile(file), explain,
     });
     this.composer.element.prepend(this.unsealed);
+    this.composer.element.hidden = who === unsignedChat;
     this.element.append(this.composer.element);
     const redraw = coalesced(() => this.element.isConnected && this.draw());
     this.unwatch = app.watch({ talk: (key) => key === who && redraw() });
@@ -97,6 +88,22 @@ export class TalkView {
     this.unwatch();
     this.app.book.setView(undefined);
     this.timeline.close();
+  }
+
+  private addDetailsOfPerson(): void {
+    const { who } = this;
+    const fingerprintWords = h('strong', { class: 'words' }, '…');
+    void fingerprint(who).then((w) => (fingerprintWords.textContent = w));
+    const title = 'For MERK-BREP users. Relays can read such messages.';
+    this.details.append(
+      h('p', {}, 'Fingerprint, to compare with theirs under “Me”: ', fingerprintWords),
+      h('p', { class: 'copy-row' }, h('span', { class: 'mono' }, who), copyButton('key', () => who)),
+      h('details', { change: () => (this.unsealed.hidden = !this.signed.checked) },
+        h('summary', {}, 'Developer options'),
+        h('p', { class: 'composer-row' },
+          this.asJSON, h('label', { for: 'as-json' }, 'as JSON'),
+          this.signed, h('label', { for: 'signed', title }, 'signed only (not encrypted)'))),
+    );
   }
 
   private draw(): void {
@@ -149,6 +156,10 @@ export class TalkView {
   private introduction({ name, label, group }: Person, hasWritten: boolean): HTMLElement[] {
     const about = (text: string): HTMLElement => h('p', { class: 'grow muted' }, text);
     const block = button('Block', () => this.block(), { class: 'quiet' });
+    if (this.who === unsignedChat) {
+      const warning = 'Nothing shows who has written these messages. A relay can make them up in anybody’s name.';
+      return [about(warning), button('Delete chat', () => this.remove(), { class: 'quiet' })];
+    }
     if (isFormer(this.app.book.get(this.who))) {
       const unblock = button('Unblock', () => this.unblock(), { class: 'quiet' });
       return [about('You have blocked this contact.'), unblock, button('Delete chat', () => this.remove(), { class: 'quiet' })];
@@ -186,7 +197,8 @@ export class TalkView {
   }
 
   private async remove(): Promise<void> {
-    if (!confirm('Remove this contact and delete the conversation?')) return;
+    const question = this.who === unsignedChat ? 'Delete these messages?' : 'Remove this contact and delete the conversation?';
+    if (!confirm(question)) return;
     this.app.chat.endAll(this.who);
     if (await this.composer.attempt(() => this.app.book.remove(this.who))) this.returnToList();
   }
@@ -235,6 +247,7 @@ export class TalkView {
 
   /** Writing makes anybody a contact. It throws at once for a blocked contact, whose key may have been stolen. */
   private acceptRecipient(): Promise<void> {
+    if (this.who === unsignedChat) throw new PlainError('You cannot answer here.');
     const contact = this.app.book.get(this.who);
     if (isFormer(contact)) throw new PlainError('You have blocked this contact. Unblock them before you write.');
     if (contact?.known) return this.accepting.catch(() => undefined); // so that the second message cannot overtake the first
