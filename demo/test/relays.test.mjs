@@ -130,24 +130,24 @@ test('signed text, JSON and files are exchanged with a v1 client', options, asyn
 });
 
 test('an unsigned letter is shown apart from the conversation of the contact that it names', options, async (t) => {
-  const merk = await v1Client(t, home, ben.key);
-  await ben.add(merk, 'Merk');
+  const merk = await v1Client(t, home, ann.key);
+  await ann.add(merk, 'Merk');
   merk.send(Buffer.from('\x01really mine'));
-  await ben.sees('really mine', 'not sealed');
+  await ann.sees('really mine', 'not sealed');
   merk.sendClear(Buffer.from('made up'));
-  const row = (name) => ben.page.locator('.contacts li').filter({ hasText: name });
+  const row = (name) => ann.page.locator('.contacts li').filter({ hasText: name });
   await row('Unsigned messages').getByText('7 bytes').waitFor();
   assert.match(await row('Merk').textContent(), /really mine/);
-  assert.equal(await ben.page.locator('.talk').getByText('7 bytes').count(), 0);
+  assert.equal(await ann.page.locator('.talk').getByText('7 bytes').count(), 0);
 
-  await ben.page.reload();
+  await ann.page.reload();
   await row('Unsigned messages').getByRole('link').click();
-  await ben.sees('7 bytes', 'claims to be from Merk');
-  assert.equal(await ben.page.locator('#say').isVisible(), false);
-  await auditPage(ben, 'unsigned messages');
-  await ben.click('Delete chat');
+  await ann.sees('7 bytes', 'claims to be from Merk');
+  assert.equal(await ann.page.locator('#say').isVisible(), false);
+  await auditPage(ann, 'unsigned messages');
+  await ann.click('Delete chat');
   await row('Unsigned messages').waitFor({ state: 'detached' });
-  assert.deepEqual(ben.faults, []);
+  assert.deepEqual(ann.faults, []);
 });
 
 test('an allowed relay can be used, and another one is explained', options, async () => {
