@@ -28,7 +28,8 @@ func recvCommand() *cli.Command {
 			"so do that sender's later ones. recv then exits with 1 at the end, or with --follow tries again later.\n" +
 			"Without --follow, it exits with 1 at once if another recv --exec is running for the identity and relay.\n" +
 			"Put -- before a PROGRAM that has flags.\n" +
-			"Anybody can write to you, so check \"from\", and that \"protection\" is \"sealed\".\n\n" +
+			"Anybody can write to you, so check \"from\". --exec and --json get only sealed messages, and leave\n" +
+			"the others at the relay, because a relay can forge or repeat them. With --unsealed, check \"protection\" too.\n\n" +
 			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
 			"was sealed, how it was protected. If it has waited for five minutes, the relay's time of\n" +
 			"storing it follows. Control characters are escaped and continuation lines are indented.\n\n" +
@@ -42,6 +43,7 @@ func recvCommand() *cli.Command {
 		Flags: clientFlags(
 			cli.Bool("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),
 			execFlag(),
+			cli.Bool("unsealed", "give --json and --exec also the messages that are not sealed, whose sender may be forged").Rare(),
 			cli.Bool("discard", "delete mail that cannot be saved or read from the relay, and incomplete files from --dir").Rare(),
 			cli.String("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),
@@ -73,6 +75,8 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 		Idle:    cmd.Duration("idle"),
 		Timeout: cmd.Duration("timeout"),
 		JSON:    cmd.Bool("json"),
+
+		Unsealed: cmd.Bool("unsealed"),
 	}
 	if o.Exec, err = parseProgram(cmd, a); err != nil {
 		return nil, err

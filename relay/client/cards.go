@@ -48,7 +48,7 @@ func (c *Client) Forget(ctx context.Context, contact crypto.PublicKey) error {
 }
 
 // IsLegacy reports whether a contact is known to use only handshake v1, as users of MERK-BREP do.
-// Sealed messages to such a contact are stored but never delivered; give its X25519 key in
+// Sealed messages to such a contact fail with [ErrLegacyRecipient]; give its X25519 key in
 // Config.Contacts, or send with [Signed]. The answer is the unverified word of the relays, so do
 // not drop encryption on it without asking the user.
 func (c *Client) IsLegacy(ctx context.Context, contact crypto.PublicKey) (bool, error) {

@@ -164,6 +164,9 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 			return nil, err
 		}
 	}
+	if c.link.connector.stored, err = openTrust(ctx, cfg, s); err != nil {
+		return nil, err
+	}
 	directory := &cardDirectory{requests: c.requests, out: c.out, traffic: c.link.connector.traffic}
 	keys, sealer, err := openKeys(ctx, cfg, s, directory)
 	if err != nil {
@@ -198,7 +201,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	}
 	c.consumer = &consumer{in: in, count: c.count, notices: notices}
 	c.receiver = &receiver{
-		cfg: cfg, keys: keys, in: in, count: c.count, groups: c.groups, files: c.files, notices: notices,
+		cfg: cfg, keys: keys, contacts: sealer.Contacts, in: in, count: c.count, groups: c.groups, files: c.files, notices: notices,
 	}
 	if cfg.Store != nil {
 		if err := c.files.Restore(ctx, s); err != nil {
@@ -301,6 +304,10 @@ type Stats struct {
 	Repeats uint64 // duplicate letters that were dropped; not included in Letters
 	Dropped uint64 // messages and publications that were reported to Trace.Dropped
 
+	// Unreadable is how many letters wait at the relay because the Client cannot open them (see [ErrUnreadable]), as far as
+	// it has seen since the latest login. The parts of a file count separately, and the count ends at 65,536.
+	Unreadable uint64
+
 	Publications uint64 // publications queued for subscriptions and rooms, excluding gaps
 	Missed       uint64 // those of Publications that were discarded from a full buffer
 }
@@ -323,6 +330,8 @@ func (c *Client) Stats() Stats {
 		Letters: c.count.letters.Load(),
 		Repeats: c.count.repeats.Load(),
 		Dropped: c.count.dropped.Load(),
+
+		Unreadable: uint64(c.receiver.unreadable.count()),
 
 		Publications: publications,
 		Missed:       missed,

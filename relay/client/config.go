@@ -25,7 +25,7 @@ type Config struct {
 	Identity *crypto.Identity // required
 	Dial     transport.Dialer // called again for every reconnect
 
-	// Address is the name under which Trust records the relay, such as its URL without the
+	// Address is the name under which the relay's key is recorded, such as its URL without the
 	// query. It is required if Trust is set.
 	Address string
 
@@ -33,12 +33,14 @@ type Config struct {
 	// (trust on first use).
 	Relay *crypto.PublicKey
 
-	// Trust records the keys of relays. If nil, they are kept in this Client's memory.
+	// Trust records the keys of relays. If nil, they are kept in this Client's memory, and the Store also keeps
+	// that of each configured relay that has an address, is not pinned and declares itself durable. See [ForgetRelay].
 	Trust handshake.TrustStore
 
 	// AllowLegacy permits a relay that speaks only handshake v1, unless its key is pinned or
 	// it has spoken v2 before. Such a relay is not authenticated, gets our signature over 32
-	// bytes of its choice, and cannot carry sealed messages (see ErrLegacySession).
+	// bytes of its choice, and cannot carry sealed messages (see ErrLegacySession). All its letters are
+	// therefore handed over, as with AcceptUnsealed.
 	AllowLegacy bool
 
 	// Encrypted reports whether a connection's transport is encrypted. The Client warns about an
@@ -48,8 +50,8 @@ type Config struct {
 
 	// # Access to a private relay
 	//
-	// Token is a fixed access token for the relay of Dial. No other relay gets it. If the relay
-	// refuses a login with it, or a proxy answers 401 or 403, that is permanent. For tokens that
+	// Token is a fixed access token for the relay of Dial. No other relay gets it, except with ShareToken.
+	// If the relay refuses a login with it, or a proxy answers 401 or 403, that is permanent. For tokens that
 	// expire, or that all of Relays need, set Credential instead.
 	Token string
 
@@ -64,9 +66,13 @@ type Config struct {
 	// authenticated, the Client reconnects with a new token. If it refuses a login for that
 	// reason, the Client ends.
 	//
-	// The error is logged, so it must not contain the token. Relays in Others receive the
-	// token too.
+	// The error is logged, so it must not contain the token. The relays of Dial, Relays and Others get the
+	// token, but discovered ones do not.
 	Credential func(ctx context.Context) (token string, renew time.Time, err error)
+
+	// ShareToken gives Token, or the tokens of Credential, to every relay that the Client probes or uses, including
+	// discovered ones. Each of them can then use the token at the others, so set it only for a private mesh.
+	ShareToken bool
 
 	// # Further relays
 	//
@@ -82,7 +88,7 @@ type Config struct {
 	// URL, or nil to ignore that relay, and must not block.
 	//
 	// The URL is untrusted: in an open mesh, anybody can have one listed. A relay that the Client
-	// uses gets the tokens of Credential and can withhold its mail, so accept only hosts you trust.
+	// uses can withhold its mail, so accept only hosts you trust.
 	Discover func(url string) transport.Dialer
 
 	// Others lists, by address, the relays to which a relay that shuts down may redirect the
@@ -93,7 +99,7 @@ type Config struct {
 	// # What outlasts a restart
 	//
 	// Store persists the Identity's pending messages, the IDs of consumed letters and
-	// completed files, its card keys, its groups, and its contacts' cards. Keys are encrypted
+	// completed files, its card keys, its groups, its contacts' cards and its relays' keys. Secret keys are encrypted
 	// with a key derived from the Identity. A Store extends the delivery guarantees across
 	// crashes of the program (see the package comment). Use state.Open (package
 	// relay/client/state), or the State method of a disk.DB (package inbox/disk). If nil, this
@@ -147,8 +153,12 @@ type Config struct {
 
 	// # Letters, files and invitations
 	//
-	// SealedOnly discards all letters that are not sealed. A relay can make up an unsigned letter with any Letter.From, or
-	// repeat a signed one, so set it wherever letters are commands, and check From.
+	// AcceptUnsealed hands over letters that are not sealed, also in pushes. A relay can make up an unsigned letter with any
+	// Letter.From, or repeat a signed one, so check Letter.Protection. Without this option, such letters stay at the
+	// relay unless Contacts or AllowLegacy admits them; see [ErrNotSealed].
+	AcceptUnsealed bool
+
+	// SealedOnly deletes all letters that are not sealed, whatever Contacts and AllowLegacy say. It excludes AcceptUnsealed.
 	SealedOnly bool
 
 	// LargeLetters accepts letters of up to 128 MiB, such as the files of MERK-BREP users. The relay
@@ -156,13 +166,14 @@ type Config struct {
 	LargeLetters bool
 
 	// DiscardUnreadable deletes the messages described at [ErrUnreadable] instead of leaving them
-	// at the relay. Set it only if no other device has keys of this Identity.
+	// at the relay. Set it only if no other device has keys of this Identity. Stats.Unreadable counts those that wait.
 	DiscardUnreadable bool
 
 	// Contacts, if not nil, looks up the manually configured X25519 key of a contact, such as
 	// a user of MERK-BREP. Instead of SEALED, such a contact gets ENCRYPTED_DATA (spec
-	// brep.md), which neither hides the length nor binds the sender. Contacts is called when a
-	// message is sent, possibly concurrently.
+	// brep.md), which neither hides the length nor binds the sender. The contact's own letters are
+	// handed over if it has signed or encrypted them. Contacts is called when a message is sent or such a letter
+	// arrives, possibly concurrently, and must return quickly.
 	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
 
 	// Files decides which files sent with SendFile are accepted. If nil, all are refused.
@@ -253,7 +264,7 @@ type Relay struct {
 	Key     *crypto.PublicKey // as Config.Relay
 }
 
-// An Other is an alternative relay in Config.Others. Config.Trust records it under its address
+// An Other is an alternative relay in Config.Others. Its key is recorded under its address
 // in that map. It receives the tokens of Config.Credential too.
 type Other struct {
 	Dial  transport.Dialer  // required
@@ -289,7 +300,8 @@ type Trace struct {
 	// exceeded the read limit, why is transport.ErrTooLarge and from is zero. Other causes
 	// include ErrDeadline, ErrNotSealed, a full queue and a group key that is missing, refused or could not be stored.
 	// The sender is not authenticated. If why wraps [ErrUnreadable], the sender is authenticated
-	// and the message stays at the relay.
+	// and the message stays at the relay. For [ErrNotSealed] it stays too, unless Config.SealedOnly is set.
+	// A message that stays is reported again after each login.
 	Dropped func(from crypto.PublicKey, why error)
 
 	// ClockSkew is called after a login at which the local clock is found to differ from the
@@ -347,9 +359,11 @@ func (c *Config) check() error {
 	case c.Durable && c.Store == nil:
 		return errors.New("client: Config.Durable requires Config.Store, which keeps letters until the relay has them; " +
 			"use state.Open")
+	case c.SealedOnly && c.AcceptUnsealed:
+		return errors.New("client: set either Config.SealedOnly or Config.AcceptUnsealed, not both")
 	case c.Token != "" && c.Credential != nil:
 		return errors.New("client: set either Config.Token or Config.Credential, not both")
-	case c.Token != "" && c.Dial == nil:
+	case c.Token != "" && c.Dial == nil && !c.ShareToken:
 		return errors.New("client: Config.Token is only for the relay of Config.Dial; set Config.Credential for Config.Relays")
 	case c.Dial != nil && c.Trust != nil && c.Address == "":
 		return errors.New("client: Config.Trust requires Config.Address")
@@ -370,9 +384,6 @@ func (c *Config) check() error {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Trust == nil {
-		c.Trust, c.Address = new(handshake.MemoryTrust), cmp.Or(c.Address, "relay")
-	}
 	if c.Contacts == nil {
 		c.Contacts = func(crypto.PublicKey) (crypto.X25519Key, bool) { return crypto.X25519Key{}, false }
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -29,10 +30,11 @@ const maxIncoming = 128 << 20
 type connector struct {
 	cfg     *Config
 	relays  *relayList
-	chosen  *destination // for the latest session, unless that has followed a redirect
-	warned  bool         // about an unencrypted connection
-	renewAt time.Time    // when to renew the latest token; zero means never
-	role    sessionRole  // that the relay has given the latest session
+	stored  *store.Relays // nil unless the Store keeps the keys of relays
+	chosen  *destination  // for the latest session, unless that has followed a redirect
+	warned  bool          // about an unencrypted connection
+	renewAt time.Time     // when to renew the latest token; zero means never
+	role    sessionRole   // that the relay has given the latest session
 
 	mu   sync.Mutex
 	conn transport.Conn // the latest one
@@ -43,7 +45,7 @@ func (c *connector) redirect(err error) *destination {
 	var re *brepconn.RelayError
 	if errors.As(err, &re) {
 		if o, ok := c.cfg.Others[re.Other]; ok {
-			return &destination{Relay: Relay{re.Other, o.Dial, o.Relay}}
+			return c.relays.further(Relay{re.Other, o.Dial, o.Relay})
 		}
 	}
 	return nil
@@ -52,24 +54,27 @@ func (c *connector) redirect(err error) *destination {
 // connect logs in at the given relay or, if that is nil, at the best one. Errors after a redirect
 // are never permanent, because it was only a hint.
 func (c *connector) connect(ctx context.Context, redirect *destination) (*brepclient.Client, error) {
-	ctx, err := c.withToken(ctx)
+	credential, err := c.askCredential(ctx)
 	if err != nil {
 		return nil, err
 	}
 	c.chosen = nil
 	if redirect != nil {
-		session, err := c.login(ctx, redirect.Relay)
+		session, err := c.login(ctx, redirect, credential)
 		if err != nil {
 			return nil, fmt.Errorf("client: the other relay %q: %v", redirect.Address, err)
 		}
 		return session, nil
 	}
-	to, err := c.relays.fastest(ctx)
+	to, err := c.relays.fastest(ctx, credential)
 	if err != nil {
 		return nil, err
 	}
 	to.failures++ // until the session has lasted
-	session, err := c.login(to.withToken(ctx), to.Relay)
+	if !c.relays.getsCredential(to) {
+		c.renewAt = time.Time{}
+	}
+	session, err := c.login(ctx, to, credential)
 	c.chosen = to
 	if to.refuses(err) {
 		c.giveUp(err)
@@ -91,10 +96,10 @@ func (c *connector) giveUp(err error) {
 	}
 }
 
-func (c *connector) login(ctx context.Context, to Relay) (*brepclient.Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+func (c *connector) login(ctx context.Context, to *destination, credential string) (*brepclient.Client, error) {
+	ctx, cancel := context.WithTimeout(c.relays.withToken(ctx, to, credential), dialTimeout)
 	defer cancel()
-	expect, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
+	expect, err := c.expectedKey(to)
 	if err != nil {
 		return nil, &trustError{err}
 	}
@@ -114,7 +119,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepclient.Client, er
 		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {
-		return nil, err
+		return nil, c.explainOtherKey(to, err)
 	}
 	if c.cfg.LargeLetters {
 		conn.SetReadLimit(maxIncoming)
@@ -127,6 +132,7 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepclient.Client, er
 		c.cfg.Logger.Info("client: first contact with the relay", "key", r.Key)
 		c.cfg.Trace.FirstContact(r.Key)
 	}
+	c.storeKey(to, session.Relay())
 	features := session.Relay().Features
 	c.role = roleOf(features&handshake.FeatureSecondary == 0)
 	if features&handshake.FeatureStandby != 0 {
@@ -141,19 +147,19 @@ func (c *connector) login(ctx context.Context, to Relay) (*brepclient.Client, er
 
 var errCredential = errors.New("client: credential")
 
-// withToken returns the context to dial with, and notes when a new token is due.
-func (c *connector) withToken(ctx context.Context) (context.Context, error) {
+// askCredential returns a token of Config.Credential, or "" if that is nil, and notes when a new one is due.
+func (c *connector) askCredential(ctx context.Context) (string, error) {
 	if c.cfg.Credential == nil {
-		return ctx, nil
+		return "", nil
 	}
 	asking, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	token, renew, err := c.cfg.Credential(asking)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errCredential, err)
+		return "", fmt.Errorf("%w: %w", errCredential, err)
 	}
 	c.renewAt = renew
-	return transport.WithToken(ctx, token), nil
+	return token, nil
 }
 
 // latest returns the latest connection, or nil.

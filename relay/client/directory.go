@@ -14,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
-// patience is how long a card lookup waits on an idle connection if there is a key to fall back
+// patience is how long a card lookup waits on an idle connection if there is a card to fall back
 // on, and maxPatience how long on a busy one: 8 MiB take 18 minutes at 64 kbit/s.
 const (
 	patience    = 10 * time.Second
@@ -52,12 +52,14 @@ func (d *cardDirectory) UntilStalled(ctx context.Context) (context.Context, cont
 
 // GetCard implements e2ee.Directory.
 func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
-	answer, err := d.requests.Do(ctx, request.Body("get_card", "key", who.String()))
+	answer, err := d.lookUp(ctx, who)
 	switch {
 	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound):
 		return nil, e2ee.ErrNoCard
 	case err != nil:
 		return nil, err
+	case saysLegacy(answer):
+		return nil, ErrLegacyRecipient
 	}
 	card, err := base64.StdEncoding.DecodeString(answer.Text("card"))
 	if err != nil {
@@ -81,15 +83,24 @@ func (d *cardDirectory) takesStoredFiles(ctx context.Context, to crypto.PublicKe
 
 // isLegacy implements Client.IsLegacy.
 func (d *cardDirectory) isLegacy(ctx context.Context, contact crypto.PublicKey) (bool, error) {
-	r, err := d.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
+	r, err := d.lookUp(ctx, contact)
 	switch {
 	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound):
 		return false, nil
 	case err != nil:
 		return false, err
 	}
+	return saysLegacy(r), nil
+}
+
+// lookUp asks for a contact's card or, if it has none, whether it uses only handshake v1.
+func (d *cardDirectory) lookUp(ctx context.Context, contact crypto.PublicKey) (*frame.Response, error) {
+	return d.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
+}
+
+func saysLegacy(r *frame.Response) bool {
 	var answer struct{ Legacy bool }
-	return json.Unmarshal(r.Payload, &answer) == nil && answer.Legacy, nil
+	return json.Unmarshal(r.Payload, &answer) == nil && answer.Legacy
 }
 
 // isKnownLegacy is isLegacy, but returns false if the relay does not say.

@@ -25,20 +25,22 @@
 // Messages are sealed by default: padded, encrypted to the recipient and signed
 // (spec native.md, "Sealing"). A relay sees only who writes to whom, when, and roughly how
 // much. [Signed] and [Clear] select less protection. An incoming message is a [Letter], which
-// says how it was protected. Messages that are forged or malformed are dropped, counted
+// says how it was protected. By default only sealed ones are handed over; see Config.AcceptUnsealed.
+// Messages that are forged or malformed are dropped, counted
 // and reported to [Trace]. An authentic one that the Client cannot open stays at the relay; see
 // [ErrUnreadable].
 //
 // A card is a signed set of public encryption keys that a client publishes at its relay. If
 // our relay finds the recipient's card, messages are sealed with suite 3, which is post-quantum.
 // Otherwise they are sealed with suite 2, to a key derived from the recipient's identity, and
-// the relay is asked again after about a second. Letter.Suite and Trace.Sealed show the suite.
+// the relay is asked again after about a second, or once a letter of that contact has arrived. Letter.Suite and Trace.Sealed show the suite.
 //
 // Once a contact's card has been seen, there is no fallback to suite 2. If the relay forges
 // the card, rolls it back, or has none after the known one has expired, Send fails with a
 // [*CardError]. A card that is withheld at first contact goes unnoticed, unless [Client.Pair]
-// was told to expect one. Messages to a new contact that are sent while offline also use suite
-// 2. A known card is used until it expires, online or not. The Client checks for a newer one
+// was told to expect one. Without a valid card of the contact, Send waits for the relay's answer, even with
+// [NoWait] and while offline, until its context ends or the letter's [Deadline] passes.
+// A known card is used until it expires, online or not. The Client checks for a newer one
 // once a day, and more often in the second half of the card's lifetime. A contact that has
 // lost its keys sends its new card in answer to the first message that it cannot open.
 //

@@ -34,6 +34,10 @@ var (
 	// sealed or ephemeral messages, publications or requests. Nothing was sent.
 	ErrLegacySession = errors.New("client: not possible with a relay that speaks handshake v1")
 
+	// ErrLegacyRecipient means that the recipient uses MERK-BREP, and so would never get a sealed message. Nothing was sent.
+	// This is the unverified word of the relays; see [Client.IsLegacy]. It is not believed of a contact known to have a card.
+	ErrLegacyRecipient = e2ee.ErrLegacyRecipient
+
 	// ErrExpired means that the message was still pending after 7 days. It may have arrived,
 	// and is not sent again.
 	ErrExpired = outbox.ErrExpired
@@ -79,8 +83,11 @@ func (e *UnreadableError) Unwrap() error { return e.err }
 // The Client remembers the letter like a consumed one, and discards its repeats too.
 var ErrDiscarded = errors.New("client: the recipient discarded the message")
 
-// ErrNotSealed is what Trace.Dropped gets for a letter that was discarded because of Config.SealedOnly.
-var ErrNotSealed = errors.New("client: the letter is not sealed, and Config.SealedOnly is set")
+// ErrNotSealed is what Trace.Dropped gets for a letter that is not handed over because it is not sealed. The letter stays
+// at the relay for a Client that admits it, unless it is ephemeral or Config.SealedOnly is set. The Client logs the
+// first one that it skips.
+var ErrNotSealed = errors.New("client: the letter is not sealed, so a relay could have forged or repeated it; " +
+	"Config.AcceptUnsealed admits such letters")
 
 // ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without
 // acknowledging it. The relay keeps it in the inbox, where it counts against the quota but holds

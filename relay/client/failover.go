@@ -33,7 +33,8 @@ type relayList struct {
 // A destination is a relay to connect to.
 type destination struct {
 	Relay
-	token      string // Config.Token, if this is the relay of Config.Dial
+	token      string // Config.Token, if this relay gets it
+	unnamed    bool   // it is the relay of Config.Dial, and Config.Address is empty
 	discovered bool
 	failures   int  // failed or short sessions since the last lasting one at any relay
 	hopeless   bool // the last attempt ended in a permanent error
@@ -47,14 +48,6 @@ func (d *destination) rank() int {
 	return 2 * d.failures
 }
 
-// withToken returns the context with which to dial d.
-func (d *destination) withToken(ctx context.Context) context.Context {
-	if d.token == "" {
-		return ctx
-	}
-	return transport.WithToken(ctx, d.token)
-}
-
 // refuses reports whether another attempt to log in at d would fail like the one that ended with err.
 func (d *destination) refuses(err error) bool {
 	return isPermanent(err) || d.token != "" && errors.Is(err, transport.ErrUnauthorized)
@@ -63,12 +56,33 @@ func (d *destination) refuses(err error) bool {
 func newRelayList(cfg *Config) *relayList {
 	l := &relayList{cfg: cfg}
 	if cfg.Dial != nil {
-		l.configured = append(l.configured, &destination{Relay: Relay{cfg.Address, cfg.Dial, cfg.Relay}, token: cfg.Token})
+		first := Relay{cmp.Or(cfg.Address, "relay"), cfg.Dial, cfg.Relay}
+		l.configured = append(l.configured, &destination{Relay: first, token: cfg.Token, unnamed: cfg.Address == ""})
 	}
 	for _, r := range cfg.Relays {
-		l.configured = append(l.configured, &destination{Relay: r})
+		l.configured = append(l.configured, l.further(r))
 	}
 	return l
+}
+
+// further returns the destination of a relay other than that of Config.Dial.
+func (l *relayList) further(r Relay) *destination {
+	d := &destination{Relay: r}
+	if l.cfg.ShareToken {
+		d.token = l.cfg.Token
+	}
+	return d
+}
+
+// getsCredential reports whether d may see the tokens of Config.Credential.
+func (l *relayList) getsCredential(d *destination) bool { return !d.discovered || l.cfg.ShareToken }
+
+// withToken returns the context with which to dial d, given the latest token of Config.Credential, if any.
+func (l *relayList) withToken(ctx context.Context, d *destination, credential string) context.Context {
+	if credential != "" && l.getsCredential(d) {
+		return transport.WithToken(ctx, credential)
+	}
+	return transport.WithToken(ctx, d.token)
 }
 
 func (l *relayList) all() []*destination { return slices.Concat(l.configured, l.discovered) }
@@ -86,7 +100,7 @@ func (l *relayList) forgetFailures() {
 }
 
 // fastest returns the relay that answers first. It does not log in, because a login takes mail.
-func (l *relayList) fastest(ctx context.Context) (*destination, error) {
+func (l *relayList) fastest(ctx context.Context, credential string) (*destination, error) {
 	waiting := l.all()
 	if len(waiting) == 1 {
 		return waiting[0], nil
@@ -107,7 +121,7 @@ func (l *relayList) fastest(ctx context.Context) (*destination, error) {
 		for rank := waiting[0].rank(); len(waiting) > 0 && waiting[0].rank() == rank; waiting = waiting[1:] {
 			d := waiting[0]
 			running++
-			probes.Go(func() { results <- result{d, probeRelay(d.withToken(ctx), d.Dial)} })
+			probes.Go(func() { results <- result{d, probeRelay(l.withToken(ctx, d, credential), d.Dial)} })
 		}
 	}
 	var failures []error
@@ -191,6 +205,8 @@ func (l *relayList) add(address string, key *crypto.PublicKey) {
 	if _, known, err := l.cfg.Trust.Lookup(address); known || err != nil {
 		key = nil // another relay's word does not override a remembered key
 	}
-	l.discovered = append(l.discovered, &destination{Relay: Relay{address, dial, key}, discovered: true})
+	d := l.further(Relay{address, dial, key})
+	d.discovered = true
+	l.discovered = append(l.discovered, d)
 	l.discovered = l.discovered[max(0, len(l.discovered)-maxDiscovered):]
 }

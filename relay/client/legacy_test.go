@@ -23,6 +23,7 @@ func TestLegacyRelay(t *testing.T) {
 		alice, bob, carol := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), testenv.NumberedIdentity(3)
 		set := func(c *Config) {
 			c.AllowLegacy = true
+			c.AcceptUnsealed = false
 			dial := c.Dial
 			c.Dial = func(ctx context.Context) (transport.Conn, error) {
 				conn, err := dial(ctx)

@@ -140,13 +140,29 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, err
 	return l, nil
 }
 
+// admits reports whether a letter that has been opened is protected well enough to be acted on.
+func (c *Config) admits(l *Letter, inLegacySession bool) bool {
+	switch {
+	case l.Protection == ProtectionSealed:
+		return true
+	case c.SealedOnly:
+		return false
+	case c.AcceptUnsealed, inLegacySession:
+		return true
+	case l.Protection <= ProtectionUnsigned: // From is only the relay's word
+		return false
+	}
+	_, isContact := c.Contacts(l.From)
+	return isContact
+}
+
 // openPushed returns the letter in the frame of a push, or nil unless that is valid and meant for the application.
 func openPushed(cfg *Config, keys *e2ee.Keyring, f *frame.Brep) *Letter {
-	if !isLetter(f.Type) || cfg.SealedOnly && f.Type != frame.TypeSealed {
+	if !isLetter(f.Type) {
 		return nil
 	}
 	l, err := openLetter(keys, f, time.Now())
-	if err != nil || l.Type > crypto.File || inbound.IsLate(l.Deadline, cfg.Now()) {
+	if err != nil || l.Type > crypto.File || !cfg.admits(l, false) || inbound.IsLate(l.Deadline, cfg.Now()) {
 		return nil
 	}
 	return l

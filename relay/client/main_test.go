@@ -166,10 +166,11 @@ func (r *rig) dialled() int {
 	return r.dials
 }
 
-// client returns a Client that is logged in, unless set has it start offline.
+// client returns a Client that is logged in, unless set has it start offline. It has AcceptUnsealed, because many
+// tests save time with the option Clear.
 func (r *rig) client(id *crypto.Identity, set func(*Config)) *Client {
 	r.t.Helper()
-	cfg := &Config{Identity: id, Dial: r.dial, Logger: slog.New(slog.DiscardHandler)}
+	cfg := &Config{Identity: id, Dial: r.dial, AcceptUnsealed: true, Logger: slog.New(slog.DiscardHandler)}
 	if set != nil {
 		set(cfg)
 	}
@@ -354,7 +355,7 @@ func (c *fakeConn) hold() {
 // client returns a Client of the fake relay's.
 func (r *fakeRelay) client(set func(*Config)) (*Client, error) {
 	cfg := &Config{
-		Identity: testenv.NumberedIdentity(1), Dial: r.dial, AllowLegacy: r.legacy,
+		Identity: testenv.NumberedIdentity(1), Dial: r.dial, AllowLegacy: r.legacy, AcceptUnsealed: !r.legacy,
 		Logger: slog.New(slog.DiscardHandler),
 	}
 	if set != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -80,8 +79,7 @@ type noticeWorker struct {
 	files  *transfer.Manager
 	links  *exchange.Table
 
-	warned sync.Once
-	work   chan struct{} // with a capacity of one; signaled when the queue has jobs
+	work chan struct{} // with a capacity of one; signaled when the queue has jobs
 
 	mu    sync.Mutex
 	queue []func(context.Context)
@@ -127,12 +125,6 @@ func (w *noticeWorker) run() {
 func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	to := senderOf(&a.Frame)
 	isDispensable := roster.IsDispensable(a.Frame.ID)
-	if !isDispensable {
-		w.warned.Do(func() {
-			w.cfg.Logger.Warn("client: a message was sealed to a key that this Client does not have; "+e2ee.UnreadableRemedy,
-				"from", to.Key)
-		})
-	}
 	discards := w.cfg.DiscardUnreadable || isDispensable
 	if !discards {
 		a.Skip()

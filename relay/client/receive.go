@@ -17,9 +17,10 @@ import (
 // A receiver opens incoming messages, and routes them to the application's queue, the groups, the
 // file transfers or the notice worker. It belongs to the goroutine that reads from the connection.
 type receiver struct {
-	cfg   *Config
-	keys  *e2ee.Keyring
-	count *counters
+	cfg      *Config
+	keys     *e2ee.Keyring
+	contacts *e2ee.Contacts
+	count    *counters
 
 	in      *inbound.Queue
 	groups  *groupParts
@@ -27,6 +28,8 @@ type receiver struct {
 	notices *noticeWorker
 
 	isSecondary bool // the role in which the session gets the next frame
+	warned      bool // about a letter that is not sealed
+	unreadable  unreadableLetters
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
@@ -56,6 +59,14 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	extended := s.Relay().Version > 1
+	if !r.cfg.admits(l, !extended) {
+		r.skipUnsealed(s, f)
+		return
+	}
+	if l.Protection == ProtectionSealed {
+		r.contacts.HeardFrom(l.From)
+		r.unreadable.remove(k) // it may have been sealed again
+	}
 	a := inbound.NewArrival(s, f, k)
 	a.Letter = l
 	a.Size = len(l.Data)
@@ -81,6 +92,17 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	r.count.letters.Add(1)
+}
+
+// skipUnsealed leaves a letter at the relay. It is not remembered, so that a Client that admits it can still get it.
+func (r *receiver) skipUnsealed(s *brepclient.Client, f *frame.Brep) {
+	s.Skip(f)
+	if !r.warned {
+		r.warned = true
+		r.cfg.Logger.Warn("client: skipping letters that are not sealed; Config.AcceptUnsealed admits them, "+
+			"and Config.SealedOnly deletes them", "from", crypto.PublicKey(f.Sender))
+	}
+	r.count.drop(f.Sender, ErrNotSealed)
 }
 
 func letterOf(a *inbound.Arrival) *Letter { return a.Letter.(*Letter) }
@@ -121,9 +143,11 @@ func (r *receiver) takes(l *Letter) bool {
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
 func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why error) {
+	a := inbound.NewArrival(s, f, store.LetterKey{})
+	waits := a.Kept && !r.cfg.DiscardUnreadable
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
-		r.notices.unreadable(inbound.NewArrival(s, f, store.LetterKey{}))
+		r.notices.unreadable(a)
 		if roster.IsDispensable(f.ID) {
 			return
 		}
@@ -132,6 +156,10 @@ func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why er
 	default:
 		s.Skip(f)
 	}
+	if waits {
+		r.unreadable.add(inbound.KeyOf(f))
+	}
+	r.unreadable.warnSoon(r.cfg.Logger, f.Sender, why)
 	r.count.drop(f.Sender, &UnreadableError{f.ID, why})
 }
 

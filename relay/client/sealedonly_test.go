@@ -16,7 +16,9 @@ func TestSealedOnly(t *testing.T) {
 		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
 		dropped := make(chan error, 10)
 		b := r.client(bob, func(c *Config) {
+			c.AcceptUnsealed = false
 			c.SealedOnly = true
+			c.Contacts = contactsOf(a.cfg.Identity)
 			c.Trace = &Trace{Dropped: func(_ crypto.PublicKey, why error) { dropped <- why }}
 		})
 		for _, protection := range []SendOption{Clear(), Signed()} {
@@ -33,7 +35,7 @@ func TestSealedOnly(t *testing.T) {
 
 func TestPushedLettersAreSealedAndInTime(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
-		c := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.SealedOnly = true })
+		c := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.AcceptUnsealed = false })
 		pushed := func(options ...SendOption) *Letter {
 			m, err := c.sender.prepare(t.Context(), c.Key(), Text("x"), sendOptionsOf(options))
 			require.NoError(t, err)
@@ -43,5 +45,15 @@ func TestPushedLettersAreSealedAndInTime(t *testing.T) {
 		require.Equal(t, "x", pushed(dueIn(time.Minute)).Text())
 		require.Nil(t, pushed(dueIn(time.Second)))
 		require.Nil(t, pushed(Signed()))
+
+		c = r.client(testenv.NumberedIdentity(2), func(c *Config) {
+			c.AcceptUnsealed = false
+			c.Contacts = contactsOf(c.Identity)
+		})
+		require.NotNil(t, pushed(Signed()))
+		require.Nil(t, pushed(Clear()))
+
+		c = r.client(testenv.NumberedIdentity(3), nil)
+		require.NotNil(t, pushed(Clear()))
 	})
 }

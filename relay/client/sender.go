@@ -159,8 +159,14 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 		if err != nil {
 			return err
 		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, m.Deadline, ErrDeadline) // the lookup of a card waits for a connection
+		defer cancel()
 	}
 	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content, shared)
+	if err != nil && context.Cause(ctx) == ErrDeadline {
+		return ErrDeadline
+	}
 	if err != nil {
 		return cardError(m.To, err, s.skew)
 	}

@@ -13,7 +13,7 @@ import (
 // another relay, has not connected yet, or has been forgotten. The answer is the unverified word
 // of the relays, and false at a relay with only handshake v1.
 func (c *Client) IsUnknown(ctx context.Context, contact crypto.PublicKey) (bool, error) {
-	_, err := c.cards.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
+	_, err := c.cards.directory.lookUp(ctx, contact)
 	switch {
 	case isRefused(err, frame.CodeNotFound):
 		return true, nil

@@ -11,7 +11,7 @@
 //
 // The scheme may be left out for port 443 (wss) and for loopback hosts (ws). If the target has the
 // relay's key, no other key is accepted. Otherwise the Client trusts the first key that it sees, for
-// as long as it runs; set [client.Config.Trust] to remember it for longer.
+// as long as it runs. With [client.Config.Store] it remembers the key of a durable relay until [client.ForgetRelay].
 //
 // Under GOOS=js, the Client uses the browser's WebSocket. It then cannot set headers or TLS options,
 // sends its token in the query, and reconnects if one frame takes more than 75 seconds to arrive.

@@ -88,6 +88,8 @@ type Receiver struct {
 	Files             *client.FilePolicy
 	Unreadable        func(from crypto.PublicKey, why *client.UnreadableError)
 	DiscardUnreadable bool
+	AcceptUnsealed    bool
+	Unsealed          func(from crypto.PublicKey) // a letter was skipped for lack of AcceptUnsealed
 	Late              func(from crypto.PublicKey) // a letter was discarded because of its deadline
 	RoleChanged       func()                      // the session has become the primary one, or has ceased to be
 	BeforeLogin       func() error                // may be nil; Connect calls it once it has set Key, and fails with its error

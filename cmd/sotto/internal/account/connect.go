@@ -110,6 +110,7 @@ func (a *Account) connect(
 	}
 	if r := a.Receiver; r != nil {
 		config.Files, config.DiscardUnreadable = r.Files, r.DiscardUnreadable
+		config.AcceptUnsealed = r.AcceptUnsealed
 		config.Trace.Primary = func(bool) { r.RoleChanged() }
 	}
 	config.BackoffMax = a.BackoffMax
@@ -211,6 +212,10 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			}
 			if errors.Is(why, client.ErrDeadline) && a.Receiver != nil {
 				a.Receiver.Late(from)
+				return
+			}
+			if errors.Is(why, client.ErrNotSealed) && a.Receiver != nil {
+				a.Receiver.Unsealed(from)
 				return
 			}
 			if errors.Is(why, client.ErrNoGroupKey) { // whose remedy is for programmers

@@ -103,6 +103,9 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, err, a.rejectedRemedy(err))
 	case errors.Is(err, transport.ErrInvalidAddress):
 		return fmt.Errorf("%w; correct %s", err, a.Source)
+	case errors.Is(err, client.ErrLegacyRecipient) && a.Addressee.Key != (crypto.PublicKey{}):
+		return fmt.Errorf("nothing was sent: the relay reports that %s uses a MERK-BREP client, which cannot read sealed messages; "+
+			"add --x25519 KEY with the recipient's X25519 encryption key, or --signed to send without encryption", a.Addressee.Short())
 	case errors.Is(err, client.ErrCardExpired) && errors.As(err, &card):
 		return expiredCard{a.Who(card.Contact)}
 	case errors.As(err, &clock):

@@ -109,6 +109,9 @@ func List(ctx context.Context, o *Options, hasOwnRelay, hasCredentials bool) err
 	for _, r := range known {
 		s := &session{Options: o, shelf: first.shelf, relay: r.Relay, relayKey: r.RelayKey, isListing: true, mayLackState: true}
 		a, err := s.Account(s.relay, s.relayKey)
+		if err == nil {
+			err = o.checkFormerMove(r, a)
+		}
 		if err == nil && !seen[a.Address] {
 			sessions, seen[a.Address] = append(sessions, s), true
 		}

@@ -129,6 +129,9 @@ func (s *session) hasState() bool { return s.account.StateDir != "" }
 // findAccount sets the account at the session's relay.
 func (s *session) findAccount() (err error) {
 	s.account, err = s.Account(s.relay, s.relayKey)
+	if err == nil && s.record != nil {
+		err = s.checkFormerMove(s.record, s.account)
+	}
 	if err == nil && s.record != nil && s.account.KeySource == account.KeyInLink {
 		s.account.KeySource = account.KeyOfGroup
 	}
@@ -136,6 +139,23 @@ func (s *session) findAccount() (err error) {
 		s.account.RelayKey = &s.relayKey
 	}
 	return err
+}
+
+// checkFormerMove keeps the credentials of the command line from a relay to which an earlier command has followed the group.
+// A script that was written for the former relay would otherwise send them there.
+func (o *Options) checkFormerMove(r *record, a *account.Account) error {
+	if !o.IsForOneRelay || r.Former == nil {
+		return nil
+	}
+	chosen, err := o.Account("", crypto.PublicKey{})
+	if err != nil || chosen.IsAt(a.Address) {
+		return err
+	}
+	return nameNewRelay(r.Relay)
+}
+
+func nameNewRelay(url string) error {
+	return fmt.Errorf("the group has moved to %s; use that relay, with --relay %[1]s", console.ShellWord(url))
 }
 
 var errReader = errors.New("only the owner and the admins can write in this group, and you are a reader; " +
@@ -163,7 +183,7 @@ func (s *session) run(ctx context.Context, do task) error {
 			return err
 		}
 		if s.IsForOneRelay || len(s.left) == forward.MaxMoves {
-			return fmt.Errorf("the group has moved to %s; use that relay, with --relay %[1]s", console.ShellWord(moved.URL))
+			return nameNewRelay(moved.URL)
 		}
 		s.Console.Warnf("the group has moved to %s", moved.URL)
 		s.left = append(s.left, s.here())

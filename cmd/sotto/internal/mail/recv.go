@@ -34,6 +34,7 @@ type RecvOptions struct {
 	Folder          // its Dir is empty for the default
 	Idle, Timeout   time.Duration
 	JSON            bool
+	Unsealed        bool     // JSON and Exec also get the letters that are not sealed
 	Exec            *Program // nil to print the letters
 }
 
@@ -68,6 +69,10 @@ func (r *receiver) run(ctx context.Context) error {
 	r.Receiver = &account.Receiver{
 		Files:      &client.FilePolicy{Accept: r.accept, Event: r.handleFileEvent, PerSender: maxTransfersPerSender, Transfers: maxTransfers, DiscardUnsaved: r.Discard},
 		Unreadable: r.reportUnreadable, DiscardUnreadable: r.Discard, RoleChanged: r.roleChanged, Late: r.reportLate,
+		Unsealed: r.reportUnsealed,
+
+		// A person sees the label of a letter that is not sealed, but a script may overlook it.
+		AcceptUnsealed: r.Unsealed || !r.JSON && r.Exec == nil,
 	}
 	if r.Exec != nil {
 		lock := &execLock{account: r.Account, follow: r.Follow}
@@ -106,6 +111,7 @@ func (r *receiver) follow(ctx context.Context, c *client.Client) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	watching.Go(func() { r.followRole(ctx, c) })
+	watching.Go(func() { r.reportUnreadableCount(ctx) })
 	watching.Go(func() {
 		if r.AwaitChange(ctx) {
 			stop(errChanged)

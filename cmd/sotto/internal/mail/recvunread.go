@@ -1,6 +1,7 @@
 package mail
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -26,7 +28,7 @@ type leftovers struct {
 	unsaved    map[account.MailKey]bool
 	unreadable map[account.MailKey]bool
 
-	named []crypto.PublicKey // senders of unreadable mail that were reported recently
+	named []crypto.PublicKey // senders of unreadable or unsealed mail that were reported recently
 	since time.Time          // when named was emptied
 }
 
@@ -75,6 +77,12 @@ func (l *leftovers) shouldName(from crypto.PublicKey) bool {
 	return true
 }
 
+func (l *leftovers) countUnreadable() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.unreadable)
+}
+
 // summary returns the counts in words, or "" if they are zero.
 func (l *leftovers) summary() string {
 	l.mu.Lock()
@@ -104,6 +112,28 @@ func (r *receiver) reportUnreadable(from crypto.PublicKey, why *client.Unreadabl
 			r.Book.ByKey(from).Full(), r.OtherDeviceRemedy())
 	default:
 		r.Console.Warnf("mail from %v cannot be read, and stays at the relay: %v; %s", r.Book.ByKey(from).Full(), why, discardRemedy)
+	}
+}
+
+// reportUnreadableCount says once how much unreadable mail waits, when that number has stopped changing. With --follow, the
+// summary at the end could be months away.
+func (r *receiver) reportUnreadableCount(ctx context.Context) {
+	last := 0
+	for retry.Sleep(ctx, time.Second) {
+		n := r.left.countUnreadable()
+		if n > 0 && n == last {
+			r.Console.Warnf("messages that cannot be read here, and wait at the relay: %d; %s", n, discardRemedy)
+			return
+		}
+		last = n
+	}
+}
+
+// reportUnsealed reports a message that is skipped because it is not sealed. That is no failure, since anybody can send one.
+func (r *receiver) reportUnsealed(from crypto.PublicKey) {
+	if r.left.shouldName(from) {
+		r.Console.Warnf("skipped a message that claims to be from %v, because it is not sealed; "+
+			"--unsealed admits such messages, and sotto recv without --json and --exec prints them", r.Book.ByKey(from).Full())
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,7 +76,8 @@ func (s *sender) sendAll(interrupt context.Context, items []item) error {
 			err = s.CheckFallback(ctx, c)
 		}
 		if err == nil {
-			err = s.checkRecipient(ctx, c)
+			s.checkKnown(ctx, c)
+			err = ctx.Err()
 		}
 		switch {
 		case err != nil && account.TimedOut(ctx) && s.StateDir != "":
@@ -99,22 +99,6 @@ func (s *sender) sendAll(interrupt context.Context, items []item) error {
 		}
 		return nil
 	})
-}
-
-// checkRecipient fails if the recipient could not read what is about to be sent. It never falls back
-// to weaker protection, because the relay's answer is not verified.
-func (s *sender) checkRecipient(ctx context.Context, c *client.Client) error {
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	asking.Go(func() { s.checkKnown(ctx, c) })
-	if s.Unsealed {
-		return nil
-	}
-	if legacy, _ := c.IsLegacy(ctx, s.To); legacy { // without an answer, send as usual
-		return fmt.Errorf("nothing was sent: the relay reports that %s uses a MERK-BREP client, which cannot read sealed messages; "+
-			"add --x25519 KEY with the recipient's X25519 encryption key, or --signed to send without encryption", s.Who(s.To))
-	}
-	return ctx.Err()
 }
 
 // checkKnown helps to notice a mistyped address, for which the relay stores mail like for any other. The warning waits

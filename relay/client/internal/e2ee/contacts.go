@@ -3,7 +3,9 @@ package e2ee
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -44,6 +46,10 @@ func IsCardError(err error) bool {
 // ErrNoCard is returned by a Directory that has no card for a contact, or supports none.
 var ErrNoCard = errors.New("client: the relay has no card")
 
+// ErrLegacyRecipient is the ErrNoCard of a contact that uses only handshake v1.
+var ErrLegacyRecipient = fmt.Errorf("%w for the recipient, and reports that it uses MERK-BREP, which cannot read sealed messages; "+
+	"give its X25519 key in Config.Contacts, or send with the option Signed, which does not encrypt", ErrNoCard)
+
 const (
 	// missCacheTime is how long it is cached that a contact has no card, since it may publish one
 	// at any moment. The duration of the lookup is added, up to maxMissCacheTime, so that a burst
@@ -64,7 +70,7 @@ const (
 
 // A Directory is an untrusted source of cards.
 type Directory interface {
-	// GetCard returns a contact's encoded card, or ErrNoCard. It waits for a connection.
+	// GetCard returns a contact's encoded card, or an error that matches ErrNoCard. It waits for a connection.
 	GetCard(context.Context, crypto.PublicKey) ([]byte, error)
 
 	// Online reports whether there is a connection.
@@ -86,7 +92,8 @@ type Contacts struct {
 }
 
 type contact struct {
-	users int // callers that hold or wait for lock; guarded by Contacts.mu
+	users int         // callers that hold or wait for lock; guarded by Contacts.mu
+	heard atomic.Bool // one of its letters has arrived since cardFor last looked
 
 	lock chan struct{} // guards the rest, and is held during lookups
 	store.Contact
@@ -137,6 +144,16 @@ func (cs *Contacts) Expire(ctx context.Context, who crypto.PublicKey) {
 	}
 }
 
+// HeardFrom makes the next message to a contact without a card look for one again, since a client publishes its
+// card when it comes online. Unlike Expire, it does not wait for a lookup, so the goroutine that reads may call it.
+func (cs *Contacts) HeardFrom(who crypto.PublicKey) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if c := cs.cache[who]; c != nil {
+		c.heard.Store(true)
+	}
+}
+
 // Refresh records a card that a contact has sent us, if it is acceptable, and returns the card to
 // seal to, or nil. Strangers' cards are ignored, so that they cannot fill the store.
 func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *crypto.Card) *crypto.Card {
@@ -183,10 +200,8 @@ func (cs *Contacts) HasNoCard(ctx context.Context, who crypto.PublicKey) bool {
 // cardFor returns the card to seal to (spec native.md, "Choice"), or nil if the contact has never
 // had one.
 //
-// At first contact, the lookup is skipped while offline and has a short timeout, since a
-// withheld card could not be detected anyway. The same applies to refreshing a valid card,
-// which stays in use if there is no answer. If a card is required and no known one is usable,
-// cardFor waits for the directory.
+// Only the directory's answer shows that there is no card, so without a usable one, cardFor waits for that
+// however long it takes. A usable card stays in use while offline, or if its lookup stalls.
 func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.Card, error) {
 	c, err := cs.acquire(ctx, who)
 	if err != nil {
@@ -195,8 +210,14 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 	defer cs.release(c)
 	now := cs.now()
 	required, usable := c.needsCard(), c.hasUsableCard(now)
+	if heard := c.heard.Swap(false); heard && !required {
+		c.checked = time.Time{}
+	}
+	if !required && c.isRecent(now) {
+		return nil, nil
+	}
 	lookup := ctx
-	if !required || usable {
+	if usable {
 		if c.isRecent(now) || !cs.directory.Online() {
 			return c.Card, nil
 		}
@@ -204,7 +225,13 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 		lookup, cancel = cs.directory.UntilStalled(ctx)
 		defer cancel()
 	}
-	switch err := cs.fetch(lookup, who, c, now); {
+	asked, wasOnline := now, cs.directory.Online()
+	err = cs.fetch(lookup, who, c)
+	now = cs.now()
+	if !wasOnline { // the wait for a connection does not show that lookups are slow
+		asked = now
+	}
+	switch {
 	case err == nil:
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
@@ -218,15 +245,15 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 		cs.reportOutdated(ctx, who, ErrCardWithheld)
 	case err == ErrCardRolledBack && usable: // as after a restore of the relay
 		cs.reportOutdated(ctx, who, err)
-	case required && !usable:
+	case required && !usable, err == ErrLegacyRecipient:
 		return nil, err
 	case errors.Is(err, ErrNoCard), lookup.Err() != nil, usable && !IsCardError(err):
 		// Fall back on what is known.
 	default:
 		return nil, err
 	}
-	c.checked = cs.now()
-	c.took = c.checked.Sub(now)
+	c.checked = now
+	c.took = now.Sub(asked)
 	return c.Card, nil
 }
 
@@ -243,7 +270,7 @@ func (cs *Contacts) reportOutdated(ctx context.Context, who crypto.PublicKey, wh
 }
 
 // fetch gets a contact's card from the directory, and records it if it is acceptable.
-func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact, now time.Time) error {
+func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact) error {
 	encoded, err := cs.directory.GetCard(ctx, who)
 	if err != nil {
 		return err
@@ -252,7 +279,7 @@ func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact,
 	if err != nil {
 		return ErrCardForged
 	}
-	return cs.accept(ctx, who, c, card, now)
+	return cs.accept(ctx, who, c, card, cs.now())
 }
 
 // accept checks a card against what is known about a contact, and records it.

@@ -2,8 +2,8 @@
 // layout and version of each record. Records that were written by a release must stay readable.
 //
 // A record that cannot be decoded is reported and kept, since a newer version may have written
-// it. Only the journal, the groups, their moves, the appends and the invitations have a version. The other records predate that
-// rule, so a new layout for one of them needs a new bucket. Integers are big-endian.
+// it. Only the journal, the groups, their moves, the appends, the invitations and the relays have a version.
+// The other records predate that rule, so a new layout for one of them needs a new bucket. Integers are big-endian.
 //
 // Types are safe for concurrent use unless their comment says otherwise. No lock is held while
 // the underlying inbox.State is called, except those that order the writes of [Seen] and [Device].

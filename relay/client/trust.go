@@ -1,0 +1,69 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// ForgetRelay deletes the key that config.Store has for the relay at address, so that the next Client of config.Identity
+// trusts the first key that it sees there. Call it only after the relay's operator has confirmed that the key has changed.
+//
+// address is config.Address, or that of an entry in config.Relays or config.Others. dial.Config returns the
+// configuration for a URL. It is no error if there is no such key. Config.Trust and running Clients are not affected.
+func ForgetRelay(ctx context.Context, config *Config, address string) error {
+	if config.Identity == nil || config.Store == nil || address == "" {
+		return errors.New("client: ForgetRelay requires Config.Identity, Config.Store and the relay's address")
+	}
+	s := &store.Store{State: config.Store, Identity: config.Identity}
+	return s.ForgetRelay(ctx, address)
+}
+
+// openTrust gives cfg a Trust if it has none, which starts with the keys in the Store. It returns where to store
+// further keys, or nil.
+func openTrust(ctx context.Context, cfg *Config, s *store.Store) (*store.Relays, error) {
+	if cfg.Trust != nil {
+		return nil, nil
+	}
+	cfg.Trust = new(handshake.MemoryTrust)
+	if cfg.Store == nil {
+		return nil, nil
+	}
+	return s.OpenRelays(ctx, cfg.Trust.Remember)
+}
+
+// expectedKey returns the key that a relay must have, or nil at first contact.
+func (c *connector) expectedKey(to *destination) (*crypto.PublicKey, error) {
+	key, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
+	if key == nil && err == nil && c.hasStoredKey(to) { // damage must not make this a first contact
+		return nil, fmt.Errorf("%w; set Config.Relay to the key, or call client.ForgetRelay", store.ErrRecord)
+	}
+	return key, err
+}
+
+// hasStoredKey reports whether a record in the Store decides which key a relay must have.
+func (c *connector) hasStoredKey(to *destination) bool {
+	return c.stored != nil && to.Key == nil && c.stored.Has(to.Address)
+}
+
+// explainOtherKey adds the remedy to the error of a login, if the relay lacks the key that the Store has for it.
+func (c *connector) explainOtherKey(to *destination, err error) error {
+	isOther := errors.As(err, new(*handshake.KeyMismatchError)) || errors.Is(err, handshake.ErrLegacyRelay)
+	if !isOther || !c.hasStoredKey(to) {
+		return err
+	}
+	return fmt.Errorf("%w; if the relay's operator confirms the change, call client.ForgetRelay", err)
+}
+
+// storeKey keeps the key that a relay has just proved, for later Clients. A relay that is not durable often has a new key after
+// each restart, and anybody in an open mesh could fill the Store with discovered ones.
+func (c *connector) storeKey(to *destination, r handshake.Relay) {
+	isLasting := r.Features&handshake.FeatureDurable != 0 && !to.discovered && !to.unnamed
+	if c.stored != nil && to.Key == nil && isLasting {
+		c.stored.Add(to.Address, r.Key)
+	}
+}
