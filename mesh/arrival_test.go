@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/mesh/internal/handoff"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
+	relayclient "github.com/sotto-relay/sotto/relay/client"
 )
 
 // dataFrame returns a message with the id "id" that asks for receipts.
@@ -181,7 +182,7 @@ func TestForgeryDoesNotShadow(t *testing.T) {
 
 					a.stop()
 					a.run("")
-					reader := a.user(bob)
+					reader := a.user(bob, func(c *relayclient.Config) { c.AcceptUnsealed = true })
 					if c.forged.Type == frame.TypeData {
 						require.Equal(t, "forged", letter(t, reader))
 					}

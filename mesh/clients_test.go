@@ -93,7 +93,7 @@ func TestMailToClient(t *testing.T) {
 		time.Sleep(5 * time.Hour) // many attachments later
 		r, err := ann.Send(t.Context(), bob.Public(), relayclient.Text("three"))
 		require.NoError(t, err)
-		require.Equal(t, relayclient.Handed, r.Status)
+		require.Equal(t, relayclient.Stored, r.Status)
 		require.Equal(t, "three", letter(t, there))
 		w.balanced()
 	})

@@ -27,9 +27,9 @@ func TestDeadlineAcrossRelays(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, relayclient.Stored, r.Status)
 		}
-		send("unlock", time.Minute)
+		send("unlock", 90*time.Second) // which the relay keeps for two minutes
 		send("lock", time.Hour)
-		time.Sleep(time.Minute)
+		time.Sleep(90 * time.Second)
 
 		// By Bob's own clock, both letters are in time.
 		there := b.user(bob, func(c *relayclient.Config) {

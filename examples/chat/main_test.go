@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -90,18 +89,6 @@ func (p *process) end() {
 	require.NoError(p.t, p.cmd.Wait(), "%s\n%s", strings.Join(p.lines, "\n"), p.cmd.Stderr)
 }
 
-// store writes a line until it is stored, since nothing says when the relay has seen a guest leave.
-// It returns how often it has written the line.
-func (p *process) store(line string) int {
-	p.t.Helper()
-	for n := 1; ; n++ {
-		p.write(line)
-		if p.expect("^  (handed|stored until they are back)$")[0] != "handed" {
-			return n
-		}
-	}
-}
-
 func TestConversation(t *testing.T) {
 	home := t.TempDir()
 	host := start(t, home, "-wait=0")
@@ -113,27 +100,29 @@ func TestConversation(t *testing.T) {
 	guest := start(t, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
 	guest.expect(": is there somebody")
 	guest.write("hello host")
-	guest.expect("^  handed$")
+	guest.expect("^  stored$")
 	address := host.expect(`a guest has joined.* ([0-9a-f]{64})$`)[0]
 	host.expect("^" + address[:8] + ": hello host$")
 	host.write("hello guest")
-	host.expect("^  handed$")
+	host.expect("^  stored$")
 	guest.expect(": hello guest$")
 	guest.write("/quit")
 	guest.end()
 
-	host.store("are you away?")
+	host.write("are you away?")
+	host.expect("^  stored$")
 
 	guest = start(t, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
 	guest.expect(": are you away\\?$")
 	guest.write("back")
 	host.expect("^" + address[:8] + ": back$")
-	guest.expect("^  handed$")
+	guest.expect("^  stored$")
 	guest.end()
 
-	unread := host.store("nobody will read this")
+	host.write("nobody will read this")
+	host.expect("^  stored$")
 	require.NoError(t, host.in.Close())
-	host.expect(fmt.Sprintf("the relay has stopped: %d$", unread))
+	host.expect("the relay has stopped: 1$")
 	assert.NoError(t, host.cmd.Wait())
 }
 
@@ -168,7 +157,7 @@ func TestScript(t *testing.T) {
 		name, to, in, want string
 		fails              bool
 	}{
-		{"stored", id.String(), "one\n\ntwo", "stored until they are back\n  stored until they are back\n* undelivered messages", false},
+		{"stored", id.String(), "one\n\ntwo", "stored\n  stored\n* undelivered messages", false},
 		{"who", id.String(), "/who\n", "* your messages go to " + id.String(), false},
 		{"quit", id.String(), "/quit\nunsent\n", "connected", false},
 		{"unknown command", id.String(), "/help\n", "unknown command; the commands are /who and /quit", false},

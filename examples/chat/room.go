@@ -201,14 +201,11 @@ func greet(ctx context.Context, c *client.Client, host crypto.PublicKey, connect
 // settled says what has become of a line.
 func (r *room) settled(_ crypto.PublicKey, receipt client.Receipt, err error) {
 	defer r.sent.Done()
-	switch {
-	case err != nil:
+	if err != nil {
 		r.fail(err)
-	case receipt.Status == client.Stored:
-		r.say("  stored until they are back")
-	default:
-		r.say("  %v", receipt.Status)
+		return
 	}
+	r.say("  %v", receipt.Status)
 }
 
 // awaitReceipts waits for the end of all lines, though not for ever.

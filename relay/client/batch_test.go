@@ -59,6 +59,7 @@ func TestBatchQueuesExactlyWhatItReports(t *testing.T) {
 		}
 		r.stop()
 		a := r.client(alice, config)
+		knowCard(t, a, bob)
 		receipts, err := a.SendBatch(t.Context(), batchTo(bob, 2, IdempotencyKey("same")))
 		require.NoError(t, err)
 		require.Equal(t, receipts[0], receipts[1])

@@ -169,42 +169,7 @@ func TestSealingChoice(t *testing.T) {
 	})
 }
 
-// TestSealingOffline: what is known suffices, and who is new gets suite 2. Nobody
-// waits for somebody else.
-func TestSealingOffline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.state = inbox.NewMemoryState(nil)
-		r.start()
-		alice, bob, carol, dave := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), testenv.NumberedIdentity(3), testenv.NumberedIdentity(4)
-		b, c, d := r.client(bob, nil), r.client(carol, nil), r.client(dave, nil)
-		p := tap(t, r.dial)
-		a := r.client(alice, withTap(p))
-		synctest.Wait() // their cards are there
-		send(t, a, bob, "known")
-		require.Equal(t, "known", next(t, b).Text())
-		time.Sleep(time.Second)
-		p.sent()
-		r.stop()
-		time.Sleep(time.Second)
-		send(t, a, bob, "known", NoWait())
-		send(t, a, carol, "new", NoWait())
-		waited := make(chan error, 1)
-		go func() {
-			_, err := a.Send(t.Context(), dave.Public(), Text("new"))
-			waited <- err
-		}()
-		time.Sleep(time.Hour)
-		r.start()
-		require.NoError(t, <-waited)
-		require.ElementsMatch(t, []byte{3, 2, 2}, p.sent())
-		require.Equal(t, "known", next(t, b).Text())
-		require.Equal(t, "new", next(t, c).Text())
-		require.Equal(t, "new", next(t, d).Text())
-	})
-}
-
-// TestSilentRelay: at first contact nobody waits for a card for ever.
+// TestSilentRelay: a known card is used if its lookup gets no answer.
 func TestSilentRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var suites []byte
@@ -221,6 +186,7 @@ func TestSilentRelay(t *testing.T) {
 		}}
 		c, err := r.client(nil)
 		require.NoError(t, err)
+		knowCard(t, c, testenv.NumberedIdentity(2))
 		start := time.Now()
 		for range 3 {
 			_, err = c.Send(t.Context(), testenv.NumberedIdentity(2).Public(), Text("x"), NoWait())
@@ -228,7 +194,7 @@ func TestSilentRelay(t *testing.T) {
 		}
 		require.Equal(t, patience, time.Since(start), "once")
 		synctest.Wait()
-		require.Equal(t, []byte{2, 2, 2}, suites)
+		require.Equal(t, []byte{3, 3, 3}, suites)
 	})
 }
 

@@ -92,6 +92,7 @@ func TestOutboxStopsAtTheDeadline(t *testing.T) {
 			c.PendingMessages = 2
 		}
 		a := r.client(alice, config)
+		knowCard(t, a, bob)
 		r.stop()
 		synctest.Wait()
 		failsInTime := func() {

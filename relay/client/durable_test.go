@@ -277,6 +277,7 @@ func TestDurableOrderSurvivesARememberedRefusal(t *testing.T) {
 			c.Dial = link.Dial
 			c.StartOffline = true
 		})
+		knowCard(q, q.producer, q.worker)
 		time.Sleep(time.Second)
 		q.queue(durableQuota+1, durableQuota+5)
 		link.up()
@@ -495,6 +496,7 @@ func TestDurableOrderSurvivesARestartAtAFullQueue(t *testing.T) {
 				q.stop()
 				require.NoError(q, q.producer.Close())
 				q.startProducer(func(c *Config) { c.StartOffline = true })
+				knowCard(q, q.producer, q.worker)
 				q.queue(durableQuota, durableQuota+restored)
 				require.NoError(q, q.producer.Close())
 				q.store = slowPutStore{q.store}

@@ -337,6 +337,7 @@ func TestClose(t *testing.T) {
 					}}
 				})
 				require.NoError(t, err)
+				knowCard(t, c, testenv.NumberedIdentity(2))
 				bob := testenv.NumberedIdentity(2).Public()
 				for range 2 {
 					_, err := c.Send(t.Context(), bob, Text("x"), NoWait())
@@ -409,7 +410,7 @@ func TestAllocs(t *testing.T) {
 	s, err := brepclient.Connect(t.Context(), conn, &brepclient.ClientOptions{Identity: self, ManualAck: true})
 	require.NoError(t, err)
 	require.NoError(t, s.Close()) // so that nothing is written, which is brep's to count
-	c, err := newClient(t.Context(), Config{Identity: self}.withDefaults())
+	c, err := newClient(t.Context(), Config{Identity: self, AcceptUnsealed: true}.withDefaults())
 	require.NoError(t, err)
 	defer c.life.cancel()
 	f := inClear(testenv.NumberedIdentity(2), self, []byte("hello"))

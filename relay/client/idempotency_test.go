@@ -96,6 +96,7 @@ func TestRepeatJoinsAPendingLetter(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		r.dialect.Durable = true
 		a, bob := r.client(testenv.NumberedIdentity(1), emptyStore), testenv.NumberedIdentity(2)
+		knowCard(t, a, bob)
 		r.stop()
 		key := IdempotencyKey("job")
 		send(t, a, bob, "first", key, NoWait())
@@ -122,6 +123,7 @@ func TestRepeatJoinsAPendingLetter(t *testing.T) {
 func TestRepeatReplacesAWithdrawnLetter(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		knowCard(t, a, bob)
 		r.stop()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -143,6 +145,7 @@ func TestStoreWithAnIDTwice(t *testing.T) {
 		}
 		r.stop()
 		first := r.client(alice, config)
+		knowCard(t, first, bob)
 		time.Sleep(time.Second)
 		for i, a := range []*Client{first, r.client(alice, config)} {
 			send(t, a, bob, fmt.Sprint(i), IdempotencyKey("job"), NoWait())

@@ -118,7 +118,7 @@ func TestDropped(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, "last", next(t, c).Text())
-		require.Equal(t, Stats{Letters: 1, Dropped: uint64(len(frames) + 1)}, c.Stats())
+		require.Equal(t, Stats{Letters: 1, Dropped: uint64(len(frames) + 1), Unreadable: 1}, c.Stats())
 		require.Len(t, drops, len(frames)+1)
 		require.Equal(t, 1, r.dialled())
 	})

@@ -180,6 +180,16 @@ func (r *rig) client(id *crypto.Identity, set func(*Config)) *Client {
 	return c
 }
 
+// knowCard gives c the card of a contact without a Store, so that it can write to that contact while it is offline.
+func knowCard(t testing.TB, c *Client, contact *crypto.Identity) *Client {
+	t.Helper()
+	card, _ := testKeyring(t, contact).Current()
+	contacts := c.sender.sealer.Contacts
+	require.NoError(t, contacts.Require(t.Context(), contact.Public(), card.Serial()))
+	require.NotNil(t, contacts.Refresh(t.Context(), contact.Public(), card))
+	return c
+}
+
 // testKeyring returns the keys of an identity without a Store.
 func testKeyring(t testing.TB, id *crypto.Identity) *e2ee.Keyring {
 	t.Helper()

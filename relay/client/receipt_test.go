@@ -102,7 +102,7 @@ func TestBadLetter(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.Equal(t, receipt.ID, a.Pending()[0].ID)
 		require.Equal(t, Stored, a.Pending()[0].Status, "it waits for a holder of the key")
-		require.Equal(t, Stats{Dropped: 1}, b.Stats())
+		require.Equal(t, Stats{Dropped: 1, Unreadable: 1}, b.Stats())
 	})
 }
 

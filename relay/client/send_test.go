@@ -297,6 +297,7 @@ func TestOffline(t *testing.T) {
 		bob := testenv.NumberedIdentity(2)
 		r := newRig(t)
 		a := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.StartOffline, c.PendingMessages = true, 2 })
+		knowCard(t, a, bob)
 		results := make(chan error, 3)
 		for range 3 {
 			go func() {
@@ -328,6 +329,7 @@ func TestOffline(t *testing.T) {
 func TestPendingBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newRig(t).client(testenv.NumberedIdentity(1), func(c *Config) { c.StartOffline, c.PendingBytes = true, 1000 })
+		knowCard(t, a, testenv.NumberedIdentity(2))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		bob := testenv.NumberedIdentity(2).Public()

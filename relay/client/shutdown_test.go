@@ -135,8 +135,10 @@ func TestShutdownSaysWhatIsLeft(t *testing.T) {
 		r.stop()
 		synctest.Wait()
 		queuePublications(t, c, "news", 3)
-		send(t, c, testenv.Identity(t), "1", NoWait())
-		send(t, c, testenv.Identity(t), "2", NoWait())
+		bob := testenv.Identity(t)
+		knowCard(t, c, bob)
+		send(t, c, bob, "1", NoWait())
+		send(t, c, bob, "2", NoWait())
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -73,7 +73,7 @@ func (s *site) dial(context.Context) (transport.Conn, error) {
 
 // tryDevice logs in a Client that has a Store of its own.
 func (s *site) tryDevice(id *crypto.Identity, options ...func(*Config)) (*Client, error) {
-	cfg := &Config{Identity: id, Dial: s.dial, Store: inbox.NewMemoryState(nil), Logger: slog.New(slog.DiscardHandler)}
+	cfg := &Config{Identity: id, Dial: s.dial, Store: inbox.NewMemoryState(nil), AcceptUnsealed: true, Logger: slog.New(slog.DiscardHandler)}
 	allOf(options...)(cfg)
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()

@@ -112,6 +112,7 @@ func TestJournalWhileOffline(t *testing.T) {
 			c.StartOffline, c.Store = true, store
 			c.Trace = &Trace{Settled: unsettled}
 		})
+		knowCard(t, a, bob)
 		first := send(t, a, bob, "first", NoWait())
 		send(t, a, bob, "ephemeral", NoWait(), Ephemeral())
 		withdrawn, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -171,6 +172,7 @@ func TestJournalDamage(t *testing.T) {
 		store := inbox.NewMemoryState(nil)
 		offline := func(c *Config) { c.StartOffline, c.Store = true, store }
 		a := r.client(alice, offline)
+		knowCard(t, a, bob)
 		send(t, a, bob, "good", NoWait())
 		require.NoError(t, a.Close())
 		key := keys(t, store, outboxBucket, alice)[0]

@@ -30,7 +30,7 @@ func (r *rig) roamer(medium string, who byte, first *relaytest.Network) *roamer 
 	dials := []transport.Dialer{r.over(medium, first), r.over(medium, relaytest.NewNetwork(r.t, 1))}
 	var err error
 	c.Client, err = client.New(r.t.Context(), &client.Config{
-		Identity: testenv.NumberedIdentity(who), Logger: slog.New(slog.DiscardHandler),
+		Identity: testenv.NumberedIdentity(who), Logger: slog.New(slog.DiscardHandler), AcceptUnsealed: true,
 		Dial:  func(ctx context.Context) (transport.Conn, error) { return dials[min(c.disconnects.Load(), 1)](ctx) },
 		Trace: &client.Trace{Disconnected: func(error, time.Duration) { c.disconnects.Add(1) }},
 	})

@@ -1,6 +1,6 @@
 // Package letters tests that no letter is lost in silence, whatever options and faults meet. Several producers and workers
 // act at the same time, through public packages only, and never repeat a call because it has failed. A seed chooses their
-// options, the relays and the faults. Only one seed in five sets Config.Durable.
+// options, the relays and the faults. Only one seed in five sets Config.Durable, and one in three Config.AcceptUnsealed.
 //
 //	go test -tags medium ./internal/test/letters -v                           # 12 seeds, and how often each exception was used
 //	TEST_SEED=1000 go test -tags medium ./internal/test/letters -v -seeds 200 # other seeds; -trace prints every event

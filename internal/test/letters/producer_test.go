@@ -57,7 +57,7 @@ func (s *stream) produce() {
 	defer w.finish(s)
 	for range 12 {
 		time.Sleep(time.Duration(d.Int64N(int64(faultyTime / 6))))
-		o := chooseOptions(d)
+		o := chooseOptions(d, w.unsealed)
 		count := pick(d, 1, 1, 1, 3, 3, 12)
 		if d.oneIn(150) {
 			count = 300 // more than a window
@@ -95,9 +95,9 @@ type options struct {
 	timeout  time.Duration // of the call, or zero
 }
 
-func chooseOptions(d dice) options {
+func chooseOptions(d dice, mayBeUnsealed bool) options {
 	o := options{
-		until: pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.oneIn(2), unsealed: d.oneIn(10),
+		until: pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.oneIn(2), unsealed: mayBeUnsealed && d.oneIn(5),
 	}
 	if o.unsealed && !o.noWait && o.until > client.Handed { // if it is discarded, the call could wait for 7 days
 		o.timeout = 30 * time.Second

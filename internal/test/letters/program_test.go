@@ -60,7 +60,7 @@ func newProgram(w *world, name string, identity *crypto.Identity, home *host) *p
 	p.store = faulty.NewState(p.outage, name)
 	p.config = client.Config{
 		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(home))), StartOffline: true, Logger: w.logger(name),
-		Durable: w.durable,
+		Durable: w.durable, AcceptUnsealed: w.unsealed,
 	}
 	w.programs = append(w.programs, p)
 	return p

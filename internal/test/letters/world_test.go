@@ -52,6 +52,7 @@ type world struct {
 	dice dice // of the test's goroutine
 
 	durable   bool // the clients have a Store and Config.Durable
+	unsealed  bool // some letters are not sealed, and the clients have Config.AcceptUnsealed
 	layout    layout
 	limits    relay.DialectLimits
 	hosts     []*host
@@ -69,6 +70,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	w := &world{t: t, dice: d, exposed: make(chan *program), layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
 	w.durable = seed%5 == 4
+	w.unsealed = seed%3 == 2
 	w.history.init(t)
 	if d.oneIn(3) {
 		w.limits.InboxPerSender = pick(d, 4, 20, 300)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -298,9 +299,12 @@ func (s *scenario) restart() {
 	s.await("Bob sees Alice", s.watch.Online)
 	s.stopRelay()
 	s.gaps.Store(0)
-	s.alice.write(s.bob, 2, client.NoWait())
+	var writing sync.WaitGroup
+	writing.Go(func() { s.alice.write(s.bob, 2, client.NoWait()) }) // which needs the relay if Bob has failed to publish his card
+	synctest.Wait()
 	s.post(1)
 	s.startRelay()
+	writing.Wait()
 	s.banned.checkLockedOut()
 	s.revoked.checkLockedOut()
 	s.await("the subscription and the room are restored", func() bool { return s.gaps.Load() >= 2 })

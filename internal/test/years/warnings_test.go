@@ -68,7 +68,7 @@ func (w *world) isJustified(warning warning) bool {
 	case "Card": // the user has written to somebody whose latest card is not in the backup, or only at the other relay
 		return time.Since(w.home.restored) < 90*day || time.Since(w.abroad.lastLogin) < 90*day
 	case "the log":
-		isBesideDropped := strings.Contains(text, "sealed to a key that this Client does not have")
+		isBesideDropped := strings.Contains(text, "cannot open some letters")
 		return isBesideDropped || warning.device.hasQueuedPost && strings.Contains(text, "queued before the restart has failed")
 	}
 	if errors.Is(warning.err, client.ErrDeadline) {

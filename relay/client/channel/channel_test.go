@@ -243,7 +243,8 @@ func TestMuxEndsWithItsClient(t *testing.T) {
 }
 
 func TestTrafficBehindUnreadLetters(t *testing.T) {
-	inRig(t, func(t *testing.T, r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, &relaytest.PairOptions{Client: acceptUnsealed}, nil)
 		require.NoError(t, r.Bob.PublishCard(t.Context()))
 		for _, sender := range []*relaytest.Peer{r.Peer(t, nil), r.Peer(t, nil)} {
 			for range 150 {

@@ -399,7 +399,7 @@ func TestBulkLettersAndChannelsShareALink(t *testing.T) {
 	for _, bandwidth := range bandwidths {
 		synctest.Test(t, func(t *testing.T) {
 			network := relaytest.NewNetwork(t, 1)
-			r := newRig(t, &relaytest.PairOptions{Network: network}, nil)
+			r := newRig(t, &relaytest.PairOptions{Network: network, Client: acceptUnsealed}, nil)
 			a, b := r.connect(t)
 			network.Set(relaytest.Faults{Bandwidth: bandwidth, Delay: 10 * time.Millisecond, Buffer: 256 << 10}, relaytest.Faults{})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(16<<20/bandwidth)*time.Second)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -29,6 +30,8 @@ func newMux(t *testing.T, p *relaytest.Peer, o *channel.Options) *channel.Mux {
 	t.Cleanup(func() { m.Close() })
 	return m
 }
+
+func acceptUnsealed(c *client.Config) { c.AcceptUnsealed = true }
 
 // inRig runs test in a synctest bubble, at default settings.
 func inRig(t *testing.T, test func(*testing.T, *rig)) {

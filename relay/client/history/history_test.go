@@ -71,6 +71,7 @@ func TestErasingADocumentErasesItsParts(t *testing.T) {
 			}
 			return n
 		}
+		synctest.Wait() // until the relay has deleted the invitation that Bob has read
 		before := stored()
 		w.write(log, "text")
 		for i := range byte(2) {

@@ -61,13 +61,12 @@ func TestOutage(t *testing.T) {
 		down.Store(true)
 		last, err := log.Post(w.Context(), []byte("5"))
 		require.NoError(w, err)
-		start := time.Now()
 		w.restart(w.store)
-		w.requireInternal(last.Wait(w.Context()))
-		require.WithinDuration(w, start.Add(2*time.Minute), time.Now(), 5*time.Second)
-		time.Sleep(10 * time.Second)
+		time.Sleep(5 * time.Minute)
 		_, err = live.result()
-		w.requireInternal(err)
+		w.requireInternal(err) // a reader gives up after two minutes
+		down.Store(false)
+		require.NoError(w, last.Wait(w.Context()), "a queued entry is sent again for days")
 	})
 }
 

@@ -38,7 +38,7 @@ func TestClientsShareKeysButNotOutboxes(t *testing.T) {
 	start := func() (c *client.Client, exit func()) {
 		s := open(t, dir)
 		c = offlineClient(t, client.Config{Identity: id, Store: s})
-		_, err := c.Send(t.Context(), id.Public(), client.Text("x"), client.NoWait())
+		_, err := c.Send(t.Context(), id.Public(), client.Text("x"), client.NoWait(), client.Signed()) // which needs no card
 		require.NoError(t, err)
 		return c, func() { _, _ = c.Close(), s.Close() }
 	}
