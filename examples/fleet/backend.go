@@ -96,8 +96,6 @@ func (b *backend) startClients(ctx context.Context, own crypto.PublicKey, dir st
 			Identity:       id,
 			Dial:           b.node.Dialer("brep"),
 			Store:          store,
-			Durable:        true, // a command outlasts a full inbox and an outage of the relay
-			SealedOnly:     true, // so that Letter.From is authentic
 			SharedIdentity: true, // one replica gets the letters, and another takes over when it stops
 		})
 		if err != nil {

@@ -43,11 +43,7 @@ func startDevice(ctx context.Context, cfg deviceConfig, dir string) (*device, er
 	if err != nil {
 		return nil, err
 	}
-	options := &dial.Options{Token: cfg.token, Configure: func(c *client.Config) {
-		c.Store = store
-		c.Durable = true    // a reading waits on the disk for as long as the relay cannot take it
-		c.SealedOnly = true // or the relay could make up a command from the backend
-	}}
+	options := &dial.Options{Token: cfg.token, Configure: func(c *client.Config) { c.Store = store }}
 	c, err := dial.Connect(ctx, cfg.url, cfg.identity, options)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())

@@ -38,16 +38,17 @@ var (
 	// This is the unverified word of the relays; see [Client.IsLegacy]. It is not believed of a contact known to have a card.
 	ErrLegacyRecipient = e2ee.ErrLegacyRecipient
 
-	// ErrExpired means that the message was still pending after 7 days. It may have arrived,
-	// and is not sent again.
+	// ErrExpired means that the message was still pending after 7 days, for example because the relay was unreachable or had
+	// no room for it. It may have arrived, and is not sent again.
 	ErrExpired = outbox.ErrExpired
 
-	// ErrDeadline means that the [Deadline] of a letter has passed, so that it is not handled from now on. If the letter
-	// had been sent, a handler may have begun in time. The recipient sees the error in Trace.Dropped.
+	// ErrDeadline means that the [Deadline] of a letter has passed, so that it is not handled from now on. The sender, the
+	// relay or the recipient may have dropped it. If the letter had been sent, a handler may have begun in time. A recipient
+	// that gets a late letter sees the error in Trace.Dropped.
 	ErrDeadline = outbox.ErrDeadline
 
 	// ErrUnread means that the message expired in the recipient's inbox at the relay. A recipient that had already
-	// got it may still handle it.
+	// got it may still handle it. If the letter's Deadline has passed, the error is ErrDeadline instead.
 	ErrUnread = errors.New("client: the message has expired unread")
 
 	// ErrCancelled means that the message was withdrawn with Client.Cancel. It may have
@@ -90,8 +91,9 @@ var ErrNotSealed = errors.New("client: the letter is not sealed, so a relay coul
 	"Config.AcceptUnsealed admits such letters")
 
 // ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without
-// acknowledging it. The relay keeps it in the inbox, where it counts against the quota but holds
-// up nothing, and delivers it again after the next login. A skipped letter that the relay does
+// acknowledging it. The relay keeps it in the inbox, where it holds up nothing, and delivers it again after the
+// next login. It counts against the quota, although a single relay gives the inbox more room while this Client
+// stays connected (spec inbox.md, "Skipped letters"). A skipped letter that the relay does
 // not keep (see the package comment) is lost. [FilePolicy].Accept can return ErrLater too.
 // To get the letter again without a login, return [RetryAfter].
 var ErrLater = transfer.ErrLater
@@ -121,10 +123,11 @@ func (e *RefusedError) Is(target error) bool { return cause.Is(e.Code, e.Reason,
 // that ends a Client or its login.
 var (
 	// ErrTemporary means that the same call may succeed later: the relay, its store or its policy has failed, or the relay is
-	// overloaded, shutting down or limiting the rate.
+	// overloaded, shutting down or limiting the rate. A queued message fails with it only after Config.RetryTimeout.
 	ErrTemporary = cause.ErrTemporary
 
 	// ErrQuota means that a quota is used up, or that an inbox or the relay's storage is full. Somebody must make room.
+	// A queued letter waits for that instead of failing; see [Client.Send], [Client.Flush] and Config.RetryTimeout.
 	ErrQuota = cause.ErrQuota
 
 	// ErrDenied means that the relay does not allow this. Trying again does not help.

@@ -94,8 +94,6 @@ func connect(ctx context.Context, id *crypto.Identity, dir string) (c *client.Cl
 	config, err := dial.Config(relayURL, id, nil)
 	check(err)
 	config.Store = store
-	config.Durable = true
-	config.SealedOnly = true
 	c, err = client.New(ctx, config) // waits for a relay that is down
 	check(err)
 	return c, func() error {

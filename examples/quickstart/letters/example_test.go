@@ -214,7 +214,7 @@ func Example_store() {
 	erin := connect(ctx, "erin.key", func(c *client.Config) { c.Store = store })
 	defer erin.Close()
 
-	receipt, err := erin.Send(ctx, erin.Key(), client.Text("hello"), client.Until(client.Stored))
+	receipt, err := erin.Send(ctx, erin.Key(), client.Text("hello"))
 	fmt.Println(receipt.Status, err)
 	// Output: stored <nil>
 }

@@ -20,7 +20,7 @@ func main() {
 	bob := connect(ctx, "bob.key", nil)
 	defer bob.Close()
 
-	_, err := alice.Send(ctx, bob.Key(), client.Text("hello"), client.Until(client.Stored))
+	_, err := alice.Send(ctx, bob.Key(), client.Text("hello"))
 	check(err)
 	for letter, err := range bob.Messages(ctx) {
 		check(err)
@@ -34,12 +34,7 @@ func main() {
 func connect(ctx context.Context, keyFile string, configure func(*client.Config)) *client.Client {
 	id, err := crypto.LoadOrCreateIdentity(keyFile)
 	check(err)
-	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(config *client.Config) {
-		config.SealedOnly = true // so that no relay can forge From
-		if configure != nil {
-			configure(config)
-		}
-	}})
+	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: configure})
 	check(err)
 	return c
 }
