@@ -187,6 +187,7 @@ func TestSilentRelay(t *testing.T) {
 		c, err := r.client(nil)
 		require.NoError(t, err)
 		knowCard(t, c, testenv.NumberedIdentity(2))
+		c.sender.sealer.Contacts.Expire(t.Context(), testenv.NumberedIdentity(2).Public())
 		start := time.Now()
 		for range 3 {
 			_, err = c.Send(t.Context(), testenv.NumberedIdentity(2).Public(), Text("x"), NoWait())

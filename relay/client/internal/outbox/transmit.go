@@ -106,7 +106,9 @@ func (o *Outbox) Rewind(durable bool) {
 		m := e.Value.(*Message)
 		m.quietAt = time.Time{}
 		m.refusal = min(m.refusal, refused)
-		if m.isLetter() && m.transmissions > 0 { // the relay may repeat a refusal that it remembers, and accept the next letter
+		// The relay may repeat a refusal that it remembers, and accept the next letter. That does a group's rosters no harm,
+		// whereas an admin who gets only the first of them may act on it.
+		if m.isLetter() && m.transmissions > 0 && !o.isHarmless(m, nil) {
 			m.lane.window = 1
 		}
 		o.setStage(m, queued)
