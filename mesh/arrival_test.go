@@ -93,6 +93,28 @@ func TestReceiptsNotDiverted(t *testing.T) {
 	}
 }
 
+// A sender may take RECEIPT 1 for the result, so a repeat must not get it while the other relay can still refuse the message.
+func TestRepeatWaitsForTheMessageInFlight(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		r, alice, bob := a.rogue(testenv.NumberedIdentity(151)), a.login(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		r.here(bob)
+		alice.sealed(bob, "job")
+		first := r.gets(frame.TypeSealed)
+		again := first
+		again.Flags = frame.FlagReceipt
+		again.Signature[0]++ // a repeat with an idempotency key is sealed anew
+		require.NoError(t, alice.conn.Send(t.Context(), &again))
+		require.Empty(t, alice.hears(time.Second))
+
+		r.receipt(&first, frame.ReceiptRefused, frame.CodeInternal)
+		repeat := r.gets(frame.TypeSealed)
+		r.receipt(&repeat, frame.ReceiptHandedOver, 0)
+		assert.Contains(t, alice.hears(time.Second), "job:1")
+		w.balanced()
+	})
+}
+
 // A relay that repeats a message, having missed its receipts, learns that it was read.
 func TestRepeatGetsReceipt(t *testing.T) {
 	for name, repeat := range map[string]func(*rogue, *frame.Brep){"live": (*rogue).forward, "as mail": (*rogue).handOver} {

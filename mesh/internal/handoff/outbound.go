@@ -30,7 +30,7 @@ func (o *Outbound) send(it *item, now time.Time) {
 	switch {
 	case !o.link.Accepts(it.size()):
 		r.fallback.store(it)
-	case o.window.hasRoom(it.size()):
+	case o.window.hasRoom(it.size()) && !o.window.hasOriginalOf(it):
 		o.transmit(it, now)
 	case r.flights.via(it.to) != nil: // those may come back, and would be stored behind it
 		r.searchFor(it.to).drain(it, o, now)

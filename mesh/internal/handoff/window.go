@@ -53,6 +53,12 @@ func (w *window) hasRoom(size int) bool {
 	return len(w.items) == 0 || len(w.items) < peering.WindowMessages && w.bytes+size <= peering.WindowBytes
 }
 
+// hasOriginalOf reports whether it repeats a message in the window. One receipt cannot answer both.
+func (w *window) hasOriginalOf(it *item) bool {
+	original := w.index[it.key]
+	return original != nil && original.to == it.to
+}
+
 // add appends a message, unless one with the same key is there.
 func (w *window) add(it *item, now time.Time) bool {
 	if w.index[it.key] != nil {
