@@ -89,13 +89,33 @@ func ExampleConcurrently() {
 
 // A program that notes a message while there is no network and ends, and is started
 // again. The store would be that of state.Open(directory) (package relay/client/state).
+// It needs a connection for its first letter to a contact, whose card the store then keeps.
 func ExampleConfig_store() {
 	ctx := context.Background()
 	dial, me, friend := startRelay(), newIdentity(), newIdentity()
 	defer startEcho(dial, friend)()
 	store := inbox.NewMemoryState(nil)
+	printAnswer := func(c *client.Client) {
+		for letter, err := range c.Messages(ctx) {
+			if err != nil {
+				log.Fatal(err)
+			}
+			fmt.Println(letter.Text())
+			break
+		}
+	}
 
-	c, err := client.New(ctx, &client.Config{
+	c, err := client.New(ctx, &client.Config{Identity: me, Store: store, Dial: dial})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := c.Send(ctx, friend.Public(), client.Text("hello")); err != nil {
+		log.Fatal(err)
+	}
+	printAnswer(c)
+	c.Close()
+
+	c, err = client.New(ctx, &client.Config{
 		Identity: me, Store: store, StartOffline: true,
 		Dial: func(context.Context) (transport.Conn, error) { return nil, errors.New("no network") },
 	})
@@ -112,14 +132,10 @@ func ExampleConfig_store() {
 		log.Fatal(err)
 	}
 	defer c.Close()
-	for letter, err := range c.Messages(ctx) {
-		if err != nil {
-			log.Fatal(err)
-		}
-		fmt.Println(letter.Text())
-		break
-	}
-	// Output: you said: later
+	printAnswer(c)
+	// Output:
+	// you said: hello
+	// you said: later
 }
 
 // startRelay starts a relay in memory, which needs no end but that of its

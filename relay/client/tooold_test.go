@@ -71,6 +71,7 @@ func TestClientEndsWhenItsRelayBecomesTooOld(t *testing.T) {
 			return !isOld.Load() || hideFeature("records")(f)
 		}))
 		r.stop()
+		synctest.Wait() // until the client has noticed, or it would answer from the records of that connection
 		isOld.Store(true)
 		waiting := make(chan error)
 		go func() {

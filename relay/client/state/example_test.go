@@ -43,7 +43,8 @@ func Example() {
 		}
 		defer c.Close()
 
-		if _, err := c.Send(ctx, me.Public(), client.Text(text), client.NoWait()); err != nil {
+		// A sealed letter would wait for a connection, since this store has never had the recipient's card.
+		if _, err := c.Send(ctx, me.Public(), client.Text(text), client.NoWait(), client.Signed()); err != nil {
 			log.Fatal(err)
 		}
 		fmt.Println("letters to send:", len(c.Pending()))
