@@ -274,8 +274,8 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 		card := w.sender.sealer.Contacts.Refresh(ctx, from, n.card)
 		switch o := w.out.OriginalOf(from, n.id); {
 		case o == nil:
-			if card != nil && w.out.IsResealedTo(n.id, card) {
-				return true // by an earlier Client with this Store
+			if card != nil && w.out.IsResealedTo(from, n.id, card) {
+				return true // by an earlier Client with this Store, or after an earlier copy of this notice
 			}
 		case card != nil && card.Serial() > o.Serial:
 			if w.sender.reseal(ctx, o, card) == nil {

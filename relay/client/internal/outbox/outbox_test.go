@@ -69,6 +69,18 @@ func TestResentUntilSafe(t *testing.T) {
 	require.Nil(t, o.pop())
 }
 
+// A second notice about the unreadable copy must not revoke the success of the resealed one.
+func TestResealedLetterIsRememberedWhenItIsRead(t *testing.T) {
+	o := newPatient(t, Config{})
+	m := message(1, 10)
+	m.Frame.Flags |= frame.FlagStore
+	require.NoError(t, o.Enqueue(t.Context(), m))
+	require.Equal(t, m, o.pop())
+	o.Confirm(m.Frame.ID, Read)
+	require.True(t, o.IsResealedTo(m.To, m.Frame.ID, nil))
+	require.False(t, o.IsResealedTo(m.To, [16]byte{2}, nil))
+}
+
 func TestExpiryRevokesSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, revoked := small, make(chan error)

@@ -21,7 +21,7 @@ func (o *Outbox) confirm(m *Message, s Status) {
 	if l.key.class == letters && m.best == Queued && (s == Handed || s == Stored) {
 		l.backlog.add(m, s, o.quota)
 	}
-	if s == Read && m.Keyed {
+	if s == Read && (m.Keyed || m.isResealed()) {
 		o.noteOutcome(letterID{m.To, m.Frame.ID}, nil)
 	}
 	m.best = max(m.best, s)

@@ -59,13 +59,14 @@ func (s *originals) remove(id [16]byte) bool {
 	return e != nil
 }
 
-// IsResealedTo reports whether a pending message has been sealed again to a card.
-func (o *Outbox) IsResealedTo(id [16]byte, card *crypto.Card) bool {
+// IsResealedTo reports whether a message has been sealed again to a card and is pending, or has lately been read.
+func (o *Outbox) IsResealedTo(to crypto.PublicKey, id [16]byte, card *crypto.Card) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m := o.find(id)
 	if m == nil {
-		return false
+		failure, known := o.outcomes.Get(letterID{to, id}, time.Now())
+		return known && failure == nil
 	}
 	sealed, err := frame.DecodeSealed(m.Frame.Payload)
 	return m.isResealed() && err == nil && sealed.KeyID == card.KeyID()
