@@ -37,7 +37,6 @@ var (
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
 	jobTable     = &table{"jobs", "Jobs", "clients", "JetStream"}
 	jobCostTable = &table{"", "What stores cost a sender of batches", "clients", "storeless"}
-	durableTable = &table{"", "What Config.Durable costs a sender of batches", "clients", "default"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
 	postTable    = &table{"", "What a post costs", "", ""}
@@ -46,7 +45,7 @@ var (
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
-		clientTable, storeTable, jobTable, jobCostTable, durableTable, shareTable, fileTable, pushTable, directTable,
+		clientTable, storeTable, jobTable, jobCostTable, shareTable, fileTable, pushTable, directTable,
 		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
 		deviceTable, ntfyTable, postTable, privateTable, newsTable,
 	}
@@ -134,9 +133,6 @@ var comparisons = []comparison{
 	}},
 	{jobTable, "jobs/s", manyProducers.through(natsJobs(publishEach)), []row{
 		{"jobs, 64 producers", manyProducers.through(sottoJobs{submit: sendEach()}.open)},
-	}},
-	{durableTable, "messages/s", batchedJobs.through(sottoJobs{submit: sendAll, notDurable: true}.open), []row{
-		{"letters, durable batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
 	}},
 	{jobCostTable, "messages/s", batchedLetters.through(sottoJobs{submit: sendAll, noData: true, noStores: true}.open), []row{
 		{"letters, batches with stores", batchedLetters.through(sottoJobs{submit: sendAll, noData: true}.open)},

@@ -10,13 +10,11 @@ import (
 // repeatableJobs is how many jobs may repeat after a crash of sotto's worker. JetStream's default is 1,000.
 const repeatableJobs = 256
 
-// sottoJobs selects how letters carry jobs. By default the relay has --data, and all clients have a Store and
-// Config.Durable.
+// sottoJobs selects how letters carry jobs. By default the relay has --data, and all clients have a Store.
 type sottoJobs struct {
 	submit     func(*sottoProducer, []message) error
 	noData     bool
 	noStores   bool
-	notDurable bool
 	recordEach bool // the worker does without MayRepeat
 }
 
@@ -31,9 +29,6 @@ func (o sottoJobs) open(t *trial) (workQueue, error) {
 	q := &sottoQueue{sottoJobs: o, t: t}
 	if !o.noStores {
 		q.clients.openStore = stateStore
-	}
-	if !o.noData && !o.notDurable {
-		q.clients.configure = func(c *client.Config) { c.Durable = true }
 	}
 	flags := []string{"--limits", "off"}
 	if !o.noData {

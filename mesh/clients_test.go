@@ -71,6 +71,22 @@ func TestClients(t *testing.T) {
 	})
 }
 
+func TestHandedIsTheResultAtARelayInMemory(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", ""), w.start("b", "a", func(c *Config) { c.Durable = false })
+		settle()
+		ann, bob := a.user(testenv.NumberedIdentity(1)), b.user(testenv.NumberedIdentity(2))
+		settle()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		r, err := ann.Send(ctx, bob.Key(), relayclient.Text("job"), relayclient.Until(relayclient.Stored))
+		require.NoError(t, err)
+		require.Equal(t, relayclient.Handed, r.Status)
+		require.NoError(t, ann.Flush(ctx))
+		require.Equal(t, "job", letter(t, bob))
+	})
+}
+
 // Mail that waits at one relay comes to a Client that logs in at another, for as long
 // as it stays there.
 func TestMailToClient(t *testing.T) {

@@ -292,7 +292,7 @@ func TestWebSocketInBubble(t *testing.T) {
 		defer carol.Close()
 		receipt, err := carol.Send(t.Context(), pair.Bob.Key(), client.Text("slice by slice"))
 		require.NoError(t, err)
-		assert.Equal(t, client.Handed, receipt.Status)
+		assert.Equal(t, client.Stored, receipt.Status)
 		for letter, err := range pair.Bob.Messages(t.Context()) {
 			require.NoError(t, err)
 			assert.Equal(t, "slice by slice", letter.Text())

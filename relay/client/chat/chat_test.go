@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
@@ -125,5 +126,48 @@ func TestAnInterruptedDeletionLosesNoToken(t *testing.T) {
 		stored, err := team.storedFiles(t.Context(), ann)
 		require.NoError(t, err)
 		require.Empty(t, stored)
+	})
+}
+
+// An outage makes all calls of a store fail while it lasts.
+type outage struct{ atomic.Bool }
+
+func (o *outage) Enter(faulty.Site, ...faulty.Mode) faulty.Mode {
+	if o.Load() {
+		return faulty.Once
+	}
+	return faulty.Works
+}
+
+func TestQueuedMessagesOutlastAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, down := t.Context(), new(outage)
+		relay, err := node.New(node.Config{Identity: newIdentity(), Store: faulty.NewDatabase(down), Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		defer relay.Close()
+		ann := connect(ctx, relay)
+		defer ann.Close()
+		group, err := ann.NewGroup(ctx)
+		require.NoError(t, err)
+		room, err := chat.Open(ctx, ann, group, nil)
+		require.NoError(t, err)
+
+		down.Store(true)
+		time.AfterFunc(5*time.Minute, func() { down.Store(false) })
+		texts := []string{"one", "two", "three"}
+		for _, text := range texts {
+			_, err := room.Queue(ctx, text, nil)
+			require.NoError(t, err)
+		}
+		require.NoError(t, ann.Flush(ctx))
+		require.False(t, down.Load())
+		var read []string
+		for m, err := range room.Read(ctx, history.Cursor{}) {
+			require.NoError(t, err)
+			if read = append(read, m.Text); len(read) == len(texts) {
+				break
+			}
+		}
+		require.Equal(t, texts, read)
 	})
 }

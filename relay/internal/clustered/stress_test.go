@@ -67,6 +67,7 @@ func TestRandomFaults(t *testing.T) {
 	for i, id := range ids {
 		c, err := client.New(ctx, &client.Config{
 			Identity: id, Dial: lb.dial, Logger: quiet, Visible: true, BackoffMin: time.Millisecond, BackoffMax: 5 * time.Millisecond,
+			AcceptUnsealed: true,
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
