@@ -79,6 +79,7 @@ type Outcome struct {
 	Screened  bool // Port.Keep refused it because of the recipient's relay.Screener
 	Uncharged bool // from Port.Published: it did not count against DialectLimits.PublicationRate
 	OutOfTurn bool // refused with CodeInternal only because of Message.After
+	Connected bool // Stored for a recipient that has a session at a linked relay or in the cluster
 }
 
 // A Receipt tells a session what became of a message whose outcome was Pending.

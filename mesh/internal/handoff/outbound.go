@@ -206,7 +206,7 @@ func (o *Outbound) acknowledge(receipt *linkframe.LinkReceipt, now time.Time) (d
 	}
 	switch {
 	case receipt.Status == frame.ReceiptStored && o.link.AsDurable: // the sender may discard its copy
-		o.settle(it, relay.Outcome{Status: relay.Stored})
+		o.settle(it, relay.Outcome{Status: relay.Stored, Connected: true})
 	case !refused:
 		o.settle(it, relay.Outcome{Status: relay.Delivered})
 	case receipt.Code == frame.CodeNotHere:

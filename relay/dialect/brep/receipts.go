@@ -49,6 +49,9 @@ func (s *session) answerFor(to relay.Address, id relay.ID, flags uint8, o relay.
 	if o.Status != relay.Refused || o.Code == relay.CodeQuota || o.Code == relay.CodeInboxFull {
 		result.flags = s.common.recipientFlags(to, o.Status)
 	}
+	if o.Connected {
+		result.flags |= frame.FlagRecipientConnected
+	}
 	if o.Uncharged {
 		result.flags |= frame.FlagUncharged
 	}

@@ -181,7 +181,9 @@ func (p *post) done(outcome msg.Outcome) {
 		ml.bus.PublishOnce(membership.Record{Kind: membership.KindStored, Body: membership.Body{}.Address(m.To)})
 	}
 	consumer := p.logins.consumer()
-	handedOver := stored && !m.StoreFirst && consumer != nil && !consumer.Unproven
+	connected := stored && consumer != nil && !consumer.Unproven
+	outcome.Connected = connected && m.StoreFirst
+	handedOver := connected && !m.StoreFirst
 	if handedOver {
 		outcome.Status = msg.Delivered
 	}
