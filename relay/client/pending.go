@@ -15,14 +15,25 @@ type Pending struct {
 	Made   time.Time        // when Send created the message
 	Size   int              // of the frame, in bytes
 	Status Status           // the highest receipt so far, or Queued
+
+	// RecipientOnline is the relay's word, in the first receipt, that the recipient was connected. A message that is
+	// Stored may then be on its way already.
+	RecipientOnline bool
+
+	// Refusal is not nil while the Client retries a message to the same destination, which may be this one.
+	// It is the relay's answer to the latest attempt.
+	Refusal error
 }
 
 // Pending returns the pending messages in sending order, whether or not their Send has
 // returned.
 func (c *Client) Pending() []Pending {
 	all := []Pending{}
-	c.out.Each(func(m *outbox.Message, s outbox.Status) {
-		all = append(all, Pending{m.Frame.ID, m.To, m.Made, m.Frame.Size(), Status(s)})
+	c.out.Each(func(m *outbox.Message, r outbox.Report) {
+		all = append(all, Pending{
+			ID: m.Frame.ID, To: m.To, Made: m.Made, Size: m.Frame.Size(),
+			Status: Status(r.Best), RecipientOnline: r.RecipientOnline, Refusal: r.Refusal,
+		})
 	})
 	return all
 }

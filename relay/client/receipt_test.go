@@ -354,8 +354,8 @@ func TestPendingAndCancel(t *testing.T) {
 		all := a.Pending()
 		require.Len(t, all, 3)
 		require.Equal(t, []Pending{
-			{one, bob.Public(), made, frame.BrepHeaderSize + 32 + 3, Queued},
-			{two, bob.Public(), made, frame.BrepHeaderSize + 32 + 3, Queued},
+			{ID: one, To: bob.Public(), Made: made, Size: frame.BrepHeaderSize + 32 + 3, Status: Queued},
+			{ID: two, To: bob.Public(), Made: made, Size: frame.BrepHeaderSize + 32 + 3, Status: Queued},
 		}, all[:2])
 		for _, id := range [][16]byte{one, all[2].ID} {
 			require.True(t, a.Cancel(id))

@@ -129,6 +129,7 @@ func (o *Outbox) NoteConnected(id [16]byte, isReading bool) {
 	if m == nil {
 		return
 	}
+	m.online = true
 	m.lane.backlog.notePresence(isReading)
 	if isReading {
 		o.noteProgress(m.lane)

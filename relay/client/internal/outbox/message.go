@@ -72,6 +72,7 @@ type progress struct {
 	transmissions int       // how often it may have arrived, also from an earlier client
 
 	best      Status    // the highest receipt
+	online    bool      // a receipt has said that the recipient is connected
 	safe      bool      // it is stored by a durable relay, or read
 	quietAt   time.Time // when to stop expecting more than Handed; zero means never
 	reported  bool      // there is a result

@@ -204,13 +204,20 @@ func (o *Outbox) Close(err error) {
 	})
 }
 
-// Each calls f with each message and its highest receipt, oldest first. f must not use the Outbox.
-func (o *Outbox) Each(f func(*Message, Status)) {
+// A Report is what the relay has said about a message.
+type Report struct {
+	Best            Status
+	RecipientOnline bool
+	Refusal         error // of its lane, while that has a setback
+}
+
+// Each calls f for each message, oldest first. f must not use the Outbox.
+func (o *Outbox) Each(f func(*Message, Report)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for e := o.all.Front(); e != nil; e = e.Next() {
 		if m := e.Value.(*Message); m.ready {
-			f(m, m.best)
+			f(m, Report{Best: m.best, RecipientOnline: m.online, Refusal: m.lane.setback.err})
 		}
 	}
 }
