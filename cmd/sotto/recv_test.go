@@ -55,9 +55,7 @@ func TestReceiveFails(t *testing.T) {
 
 	t.Run("replaced", func(t *testing.T) {
 		old := start(t, "recv", "--follow", "--relay", r.url, "--identity", me)
-		require.Eventually(t, func() bool {
-			return strings.Contains(sotto(t, "send", "--relay", r.url, "--until", "handed", "-m", "here?", to).out, "handed")
-		}, wait, tick)
+		require.Zero(t, sotto(t, "send", "--relay", r.url, "--until", "read", "-m", "here?", to).code)
 		got := sottoIn(t, "", env, "recv", idle)
 		assert.Zero(t, got.code, got.errOut)
 		assert.Equal(t, cli.ExitFailed, <-old.done)

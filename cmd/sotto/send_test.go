@@ -321,6 +321,11 @@ func TestUntil(t *testing.T) {
 	got = sotto(t, "send", "--relay", r.url, "--until", "read", "-m", "x", to)
 	require.Zero(t, got.code, got.errOut)
 	assert.Contains(t, got.out, "read by "+to[:8])
+
+	got = sotto(t, "send", "--relay", r.url, "--until", "handed", "-m", "x", to)
+	assert.Contains(t, got.out, "stored for "+to[:8], "although the recipient is online")
+	got = sotto(t, "send", "--relay", r.url, "--signed", "-m", "x", to)
+	assert.Contains(t, got.out, "handed to a connection of "+to[:8], "a relay in memory is not asked to store it")
 }
 
 func TestSendToPairing(t *testing.T) {

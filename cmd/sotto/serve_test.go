@@ -216,13 +216,11 @@ func TestDrain(t *testing.T) {
 	home(t)
 	r := runRelay(t, "--metrics", "127.0.0.1:0")
 	_, away := person(t)
-	require.Zero(t, sotto(t, "send", "--until", "handed", "--relay", r.url, "-m", "lost", away).code)
+	require.Zero(t, sotto(t, "send", "--relay", r.url, "-m", "lost", away).code)
 	here, address := person(t)
 	recv := start(t, "recv", "--relay", r.url, "--follow", "--identity", here)
-	require.Eventually(t, func() bool {
-		return strings.Contains(sotto(t, "send", "--until", "handed", "--relay", r.url, "-m", "x", address).out, "handed")
-	}, wait, tick)
-	require.Eventually(t, func() bool { // what was handed over is acknowledged
+	require.Zero(t, sotto(t, "send", "--until", "read", "--relay", r.url, "-m", "x", address).code)
+	require.Eventually(t, func() bool { // what was read is deleted
 		_, body := request(t, "GET", r.ready.Metrics)
 		return strings.Contains(body, "\nsotto_messages_held 1\n")
 	}, wait, tick)

@@ -129,7 +129,12 @@ func (a *Account) connect(
 		return nil, nil, a.Explain(ctx, err)
 	}
 	return c, func() {
-		_ = c.Close()
+		// The errors only count messages whose failure the command or the trace has reported.
+		if TimedOut(ctx) {
+			_ = c.Shutdown(ctx) // unlike Close, it then waits for no receipt
+		} else {
+			_ = c.Close()
+		}
 		closeStore()
 	}, nil
 }

@@ -248,13 +248,13 @@ func ExplainDelivery(err error) error {
 	case errors.Is(err, client.ErrDiscarded):
 		return errors.New("it was discarded unread by the recipient; send it again if it is still wanted")
 	case code == frame.CodeQuota:
-		return fmt.Errorf("the relay stores no more from you for this recipient (%s); send it again when the recipient has run sotto recv or is online, "+
+		return fmt.Errorf("the relay stores no more from you for this recipient (%s); send it again when the recipient has run sotto recv, "+
 			"or ask the relay's operator to raise brep-inbox-per-sender or brep-inbox-sender-bytes", reason)
 	case code == frame.CodeInboxFull:
 		return fmt.Errorf("the recipient's inbox is full (%s); send it again when the recipient has run sotto recv or sotto reserve for you, "+
 			"or ask the relay's operator to raise brep-inbox-messages or brep-inbox-bytes", reason)
 	case code == frame.CodeStorageFull:
-		return fmt.Errorf("the relay has no storage left (%s); send it again when the recipient is online, "+
+		return fmt.Errorf("the relay has no storage left (%s); send it again later, "+
 			"or ask the relay's operator to free disk space or raise store-bytes or store-messages", reason)
 	case code == frame.CodeTooLarge:
 		return fmt.Errorf("it is larger than the relay allows (%s); send less in one message", reason)

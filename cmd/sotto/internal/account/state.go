@@ -93,23 +93,33 @@ func (e *KeptError) Error() string {
 	return fmt.Sprintf("no receipt has arrived yet: the message is kept in %s, and the next command with this identity will resend it to the relay that it uses", e.Dir)
 }
 
+// ErrHeldUp means that a message was never queued, because the relay has no room for one from an earlier command.
+var ErrHeldUp = errors.New("nothing was sent, because an earlier message to this recipient is still waiting for room")
+
 // SendOrKeep calls send. If there is a state directory and ctx ends first, it closes the client
 // instead of cancelling the message, so that the message is kept, and returns a KeptError.
 func (a *Account) SendOrKeep(ctx context.Context, c *client.Client, send func(context.Context) (client.Receipt, error)) (client.Receipt, error) {
 	if a.StateDir == "" {
 		return send(ctx)
 	}
-	start, kept := time.Now(), false
+	start := time.Now()
+	atClose := make(chan []client.Pending, 1)
 	defer context.AfterFunc(ctx, func() {
-		kept = slices.ContainsFunc(c.Pending(), func(p client.Pending) bool { return !p.Made.Before(start) })
+		atClose <- c.Pending()
 		_ = c.Close()
 	})()
 	r, err := send(context.WithoutCancel(ctx))
-	switch {
-	case !errors.Is(err, client.ErrClosed):
+	if !errors.Is(err, client.ErrClosed) || ctx.Err() == nil {
 		return r, err
-	case kept:
+	}
+	pending := <-atClose
+	if slices.ContainsFunc(pending, func(p client.Pending) bool { return !p.Made.Before(start) }) {
 		return r, &KeptError{Dir: a.StateDir}
+	}
+	for _, p := range pending {
+		if p.To == a.Addressee.Key && errors.Is(p.Refusal, client.ErrQuota) {
+			return r, fmt.Errorf("%w: %w", ErrHeldUp, ExplainDelivery(p.Refusal))
+		}
 	}
 	return r, ctx.Err()
 }

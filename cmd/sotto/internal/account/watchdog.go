@@ -30,6 +30,7 @@ type Watchdog struct {
 
 	mu      sync.Mutex
 	client  *client.Client // nil until there is one
+	started time.Time      // when it got the client; older messages are from the state directory
 	seen    ConnStatus     // at the previous poll
 	limit   time.Duration  // for the current step
 	waited  time.Duration
@@ -42,6 +43,7 @@ func (w *Watchdog) watch(c *client.Client) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.client = c
+	w.started = time.Now()
 }
 
 // Reset records that a step is complete.
@@ -84,12 +86,16 @@ func (w *Watchdog) expired() bool {
 		return false
 	}
 	w.retries += now.Logins - before.Logins
-	unconfirmed, handed := Outstanding(w.client)
-	w.limit = max(w.limit, deadline.Stretch(w.timeout, handed))
+	unconfirmed, downloading := Outstanding(w.client)
+	w.limit = max(w.limit, deadline.Stretch(w.timeout, downloading))
 	w.waited += PollInterval
 	if now.Lost != nil || w.retries > maxRetries {
 		w.transit = 0
 		return w.waited >= w.limit
+	}
+	if w.client != nil && isOnlyRetrying(w.client.Pending(), w.started) {
+		before.written = now.written
+		w.transit = 0
 	}
 	w.waited = max(w.waited-deadline.TransferTime(now.Traffic()-before.Traffic()), 0)
 	w.transit += deadline.TransferTime(now.written-before.written) - PollInterval
@@ -100,23 +106,40 @@ func (w *Watchdog) expired() bool {
 	return w.waited >= w.limit
 }
 
+// isOnlyRetrying reports whether there is nothing to send but messages that the relay refuses, including one that was made
+// before started. The client retries such a message for days, so those attempts are no progress. One that a command waits for
+// is retried only while its recipient is reading.
+func isOnlyRetrying(pending []client.Pending, started time.Time) bool {
+	hasEarlier := false
+	for _, p := range pending {
+		if p.Status != client.Queued {
+			continue
+		}
+		if p.Refusal == nil {
+			return false
+		}
+		hasEarlier = hasEarlier || p.Made.Before(started)
+	}
+	return hasEarlier
+}
+
 // Outstanding returns how many bytes may have to reach the relay before every message has a
 // receipt, and the size of the largest message that is on its way from there to a recipient.
-func Outstanding(c *client.Client) (unconfirmed, handed int64) {
+func Outstanding(c *client.Client) (unconfirmed, downloading int64) {
 	if c == nil {
 		return 0, 0
 	}
 	var total int64 // earlier messages are resent after a reconnect, even if they have a receipt
 	for _, p := range c.Pending() {
 		total += int64(p.Size)
-		switch p.Status {
-		case client.Queued:
+		switch {
+		case p.Status == client.Queued:
 			unconfirmed = total
-		case client.Handed:
-			handed = max(handed, int64(p.Size))
+		case p.Status == client.Handed, p.RecipientOnline:
+			downloading = max(downloading, int64(p.Size))
 		}
 	}
-	return unconfirmed, handed
+	return unconfirmed, downloading
 }
 
 // NextPoll waits for PollInterval. It returns false if ctx is done first.

@@ -24,7 +24,7 @@ type SendOptions struct {
 	Pairing    *crypto.Pairing // nil if the recipient was given as an address
 	ViaMesh    bool            // the account's relay is not the one in Pairing
 	ForgetCard bool
-	Until      client.Status // zero for the default; see awaited
+	Until      client.Status // zero for the first receipt
 	Text       *string       // may be nil
 	Stdin      bool          // read Text from standard input
 	Files      []string
@@ -126,10 +126,13 @@ func (s *sender) queue(ctx context.Context, c *client.Client, items []item) erro
 	defer cancel()
 	content, err := items[0].content(console.MaxMessage)
 	if err == nil {
-		_, err = c.Send(ctx, s.To, content, append(s.Protection, client.NoWait(), client.Until(client.Stored))...)
+		_, err = c.Send(ctx, s.To, content, append(s.Protection, client.NoWait())...)
 	}
 	unreachable := fmt.Sprintf("cannot reach the relay at %s within --timeout", s.Address)
 	switch {
+	case errors.Is(err, context.DeadlineExceeded) && !s.Unsealed && s.Suite() == 0: // it has not been sealed
+		return fmt.Errorf("%s, and %s cannot be queued offline, because only the relay has the card (published encryption keys) of %s; "+
+			"nothing was sent, so try again later", unreachable, items[0].name, s.Who(s.To))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, client.ErrTooLarge):
 		return fmt.Errorf("%s, and %s cannot be queued offline; nothing was sent, so try again later", unreachable, items[0].name)
 	case err != nil:
@@ -162,17 +165,6 @@ func (s *sender) prepare(ctx context.Context, c *client.Client) error {
 	return c.Pair(ctx, *s.Pairing)
 }
 
-// awaited returns the receipt that counts as success.
-func (s *sender) awaited() client.Status {
-	switch {
-	case s.Until != 0:
-		return s.Until
-	case s.Unsealed && !s.Status().Durable: // such a relay may never report more
-		return client.Handed
-	}
-	return client.Stored
-}
-
 // sendOrForget is send, but lets --forget-card also apply to the card in a pairing string if that has expired.
 func (s *sender) sendOrForget(ctx context.Context, c *client.Client, it item) error {
 	err := s.send(ctx, c, it)
@@ -193,7 +185,7 @@ func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
 		if err != nil {
 			return client.Receipt{}, err
 		}
-		return c.Send(ctx, s.To, content, append(s.Protection, client.Until(s.awaited()))...)
+		return c.Send(ctx, s.To, content, append(s.Protection, client.Until(s.Until))...)
 	}
 	var receipt client.Receipt
 	var err error
@@ -223,7 +215,7 @@ func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
 	case s.ViaMesh && errors.Is(err, client.ErrCardWithheld):
 		return fmt.Errorf("nothing was sent: the relay at %s cannot find the recipient's card (published encryption keys), "+
 			"so it is probably not linked with %s; leave out --relay and SOTTO_RELAY to send there directly", s.Address, s.Pairing.URL())
-	case errors.As(err, new(*account.KeptError)):
+	case errors.As(err, new(*account.KeptError)), errors.Is(err, account.ErrHeldUp):
 		return err
 	case s.Until > client.Handed && account.TimedOut(ctx):
 		return fmt.Errorf("%s was not %v within --timeout; it may still arrive, so check with the recipient or raise --timeout", it.name, s.Until)
