@@ -339,3 +339,20 @@ func TestClockWarningCountsDays(t *testing.T) {
 	assert.Regexp(t, "365 days behind .* relay's operator", (&client.ClockError{Ahead: time.Hour - 365*day}).Error())
 	assert.ErrorContains(t, &client.ClockError{Ahead: time.Hour}, "1h0m0s ahead of")
 }
+
+func TestFollowCountsUnreadableMail(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		bob.succeeds("recv", "--state")
+		for range 3 {
+			ann.succeeds("send", bob.address, "-m", "x")
+		}
+		diskless, _ := bob.restored()
+		follow := diskless.start("", "recv", "--follow")
+		time.Sleep(time.Minute)
+		assert.Equal(t, 1, strings.Count(follow.errOut.String(), "wait at the relay: 3; sotto recv --discard"), follow.errOut.String())
+		ann.succeeds("send", bob.address, "-m", "readable", "--until", "read")
+		assert.Zero(t, follow.end())
+		assert.Equal(t, 3, strings.Count(bob.succeeds("recv").out, ": x\n"), "nothing was deleted")
+	})
+}

@@ -112,3 +112,21 @@ func TestLargeFileToMERKUser(t *testing.T) {
 	assert.Regexp(t, "too large: this relay accepts messages of up to 4.0 MiB.*brep-payload-bytes", got)
 	assert.NotContains(t, got, "sealed")
 }
+
+func TestSealedLetterToMERKUserIsNeitherStoredNorKept(t *testing.T) {
+	t.Parallel()
+	home(t)
+	r := runRelay(t, "--metrics", "127.0.0.1:0")
+	to := crypto.PublicKey(loginAsV1(t, ws.Dialer(r.url, nil), 1).key).String()
+	ann := newMember(t, r.url)
+	path, _ := large(t, 5_000_000)
+	for _, args := range [][]string{{"-m", "hi"}, {"-m", "hi", "--until", "read"}, {path}, {path, "--until", "read"}} {
+		got := ann.exits(cli.ExitFailed, "send --state "+to, args...)
+		assert.Empty(t, got.out)
+		assert.Regexp(t, "nothing was sent.*MERK-BREP.*--x25519 KEY.*--signed", got.errOut)
+		assert.NotContains(t, got.errOut, "Config.")
+	}
+	assert.Empty(t, ann.runs("recv").errOut)
+	_, metrics := request(t, "GET", r.ready.Metrics)
+	assert.Contains(t, metrics, "\nsotto_messages_held 0\n")
+}

@@ -106,7 +106,7 @@ func TestLargeFrameReachesOurClient(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		login := func(large bool) *client.Client {
-			c, err := client.New(ctx, &client.Config{Identity: id, Dial: dial, Logger: log, LargeLetters: large})
+			c, err := client.New(ctx, &client.Config{Identity: id, Dial: dial, Logger: log, LargeLetters: large, AcceptUnsealed: true})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = c.Close() })
 			return c

@@ -99,10 +99,10 @@ for job in 5 poison 6 5; do sotto send "$worker" -m $job; done
 for run in 1 2 3 4; do
 	bare HOME="$HOME" OWNER="$OWNER" SOTTO_RELAY="$SOTTO_RELAY" SOTTO_IDLE=100ms sh -c ` + shellWord(command) + ` 2>/dev/null || echo failed
 done
-sotto recv --identity worker.key --idle 100ms
+sotto recv --identity worker.key --json --unsealed --idle 100ms | jq -r '"left: " + .protection + " " + .text'
 sotto recv --json --idle 100ms | jq -r --arg worker "$worker" 'select(.from == $worker) | .text'
 `
-		assert.Equal(t, "failed\nfailed\nfailed\n5: 25\npoison: failed\n6: 36\n5: 25\n", run(t, script))
+		assert.Equal(t, "failed\nfailed\nfailed\nleft: clear 3\nleft: signed 4\n5: 25\npoison: failed\n6: 36\n5: 25\n", run(t, script))
 	})
 	t.Run("bot", func(t *testing.T) {
 		bot := "bash -c " + shellWord(snippet(t, "docs/scripts.md", "bash")) + " || echo died\n"
