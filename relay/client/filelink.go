@@ -36,6 +36,8 @@ func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
 	_, _ = l.s.sendNotice(to, notice{id: id})
 }
 
+func (l fileLink) IsLegacyRecipient(err error) bool { return errors.Is(err, ErrLegacyRecipient) }
+
 // A sentMessage implements transfer.Sent.
 type sentMessage struct {
 	s   *sender

@@ -108,6 +108,8 @@ func (n *node) SendControl(ctx context.Context, to Peer, c crypto.Content) (Sent
 
 func (n *node) SendDiscarded(Peer, [16]byte) { n.t.Error("a notice was sent, but no file was stored") }
 
+func (n *node) IsLegacyRecipient(error) bool { return false }
+
 // A delivery is one message: a Sent for its sender, and a Session for its recipient.
 type delivery struct {
 	settled chan struct{}

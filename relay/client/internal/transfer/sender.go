@@ -9,7 +9,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/filepart"
-	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
 
 // MaxInFlight is how many parts, of all files together, may lack a receipt from the relay. Other
@@ -68,7 +67,7 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, f Source, maySto
 	}
 	// A receiver that has postponed a stored file keeps its parts until it is told otherwise.
 	receiverKnows := !mayStore && (errors.Is(err, ErrRefused) || errors.Is(err, ErrCancelled))
-	if s.life.Err() == nil && !receiverKnows && !errors.Is(err, e2ee.ErrLegacyRecipient) { // which cannot read the control
+	if s.life.Err() == nil && !receiverKnows && !s.link.IsLegacyRecipient(err) {
 		s.sendCancel(k, u.unreadable)
 	}
 	return false, err

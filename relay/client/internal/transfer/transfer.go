@@ -57,6 +57,9 @@ type Link interface {
 
 	// SendDiscarded tells a sender, who may have left, that its file was deleted unread.
 	SendDiscarded(to Peer, transfer [16]byte)
+
+	// IsLegacyRecipient reports whether an error of SendPart means that the recipient cannot read controls either.
+	IsLegacyRecipient(error) bool
 }
 
 // PartOptions say how a part is sent.
