@@ -104,7 +104,7 @@ func TestExecInterruptsTheScriptsCommand(t *testing.T) {
 
 func TestExecKillsWhatIgnoresTheInterruption(t *testing.T) {
 	t.Parallel()
-	const script = `(trap '' TERM; echo started; read -r line <&3; echo survived) & trap 'echo stopped; exit 1' TERM; wait`
+	const script = `trap 'echo stopped; exit 1' TERM; (trap '' TERM; echo started; read -r line <&3; echo survived) & wait`
 	s := newJobQueue(t).start(script, "--follow")
 	require.NoError(t, s.Process.Signal(syscall.SIGTERM))
 	s.prints("stopped")
