@@ -142,7 +142,7 @@ func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 		}
 	}
 	fits := o.kept.fits(m, o.cfg.MaxKept)
-	if !fits && awaitsRead && o.cfg.KeptFull != nil {
+	if !fits && awaitsRead {
 		o.notes = append(o.notes, o.cfg.KeptFull)
 	}
 	return fits

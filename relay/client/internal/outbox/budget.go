@@ -70,7 +70,7 @@ func (o *Outbox) handlerTime(to crypto.PublicKey) time.Duration {
 
 // chargeHandler records that the caller has waited for a recipient since the given time, if a handler has too.
 func (o *Outbox) chargeHandler(ctx context.Context, to crypto.PublicKey, since time.Time) {
-	if !o.inHandler(ctx) {
+	if !o.cfg.InHandler(ctx) {
 		return
 	}
 	o.mu.Lock()

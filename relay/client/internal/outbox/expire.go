@@ -25,7 +25,7 @@ func (o *Outbox) Expire() {
 			switch {
 			case !end.After(now) && m.ready: // otherwise its record could be erased before it is written
 				o.fail(m, why)
-			case m.isQuiet(now) && !m.lane.backlog.acknowledges && !m.isSealed() && o.isOnline():
+			case m.isQuiet(now) && !m.lane.backlog.acknowledges && !m.isSealed() && o.cfg.Online():
 				o.release(m)
 			default:
 				if m.quietAt.After(now) && m.quietAt.Before(end) {

@@ -18,7 +18,7 @@ import (
 func TestErasureIsBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := testenv.Identity(t)
-		state, o := inbox.NewMemoryState(nil), New(small)
+		state, o := inbox.NewMemoryState(nil), newOutbox(small)
 		require.NoError(t, o.Restore(t.Context(), &store.Store{State: state, Identity: id}))
 		o.Rewind(true)
 		recorded := func() (n int) {

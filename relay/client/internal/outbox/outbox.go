@@ -34,7 +34,7 @@ var (
 	ErrCancelled = errors.New("client: message cancelled")
 )
 
-// A Config holds the limits and hooks of an Outbox.
+// A Config holds the limits and hooks of an Outbox. No hook may be nil.
 type Config struct {
 	// MaxPending limits the messages without a receipt. MaxKept limits those with one, and separately those that lanes hold.
 	MaxPending, MaxKept Load
@@ -45,28 +45,28 @@ type Config struct {
 	// WaitsForRoom exempts the Outbox from stallTime.
 	WaitsForRoom bool
 
-	// Shared, if not nil, reports whether channels use the connection too. It is called with the lock.
+	// Shared reports whether channels use the connection too. It is called with the lock.
 	Shared func() bool
 
-	// InHandler, if not nil, reports whether a letter's handler is waiting for the caller, which has the given
-	// context. Online reports whether the client is connected. They may be called with the lock.
+	// InHandler reports whether a letter's handler is waiting for the caller, which has the given context.
+	// Online reports whether the client is connected. They may be called with the lock.
 	InHandler func(context.Context) bool
 	Online    func() bool
 
-	// Queue, if not nil, is kept up to date with the messages that the relay has not accepted.
+	// Queue is kept up to date with the messages that the relay has not accepted.
 	Queue *drain.Queue
 
-	// IsHarmless selects the failures that Queue does not count. With a nil error, it stands for any. It may be nil.
+	// IsHarmless selects the failures that Queue does not count. With a nil error, it stands for any.
 	IsHarmless func(id [16]byte, err error) bool
 
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
 	// a success. They are called without the lock.
 	Settled, Revoked func(to crypto.PublicKey, r Receipt, err error)
 
-	// Waiting, if not nil, is called without the lock when a recipient's queued letters begin to wait because of a refusal.
+	// Waiting is called without the lock when a recipient's queued letters begin to wait because of a refusal.
 	Waiting func(to crypto.PublicKey, refusal error)
 
-	// KeptFull, if not nil, is called without the lock when a sender has to wait at MaxKept for stored letters to be read.
+	// KeptFull is called without the lock when a sender has to wait at MaxKept for stored letters to be read.
 	KeptFull func()
 }
 
@@ -116,7 +116,6 @@ type result struct {
 
 // New returns an empty Outbox without a journal.
 func New(cfg Config) *Outbox {
-	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
 	o := &Outbox{
 		cfg: cfg, work: make(chan struct{}, 1), turn: make(chan struct{}, 1), quota: defaultQuota, budget: newWaitBudget(),
 		byID:     make(map[[16]byte]*list.Element),
@@ -163,13 +162,9 @@ func (o *Outbox) track(m *Message) {
 		Stored:   m.number != 0,
 		Awaited:  m.isAwaited(),
 		Fleeting: m.lane.key.class == ephemeral || m.Transient,
-		Harmless: o.isHarmless(m, nil),
+		Harmless: o.cfg.IsHarmless(m.Frame.ID, nil),
 		Block:    &m.lane.block,
 	})
-}
-
-func (o *Outbox) isHarmless(m *Message, err error) bool {
-	return o.cfg.IsHarmless != nil && o.cfg.IsHarmless(m.Frame.ID, err)
 }
 
 // Recipient returns the recipient of a message, and whether the message is still in the Outbox.
@@ -233,7 +228,7 @@ func (o *Outbox) release(m *Message) {
 
 func (o *Outbox) fail(m *Message, err error) {
 	err = m.qualify(err)
-	if err != ErrCancelled && !o.isHarmless(m, err) {
+	if err != ErrCancelled && !o.cfg.IsHarmless(m.Frame.ID, err) {
 		o.cfg.Queue.Done(&m.item, err)
 	}
 	o.report(m, err)

@@ -1,6 +1,8 @@
 package outbox
 
 import (
+	"cmp"
+	"context"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -10,7 +12,22 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
+
+// newOutbox is New, with the hooks that cfg lacks.
+func newOutbox(cfg Config) *Outbox {
+	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
+	cfg.Shared = func() bool { return false }
+	cfg.InHandler = func(context.Context) bool { return false }
+	cfg.IsHarmless = func([16]byte, error) bool { return false }
+	cfg.Waiting = func(crypto.PublicKey, error) {}
+	cfg.KeptFull = func() {}
+	if cfg.Online == nil {
+		cfg.Online = func() bool { return true }
+	}
+	return New(cfg)
+}
 
 func message(id byte, size int) *Message {
 	return &Message{
@@ -23,7 +40,7 @@ var small = Config{MaxPending: Load{3, 1000}, MaxKept: Load{3, 1000}}
 
 // TestOutboxBounds checks that settled messages make room.
 func TestOutboxBounds(t *testing.T) {
-	o := New(small)
+	o := newOutbox(small)
 	defer o.Close(io.EOF)
 	for id := range byte(20) {
 		require.NoError(t, o.Enqueue(t.Context(), message(id, 300)))
@@ -43,7 +60,7 @@ func TestUnsealedLetterIsKeptWhileOffline(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			config := small
 			config.Online = func() bool { return isOnline }
-			o, m := New(config), message(1, 0)
+			o, m := newOutbox(config), message(1, 0)
 			defer o.Close(io.EOF)
 			m.Frame.Type = frame.TypeSignedData
 			require.NoError(t, o.Enqueue(t.Context(), m))
@@ -57,7 +74,7 @@ func TestUnsealedLetterIsKeptWhileOffline(t *testing.T) {
 }
 
 func TestResentUntilSafe(t *testing.T) {
-	o, m := New(small), message(1, 0)
+	o, m := newOutbox(small), message(1, 0)
 	defer o.Close(io.EOF)
 	require.NoError(t, o.Enqueue(t.Context(), m))
 	for _, durable := range []bool{false, false, true} {
@@ -85,7 +102,7 @@ func TestExpiryRevokesSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, revoked := small, make(chan error)
 		cfg.Revoked = func(_ crypto.PublicKey, _ Receipt, err error) { revoked <- err }
-		o, m := New(cfg), message(1, 0)
+		o, m := newOutbox(cfg), message(1, 0)
 		require.NoError(t, o.Enqueue(t.Context(), m))
 		o.Confirm(o.pop().Frame.ID, Handed)
 		r, err := o.Await(t.Context(), m)

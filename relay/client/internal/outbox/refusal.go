@@ -145,7 +145,7 @@ func (o *Outbox) beginSetback(m *Message, err error) {
 	if lacksRoom(err) {
 		o.cfg.Queue.SetBlock(&l.block, err, false)
 	}
-	if l.key.class == letters && !m.hasCaller() && o.cfg.Waiting != nil {
+	if l.key.class == letters && !m.hasCaller() {
 		o.notes = append(o.notes, func() { o.cfg.Waiting(m.To, err) })
 	}
 }

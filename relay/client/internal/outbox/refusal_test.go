@@ -24,7 +24,7 @@ func newPatient(t *testing.T, cfg Config) *Outbox {
 	cfg.MaxPending = Load{100, 1 << 20}
 	cfg.MaxKept = Load{100, 1 << 20}
 	cfg.LetterRetry = RetryTime
-	o := New(cfg)
+	o := newOutbox(cfg)
 	t.Cleanup(func() { o.Close(io.EOF) })
 	o.Rewind(true)
 	return o

@@ -35,7 +35,7 @@ func (o *Outbox) pop() *Message {
 		m = o.nextQueued()
 	}
 	limit := o.cfg.MaxPending
-	if o.cfg.Shared != nil && o.cfg.Shared() {
+	if o.cfg.Shared() {
 		limit.Bytes = min(limit.Bytes, o.share.bytes())
 	}
 	if m == nil || !o.inFlight.fits(m, limit) {
@@ -108,7 +108,7 @@ func (o *Outbox) Rewind(durable bool) {
 		m.refusal = min(m.refusal, refused)
 		// The relay may repeat a refusal that it remembers, and accept the next letter. That does a group's rosters no harm,
 		// whereas an admin who gets only the first of them may act on it.
-		if m.isLetter() && m.transmissions > 0 && !o.isHarmless(m, nil) {
+		if m.isLetter() && m.transmissions > 0 && !o.cfg.IsHarmless(m.Frame.ID, nil) {
 			m.lane.window = 1
 		}
 		o.setStage(m, queued)

@@ -58,7 +58,7 @@ func (o *Outbox) waitToAdd(ctx context.Context, a *admission) error {
 	}
 	defer w.enterLane()()
 
-	a.inHandler = o.inHandler(ctx)
+	a.inHandler = o.cfg.InHandler(ctx)
 	for {
 		blocked, err := o.tryAdd(a)
 		if blocked == nil {
@@ -76,7 +76,7 @@ func (o *Outbox) waitToAdd(ctx context.Context, a *admission) error {
 		if err != nil {
 			return err
 		}
-		a.inHandler = a.inHandler && o.inHandler(ctx) // a handler may return without waiting for this goroutine
+		a.inHandler = a.inHandler && o.cfg.InHandler(ctx) // a handler may return without waiting for this goroutine
 	}
 }
 
@@ -123,7 +123,7 @@ func (w *waiter) sleep(blocked *obstacle, inHandler bool) error {
 	o := w.outbox
 	var timeout <-chan time.Time
 	switch {
-	case inHandler && blocked.noRoom != nil && o.isOnline(): // no recipient is to blame while the client is offline
+	case inHandler && blocked.noRoom != nil && o.cfg.Online(): // no recipient is to blame while the client is offline
 		left := o.handlerTime(w.m.To)
 		if left <= 0 {
 			return fmt.Errorf("client: the recipient reads too slowly for a handler to wait any longer; "+
@@ -201,7 +201,7 @@ func (o *Outbox) awaitReceipt(ctx context.Context, m *Message) error {
 			return nil
 		}
 		wasInHandler := inHandler
-		inHandler = isHeld && o.inHandler(ctx)
+		inHandler = isHeld && o.cfg.InHandler(ctx)
 		if inHandler && !wasInHandler {
 			continue
 		}
@@ -225,9 +225,3 @@ func (o *Outbox) obstacleOf(m *Message, inHandler bool) (blocked *obstacle, isHe
 	}
 	return &obstacle{changed: m.lane.changed.wait()}, true
 }
-
-func (o *Outbox) inHandler(ctx context.Context) bool {
-	return o.cfg.InHandler != nil && o.cfg.InHandler(ctx)
-}
-
-func (o *Outbox) isOnline() bool { return o.cfg.Online == nil || o.cfg.Online() }
