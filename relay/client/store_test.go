@@ -164,6 +164,28 @@ func TestJournalWhileOffline(t *testing.T) {
 	})
 }
 
+func TestCancelledLettersLeaveTheStoreAfterItsOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		alice, bob, store := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), newSlowState()
+		offline := func(c *Config) { c.StartOffline, c.Store = true, store }
+		r := newRig(t)
+		a := knowCard(t, r.client(alice, offline), bob)
+		batch, err := a.SendBatch(t.Context(), batchTo(bob, 2))
+		require.NoError(t, err)
+		single := send(t, a, bob, "unlock", NoWait())
+
+		store.fail.Store(true)
+		require.True(t, a.Cancel(batch[0].ID))
+		require.True(t, a.Cancel(single.ID))
+		time.Sleep(time.Minute)
+		store.fail.Store(false)
+		time.Sleep(time.Minute)
+		pending := r.client(alice, offline).Pending() // as after a crash
+		require.Len(t, pending, 1)
+		require.Equal(t, batch[1].ID, pending[0].ID)
+	})
+}
+
 // TestJournalDamage: records that are damaged or of an unknown version are reported and kept.
 func TestJournalDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -76,6 +76,13 @@ var exceptions = []struct {
 		},
 	},
 	{
+		"a sender has ended before its failing Store could erase a letter that had failed",
+		[]rule{inOrder}, func(w *world, b breach) bool {
+			hasFailed := slices.ContainsFunc(b.job.calls, func(c *call) bool { return c.err != nil })
+			return hasFailed && w.since(b.job, b.job.producer(), storeFails) && w.since(b.job, b.job.producer(), stops)
+		},
+	},
+	{
 		"ErrLater",
 		[]rule{inOrder}, func(_ *world, b breach) bool {
 			return slices.ContainsFunc(b.job.handlings, func(h *handling) bool { return h.result == later })

@@ -41,7 +41,7 @@ func (s *Store) OpenAppends(ctx context.Context, keep bool) (*Appends, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Appends{bucket: b, journal: &Journal{bucket: b.plain}, keeps: keep, found: make(map[logs.ID][]Append)}
+	a := &Appends{bucket: b, journal: newJournal(b.plain), keeps: keep, found: make(map[logs.ID][]Append)}
 	last, err := loadAppends(ctx, b, func(log logs.ID, e Append) { a.found[log] = append(a.found[log], e) })
 	if err != nil {
 		return nil, err
@@ -52,7 +52,6 @@ func (s *Store) OpenAppends(ctx context.Context, keep bool) (*Appends, error) {
 		return nil, err
 	}
 	a.journal.beforeErase = a.written.save // so that a crash leaves either record
-	a.journal.ctx, a.journal.cancel = context.WithCancel(context.Background())
 	return a, nil
 }
 

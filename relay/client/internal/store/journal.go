@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // eraseDelay is how long EraseSoon waits for more entries.
@@ -24,6 +25,9 @@ type Journal struct {
 	ctx    context.Context // of the eraser
 	cancel context.CancelFunc
 	eraser sync.WaitGroup
+
+	open       context.Context // until Close is called
+	markClosed context.CancelFunc
 
 	beforeErase func() // if not nil, the eraser calls it before each batch
 
@@ -45,9 +49,16 @@ type sharedRecord struct {
 	written int      // how many the Store has, or will have after a rewrite that is due
 }
 
+func newJournal(b *bucket) *Journal {
+	j := &Journal{bucket: b, shared: make(map[uint64]*sharedRecord)}
+	j.ctx, j.cancel = context.WithCancel(context.Background())
+	j.open, j.markClosed = context.WithCancel(context.Background())
+	return j
+}
+
 // OpenJournal returns the journal and its entries, oldest first.
 func (s *Store) OpenJournal(ctx context.Context) (*Journal, []Entry, error) {
-	j := &Journal{bucket: s.bucket(OutboxBucket), shared: make(map[uint64]*sharedRecord)}
+	j := newJournal(s.bucket(OutboxBucket))
 	var records [][]*Entry
 	err := j.bucket.load(ctx, func(item inbox.Item) error {
 		if len(item.Key) == 8 { // even if it cannot be decoded, so that it is not overwritten
@@ -74,7 +85,6 @@ func (s *Store) OpenJournal(ctx context.Context) (*Journal, []Entry, error) {
 		}
 		j.share(record)
 	}
-	j.ctx, j.cancel = context.WithCancel(context.Background())
 	return j, entries, nil
 }
 
@@ -194,7 +204,7 @@ func (j *Journal) startErasing() {
 }
 
 func (j *Journal) eraseStale() {
-	for {
+	for failures := 0; ; {
 		j.mu.Lock()
 		if j.ctx.Err() != nil { // Close has given up, and the last batch has reported that
 			j.stale = nil
@@ -209,30 +219,50 @@ func (j *Journal) eraseStale() {
 		if !hasWork {
 			return
 		}
-		for _, r := range outdated {
-			j.writeRest(r)
-		}
+		unwritten := slices.DeleteFunc(outdated, j.writeRest)
 		if j.beforeErase != nil {
 			j.beforeErase()
 		}
-		j.bucket.deleteBatches(j.ctx, keys)
+		if j.bucket.deleteBatches(j.ctx, keys) {
+			keys = nil
+		}
+		if len(keys)+len(unwritten) == 0 {
+			failures = 0
+			continue
+		}
+		j.retryAfter(retry.OutageBackoff.Delay(failures), keys, unwritten)
+		failures++
 	}
 }
 
-// writeRest runs on the eraser, so it cannot overtake the deletion of the record.
-func (j *Journal) writeRest(r *sharedRecord) {
+// retryAfter gives the eraser's failed work back to it, since the next client would send a letter that has failed or was
+// cancelled. Close ends the pause, and allows one more attempt.
+func (j *Journal) retryAfter(pause time.Duration, keys []string, unwritten []*sharedRecord) {
+	if j.open.Err() != nil {
+		return
+	}
+	retry.Sleep(j.open, pause)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.stale = append(j.stale, keys...)
+	for _, r := range unwritten {
+		j.rewrite(r)
+	}
+}
+
+// writeRest runs on the eraser, so it cannot overtake the deletion of the record. It returns false if the Store has failed.
+func (j *Journal) writeRest(r *sharedRecord) bool {
 	j.mu.Lock()
 	entries := slices.Clone(r.entries)
 	j.mu.Unlock()
-	if len(entries) > 0 && j.ctx.Err() == nil {
-		j.bucket.tryPut(r.key, encodeEntries(entries))
-	}
+	return len(entries) == 0 || j.ctx.Err() != nil || j.bucket.tryPut(r.key, encodeEntries(entries))
 }
 
 // Close waits for background deletions, and cancels them after Timeout. Erase and EraseSoon must
 // not be called afterwards.
 func (j *Journal) Close() {
 	j.trim()
+	j.markClosed()
 	t := time.AfterFunc(Timeout, j.cancel)
 	j.eraser.Wait()
 	t.Stop()

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -105,21 +106,23 @@ func (b *bucket) tryDelete(ctx context.Context, keys ...string) {
 }
 
 // deleteBatches deletes records in batches, and reports the first error, even if that is the end of ctx.
-func (b *bucket) deleteBatches(ctx context.Context, keys []string) {
+// It returns true if there was none.
+func (b *bucket) deleteBatches(ctx context.Context, keys []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	var failed sync.Once
+	var failed atomic.Bool
 	for batch := range slices.Chunk(keys, batchSize) {
 		var deleting sync.WaitGroup
 		for _, key := range batch {
 			deleting.Go(func() {
-				if err := b.state.Delete(ctx, b.name, key); err != nil {
-					failed.Do(func() { b.report(err) })
+				if err := b.state.Delete(ctx, b.name, key); err != nil && !failed.Swap(true) {
+					b.report(err)
 				}
 			})
 		}
 		deleting.Wait()
 	}
+	return !failed.Load()
 }
 
 // takeBatch removes up to batchSize keys from the front of a list and returns them.
