@@ -10,7 +10,7 @@ import { isDeadline } from './crypto/deadline.js';
 import { malformed } from './errors.js';
 import type { ChangeOptions, Group } from './groups/group.js';
 import type { ClientOptions } from './options.js';
-import { statuses } from './outbox/outbox.js';
+import { statuses } from './outbox/message.js';
 import type { GroupOption } from './subscription/publications.js';
 import type { SendOptions } from './outbox/sender.js';
 import type { SendFileOptions } from './transfer/sending.js';

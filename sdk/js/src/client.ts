@@ -36,6 +36,7 @@ import type { LogPort } from './logport.js';
 import { Matches } from './subscription/match.js';
 import { Notices } from './e2ee/notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
+import { Admission } from './outbox/admission.js';
 import { Outbox } from './outbox/outbox.js';
 import { Pacer } from './session/pacer.js';
 import { Patience } from './util/patience.js';
@@ -43,6 +44,7 @@ import { Visibility, type Watch, Watches } from './subscription/presence.js';
 import { type GroupOption, type JoinedRoom, type Publication, Publications } from './subscription/publications.js';
 import { Receiver } from './inbound/receiver.js';
 import { Records } from './store/records.js';
+import { Refusals } from './outbox/refusal.js';
 import { type Answer, Requests } from './session/requests.js';
 import { Retry } from './session/retry.js';
 import { Role } from './session/role.js';
@@ -54,6 +56,7 @@ import type { Session, WebSocketClass } from './session/session.js';
 import { Finisher } from './shutdown.js';
 import { removeAbandonedCopies } from './spool/spool.js';
 import { MemoryStorage, type Storage } from './store/storage.js';
+import { Transmitter } from './outbox/transmitter.js';
 import { addressOf, forgetKey } from './session/trust.js';
 import { OfflineWarning, type Warning } from './warnings.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
@@ -89,6 +92,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly inbox: Inbox;
   private readonly outbox: Outbox;
   private readonly sender: Sender;
+  private readonly transmitter: Transmitter;
   private readonly publications: Publications;
   private readonly matches: Matches;
   private readonly visibility: Visibility;
@@ -100,7 +104,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly work = new Work();
   private readonly finisher = new Finisher(this.work, {
     load: () => this.outbox.load(),
-    close: () => this.close(),
+    stop: () => this.stop(false),
     warn: (warning) => this.log(warning),
   });
   private readonly offline = new OfflineWarning((warning) => this.log(warning));
@@ -148,7 +152,7 @@ export class Client extends Emitter<ClientEvents> {
     this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary, storage.persistent);
     this.standby = Boolean(options.standby || options.sharedIdentity);
     this.role.onClaim = () => this.claimPrimary();
-    const patience = new Patience(options.retryTimeout ?? undefined);
+    const patience = new Patience(options.retryTimeout ?? undefined, Boolean(options.durable));
     this.requests = new Requests((notice) => this.notice(notice), patience);
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
@@ -172,15 +176,22 @@ export class Client extends Emitter<ClientEvents> {
         'does not store them durably; raise the option pending, or give the relay a data directory';
       this.advise(new SottoError('overloaded', message));
     };
+    const admission = new Admission(this.outbox);
     this.sender = new Sender({
-      identity, contacts: this.contacts, outbox: this.outbox, requests: this.requests, pacer: this.pacer, channels: this.channelPort,
-      patience, work: this.work, durable: Boolean(options.durable),
+      identity, contacts: this.contacts, outbox: this.outbox, admission, patience, work: this.work,
+      x25519: (contact) => options.x25519?.(contact),
+    });
+    const refusals = new Refusals({
+      outbox: this.outbox, patience, queue: this.work.queue, durable: Boolean(options.durable),
+      isRestoring: (room) => this.publications.isRestoring(room),
       onWaiting: (to, { code }) => {
-        const message = `messages to ${to} wait in the storage until the relay accepts them (${code}); they are sent again automatically`;
+        const message = `messages to ${to} wait until the relay accepts them (${code}); they are sent again automatically`;
         this.advise(new SottoError(code, message, true, 'waiting'));
       },
-      isRestoring: (room) => this.publications.isRestoring(room),
-      x25519: (contact) => options.x25519?.(contact),
+    });
+    this.transmitter = new Transmitter({
+      identity, contacts: this.contacts, outbox: this.outbox, admission, refusals, requests: this.requests, pacer: this.pacer,
+      channels: this.channelPort,
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
@@ -207,7 +218,7 @@ export class Client extends Emitter<ClientEvents> {
     this.visibility = new Visibility(options.visible ?? false, this.requests, onError);
     this.watches = new Watches(this.requests, onError);
     const notices = new Notices({
-      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, sender: this.sender,
+      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, admission, sender: this.sender,
       onFailure: (failure) => this.emit('refused', failure),
     });
     const send: SendPart = (to, content, o = {}, how = {}) => this.sender.send(to, content, o, { ...how, keep: false });
@@ -266,7 +277,7 @@ export class Client extends Emitter<ClientEvents> {
       relay: this.relay, acceptUnsealed: Boolean(options.acceptUnsealed), sealedOnly: Boolean(options.sealedOnly),
       discardUnreadable: Boolean(options.discardUnreadable),
       isManualContact: (key) => options.x25519?.(key) !== undefined,
-      hasSent: (id) => this.outbox.find(id) !== undefined,
+      hasSent: (id) => this.outbox.find(hex(id)) !== undefined,
       onLetter: (letter) => this.deliver(letter),
       onListenerFailure: ({ id, from }, err) => {
         this.logIfUnheard('error', `a listener has failed to handle the message ${id} from ${from} (${err.message})`);
@@ -405,6 +416,9 @@ export class Client extends Emitter<ClientEvents> {
    * Waits until the relay has answered all messages, publications, log entries and edits of documents that were queued before.
    * While offline, it waits for a connection. It rejects if one fails meanwhile, or if one for which no call was waiting has
    * failed since the previous flush. After an abort, they stay queued.
+   *
+   * Without `durable`, it stops waiting for a full inbox after 2 minutes without progress. It then rejects with an error that counts
+   * the messages, and has the detail `waiting`. They stay queued too.
    */
   async flush(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
@@ -429,19 +443,31 @@ export class Client extends Emitter<ClientEvents> {
    * the storage for the next client. Open channels are aborted. A letter whose listener has returned
    * is acknowledged first, so a listener should not await this. If there is a connection, unsaved edits of
    * shared documents get 5 s to reach the relay, and a group that was just joined gets 1 s to be recorded
-   * for the other devices. Queued messages that no storage keeps are dropped with a `warning`; see `shutdown`.
+   * for the other devices.
+   *
+   * If there is a connection, it also waits up to 5 s for the relay to accept the queued messages and log entries that no storage
+   * keeps, and passes no messages to the listeners meanwhile. It does not wait for files, for ephemeral messages, for those that a
+   * call is waiting for, or for a full inbox. It resolves with the number of queued messages that this call has dropped, or that
+   * were refused meanwhile. See also `shutdown`.
    */
-  async close(): Promise<void> {
+  close(): Promise<number> {
+    return this.stop(true);
+  }
+
+  private async stop(sendsUnstored: boolean): Promise<number> {
+    const { failures } = this.work.queue;
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
     if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
     this.inbox.close();
+    if (sendsUnstored && this.session !== undefined && this.finisher.hasUnstored) await this.finisher.sendUnstored(this.sessionSignal!);
     if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
     if (this.channelPort.user !== undefined) await this.channelPort.shutDown(closed);
     this.connection.close(closed);
     this.running ??= this.run();
-    await this.running;
+    const wasRunning = (await this.running) === closed;
+    return wasRunning ? this.finisher.dropped + this.work.queue.failures.count - failures.count : 0;
   }
 
   override on<K extends keyof ClientEvents>(name: K, f: (value: ClientEvents[K]) => unknown): Off {
@@ -898,7 +924,7 @@ export class Client extends Emitter<ClientEvents> {
       this.advise(new SottoError('unsupported-version', message));
     }
     this.requests.connect(session, [
-      this.relay.request(this.requests.patience.isEnabled || Boolean(this.#options.durable)),
+      this.relay.request(),
       ...this.visibility.restore(), ...this.publications.rejoin(), ...this.watches.restore(),
       ...this.matches.again(),
     ]);
@@ -908,11 +934,9 @@ export class Client extends Emitter<ClientEvents> {
       this.watches.forget();
       this.loggedIn({ session, signal, capabilities: {} });
     }
-    this.outbox.removeOld();
-    this.outbox.rewind();
     this.filesIn.rewind();
     this.lateReceipts?.rewind();
-    this.sender.write(session, signal).catch((err: unknown) => {
+    this.transmitter.write(session, signal).catch((err: unknown) => {
       if (!signal.aborted) this.emit('error', asError(err));
     });
     session.send(newFrame(Type.nodeInfo, { payload: requestServers }));
@@ -978,9 +1002,9 @@ export class Client extends Emitter<ClientEvents> {
       }
       switch (f.type) {
         case Type.receipt:
-          return await this.sender.receipt(f, session);
+          return await this.transmitter.receipt(f, session);
         case Type.error:
-          return this.sender.refusal(f);
+          return this.transmitter.error(f);
         case Type.response:
           return this.requests.receive(f.payload);
         case Type.message:
@@ -1009,7 +1033,7 @@ export class Client extends Emitter<ClientEvents> {
   /** Takes the relay's answer to `capabilities`. */
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
-    this.sender.lanes.adopt(answer);
+    this.transmitter.adopt(answer);
     for (const wake of this.listening.splice(0)) wake();
     if (this.session !== undefined) this.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
     if (typeof answer.keepalive_ms === 'number') this.session?.expectKeepalive(answer.keepalive_ms);

@@ -19,7 +19,7 @@ export type { Suite } from './crypto/seal.js';
 export type { RelayInfo } from './session/handshake.js';
 export type { IdentityRecords, RecordChange, RecordEvents, RecordOptions } from './identityrecords/application.js';
 export { type Body, type FileBody, type JSONBody, Letter, type Protection } from './letter.js';
-export type { Status } from './outbox/outbox.js';
+export type { Status } from './outbox/message.js';
 export type { Presence, Watch } from './subscription/presence.js';
 export type { Gap, GroupOption, JoinedRoom, Publication, Room } from './subscription/publications.js';
 export type { RoomEvents } from './subscription/roster.js';

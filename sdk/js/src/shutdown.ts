@@ -3,7 +3,10 @@
 import { anySignal, untilAborted } from './util/abort.js';
 import { asError, SottoError } from './errors.js';
 import type { Warning } from './warnings.js';
-import type { Work } from './work.js';
+import type { Queued, Work } from './work.js';
+
+/** For so many ms `close` waits for queued messages. */
+const closePatience = 5000;
 
 /** Says what `Client.shutdown` could not finish. A message without a receipt may have arrived all the same. */
 export class ShutdownError extends SottoError {
@@ -30,12 +33,15 @@ type Left = Pick<ShutdownError, 'running' | 'stored' | 'dropped'>;
 interface Parts {
   /** Queues the letters that an earlier client has left. */
   load(): Promise<void>;
-  close(): Promise<void>;
+  /** Stops the client without waiting for queued messages. */
+  stop(): Promise<unknown>;
   warn(warning: Warning): void;
 }
 
-/** Implements `flush` and `shutdown` of a Client. */
+/** Implements `flush` and `shutdown` of a Client, and the wait of `close`. */
 export class Finisher {
+  /** How many accepted messages were lost when the client stopped. */
+  dropped = 0;
   private readonly life = new AbortController();
   private flushedFailures = 0;
   private shuttingDown: Promise<void> | undefined;
@@ -46,12 +52,30 @@ export class Finisher {
   async flush(signal?: AbortSignal): Promise<void> {
     const reported = this.flushedFailures;
     const stop = this.whileRunning(signal);
-    await Promise.all([this.flushQueue(stop), untilAborted(this.flushDocuments(), stop)]);
+    const [stalled] = await Promise.all([this.flushQueue(stop), untilAborted(this.flushDocuments(), stop)]);
     const { count, latest } = this.work.queue.failures;
     this.flushedFailures = count;
-    if (count === reported) return;
+    if (count === reported && stalled === undefined) return;
+    if (count === reported) throw stalled;
     const { code, message, byRelay, detail } = latest!;
-    throw new SottoError(code, `${count - reported} of the queued messages failed, the latest with: ${message}`, byRelay, detail);
+    const also = stalled === undefined ? '' : `; and ${stalled.message}`;
+    throw new SottoError(code, `${count - reported} of the queued messages failed, the latest with: ${message}${also}`, byRelay, detail);
+  }
+
+  /** Whether the end of the client would drop messages that the relay can be expected to accept soon. */
+  get hasUnstored(): boolean {
+    return [...this.work.queue.items].some(isWorthSending);
+  }
+
+  /** Waits briefly for those messages, unless the connection ends, and takes no new ones. */
+  async sendUnstored(connection: AbortSignal): Promise<void> {
+    const { sends, queue } = this.work;
+    void sends.drain();
+    const late = new AbortController();
+    const timer = setTimeout(() => late.abort(), closePatience);
+    const stop = anySignal([late.signal, connection]);
+    while (this.hasUnstored && !stop.aborted) await queue.waitWhile(isWorthSending, stop).catch(() => undefined);
+    clearTimeout(timer);
   }
 
   /** A further call shares the result of the first. */
@@ -66,10 +90,10 @@ export class Finisher {
     this.leftAtStop = this.left();
     this.life.abort(reason);
     const { items } = this.work.queue;
-    const dropped = [...items].filter((item) => item.unattended && !item.isStored()).length;
+    this.dropped = [...items].filter(wouldBeLost).length;
     items.clear();
-    if (dropped === 0 || this.shuttingDown !== undefined) return;
-    const message = `the client has stopped, and dropped queued messages (${dropped}); flush and shutdown wait for them`;
+    if (this.dropped === 0 || this.shuttingDown !== undefined) return;
+    const message = `the client has stopped, and dropped queued messages (${this.dropped}); flush and shutdown wait for them`;
     this.parts.warn({ kind: 'dropped', message, error: reason });
   }
 
@@ -82,14 +106,15 @@ export class Finisher {
       cause = await untilAborted(this.flushDocuments().catch(asError), stop);
       await untilAborted(sends.drain(), stop);
       await untilAborted(callers.drain(), stop);
-      await this.flushQueue(stop);
+      const stalled = await this.flushQueue(stop);
+      cause ??= stalled;
     } catch (err) {
       cause = err;
     }
     const left = this.leftAtStop ?? this.left();
     const failed = queue.failures.count - before;
     if (failed > 0) cause ??= queue.failures.latest;
-    await this.parts.close();
+    await this.parts.stop();
     if (cause !== undefined) throw new ShutdownError({ ...left, dropped: left.dropped + failed }, cause);
   }
 
@@ -100,12 +125,16 @@ export class Finisher {
     return { running, stored, dropped: queue.items.size - stored };
   }
 
-  private async flushQueue(stop: AbortSignal): Promise<void> {
+  /** Waits for the queued messages, except those for a stalled inbox. It returns an error that counts these. */
+  private async flushQueue(stop: AbortSignal): Promise<SottoError | undefined> {
     stop.throwIfAborted();
     await untilAborted(this.parts.load(), stop);
-    let unwatch!: () => void;
-    const answered = new Promise<void>((resolve) => (unwatch = this.work.queue.afterPresent(resolve)));
-    await untilAborted(answered, stop).finally(unwatch);
+    const left = await this.work.queue.waitWhile(isWorthFlushing, stop);
+    const stalled = left.filter((item) => isAccepted(item) && !item.isFleeting);
+    const refusal = stalled.findLast((item) => item.lane?.noRoom)?.lane!.noRoom;
+    if (refusal === undefined) return undefined;
+    const message = `${stalled.length} of the queued messages still wait for room at their recipients: ${refusal.message}`;
+    return new SottoError(refusal.code, message, true, 'waiting');
   }
 
   private async flushDocuments(): Promise<void> {
@@ -115,4 +144,21 @@ export class Finisher {
   private whileRunning(signal?: AbortSignal): AbortSignal {
     return signal ? anySignal([signal, this.life.signal]) : this.life.signal;
   }
+}
+
+/** Reports whether a message has been accepted by a call that no longer waits for it. */
+function isAccepted(item: Queued): boolean {
+  return item.unattended || (Boolean(item.isOwn) && !item.isFleeting);
+}
+
+function wouldBeLost(item: Queued): boolean {
+  return isAccepted(item) && !item.isStored();
+}
+
+function isWorthSending(item: Queued): boolean {
+  return wouldBeLost(item) && !item.isFleeting && item.lane?.noRoom === undefined;
+}
+
+function isWorthFlushing({ lane, isFleeting }: Queued): boolean {
+  return lane?.noRoom === undefined || (!lane.isStalled && !isFleeting);
 }

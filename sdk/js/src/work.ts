@@ -1,5 +1,6 @@
 // What a client has accepted and not finished. `flush` and `shutdown` wait for it.
 
+import { untilAborted } from './util/abort.js';
 import { SottoError } from './errors.js';
 
 /** Counts running work of one kind. */
@@ -45,13 +46,17 @@ export interface Queued {
   unattended: boolean;
   /** The client has sent it on its own behalf, and copes with its failure. */
   isOwn?: boolean;
+  /** It is ephemeral, a control, a publication or a part of a file, or its loss does not concern the application. */
+  isFleeting?: boolean;
+  /** Says why the recipient has no room, and whether that has lasted so long that nobody waits for it. */
+  lane?: { readonly noRoom: SottoError | undefined; readonly isStalled: boolean };
 }
 
 export class Queue {
   /** How many messages have failed unattended, or while a flush was waiting, and the latest error. */
   failures: { count: number; latest?: SottoError } = { count: 0 };
   readonly items = new Set<Queued>();
-  private readonly watchers = new Set<(ended: Queued) => void>();
+  private readonly watchers = new Set<() => void>();
 
   add(): Queued {
     const item = { isStored: () => false, unattended: false };
@@ -63,18 +68,35 @@ export class Queue {
     if (item === undefined || !this.items.delete(item)) return;
     const counts = item.unattended || (this.watchers.size > 0 && !item.isOwn);
     if (err !== undefined && err.code !== 'aborted' && counts) this.failures = { count: this.failures.count + 1, latest: err };
-    for (const watch of this.watchers) watch(item);
+    this.review();
   }
 
-  /** Calls f when the present items have ended, unless the returned function is called first. */
-  afterPresent(f: () => void): () => void {
-    const left = new Set(this.items);
-    const watch = (ended: Queued): void => {
-      if (left.delete(ended) && left.size === 0) f();
-    };
-    if (left.size === 0) f();
+  /** Must be called when a lane has come to lack room, or has stalled. */
+  review(): void {
+    for (const watch of this.watchers) watch();
+  }
+
+  /** Waits until none of the present items is worth waiting for, and returns those that have not ended. */
+  async waitWhile(isWorthWaiting: (item: Queued) => boolean, signal: AbortSignal): Promise<Queued[]> {
+    const present = [...this.items];
+    const blocks = (item: Queued): boolean => this.items.has(item) && isWorthWaiting(item);
+    let next = 0; // the items before it have not blocked at the latest look
+    let watch!: () => void;
+    const over = new Promise<void>((resolve) => (watch = () => {
+      while (next < present.length && !blocks(present[next]!)) next++;
+      if (next < present.length) return;
+      const first = present.findIndex(blocks);
+      if (first >= 0) {
+        next = first;
+        return;
+      }
+      this.watchers.delete(watch);
+      resolve();
+    }));
     this.watchers.add(watch);
-    return () => void this.watchers.delete(watch);
+    watch();
+    await untilAborted(over, signal).finally(() => this.watchers.delete(watch));
+    return present.filter((item) => this.items.has(item));
   }
 }
 

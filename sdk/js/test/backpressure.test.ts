@@ -86,8 +86,8 @@ test('a quota that an earlier client has filled delays letters, and keeps their 
   await first.close();
   const [alice, bob] = [await newClient(small, { identity: a }), await newClient(small, { ...readsClear, identity: b })];
   const all = Promise.all(numbers(40, 10).map((job) => alice.send(b.key, job, clear)));
-  const lane = () => alice['sender'].lanes['lanes'].get(b.key);
-  await until(() => lane()?.crowded === true && lane()!.inFlight.size === 0);
+  const lane = () => alice['outbox'].schedule.lanes.get(b.key);
+  await until(() => lane()?.noRoom !== undefined && lane()!.inFlight === 0);
   const done = work(bob, 2);
   await all;
   await until(() => done.length === 50);

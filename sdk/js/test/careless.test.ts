@@ -18,7 +18,7 @@ import { type Behaviour, type FakeConn, FakeRelay } from './fakerelay.js';
 import { offlineGroups, requestIn, takeKey } from './helpers.js';
 import { next, until } from './relay.js';
 
-const clients: { close(): Promise<void> }[] = [];
+const clients: { close(): Promise<unknown> }[] = [];
 const surprises: unknown[] = []; // rejections that nobody waits for: they end a program
 process.on('unhandledRejection', (err) => surprises.push(err));
 
@@ -180,7 +180,7 @@ test('two pages that overlap keep the messages of both', async () => {
   for (const [n, page] of pages.entries()) await page.add(frame(n + 1), true);
   const third = new Outbox(storage, 'out/', 10, 1 << 20);
   await third.load();
-  assert.equal(third.size.messages, 2);
+  assert.equal(third.schedule.pending.messages, 2);
 });
 
 test('a key of a group that could not be kept is kept when it comes again', async () => {

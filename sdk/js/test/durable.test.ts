@@ -92,7 +92,7 @@ test('a batch outlasts an absent worker, and the wait is reported once', async (
   await settled(() => errors.length > 0);
   await pass(600);
   assert.ok(inbox.attempts < quota + 80, `${inbox.attempts} attempts`);
-  assert.deepEqual(errors.map((err) => /wait in the storage/.test(err.message)), [true]);
+  assert.deepEqual(errors.map((err) => /wait until the relay accepts/.test(err.message)), [true]);
   await inbox.drain(3 * quota);
   assert.deepEqual(inbox.accepted, (await sent).map((r) => r.id));
   await client.flush();

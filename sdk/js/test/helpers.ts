@@ -31,6 +31,7 @@ export async function withFakeRelay(t: TestContext, behave: Behaviour = {}, opti
   const relay = await FakeRelay.start(behave);
   const client = await relay.client(options);
   t.after(async () => {
+    client.disconnect(); // so that it waits for no receipts
     await client.close();
     mock.timers.reset();
   });

@@ -6,7 +6,7 @@ import { Congestion } from '../src/channel/congestion.js';
 import { Channels } from '../src/channel/index.js';
 import { Identity } from '../src/index.js';
 import { LetterShare } from '../src/outbox/lettershare.js';
-import type { Pending } from '../src/outbox/outbox.js';
+import { newPending } from '../src/outbox/message.js';
 import { newFrame, Type } from '../src/wire/frame.js';
 import { turn, withFakeRelay } from './helpers.js';
 import { until } from './relay.js';
@@ -32,10 +32,7 @@ test('with channels, a large letter waits until the one before it has a receipt 
 test('the share grows only while receipts are prompt', async () => {
   for (const [took, want] of [[50, 3], [5000, 1]] as const) {
     const share = new LetterShare();
-    const letter = (): Pending => ({
-      frame: newFrame(Type.data, { payload: new Uint8Array(100_000) }), made: 0, place: 0, status: 'queued',
-      reported: false, watchers: new Set(),
-    });
+    const letter = () => newPending(newFrame(Type.data, { payload: new Uint8Array(100_000) }), { kind: 'letter' });
     for (let i = 0; i < 3; i++) {
       const p = letter();
       share.sent(p, 0);

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
-import { u32, view } from '../src/util/bytes.js';
+import { hex, u32, view } from '../src/util/bytes.js';
 import { SottoError } from '../src/errors.js';
 import { MemoryStorage } from '../src/index.js';
-import { Outbox, type Pending } from '../src/outbox/outbox.js';
+import type { Pending } from '../src/outbox/message.js';
+import { Outbox } from '../src/outbox/outbox.js';
 import { Pacer } from '../src/session/pacer.js';
 import { type Frame, newFrame, Type } from '../src/wire/frame.js';
 
@@ -21,7 +22,7 @@ const number = (p: Pending) => view(p.frame.id).getUint32(12);
 
 async function take(o: Outbox, n: number): Promise<number[]> {
   const got: number[] = [];
-  for (let i = 0; i < n; i++) got.push(number(await o.take(never)));
+  for (let i = 0; i < n; i++) got.push(number(await o.schedule.take(never)));
   return got;
 }
 
@@ -29,7 +30,7 @@ test('what an earlier client left goes out before anything newer, also if that i
   const storage = new MemoryStorage();
   const first = new Outbox(storage, 'out/', 100, 1 << 20);
   for (let n = 1; n <= 12; n++) await first.add(frame(n), n !== 3);
-  first.settle(first.find(frame(2).id)!);
+  first.settle(first.find(hex(frame(2).id))!);
   first.close(new SottoError('closed', 'closed'));
   await assert.rejects(first.add(frame(99), true), { code: 'closed' });
   const second = new Outbox(storage, 'out/', 100, 1 << 20);
@@ -55,7 +56,7 @@ test('it takes no more than it has room for, and one of any size when it is empt
   const fifth = o.add(frame(5), false, abort.signal);
   abort.abort();
   await assert.rejects(fifth, { name: 'AbortError' });
-  assert.deepEqual(o.size, { messages: 3, bytes: 300 });
+  assert.deepEqual(o.schedule.pending, { messages: 3, bytes: 300 });
 });
 
 test('a message that cannot be kept is not sent', async () => {
@@ -74,12 +75,12 @@ test('a message is given up after seven days', async () => {
   const o = new Outbox(new MemoryStorage(), 'out/', 3, 1000);
   const p = await o.add(frame(1), false);
   mock.timers.setTime(1_000_000 + 7 * 24 * 3600 * 1000 - 1);
-  o.removeOld();
+  o.expireIfLate(p);
   assert.equal(p.error, undefined);
   mock.timers.setTime(1_000_000 + 7 * 24 * 3600 * 1000);
-  o.removeOld();
+  o.expireIfLate(p);
   assert.equal((p.error as SottoError | undefined)?.code, 'expired');
-  assert.equal(o.size.messages, 0);
+  assert.equal(o.schedule.pending.messages, 0);
 });
 
 test('the pace is that of relays', async () => {

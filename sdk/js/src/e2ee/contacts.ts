@@ -2,7 +2,7 @@
 // "Choice"): with the card's X-Wing key, or, where there is no card and never was one,
 // with the key derived from the identity.
 
-import { anySignal } from '../util/abort.js';
+import { anySignal, untilAborted } from '../util/abort.js';
 import { type Bytes, equal, fromBase64, view } from '../util/bytes.js';
 import type { ClockSkew } from '../session/capabilities.js';
 import { type Card, claimsExpiry, decodeCard } from '../crypto/card.js';
@@ -66,6 +66,7 @@ export interface ContactsOptions {
 export class Contacts {
   private readonly all = new Recent<Key, Contact>(maxCards);
   private readonly turns = new Turns();
+  private readonly lookups = new Turns(); // by the first byte of the key, so that at most 256 requests are open
   private writtenCards = 0;
   private prunedAt = 0;
   private isClosed = false;
@@ -242,7 +243,8 @@ export class Contacts {
   /** Gets the contact's card from the relay. */
   private async ask(who: Key, k: Contact, signal: AbortSignal): Promise<Card> {
     k.isLegacy = false;
-    const answer = await this.options.requests.ask('get_card', { key: who, legacy: true }, signal);
+    const lookUp = () => this.options.requests.ask('get_card', { key: who, legacy: true }, signal);
+    const answer = await untilAborted(this.lookups.run(who.slice(0, 2), lookUp), signal);
     k.isLegacy = answer.legacy === true;
     if (k.isLegacy) throw new SottoError('not-found', 'the contact has no card', true);
     const card = await this.verified(who, fromBase64(textField(answer, 'card')));

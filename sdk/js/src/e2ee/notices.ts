@@ -8,7 +8,9 @@ import { deadlineError } from '../util/deadline.js';
 import { asError, SottoError } from '../errors.js';
 import { isDispensable } from '../groups/letters.js';
 import type { Keyring } from './keyring.js';
-import type { Outbox, Pending } from '../outbox/outbox.js';
+import type { Admission } from '../outbox/admission.js';
+import type { Pending } from '../outbox/message.js';
+import type { Outbox } from '../outbox/outbox.js';
 import { type Receipt, receiptOf, type Sender } from '../outbox/sender.js';
 import { Turns } from '../util/turns.js';
 import { within } from '../outbox/waitbudget.js';
@@ -23,6 +25,7 @@ export interface NoticesOptions {
   keyring: Keyring;
   contacts: Contacts;
   outbox: Outbox;
+  admission: Admission;
   sender: Sender;
   /** Reports the failure of a message or transfer that is not in the outbox. */
   onFailure(failure: Receipt & { error: SottoError }): void;
@@ -91,17 +94,17 @@ export class Notices {
 
   /** Acts on a notice, and resolves when it may be acknowledged: after resealing, at the new frame's receipt. */
   async receive(from: Key, notice: Notice): Promise<void> {
-    this.options.sender.lanes.consumed(from, notice.id);
+    this.options.admission.consumed(from, hex(notice.id));
     if (notice.reason !== 'unreadable') this.options.outbox.outcomes.note(from, notice.id, errorOf(notice));
     await this.turns.run(from, () => this.resealOrFail(from, notice));
-    const waiting = this.options.outbox.find(notice.id)?.awaitingReceipt;
+    const waiting = this.options.outbox.find(hex(notice.id))?.awaitingReceipt;
     if (waiting !== undefined) await new Promise<void>((resolve) => waiting.push(resolve));
   }
 
   /** Reseals the message that an authenticated notice is about, or reports its failure. */
   private async resealOrFail(from: Key, notice: Notice): Promise<void> {
     const { contacts, outbox, sender, onFailure } = this.options;
-    const p = outbox.find(notice.id);
+    const p = outbox.find(hex(notice.id));
     if (p !== undefined && receiptOf(p).to !== from) return;
     let error = errorOf(notice);
     try {

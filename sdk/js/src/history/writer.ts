@@ -122,7 +122,8 @@ export class Writer {
     for (const [name, record] of left) {
       const { body, deletion, quiet } = record as Pick<Pending, 'body' | 'deletion' | 'quiet'>;
       const p = Object.assign(newPending(body, port.work.queue), { name, deletion, quiet, inherited: true });
-      Object.assign(p.item, { stored: true, unattended: true });
+      p.item.isStored = () => true;
+      p.item.unattended = true;
       this.inherited = p.stored.catch((err: unknown) => report(p, err));
       this.push(p);
     }
@@ -277,7 +278,10 @@ export class Writer {
   /** Notes a failure, and reports whether it is worth another attempt. */
   private tolerates(err: unknown): boolean {
     if (!mayPass(err)) return false;
-    this.backoff ??= this.source.port.patience.backoff();
+    const { patience } = this.source.port;
+    this.backoff ??= patience.backoff();
+    // The entries fail together, so those of `append` wait as long as the queued ones among them.
+    this.backoff.timeout = [...this.queue].some((p) => p.item.unattended) ? patience.queuedTimeout : patience.timeout;
     return !this.backoff.isOver;
   }
 
@@ -331,7 +335,7 @@ export class Writer {
   /** Reports whether an entry gets flagFollows. */
   private follows(p: Pending): boolean {
     const [first] = this.queue;
-    return p !== first && p.deletion === undefined && this.source.port.patience.isEnabled;
+    return p !== first && p.deletion === undefined && this.source.port.patience.queuedTimeout > 0;
   }
 
   /** Fails all queued entries, since those after a failed one would follow a gap. */

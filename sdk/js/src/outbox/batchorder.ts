@@ -1,30 +1,26 @@
 import { anySignal } from '../util/abort.js';
-import type { Outbox, Pending } from './outbox.js';
+import { SottoError } from '../errors.js';
+import type { Pending } from './message.js';
+import { isLackOfRoom } from './refusal.js';
 
 /**
- * The letters of one batch for one recipient. Once its inbox has had no room for one of them, the later ones fail too.
- * Otherwise they would overtake the refused one as soon as there is room.
+ * The letters of one batch for one recipient. Once one of them has failed for lack of room, no further one is queued.
+ * Otherwise it would overtake the failed one as soon as there is room.
  */
 export class BatchOrder {
-  private readonly letters: Pending[] = [];
   private readonly refused = new AbortController();
   /** For the letters that have yet to be queued. */
   readonly signal: AbortSignal;
 
-  constructor(private readonly outbox: Outbox, signal: AbortSignal | undefined) {
+  constructor(signal: AbortSignal | undefined) {
     this.signal = signal ? anySignal([this.refused.signal, signal]) : this.refused.signal;
   }
 
-  add(p: Pending): void {
-    const count = this.letters.push(p);
-    p.watchers.add(() => {
-      const { error } = p;
-      const isFull = error?.code === 'quota' || error?.code === 'inbox-full';
-      if (!isFull || this.refused.signal.aborted) return;
-      this.refused.abort(error);
-      for (const later of this.letters.slice(count)) {
-        if (later.status === 'queued') this.outbox.fail(later, error);
-      }
-    });
+  watch(p: Pending): void {
+    p.watchers.add(() => p.status === 'queued' && this.fail(p.error));
+  }
+
+  fail(error: unknown): void {
+    if (error instanceof SottoError && isLackOfRoom(error)) this.refused.abort(error);
   }
 }

@@ -1,7 +1,7 @@
 // Limits the letters in flight while channels use the connection too (docs/spec/channel.md, "Loss").
 // Letters that filled the queues of a slow link would delay records until their channels time out.
 
-import type { Pending } from './outbox.js';
+import type { Pending } from './message.js';
 import { untilAborted } from '../util/abort.js';
 
 const minShare = 32 << 10;

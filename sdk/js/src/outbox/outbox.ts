@@ -2,84 +2,25 @@
 // bytes, in order, after every reconnect (spec native.md, "Delivery").
 
 import { untilAborted } from '../util/abort.js';
-import { type Bytes, hex } from '../util/bytes.js';
-import type { Content } from '../crypto/content.js';
+import { fits } from './backlog.js';
+import { hex } from '../util/bytes.js';
 import { atDeadline } from '../util/deadline.js';
 import { asError, SottoError } from '../errors.js';
+import { newPending, type Pending, recipientOf, type Sealing, type Status, statuses, type Traits } from './message.js';
 import { Outcomes } from './outcomes.js';
 import { OutboxStore, type StoredMessage } from '../store/outboxstore.js';
+import { retryTime } from '../util/patience.js';
+import { Schedule } from './schedule.js';
 import type { Storage } from '../store/storage.js';
 import { decodeFrame, encodeFrame, type Frame } from '../wire/frame.js';
-import type { Queued } from '../work.js';
-
-/** For how long a message is tried. */
-const retryTime = 7 * 24 * 3600 * 1000;
 
 /** Of how many messages that have come far enough later receipts are understood. */
 const rememberDone = 10_000;
 
-/**
- * The delivery status of an outgoing message, in ascending order. Steps may be skipped.
- *
- * - `queued`: waiting in this client
- * - `written`: sent to a legacy relay, which gives no receipts
- * - `handed`: passed to a connection of the recipient, according to the relay
- * - `stored`: stored for the recipient, according to the relay
- * - `read`: acknowledged by the recipient's client, with a verified signature
- */
-export type Status = 'queued' | 'written' | 'handed' | 'stored' | 'read';
-
-export const statuses: Status[] = ['queued', 'written', 'handed', 'stored', 'read'];
-
-/** Says whether a status is as good as another one. A legacy session has nothing better than `written`. */
-export function reaches(status: Status, wanted: Status): boolean {
-  return status === 'written' || statuses.indexOf(status) >= statuses.indexOf(wanted);
-}
-
-/** One call of the message listeners. */
-export interface ListenerCall {
-  from: string; // the sender of its letter
-  endedAt?: number;
-}
-
-/** A message on its way. */
-export interface Pending {
-  frame: Frame; // without a sender
-  made: number; // ms since 1970
-  place: number; // in the order of sending
-  stream?: string; // see Resender
-  isAwaited?: boolean; // the application's call of `send` waits for its receipt
-  awaitedBy?: ListenerCall; // the listener that has made that call
-  requeued?: Queued; // see Sender.requeue
-  status: Status;
-  error?: SottoError; // why it ended
-  number?: number; // its place in the storage, if it is to be kept there
-  deadline?: number; // ms since 1970
-  cancelDeadline?: () => void;
-  isKeyed?: boolean; // it has an idempotency key, or may have one because it comes from the storage
-  isAnsweredHere?: boolean; // a repeat whose outcome was known, so that it was never queued
-  readWaits?: number; // how many calls wait for it to be read
-  durable?: boolean; // see durable.ts
-  transmissions?: number; // of a durable letter: how often it may have been sent, also by an earlier client
-  isShared?: boolean; // several calls have sent it, with one idempotency key
-  reported: boolean; // sent by the application, which gets events for it
-  watchers: Set<() => void>; // called when status or error is another
-  sealing?: Sealing;
-  /** Set while a resealed frame has no receipt. These are called when it gets one, or fails. */
-  awaitingReceipt?: (() => void)[];
-  /** Whether a relay without a disk may be trusted with it, so that it takes no room here for days. */
-  expendable?: boolean;
-}
-
-type Traits = Partial<
-  Pick<Pending, 'reported' | 'sealing' | 'expendable' | 'isAwaited' | 'awaitedBy' | 'deadline' | 'isKeyed' | 'durable'>
->;
-
-/** What it takes to seal a message again. The content is never stored. */
-export interface Sealing {
-  content?: Content; // dropped when memory is short
-  serial: bigint; // of the card that was used; 0 for none
-  resealed: boolean;
+/** A call of `add` that waits for room. */
+interface Waiter {
+  frame: Frame;
+  wake?(): void;
 }
 
 export class Outbox {
@@ -90,18 +31,13 @@ export class Outbox {
   /** Called once, when a message first waits for room behind one that is kept until its recipient reads it. */
   onFullOfUnread: (() => void) | undefined;
   readonly outcomes = new Outcomes();
+  readonly schedule = new Schedule(() => this.wakeNext());
   private readonly store: OutboxStore<Pending>;
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
-  private unsent: Pending[] = []; // what was not given to this connection yet
-  private readonly parked = new Set<Pending>(); // those in all that take no room; see park
-  private repeats: Pending[] = []; // the parked ones that were not given to this connection yet
   private readonly resealable = new Set<Sealing>(); // of messages in done, oldest first
   private resealableBytes = 0;
-  private bytes = 0; // of the messages that take room
-  private places = 0;
-  private room: (() => void)[] = []; // called when there is more of it
-  private wake: (() => void) | undefined; // called when there is something unsent
+  private readonly waiters = new Set<Waiter>(); // oldest first
   private loaded: Promise<void> | undefined;
   private error: SottoError | undefined; // nothing is taken any more
 
@@ -116,11 +52,6 @@ export class Outbox {
     this.store = new OutboxStore(storage, prefix, encode);
   }
 
-  /** How many messages are on their way, and their bytes. */
-  get size(): { messages: number; bytes: number } {
-    return { messages: this.all.size, bytes: this.bytes };
-  }
-
   /** Reads what an earlier client left, once: it goes out before anything newer. */
   load(): Promise<void> {
     return (this.loaded ??= this.read());
@@ -131,8 +62,8 @@ export class Outbox {
     return this.store.read((stored) => {
       try {
         const p = decode(stored);
-        this.expireIfLate(p.frame.id);
-        if (this.find(p.frame.id) !== undefined) return undefined;
+        this.expireIfLate(this.all.get(p.id));
+        if (this.find(p.id) !== undefined) return undefined;
         this.put(p);
         this.onRestored?.(p);
         return p;
@@ -143,14 +74,14 @@ export class Outbox {
     });
   }
 
-  /** Resolves when there is more room. */
-  nextRoom(): Promise<void> {
-    return new Promise((resolve) => this.room.push(resolve));
-  }
-
   /** Whether a message is waiting for room. */
   get isCrowded(): boolean {
-    return this.room.length > 0;
+    return this.waiters.size > 0 || !this.canHoldMore;
+  }
+
+  /** Whether the held messages are within their own limit. */
+  get canHoldMore(): boolean {
+    return fits(this.schedule.held, 0, { messages: 4 * this.maxMessages, bytes: 2 * this.maxBytes });
   }
 
   /** Returns the oldest message on its way that matches. */
@@ -165,37 +96,47 @@ export class Outbox {
    */
   async add(
     frame: Frame, keep: boolean | 'later', signal?: AbortSignal,
-    { awaitsRead, ...traits }: Traits & { awaitsRead?: boolean } = {},
-    waitForRoom = () => untilAborted(this.nextRoom(), signal),
+    { awaitsRead, ...traits }: Traits & { awaitsRead?: boolean } = { kind: 'letter' },
+    waitForRoom = (room: Promise<void>) => untilAborted(room, signal),
   ): Promise<Pending> {
     await this.load();
+    const id = hex(frame.id);
     const knownOutcome = () => (traits.isKeyed ? this.outcomes.find(recipientOf(frame), frame.id) : undefined);
-    while (this.error === undefined && !this.hasRoom(frame) && knownOutcome() === undefined) {
-      this.reportUnread();
-      await waitForRoom();
+    const waiter: Waiter = { frame };
+    try {
+      while (!this.closed && !this.hasRoom(frame) && !this.all.has(id) && knownOutcome() === undefined) {
+        this.reportUnread();
+        this.waiters.add(waiter);
+        await waitForRoom(new Promise((resolve) => (waiter.wake = resolve)));
+      }
+    } finally {
+      if (this.waiters.delete(waiter)) this.wakeNext();
     }
     if (this.error !== undefined) throw this.error;
     signal?.throwIfAborted();
     const outcome = knownOutcome();
     if (outcome !== undefined) return this.answer(frame, traits, outcome);
-    this.expireIfLate(frame.id);
-    const p = this.join(frame.id, traits) ?? this.create(frame, keep !== false, traits);
+    this.expireIfLate(this.all.get(id));
+    const p = this.join(id, traits) ?? this.create(frame, keep !== false, traits);
     if (awaitsRead) p.readWaits = (p.readWaits ?? 0) + 1;
     if (keep === true) await this.save([p]);
     return p;
   }
 
-  private hasRoom({ id, payload }: Frame): boolean {
-    const count = this.all.size - this.parked.size;
-    if (count === 0 || this.isPending(id)) return true;
-    return count < this.maxMessages && this.bytes + payload.length <= this.maxBytes;
+  private hasRoom({ payload }: Frame): boolean {
+    return fits(this.schedule.pending, payload.length, { messages: this.maxMessages, bytes: this.maxBytes });
+  }
+
+  /** Wakes the oldest waiter if it can go on. That wakes the next one when it leaves. */
+  private wakeNext(): void {
+    const [first] = this.waiters;
+    if (first !== undefined && (this.closed || this.hasRoom(first.frame))) first.wake!();
   }
 
   /** Ends a repeat with the outcome of the first letter, without sending it. */
   private answer(frame: Frame, traits: Traits, outcome: SottoError | 'read'): Pending {
-    const p: Pending = {
-      ...traits, frame, made: Date.now(), place: 0, status: 'queued', reported: true, watchers: new Set(), isAnsweredHere: true,
-    };
+    const p = newPending(frame, traits);
+    p.isAnsweredHere = true;
     if (outcome === 'read') p.status = 'read';
     else p.error = outcome;
     this.onReport(p);
@@ -204,14 +145,14 @@ export class Outbox {
 
   private reportUnread(): void {
     const report = this.onFullOfUnread;
-    if (report === undefined || this.oldest((p) => !this.isParked(p))?.status !== 'stored') return;
+    if (report === undefined || this.oldest((p) => !p.isParked && p.stage !== 'held')?.status !== 'stored') return;
     this.onFullOfUnread = undefined;
     report();
   }
 
   /** Returns the pending message that a notice, or a letter with an idempotency key, repeats. */
-  private join(id: Bytes, traits: Traits): Pending | undefined {
-    const p = this.all.get(hex(id));
+  private join(id: string, traits: Traits): Pending | undefined {
+    const p = this.all.get(id);
     if (p === undefined) return undefined;
     p.isShared = true;
     if (!traits.isAwaited) {
@@ -223,24 +164,23 @@ export class Outbox {
   }
 
   private create(frame: Frame, keep: boolean, traits: Traits): Pending {
-    const number = keep ? this.store.nextNumber() : undefined;
-    const fields = { frame, number, made: Date.now(), place: 0, status: 'queued' as const, reported: false, ...traits };
-    const settled = this.done.get(hex(frame.id));
+    const p = newPending(frame, traits);
+    if (keep) p.number = this.store.nextNumber();
+    const settled = this.done.get(p.id);
     if (settled?.reported) {
       // The relay may have dropped the first letter since, so the repeat is sent. Calls that wait for the first get its receipts.
       const sealing = settled.sealing?.content && { ...settled.sealing, resealed: false }; // the first content wins
       this.forget(settled);
-      this.enqueue(Object.assign(settled, fields, { sealing, isShared: true }));
+      this.enqueue(Object.assign(settled, p, { number: p.number, watchers: settled.watchers, sealing, isShared: true }));
       return settled;
     }
-    const p: Pending = { ...fields, watchers: new Set() };
     this.put(p);
     return p;
   }
 
   /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do they. */
   async save(messages: Pending[]): Promise<void> {
-    const kept = messages.filter((p) => p.number !== undefined && this.has(p) && !this.isParked(p));
+    const kept = messages.filter((p) => p.number !== undefined && this.has(p) && !p.isParked);
     const fresh = kept.filter((p) => !this.store.has(p)); // the others were written by the calls that they repeat
     try {
       await this.store.save(kept);
@@ -255,10 +195,9 @@ export class Outbox {
    * room, which only the messages to be replaced might free. The memory for contents bounds the excess.
    */
   async replace(p: Pending, frame: Frame, sealing: Sealing): Promise<void> {
-    if (this.find(frame.id) !== p) return; // it has ended meanwhile
+    if (this.find(p.id) !== p) return; // it has ended meanwhile
     this.remove(p);
     this.forget(p);
-    this.unsent = this.unsent.filter((other) => other !== p);
     p.frame = frame;
     p.sealing = sealing;
     p.awaitingReceipt ??= [];
@@ -275,51 +214,24 @@ export class Outbox {
   }
 
   private enqueue(p: Pending): void {
-    p.place = ++this.places;
     if (p.deadline !== undefined && !this.closed) p.cancelDeadline = atDeadline(p.deadline, () => this.onDeadline?.(p));
-    this.all.set(hex(p.frame.id), p);
-    this.bytes += p.frame.payload.length;
-    this.unsent.push(p);
-    this.wake?.();
+    this.all.set(p.id, p);
+    this.schedule.append(p);
   }
 
   /** Begins a new connection: everything is to be sent, again or for the first time. */
   rewind(): void {
-    this.unsent = [...this.all.values()].filter((p) => !this.isParked(p));
-    this.repeats = [...this.parked];
-    this.wake?.();
-  }
-
-  /** Returns a message that was taken to its place among those for this connection. */
-  resend(p: Pending): void {
-    const later = this.unsent.findIndex((other) => other.place >= p.place);
-    if (this.unsent[later] === p) return;
-    this.unsent.splice(later < 0 ? this.unsent.length : later, 0, p);
-    this.wake?.();
-  }
-
-  /** Reports whether an earlier message has returned since this one was taken. */
-  isPreceded(p: Pending): boolean {
-    return this.unsent.length > 0 && this.unsent[0]!.place < p.place;
+    const all = [...this.all.values()];
+    this.schedule.rewind([...all.filter((p) => !p.isParked), ...all.filter((p) => p.isParked)]);
   }
 
   get closed(): boolean {
     return this.error !== undefined;
   }
 
-  /** Returns the next message for this connection, once there is one. */
-  async take(signal: AbortSignal): Promise<Pending> {
-    for (;;) {
-      signal.throwIfAborted();
-      const p = this.unsent.shift() ?? this.repeats.shift();
-      if (p !== undefined && this.all.get(hex(p.frame.id)) === p) return p;
-      if (p === undefined) await untilAborted(new Promise<void>((resolve) => (this.wake = resolve)), signal);
-    }
-  }
-
-  /** Returns the message with this id, if it is on its way, or may come further. */
-  find(id: Bytes): Pending | undefined {
-    return this.all.get(hex(id)) ?? this.done.get(hex(id));
+  /** Returns the message with this id in hex, if it is on its way, or may come further. */
+  find(id: string): Pending | undefined {
+    return this.all.get(id) ?? this.done.get(id);
   }
 
   /** Says whether the next client with this storage would find a message. */
@@ -329,11 +241,7 @@ export class Outbox {
 
   /** Says whether a message is still to be sent. */
   has(p: Pending): boolean {
-    return this.all.get(hex(p.frame.id)) === p;
-  }
-
-  isPending(id: Bytes): boolean {
-    return this.all.has(hex(id));
+    return p.stage !== 'absent';
   }
 
   /** Notes how far a message has come. It is sent again until it is settled. */
@@ -352,20 +260,16 @@ export class Outbox {
    */
   park(p: Pending): void {
     if (!p.readWaits) return this.settle(p);
-    if (!this.has(p) || this.isParked(p)) return;
-    this.parked.add(p);
-    this.freeRoom(p);
-  }
-
-  isParked(p: Pending): boolean {
-    return this.parked.has(p);
+    if (!this.has(p) || p.isParked) return;
+    this.store.remove(p);
+    this.schedule.setStage(p, p.stage, true);
   }
 
   /** Notes that a call no longer waits for a letter to be read. */
   endReadWait(p: Pending): void {
     if (!p.readWaits) return;
     p.readWaits--;
-    if (p.readWaits === 0 && this.isParked(p)) this.settle(p);
+    if (p.readWaits === 0 && p.isParked) this.settle(p);
   }
 
   /** Says that a message has come far enough. */
@@ -373,7 +277,7 @@ export class Outbox {
     if (!this.remove(p) || p.status === 'read') return;
     // Its recipient is needed, to check an acknowledgement, and its suite for later receipts.
     p.frame = { ...p.frame, payload: p.frame.payload.slice(0, 33) };
-    this.done.set(hex(p.frame.id), p);
+    this.done.set(p.id, p);
     if (this.done.size > rememberDone) this.forget(this.done.values().next().value!);
     if (p.sealing?.content === undefined) return;
     this.resealable.add(p.sealing);
@@ -384,8 +288,7 @@ export class Outbox {
   /** Removes a settled message, and returns whether it was one. */
   private forget(p: Pending): boolean {
     if (p.sealing !== undefined) this.dropContent(p.sealing);
-    const id = hex(p.frame.id);
-    return this.done.get(id) === p && this.done.delete(id);
+    return this.done.get(p.id) === p && this.done.delete(p.id);
   }
 
   private dropContent(sealing: Sealing): void {
@@ -403,29 +306,19 @@ export class Outbox {
 
   private remove(p: Pending): boolean {
     if (!this.has(p)) return false;
-    this.all.delete(hex(p.frame.id));
+    this.all.delete(p.id);
     p.cancelDeadline?.();
-    if (!this.parked.delete(p)) this.freeRoom(p);
+    this.store.remove(p);
+    this.schedule.setStage(p, 'absent', false);
     return true;
   }
 
-  private freeRoom(p: Pending): void {
-    this.bytes -= p.frame.payload.length;
-    this.store.remove(p);
-    for (const wake of this.room.splice(0)) wake();
-  }
-
-  /** Ends a pending message whose deadline has passed, without waiting for its timer. */
-  expireIfLate(id: Bytes): void {
-    const p = this.all.get(hex(id));
-    if (p?.deadline !== undefined && Date.now() >= p.deadline) this.onDeadline?.(p);
-  }
-
-  /** Ends what has been tried for too long. */
-  removeOld(): void {
-    for (const p of this.all.values()) {
-      if (Date.now() - p.made >= retryTime) this.fail(p, new SottoError('expired', 'the message was not confirmed within 7 days; send it again'));
-    }
+  /** Ends a pending message that has been tried for too long, or whose deadline has passed before its timer has fired. */
+  expireIfLate(p: Pending | undefined): void {
+    if (p === undefined || !this.has(p)) return;
+    const now = Date.now();
+    if (p.deadline !== undefined && now >= p.deadline) this.onDeadline?.(p);
+    else if (now - p.made >= retryTime) this.fail(p, new SottoError('expired', 'the message was not confirmed within 7 days; send it again'));
   }
 
   /** Takes nothing more. What is kept in the storage is left to the next client. */
@@ -433,31 +326,27 @@ export class Outbox {
     this.error = err;
     const stored = this.store.close();
     for (const p of [...this.all.values(), ...this.done.values()]) this.fail(p, err);
-    for (const wake of this.room.splice(0)) wake();
     return stored;
   }
 }
 
 function encode({ number, frame, made, reported, sealing, deadline }: Pending): StoredMessage {
   return {
-    number: number!, frame: encodeFrame(frame), made, reported,
+    number: number!, frame: encodeFrame(frame), made, reported: Boolean(reported),
     ...(sealing?.resealed && { resealedTo: String(sealing.serial) }),
     ...(deadline !== undefined && { deadline }),
   };
 }
 
 function decode({ frame, resealedTo, ...fields }: StoredMessage): Pending {
-  const p: Pending = { ...fields, frame: decodeFrame(frame), place: 0, status: 'queued', watchers: new Set() };
-  p.isKeyed = p.reported;
+  const p = newPending(decodeFrame(frame), { kind: 'letter', isKeyed: fields.reported });
+  Object.assign(p, fields);
+  p.transmissions = 1;
   if (resealedTo !== undefined) {
     p.sealing = { serial: BigInt(resealedTo), resealed: true };
     p.awaitingReceipt = [];
   }
   return p;
-}
-
-function recipientOf(frame: Frame): string {
-  return hex(frame.payload.subarray(0, 32));
 }
 
 function endReceiptWait(p: Pending): void {

@@ -1,9 +1,9 @@
-// What we send, from content to receipt.
+// Seals messages, puts them into the outbox, and waits for their receipts.
 
+import type { Admission } from './admission.js';
 import { BatchOrder } from './batchorder.js';
 import { markID } from '../inbound/acks.js';
-import { type Bytes, concat, equal, hex, utf8 } from '../util/bytes.js';
-import type { ChannelPort } from '../channelport.js';
+import { type Bytes, concat, hex, utf8 } from '../util/bytes.js';
 import type { Contacts } from '../e2ee/contacts.js';
 import { type Card, sealKeyOf } from '../crypto/card.js';
 import { type Content, ContentType, isControl } from '../crypto/content.js';
@@ -14,27 +14,19 @@ import { checkedKeyBytes, type Identity, type Key, newID } from '../crypto/ident
 import { LetterIDs } from '../crypto/letterid.js';
 import { derivedSealKey, seal, type Suite } from '../crypto/seal.js';
 import { signContent } from '../crypto/signed.js';
-import { isSigned } from '../crypto/verify.js';
 import { atDeadline, beforeDeadline, deadlineError } from '../util/deadline.js';
 import { malformed, SottoError } from '../errors.js';
 import { isDispensable } from '../groups/letters.js';
-import { Lanes } from './lanes.js';
 import type { Body } from '../letter.js';
-import { Outbox, type Pending, reaches, type Sealing, type Status } from './outbox.js';
+import { isLasting, type Kind, type Pending, reaches, recipientOf, type Sealing, sizeOf, type Status } from './message.js';
+import type { Outbox } from './outbox.js';
 import { untilAborted } from '../util/abort.js';
-import { type Pacer, sleep } from '../session/pacer.js';
 import type { Patience } from '../util/patience.js';
 import { pauseIfBusy } from '../util/pause.js';
-import { refusal } from '../session/refusal.js';
-import type { Requests } from '../session/requests.js';
-import { Resender } from './resender.js';
 import { SendQueues } from './sendqueues.js';
-import type { Session } from '../session/session.js';
-import { isRunning, type Turn } from './waitbudget.js';
+import type { Turn } from './waitbudget.js';
 import { Flag, type Frame, isLetter, markQuiet, maxPayload, newFrame, Type } from '../wire/frame.js';
-import {
-  ackToSign, decodeError, decodeReceipt, encodePublication, frameToSign, ReceiptStatus,
-} from '../wire/payload.js';
+import { encodePublication, frameToSign } from '../wire/payload.js';
 import type { Queued, Work } from '../work.js';
 
 /** The options of `Client.send`. */
@@ -46,8 +38,7 @@ export interface SendOptions {
   protection?: 'sealed' | 'signed' | 'clear';
   /**
    * `send` resolves at this status or a higher one. Default: `handed`. With a legacy relay it
-   * waits for `written` at most. With `stored`, the relay stores the message at once, even if the
-   * recipient is online.
+   * waits for `written` at most. If a relay that was asked to store the message only hands it over, that is the result.
    */
   until?: Status;
   /**
@@ -103,6 +94,8 @@ export interface Handling {
   shares?: boolean;
   /** The encapsulations that it may share although it has an idempotency key. See `sendBatch`. */
   keyed?: Encapsulations;
+  /** It belongs to a call of `sendBatch`, which waits where `send` would fail. */
+  isInBatch?: boolean;
   /** Default: random. */
   id?: Promise<Bytes>;
   /** Called when the status or the error changes, also after `send` has resolved. */
@@ -121,47 +114,25 @@ export interface SenderOptions {
   identity: Identity;
   contacts: Contacts;
   outbox: Outbox;
-  requests: Requests;
-  pacer: Pacer;
+  admission: Admission;
   patience: Patience;
   work: Work;
-  /** The option `durable`. `onWaiting` is called when the letters to a recipient begin to wait because of a refusal. */
-  durable?: boolean;
-  onWaiting?(to: Key, refusal: SottoError): void;
-  /** Reports whether a room has yet to be joined again after a login. */
-  isRestoring(room: string): boolean;
-  channels: Pick<ChannelPort, 'user' | 'letters'>;
   /** Returns the X25519 key of a contact that was given by hand, as by a user of MERK-BREP. */
   x25519(contact: Key): Bytes | undefined;
 }
 
-export const maxBuffered = 1 << 20; // in the socket
-
 export class Sender {
-  readonly lanes: Lanes;
   readonly queues: SendQueues;
   /** For the application's letters with random ids. */
   readonly encapsulations = new Encapsulations();
-  private readonly resender: Resender;
   private readonly ids: LetterIDs;
-  private askLimit = false; // a relay has closed a connection with too-large
 
   constructor(private readonly options: SenderOptions) {
-    this.lanes = new Lanes(options.outbox, options.durable, options.onWaiting);
-    this.queues = new SendQueues(this.lanes);
-    this.resender = new Resender(options.outbox, options.patience, options.isRestoring);
-    options.outbox.onRestored = (p) => this.restore(p);
+    this.queues = new SendQueues(options.admission);
+    options.outbox.onRestored = (p) => this.track(p, options.work.queue.add());
     options.outbox.onDeadline = (p) => this.expire(p);
+    options.outbox.schedule.onHeld = (p) => this.noteHeld(p);
     this.ids = new LetterIDs(options.identity);
-  }
-
-  private restore(p: Pending): void {
-    if (this.options.durable) {
-      p.durable = true;
-      p.transmissions = 1;
-      this.lanes.restored(p);
-    }
-    this.track(p, this.options.work.queue.add());
   }
 
   /**
@@ -173,12 +144,14 @@ export class Sender {
     const p = await this.queue(to, content, o, how);
     if (p.isAnsweredHere && o.until === 'queued') return receiptOf(p); // as for any queued letter, an event has the outcome
     try {
-      const until = o.until ?? 'handed';
-      await this.reach(p, p.durable && until !== 'queued' && until !== 'read' ? 'stored' : until, o.signal, o.deadline?.getTime());
+      // If a relay hands a letter over although it was asked to store it, it has no inbox for it.
+      const until = o.until === 'stored' && p.kind === 'letter' ? 'handed' : o.until;
+      await this.reach(p, until ?? 'handed', o.signal, o.deadline?.getTime());
     } finally {
       this.endWait(p, o);
     }
     p.isAwaited = false;
+    delete p.awaitedBy;
     return receiptOf(p);
   }
 
@@ -196,13 +169,19 @@ export class Sender {
       uses.set(name, (uses.get(name) ?? 0) + 1);
     }
     const results = await Promise.allSettled(letters.map(async ({ to, content, options }) => {
-      const order = orders.get(to) ?? new BatchOrder(this.options.outbox, signal);
+      const order = orders.get(to) ?? new BatchOrder(signal);
       orders.set(to, order);
       const keep = options.ephemeral ? false : 'later';
-      const how = { keep, shares: true, keyed: uses.get(nameOf(to, options.idempotencyKey)) === 1 ? keyed : undefined } as const;
-      const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, how);
-      if (!p.durable) order.add(p);
-      return p;
+      const hasOwnKey = uses.get(nameOf(to, options.idempotencyKey)) === 1;
+      const how = { keep, shares: true, isInBatch: true, keyed: hasOwnKey ? keyed : undefined } as const;
+      try {
+        const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, how);
+        order.watch(p);
+        return p;
+      } catch (err) {
+        order.fail(err);
+        throw err;
+      }
     }));
     keyed.close();
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
@@ -229,7 +208,7 @@ export class Sender {
       const draft = { to, recipient: checkedKeyBytes(to), content, deadline };
       const options = { ...o, signal };
       // Controls must not wait behind the letters that they may unblock.
-      const queued = this.enqueue(isControl(content) ? `controls ${to}` : to, (turn) => this.add(draft, options, how, turn));
+      const queued = this.enqueue(isControl(content) ? `controls ${to}` : to, (turn) => this.add(draft, options, how, turn), how);
       return untilAborted(queued, signal).catch((err: unknown) => {
         // It may have just been queued.
         queued.then((added) => {
@@ -242,7 +221,7 @@ export class Sender {
   }
 
   private async add({ to, recipient, content, deadline }: Draft, o: SendOptions, how: Handling, turn: Turn): Promise<Pending> {
-    const { outbox } = this.options;
+    const { outbox, admission } = this.options;
     await pauseIfBusy();
     o.signal?.throwIfAborted();
     const chosen = await (o.idempotencyKey ? this.ids.derive(recipient, o.idempotencyKey) : how.id);
@@ -251,31 +230,33 @@ export class Sender {
     const { frame, sealing } = await this.prepare(to, recipient, wrapped, id, o, how);
     const reported = content.type <= ContentType.file;
     const isAwaited = reported && o.until !== 'queued';
-    const isRepeat = outbox.isPending(id) || outbox.outcomes.find(to, id) !== undefined;
-    if (reported && isLasting(frame) && !isRepeat) {
-      const tooSlow = await this.lanes.admit(to, frame.payload.length, turn, o.signal);
-      if (tooSlow !== undefined && isRunning(turn.caller)) throw tooSlow;
-    }
     const keep = how.keep ?? isLasting(frame);
-    // Notices are left out, or strangers with full inboxes could fill the outbox for days.
-    const durable = this.options.durable && keep !== false && !isControl(content);
-    const noRoom = durable && !reported ? this.lanes.refusalOfOwn(to) : undefined;
-    if (noRoom !== undefined) throw noRoom;
+    const kind = kindOf(frame, content, keep !== false);
+    const known = outbox.find(hex(id));
+    const isRepeat = (known !== undefined && outbox.has(known)) || outbox.outcomes.find(to, id) !== undefined;
+    if (kind === 'letter' && !reported) admission.admitAboutGroup(to);
+    if (kind === 'letter' && reported && !isRepeat) await admission.admit(to, sizeOf(frame), turn, o.signal);
     const added = await outbox.add(frame, keep, o.signal, {
-      durable, sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
+      kind, sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
       isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
       isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read',
-    }, () => this.lanes.waitForRoom(turn, o.signal));
-    this.lanes.track(added);
+    }, (room) => admission.waitForRoom(room, turn, o.signal));
     if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
+    if (o.until === 'queued' && !isRepeat && !outbox.canHoldMore) await this.awaitTrial(added, turn, o.signal);
     if (o.signal?.aborted) this.giveUp(added);
     return added;
   }
 
+  /** When the lanes can hold no more, a message counts as queued only once the relay has accepted it. */
+  private async awaitTrial(p: Pending, turn: Turn, signal?: AbortSignal): Promise<void> {
+    p.isOnTrial = true;
+    p.awaitedBy = turn.holdsUp();
+    await this.reach(p, 'handed', signal);
+    delete p.awaitedBy;
+  }
+
   private endWait(p: Pending, o: SendOptions): void {
-    if (o.until !== 'read') return;
-    this.options.outbox.endReadWait(p);
-    if (!this.options.outbox.has(p)) this.lanes.abandoned(p);
+    if (o.until === 'read') this.options.outbox.endReadWait(p);
   }
 
   private giveUp(p: Pending): void {
@@ -285,19 +266,17 @@ export class Sender {
   /** Stops sending a letter at its deadline. It does not fail if it has succeeded, and only lacks a better receipt. */
   private expire(p: Pending): void {
     const { outbox } = this.options;
-    const isUndelivered = p.status === 'queued' || p.requeued || p.awaitingReceipt || this.lanes.isHeld(p);
-    const hasFailed = !outbox.isParked(p) && (isUndelivered || p.isAwaited);
-    if (hasFailed) return outbox.fail(p, unconfirmed());
-    outbox.settle(p);
-    this.resender.abandoned(p);
-    this.lanes.abandoned(p);
+    const isUndelivered = p.status === 'queued' || p.requeued || p.awaitingReceipt || p.stage === 'held';
+    const hasFailed = !p.isParked && (isUndelivered || p.isAwaited);
+    if (hasFailed) outbox.fail(p, unconfirmed());
+    else outbox.settle(p);
   }
 
   /** Calls add in its turn. The message that it puts into the outbox counts as queued from now on. */
-  private async enqueue(queue: string, add: (turn: Turn) => Promise<Pending>): Promise<Pending> {
+  private async enqueue(queue: string, add: (turn: Turn) => Promise<Pending>, how: Handling = {}): Promise<Pending> {
     const item = this.options.work.queue.add();
     try {
-      const p = await this.queues.run(queue, add);
+      const p = await this.queues.run(queue, add, how.isInBatch);
       this.track(p, item);
       return p;
     } catch (err) {
@@ -309,15 +288,25 @@ export class Sender {
   /** Ends an item of the work's queue when its message has got beyond a status, or has failed. */
   private track(p: Pending, item: Queued, status: Status = 'queued'): void {
     item.isStored = () => this.options.outbox.outlasts(p);
-    item.unattended = p.reported && !p.isAwaited;
+    item.unattended = Boolean(p.reported) && !p.isAwaited;
     item.isOwn = !p.reported && isLetter(p.frame.type);
+    item.isFleeting = p.kind !== 'letter' || (item.isOwn && isDispensable(p.frame.id));
+    item.lane = p.lane;
     const watch = () => {
-      if (p.error === undefined && (p.status === status || (p.durable && p.status === 'handed'))) return;
+      if (p.error === undefined && p.status === status) return;
       p.watchers.delete(watch);
       this.options.work.queue.end(item, p.error);
     };
     p.watchers.add(watch);
     watch();
+  }
+
+  /** A letter that was accepted before counts as queued again while the relay refuses it. */
+  private noteHeld(p: Pending): void {
+    if (p.wasRefused || p.awaitedBy !== undefined) void this.options.admission.limitHeld(p.lane!);
+    if (!p.wasRefused || p.status === 'queued' || p.requeued !== undefined || p.isParked) return;
+    p.requeued = this.options.work.queue.add();
+    this.track(p, p.requeued, p.status);
   }
 
   /** Sends the publication that prepare returns, in the order of the calls, and waits for the relay's receipt. */
@@ -329,7 +318,8 @@ export class Sender {
       const payload = encodePublication(...(await prepare()));
       const signature = await this.options.identity.sign(frameToSign(type, id, payload));
       const frame = newFrame(type, { flags: flags | Flag.receipt, id, payload, signature });
-      return this.options.outbox.add(checkSize(frame), false, undefined, {}, () => this.lanes.waitForRoom(turn));
+      const { outbox, admission } = this.options;
+      return outbox.add(checkSize(frame), false, undefined, { kind: 'transient' }, (room) => admission.waitForRoom(room, turn));
     });
     await this.reach(p, 'handed');
   }
@@ -362,7 +352,8 @@ export class Sender {
       if (await contacts.hasCard(to)) throw new SottoError('card', `${to} has a card and can receive sealed messages; remove it from the option x25519`);
       return frame(Type.encryptedData, await encrypt(identity, recipient, x25519, content));
     }
-    const card = await contacts.cardOf(to, o.signal, isDispensable(id));
+    const lookUp = () => contacts.cardOf(to, o.signal, isDispensable(id));
+    const card = await (how.isInBatch ? this.options.patience.repeatQueued(lookUp, o.signal) : lookUp());
     const key = card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3);
     const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, resealed: false };
     // A copy of this process could send another content with the same idempotency key.
@@ -403,131 +394,12 @@ export class Sender {
       p.watchers.delete(watch);
     }
   }
+}
 
-  /** Sends what is pending, at the pace that relays allow, until the signal is aborted. */
-  async write(session: Session, signal: AbortSignal): Promise<void> {
-    const { outbox, channels } = this.options;
-    channels.letters.reset();
-    this.lanes.reconnected(signal);
-    this.resender.reconnected();
-    void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
-    const limit = await this.payloadLimit(signal);
-    for (;;) {
-      await pauseIfBusy();
-      const p = await outbox.take(signal);
-      if (p.frame.payload.length > limit) {
-        outbox.fail(p, new SottoError('too-large', `the relay accepts payloads of up to ${limit} bytes; send a smaller message`, true));
-        continue;
-      }
-      if (session.legacy && (p.frame.type > Type.encryptedData || p.frame.flags & Flag.ephemeral)) {
-        outbox.fail(p, new SottoError('legacy-session', 'a relay with handshake v1 carries only signed, clear or x25519 direct messages, none ephemeral; use a sotto relay'));
-        continue;
-      }
-      await this.options.pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
-      while (session.buffered > maxBuffered) await sleep(20, signal);
-      if (channels.user !== undefined) await channels.letters.room(p.frame.payload.length, signal);
-      signal.throwIfAborted();
-      if (outbox.isPreceded(p)) {
-        outbox.resend(p);
-        continue;
-      }
-      if (p.deadline !== undefined) outbox.expireIfLate(p.frame.id);
-      if (!outbox.has(p) || !this.lanes.maySend(p) || (!p.durable && !this.resender.maySend(p))) continue;
-      const marked = session.confirmedSecondary && isLasting(p.frame);
-      const flags = p.frame.flags | (marked ? Flag.secondary : 0) | (p.durable && !session.legacy ? Flag.storeFirst : 0);
-      session.send(flags === p.frame.flags ? p.frame : { ...p.frame, flags });
-      if (session.legacy || (p.frame.flags & Flag.receipt) === 0) {
-        outbox.advance(p, 'written');
-        outbox.settle(p);
-      } else {
-        if (!p.durable) this.resender.sent(p);
-        if (channels.user !== undefined) channels.letters.sent(p, performance.now());
-      }
-    }
-  }
-
-  /**
-   * Returns the size of the largest payload that may be sent. A relay answers a larger one by
-   * closing the connection, so resending it would block all later messages. Few relays lower the
-   * limit, so they are asked only after that has happened.
-   */
-  private async payloadLimit(signal: AbortSignal): Promise<number> {
-    if (!this.askLimit) return maxPayload;
-    const said = await this.options.requests.ask('capabilities', {}, signal).catch(() => undefined);
-    const limit = (said?.limits as { message_bytes?: unknown } | undefined)?.message_bytes;
-    return typeof limit === 'number' && limit > 0 ? limit : maxPayload;
-  }
-
-  /** Takes a RECEIPT. */
-  async receipt(f: Frame, session: Session): Promise<void> {
-    const { outbox } = this.options;
-    const r = decodeReceipt(f.payload);
-    if (f.flags & Flag.uncharged) this.options.pacer.refund();
-    if (r.status === ReceiptStatus.acknowledged) { // unverified, since it only sets the pace and may cause a lookup
-      const recipient = hex(r.recipient!);
-      this.lanes.consumed(recipient, r.id);
-      this.options.contacts.heardFrom(recipient);
-    }
-    const p = outbox.find(r.id);
-    if (p === undefined) return;
-    this.options.channels.letters.confirmed(p, performance.now());
-    const error = r.code && refusal(r.code, r.reason ?? '');
-    if (p.durable && outbox.has(p)) {
-      this.lanes.durableReceipt(p, f.flags, error);
-      if (error !== undefined) return;
-    } else if (this.isSentAgain(p, f.flags, r.status, error)) {
-      return;
-    }
-    const once = !isLasting(p.frame); // such a message is handed over or not at all
-    switch (r.status) {
-      case ReceiptStatus.handed:
-        outbox.advance(p, 'handed');
-        if (once) outbox.settle(p);
-        return;
-      case ReceiptStatus.stored:
-        outbox.advance(p, 'stored');
-        // Without a durable inbox it is kept until it was read: the relay may lose it.
-        if (once || p.expendable) outbox.settle(p);
-        else if (session.relay.durable) outbox.park(p);
-        return;
-      case ReceiptStatus.acknowledged: {
-        const signed = ackToSign(this.options.identity.public, r.id);
-        if (!equal(p.frame.payload.subarray(0, 32), r.recipient!) || !(await isSigned(r.recipient!, signed, r.signature!))) {
-          throw new SottoError('bad-signature', 'the acknowledgement is not signed by the recipient');
-        }
-        outbox.advance(p, 'read');
-        return outbox.settle(p);
-      }
-    }
-    outbox.fail(p, error!);
-  }
-
-  /** Takes a receipt for a message that is not durable, and reports whether it is a refusal after which that is sent again. */
-  private isSentAgain(p: Pending, flags: number, status: number, error: SottoError | undefined): boolean {
-    const full = error?.code === 'quota' || error?.code === 'inbox-full' ? error : undefined;
-    const isDeferred = error !== undefined && (flags & Flag.outOfTurn) !== 0 && this.resender.defer(p, error);
-    if (isDeferred || this.resender.receipt(p, error)) {
-      this.requeue(p);
-      return true;
-    }
-    this.options.work.queue.end(p.requeued, error);
-    delete p.requeued;
-    return this.lanes.receipt(p, flags, status, full);
-  }
-
-  /** A letter that was handed over counts as queued again if the relay has then failed to store it. */
-  private requeue(p: Pending): void {
-    if (p.status === 'queued' || p.requeued !== undefined || this.options.outbox.isParked(p)) return;
-    p.requeued = this.options.work.queue.add();
-    this.track(p, p.requeued, p.status);
-  }
-
-  /** Takes an ERROR. */
-  refusal(f: Frame): void {
-    const e = decodeError(f.flags, f.payload);
-    const p = e.id && this.options.outbox.find(e.id);
-    if (p !== undefined) this.options.outbox.fail(p, refusal(e.code, e.reason));
-  }
+/** Notices are transient although the storage may keep them, or strangers with full inboxes could fill the outbox for days. */
+function kindOf(frame: Frame, content: Content, isKept: boolean): Kind {
+  if (!isLasting(frame)) return 'ephemeral';
+  return isKept && !isControl(content) ? 'letter' : 'transient';
 }
 
 function flagsOf(o: SendOptions, how: Handling): number {
@@ -539,13 +411,8 @@ function flagsOf(o: SendOptions, how: Handling): number {
 const unconfirmed = () => deadlineError('the message was not confirmed before its deadline; it may have been handled in time');
 
 export function receiptOf(p: Pending): Receipt {
-  const { type, id, payload } = p.frame;
-  return { id: hex(id), to: hex(payload.subarray(0, 32)), status: p.status, ...(type === Type.sealed && { suite: payload[32] as Suite }) };
-}
-
-/** Says whether a relay keeps such a message until somebody has acknowledged it. */
-function isLasting(f: Frame): boolean {
-  return f.type !== Type.publish && f.type !== Type.roomSend && (f.flags & Flag.ephemeral) === 0;
+  const { type, payload } = p.frame;
+  return { id: p.id, to: recipientOf(p.frame), status: p.status, ...(type === Type.sealed && { suite: payload[32] as Suite }) };
 }
 
 function checkSize(f: Frame): Frame {

@@ -1,9 +1,9 @@
 // Recognizes the sends that a message listener makes. The listener's own letter is not acknowledged
 // until it returns, so they must not wait behind thousands of others.
 
+import type { Admission } from './admission.js';
 import { builtinModule } from '../util/builtin.js';
-import type { Lanes } from './lanes.js';
-import type { ListenerCall } from './outbox.js';
+import type { ListenerCall } from './message.js';
 import { Turns } from '../util/turns.js';
 import type { Turn } from './waitbudget.js';
 
@@ -34,12 +34,12 @@ export class SendQueues {
   // versions of Node, so it is made only once a queue is long or a letter has had to wait.
   private context: AsyncLocalStorage | undefined;
 
-  constructor(private readonly lanes: Lanes) {}
+  constructor(private readonly admission: Admission) {}
 
   /** Calls the message listeners through f, for a letter from this sender. */
   async listen(from: string, f: () => Promise<unknown>): Promise<void> {
     const listener: ListenerCall = (this.listener = { from });
-    if (this.lanes.hasBlocked) this.context ??= newContext();
+    if (this.admission.hasBlocked) this.context ??= newContext();
     this.followed = this.context !== undefined;
     this.calling = true;
     const done = this.context === undefined ? f() : this.context.run(listener, f);
@@ -55,9 +55,8 @@ export class SendQueues {
   }
 
   /** See `Turn.caller`. */
-  private callerOf(to: string): ListenerCall | undefined {
-    // A durable letter can wait for days, which a listener must not do unnoticed.
-    const mayBeCaller = !this.followed && (this.listener?.from === to || this.lanes.isDurable);
+  private callerOf(to: string, isInBatch: boolean): ListenerCall | undefined {
+    const mayBeCaller = !this.followed && !isInBatch && this.listener?.from === to;
     return this.inListener || mayBeCaller ? this.listener : undefined;
   }
 
@@ -65,12 +64,12 @@ export class SendQueues {
    * Calls f after the earlier ones for this recipient, except that an answer passes those that wait for
    * the recipient to read.
    */
-  async run<T>(to: string, f: (turn: Turn) => Promise<T>): Promise<T> {
+  async run<T>(to: string, f: (turn: Turn) => Promise<T>, isInBatch = false): Promise<T> {
     const queue = this.queues.get(to) ?? { ordinary: 0, answersInLine: 0, answersAhead: 0 };
     this.queues.set(to, queue);
     const isAnswer = this.inListener;
-    const caller = this.callerOf(to);
-    const isLong = queue.ordinary > shortQueue || this.lanes.isBlocked(to);
+    const caller = this.callerOf(to, isInBatch);
+    const isLong = queue.ordinary > shortQueue || this.admission.isBlocked(to);
     if (isLong) this.context ??= newContext();
     const ahead = isAnswer && queue.answersInLine === 0 && (isLong || queue.answersAhead > 0);
     const count = (n: number): void => {
@@ -85,7 +84,6 @@ export class SendQueues {
         await earlierAnswers;
         return f({
           caller,
-          isAnswer: () => ahead || queue.answersInLine > 0,
           holdsUp: () => (!ahead && queue.answersInLine > 0 ? queue.answering : caller),
         });
       });

@@ -2,7 +2,7 @@
 // senders wait meanwhile (spec native.md, "Flow control").
 
 import { SottoError } from '../errors.js';
-import type { ListenerCall } from './outbox.js';
+import type { ListenerCall } from './message.js';
 import { untilAborted } from '../util/abort.js';
 
 // All times are in ms.
@@ -19,10 +19,8 @@ const readBytesPerSecond = 4 << 20;
 
 /** What a send knows about the listeners when its turn has come. */
 export interface Turn {
-  /** The call that has made this send. Where that cannot be known, one whose letter is from the recipient, or with `durable` any. */
+  /** The call that has made this send. Where that cannot be known, one whose letter is from the recipient, except for a batch. */
   caller: ListenerCall | undefined;
-  /** Reports whether an answer depends on this send. */
-  isAnswer(): boolean;
   /** Returns the call that may be waiting for this send, or for one behind it. */
   holdsUp(): ListenerCall | undefined;
 }

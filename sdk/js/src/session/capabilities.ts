@@ -61,8 +61,8 @@ export class Capabilities {
 
   constructor(private readonly onAnswer: (answer: Answer) => void, private readonly onTooOld: (err: SottoError) => void) {}
 
-  /** Returns the first request after a login, which also asks for notices of rosters. For `ordered`, see Resender. */
-  request(ordered: boolean): Ask {
+  /** Returns the first request after a login, which also asks for notices of rosters, and for order (spec native.md, "Order"). */
+  request(): Ask {
     const asked = Date.now();
     this.hasTime = false;
     const settle = (answer: Answer | undefined) => {
@@ -70,7 +70,7 @@ export class Capabilities {
       if (tooOld === undefined) this.adopt(answer ?? {}, asked);
       else this.onTooOld(tooOld);
     };
-    return { verb: 'capabilities', fields: { notices: true, ordered }, settle };
+    return { verb: 'capabilities', fields: { notices: true, ordered: true }, settle };
   }
 
   private adopt(answer: Answer, asked: number): void {

@@ -9,7 +9,7 @@ import type { LogLink, LogReply } from '../logport.js';
 import { untilAborted } from '../util/abort.js';
 import { type Pacer, sleep } from './pacer.js';
 import { refusal } from './refusal.js';
-import { maxBuffered } from '../outbox/sender.js';
+import { maxBuffered } from '../outbox/transmitter.js';
 import { Turns } from '../util/turns.js';
 import { unsupported, whyUnavailable } from './unsupported.js';
 import { type Frame, headerSize, maxPayload, Type } from '../wire/frame.js';

@@ -7,7 +7,7 @@ import { encodePart, type FileControl, Layout } from '../crypto/filepart.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import { withReason } from './filereason.js';
-import { type Pending, reaches } from '../outbox/outbox.js';
+import { type Pending, reaches } from '../outbox/message.js';
 import { sleep } from '../session/pacer.js';
 import type { Handling, SendOptions } from '../outbox/sender.js';
 

@@ -6,6 +6,9 @@ import { asError, SottoError } from '../errors.js';
 const firstPause = 500;
 const maxPause = 16_000;
 
+/** For so many ms a queued letter or log entry is tried. */
+export const retryTime = 7 * 24 * 3600 * 1000;
+
 /** The most incoming letters that are being handled again. Each takes room in the relay's window of 256. */
 const maxLetters = 64;
 
@@ -17,36 +20,40 @@ export function mayPass(err: unknown): boolean {
 /** The pauses after the first of a series of failures. */
 export class Backoff {
   private limit = firstPause;
+  private paused = 0;
 
-  /** Only the pauses count against `timeLeft`, so the time without a connection does not. */
-  constructor(private timeLeft: number, private readonly life: AbortSignal) {}
+  /** Only the pauses count against the timeout, so the time without a connection does not. */
+  constructor(public timeout: number, private readonly life: AbortSignal) {}
 
   /** Whether a further failure is final. */
   get isOver(): boolean {
-    return this.timeLeft <= 0 || this.life.aborted;
+    return this.paused >= this.timeout || this.life.aborted;
   }
 
   /** Waits until the next attempt is due, the signal is aborted or the client stops. It never rejects. */
   async pause(signal?: AbortSignal): Promise<void> {
-    const ms = Math.min(this.limit * (1 + Math.random()) / 2, this.timeLeft);
+    const ms = Math.min(Math.ceil(this.limit * (1 + Math.random()) / 2), this.timeout - this.paused);
     this.limit = Math.min(2 * this.limit, maxPause);
     let timer: ReturnType<typeof setTimeout> | undefined;
     const due = new Promise((resolve) => (timer = setTimeout(resolve, ms)));
     await untilAborted(due, signal ? anySignal([signal, this.life]) : this.life).catch(() => undefined);
     clearTimeout(timer);
-    this.timeLeft -= ms;
+    this.paused += ms;
   }
 }
 
 /** The option `retryTimeout`. There has to be a limit, since a relay's policy may refuse for good with `internal`. */
 export class Patience {
+  /** For how many ms a failure is tolerated. */
+  readonly timeout: number;
+  /** The same for queued letters and log entries. */
+  readonly queuedTimeout: number;
   private readonly life = new AbortController();
   private letters = 0;
 
-  constructor(private readonly timeout = 120_000) {}
-
-  get isEnabled(): boolean {
-    return this.timeout > 0;
+  constructor(retryTimeout?: number, durable = false) {
+    this.timeout = retryTimeout ?? 120_000;
+    this.queuedTimeout = durable ? retryTime : Math.min(retryTimeout ?? retryTime, retryTime);
   }
 
   /** Begins a series of failures. */
@@ -55,13 +62,24 @@ export class Patience {
   }
 
   /** Calls f until it succeeds, fails for good, or the time is over. */
-  async repeat<T>(f: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  repeat<T>(f: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return this.repeatFor(this.timeout, mayPass, f, signal);
+  }
+
+  /** Like `repeat`, for a step of queueing a letter. A failure of the storage goes to the caller. */
+  repeatQueued<T>(f: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return this.repeatFor(this.queuedTimeout, (err) => err.byRelay && mayPass(err), f, signal);
+  }
+
+  private async repeatFor<T>(
+    timeout: number, isTemporary: (err: SottoError) => boolean, f: () => Promise<T>, signal?: AbortSignal,
+  ): Promise<T> {
     for (let backoff: Backoff | undefined; ;) {
       try {
         return await f();
       } catch (err) {
-        backoff ??= this.backoff();
-        if (!mayPass(asError(err)) || backoff.isOver) throw err;
+        backoff ??= new Backoff(timeout, this.life.signal);
+        if (!isTemporary(asError(err)) || backoff.isOver) throw err;
       }
       await backoff.pause(signal);
       signal?.throwIfAborted();
@@ -74,7 +92,7 @@ export class Patience {
     try {
       return await handle();
     } catch (err) {
-      if (!mayPass(asError(err)) || this.letters >= maxLetters || !this.isEnabled) throw err;
+      if (!mayPass(asError(err)) || this.letters >= maxLetters || this.timeout <= 0) throw err;
     }
     this.letters++;
     await this.repeat(handle).finally(() => this.letters--);

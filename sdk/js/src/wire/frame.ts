@@ -52,6 +52,7 @@ export const Type = {
   logReply: 0x35,
   file: 0x37,
   fileReply: 0x38,
+  lifetime: 0x39,
 } as const;
 
 /** Header flags (spec native.md, "Header fields"). */

@@ -1,0 +1,237 @@
+// Writes the messages of the outbox to the connection, and takes the relay's receipts for them.
+
+import { untilAborted } from '../util/abort.js';
+import type { Admission } from './admission.js';
+import { equal, hex } from '../util/bytes.js';
+import { limitOf } from '../session/capabilities.js';
+import type { ChannelPort } from '../channelport.js';
+import type { Contacts } from '../e2ee/contacts.js';
+import type { Identity } from '../crypto/identity.js';
+import { isSigned } from '../crypto/verify.js';
+import { deadlineError } from '../util/deadline.js';
+import { SottoError } from '../errors.js';
+import { Flag, type Frame, isLetter, maxPayload, newFrame, Type } from '../wire/frame.js';
+import { isLasting, type Pending, recipientOf, sizeOf } from './message.js';
+import type { Outbox } from './outbox.js';
+import { type Pacer, sleep } from '../session/pacer.js';
+import { pauseIfBusy } from '../util/pause.js';
+import { ackToSign, decodeError, decodeReceipt, ReceiptStatus } from '../wire/payload.js';
+import { noteProgress, type Refusals } from './refusal.js';
+import { refusal } from '../session/refusal.js';
+import type { Answer, Requests } from '../session/requests.js';
+import type { Session } from '../session/session.js';
+
+export const maxBuffered = 1 << 20; // in the socket
+
+/** A relay stores a message that is unacknowledged for 10 s. After so many ms with only `handed`, its recipient is a legacy client. */
+const quietTime = 15_000;
+
+export interface TransmitterOptions {
+  identity: Identity;
+  contacts: Contacts;
+  outbox: Outbox;
+  admission: Admission;
+  refusals: Refusals;
+  requests: Requests;
+  pacer: Pacer;
+  channels: Pick<ChannelPort, 'user' | 'letters'>;
+}
+
+export class Transmitter {
+  private askLimit = false; // a relay has closed a connection with too-large
+  private setCapabilities: ((answer: Answer) => void) | undefined;
+  private readonly handed = new Map<Pending, number>(); // unsealed letters with only that receipt, and its time; oldest first
+  private quietTimer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly options: TransmitterOptions) {}
+
+  /** Takes the session's answer to `capabilities`. */
+  adopt(answer: Answer): void {
+    const limit = (name: string, otherwise: number): number => (Number.isFinite(limitOf(answer, name)) ? limitOf(answer, name) : otherwise);
+    this.options.admission.quota = { messages: limit('inbox_sender_messages', 1000), bytes: limit('inbox_sender_bytes', 32 << 20) };
+    this.setCapabilities?.(answer);
+  }
+
+  /** Sends all that is pending, at the pace that relays allow, until the signal is aborted. */
+  async write(session: Session, signal: AbortSignal): Promise<void> {
+    const { outbox, channels, pacer } = this.options;
+    channels.letters.reset();
+    this.options.admission.reconnected(signal);
+    outbox.rewind();
+    signal.addEventListener('abort', () => this.stopWatchingQuiet());
+    void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
+    const capabilities = new Promise<Answer>((resolve) => (this.setCapabilities = resolve));
+    const legacyRecipients = new Map<string, boolean>();
+    const limit = await this.payloadLimit(signal);
+    for (;;) {
+      await pauseIfBusy();
+      const p = await outbox.schedule.take(signal);
+      const unsendable = whyUnsendable(p.frame, session, limit);
+      if (unsendable !== undefined) {
+        outbox.fail(p, unsendable);
+        continue;
+      }
+      if (mayBeDuplicate(p) && (await this.isLegacy(recipientOf(p.frame), legacyRecipients, signal))) {
+        outbox.settle(p);
+        continue;
+      }
+      const hasLifetime = p.deadline !== undefined && isLasting(p.frame) && takesLifetimes(await untilAborted(capabilities, signal));
+      if (hasLifetime) await pacer.wait(1, signal);
+      await pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
+      while (session.buffered > maxBuffered) await sleep(20, signal);
+      if (channels.user !== undefined) await channels.letters.room(p.frame.payload.length, signal);
+      signal.throwIfAborted();
+      outbox.expireIfLate(p);
+      if (outbox.schedule.confirmTurn(p)) this.transmit(p, session, hasLifetime);
+    }
+  }
+
+  private transmit(p: Pending, session: Session, hasLifetime: boolean): void {
+    const { outbox, channels } = this.options;
+    const { frame } = p;
+    if (hasLifetime) session.send(lifetimeFrame(frame, p.deadline! - Date.now()));
+    const flags = frame.flags | sessionFlags(p, session);
+    session.send(flags === frame.flags ? frame : { ...frame, flags });
+    p.transmissions++;
+    if (session.legacy || (frame.flags & Flag.receipt) === 0) {
+      outbox.advance(p, 'written');
+      outbox.settle(p);
+    } else if (channels.user !== undefined) {
+      channels.letters.sent(p, performance.now());
+    }
+  }
+
+  /**
+   * Returns the size of the largest payload that may be sent. A relay answers a larger one by
+   * closing the connection, so resending it would block all later messages. Few relays lower the
+   * limit, so they are asked only after that has happened.
+   */
+  private async payloadLimit(signal: AbortSignal): Promise<number> {
+    if (!this.askLimit) return maxPayload;
+    const said = await this.options.requests.ask('capabilities', {}, signal).catch(() => undefined);
+    const limit = (said?.limits as { message_bytes?: unknown } | undefined)?.message_bytes;
+    return typeof limit === 'number' && limit > 0 ? limit : maxPayload;
+  }
+
+  /** Asks the relay whether a recipient is a legacy client, unless it has answered that before. */
+  private async isLegacy(key: string, known: Map<string, boolean>, signal: AbortSignal): Promise<boolean> {
+    if (!known.has(key)) {
+      const answer = await this.options.requests.ask('get_card', { key, legacy: true }, signal).catch(() => undefined);
+      known.set(key, answer?.legacy === true);
+    }
+    return known.get(key)!;
+  }
+
+  /** Takes a RECEIPT. */
+  async receipt(f: Frame, session: Session): Promise<void> {
+    const { outbox, admission, refusals } = this.options;
+    const r = decodeReceipt(f.payload);
+    const id = hex(r.id);
+    if (f.flags & Flag.uncharged) this.options.pacer.refund();
+    if (r.status === ReceiptStatus.acknowledged) { // unverified, since it only sets the pace and may cause a lookup
+      const recipient = hex(r.recipient!);
+      admission.consumed(recipient, id);
+      this.options.contacts.heardFrom(recipient);
+    }
+    const p = outbox.find(id);
+    if (p === undefined) return;
+    this.options.channels.letters.confirmed(p, performance.now());
+    if (f.flags & Flag.recipientConnected) p.lane!.backlog.notePresence((f.flags & Flag.recipientReading) !== 0);
+    if (f.flags & Flag.recipientReading) noteProgress(p.lane!);
+    if (r.status === ReceiptStatus.expired && Date.now() >= (p.deadline ?? Infinity)) {
+      return outbox.fail(p, deadlineError('the message was not read before its deadline'));
+    }
+    if (r.code !== undefined) return this.refuse(p, refusal(r.code, r.reason ?? ''), (f.flags & Flag.outOfTurn) !== 0);
+    refusals.accepted(p);
+    if (r.status !== ReceiptStatus.acknowledged) return this.confirm(p, r.status === ReceiptStatus.handed ? 'handed' : 'stored', session);
+    const signed = ackToSign(this.options.identity.public, r.id);
+    if (!equal(p.frame.payload.subarray(0, 32), r.recipient!) || !(await isSigned(r.recipient!, signed, r.signature!))) {
+      throw new SottoError('bad-signature', 'the acknowledgement is not signed by the recipient');
+    }
+    outbox.advance(p, 'read');
+    outbox.settle(p);
+  }
+
+  /** Takes an ERROR. */
+  error(f: Frame): void {
+    const e = decodeError(f.flags, f.payload);
+    const p = e.id && this.options.outbox.find(hex(e.id));
+    if (p !== undefined) this.refuse(p, refusal(e.code, e.reason), false);
+  }
+
+  private refuse(p: Pending, error: SottoError, isOutOfTurn: boolean): void {
+    this.handed.delete(p);
+    this.options.refusals.take(p, error, isOutOfTurn);
+  }
+
+  /** Takes the relay's word that it has accepted a message. */
+  private confirm(p: Pending, status: 'handed' | 'stored', session: Session): void {
+    const { outbox, admission } = this.options;
+    const { backlog } = p.lane!;
+    const isSealed = p.frame.type === Type.sealed;
+    if (p.kind === 'letter' && p.status === 'queued') backlog.add(p.id, sizeOf(p.frame), status === 'handed', admission.quota);
+    if (status === 'handed' && isSealed) backlog.notePresence(false); // only a recipient that acknowledges is handed such a letter
+    outbox.advance(p, status);
+    if (!isLasting(p.frame) || (status === 'stored' && p.expendable)) outbox.settle(p);
+    else if (status === 'stored' && session.relay.durable) outbox.park(p); // a relay without a disk may lose it
+    else if (status === 'handed' && !isSealed && !backlog.acknowledges) this.watchQuiet(p);
+  }
+
+  private watchQuiet(p: Pending): void {
+    this.handed.set(p, Date.now());
+    this.quietTimer ??= setTimeout(() => this.settleQuiet(), quietTime);
+  }
+
+  /** Stops keeping the letters that a legacy client has got. It would never acknowledge them, and would see a repeat. */
+  private settleQuiet(): void {
+    this.quietTimer = undefined;
+    for (const [p, at] of this.handed) {
+      const left = at + quietTime - Date.now();
+      if (left > 0) {
+        this.quietTimer = setTimeout(() => this.settleQuiet(), left);
+        return;
+      }
+      this.handed.delete(p);
+      if (p.status === 'handed' && !p.lane!.backlog.acknowledges) this.options.outbox.settle(p);
+    }
+  }
+
+  /** Without a connection, the lack of a receipt means nothing. */
+  private stopWatchingQuiet(): void {
+    clearTimeout(this.quietTimer);
+    this.quietTimer = undefined;
+    this.handed.clear();
+  }
+}
+
+function whyUnsendable({ type, flags, payload }: Frame, session: Session, limit: number): SottoError | undefined {
+  if (payload.length > limit) {
+    return new SottoError('too-large', `the relay accepts payloads of up to ${limit} bytes; send a smaller message`, true);
+  }
+  if (!session.legacy || (type <= Type.encryptedData && (flags & Flag.ephemeral) === 0)) return undefined;
+  const rule = 'a relay with handshake v1 carries only signed, clear or x25519 direct messages, none ephemeral';
+  return new SottoError('legacy-session', `${rule}; use a sotto relay`);
+}
+
+/** Reports whether a relay has accepted a letter before, and its recipient may be a legacy client, which would not notice that. */
+function mayBeDuplicate({ frame, kind, status, wasRefused, lane }: Pending): boolean {
+  return status !== 'queued' && kind === 'letter' && frame.type !== Type.sealed && !wasRefused && !lane!.backlog.acknowledges;
+}
+
+/**
+ * Returns the flags that depend on the session. What a relay stores only in memory is sent again until it is read. The recipient
+ * of an unsealed letter may be a legacy client, which would never say so.
+ */
+function sessionFlags({ frame, kind }: Pending, session: Session): number {
+  const isMarked = session.confirmedSecondary && isLasting(frame);
+  const asksToStore = kind === 'letter' && (frame.type === Type.sealed || session.relay.durable);
+  return (isMarked ? Flag.secondary : 0) | (asksToStore ? Flag.storeFirst : 0);
+}
+
+const takesLifetimes = ({ features }: Answer): boolean => Array.isArray(features) && features.includes('deadlines');
+
+/** Returns the frame that tells the relay for how long to keep a letter (spec native.md, "Lifetimes"). */
+function lifetimeFrame({ id }: Frame, msLeft: number): Frame {
+  const exponent = Math.ceil(Math.log2(Math.max(msLeft / 60_000, 1)));
+  return newFrame(Type.lifetime, { id, payload: Uint8Array.of(exponent) });
+}
