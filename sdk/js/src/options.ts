@@ -33,9 +33,8 @@ export interface ClientOptions {
    */
   storage?: Storage;
   /**
-   * Makes messages a durable queue, and requires `storage`. The relay stores each message before it delivers it, and `flush`,
-   * `shutdown` and a `send` that waits for a receipt wait for `stored` at least. A queued message is sent again while the relay
-   * fails or has no room, until its deadline or for 7 days.
+   * Requires `storage`, and never gives up on a full inbox: queueing, `flush` and `shutdown` wait for room until their signal
+   * ends, instead of for 2 minutes without progress. `retryTimeout` then does not apply to queued messages and log entries.
    * Default: false.
    */
   durable?: boolean;
@@ -133,12 +132,18 @@ export interface ClientOptions {
    */
   backoff?: { min?: number; max?: number };
   /**
-   * For how many ms the client repeats what the relay refuses with `internal` or `overloaded`: messages for which no `send`
-   * is waiting, publications, log entries, reading a log, and restoring subscriptions, rooms and watches. Time without a
-   * connection does not count. With 0 it repeats nothing. Default: 2 minutes.
+   * For how many ms the client repeats what the relay refuses with `internal` or `overloaded`: publications, `append`, reading a
+   * log, and restoring subscriptions, rooms and watches. Time without a connection does not count. With 0 it repeats nothing.
+   * Default: 2 minutes.
+   *
+   * Queued messages and log entries are repeated for 7 days, messages also while their recipient has no room. If this option is
+   * set and `durable` is not, it shortens that too.
    */
   retryTimeout?: number;
-  /** Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. */
+  /**
+   * Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. Those that are held after
+   * a refusal have a limit of their own, of four times the messages and twice the bytes.
+   */
   pending?: { messages?: number; bytes?: number };
 }
 
@@ -200,7 +205,7 @@ export interface ClientEvents {
   /**
    * An error that no method call reports. It is ignored if there is no listener, except that the failure of a `message`
    * listener, the first message that is left at the relay because it is not sealed, the first wait because unread messages
-   * fill `pending`, and the warnings of the option `durable` then go to `console.warn`.
+   * fill `pending`, the wait after a refusal, and the warning of the option `durable` then go to `console.warn`.
    */
   error: Error;
   /** The list of servers or the selected server changed. */

@@ -106,13 +106,14 @@ test('the quota is an error once a connected recipient has acknowledged nothing 
   await client.connect();
   const refused = collect(client, 'refused');
   mockTime();
-  await client.send((await Identity.generate()).key, 'job', { ...clear, until: 'queued' });
+  const rejected = assert.rejects(client.send((await Identity.generate()).key, 'job', clear), { code: 'quota' });
+  await settled(() => attempts > 0);
   await pass(9);
   assert.equal(refused.length, 0);
   assert.ok(attempts > 1);
   await pass(3);
   await settled(() => refused.length > 0);
-  assert.equal(refused[0]!.error.code, 'quota');
+  await rejected;
 });
 
 test('a contact has room that strangers cannot take', async () => {

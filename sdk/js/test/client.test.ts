@@ -74,7 +74,7 @@ test('the Go client reads what we send, and we read what it sends', async () => 
   await alice.send(goKey, 'from a browser');
   await alice.send(goKey, { name: 'b.bin', bytes: Uint8Array.of(1, 2, 3) });
   await alice.send(goKey, 'signed too', { protection: 'signed' });
-  const shown = await go.receive(3, '--json', '--dir', go.path('files'));
+  const shown = await go.receive(3, '--json', '--unsealed', '--dir', go.path('files'));
   const lines = shown.trim().split('\n').map((line) => JSON.parse(line) as Record<string, string>);
   assert.equal(lines.length, 3);
   assert.match(shown, /from a browser/);

@@ -91,7 +91,8 @@ test('invalid deadlines, keys, delays and limits get clear errors, and nothing i
 
 test('the outbox stops at a deadline, and fails only what has not succeeded', async (t) => {
   mockTime();
-  const { relay, client, conn, refused, queue } = await connected(t);
+  const { relay, client, conn, refused, answer, queue } = await connected(t);
+  await answer({});
   const deadline = fromNow(2000);
   await queue({ deadline });
   conn.receipt((await conn.frame(Type.sealed)).id, ReceiptStatus.handed);
@@ -114,12 +115,14 @@ test('a deadline and a key hold through a restart', async (t) => {
   mockTime();
   const options = { storage: new Disk(), identity: await Identity.generate() };
   const first = await connected(t, options);
+  await first.answer({});
   const expired = await first.queue({ deadline: fromNow(1000) });
   const keyed = await first.queue({ deadline: fromNow(hour), idempotencyKey: 'a' });
   const original = await first.conn.frame(Type.sealed, 1);
   await first.client.close();
   await pass(1);
-  const { conn, refused, queue } = await connected(t, options);
+  const { conn, refused, answer, queue } = await connected(t, options);
+  await answer({});
   assert.equal(await queue({ idempotencyKey: 'a' }), keyed);
   const other = await queue({ idempotencyKey: 'b' });
   await conn.frame(Type.sealed, 1);

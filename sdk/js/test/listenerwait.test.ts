@@ -62,7 +62,7 @@ function assertTooSlow(failed: SottoError[], code: string): void {
 
 for (const awaitsFirst of [false, true]) {
   test(`one who reads an answer a second does not stall a listener that answers ${awaitsFirst ? 'after an await' : 'at once'}`, async () => {
-    const { client, failed } = await newService(modest, { awaitsFirst });
+    const { client, failed } = await newService(modest, { awaitsFirst, send: { protection: 'sealed' } });
     const questions = quota + 400;
     const slow = await newAsker(modest, client, questions, 1000);
     await askOnce(modest, client);
@@ -76,8 +76,8 @@ for (const awaitsFirst of [false, true]) {
 test('nor one whose answers are refused and wait for another attempt', async () => {
   const { client, failed } = await newService(small, { send: { until: 'stored' } });
   const slow = await newAsker(small, client, 0, 1000);
-  for (const stranger of [await newClient(small), await newClient(small)]) {
-    for (let i = 0; i < 10; i++) await stranger.send(slow.client.key, 'filler', { ...clear, until: 'stored' });
+  for (const stranger of await Promise.all([1, 2, 3, 4].map(() => newClient(small)))) {
+    for (let i = 0; i < 5; i++) await stranger.send(slow.client.key, 'filler', { ...clear, until: 'stored' });
   }
   for (let i = 0; i < 9; i++) await slow.client.send(client.key, 'question', clear);
   await askOnce(small, client);

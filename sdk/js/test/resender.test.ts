@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { u16 } from '../src/util/bytes.js';
-import { Identity } from '../src/index.js';
+import { type ClientOptions, Identity } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
 import { ReceiptStatus } from '../src/wire/payload.js';
 import { collect, mockTime, pass, settled, withFakeRelay } from './helpers.js';
@@ -12,8 +12,9 @@ const codes = { overloaded: 8, denied: 17, internal: 24 };
 const peer = await Identity.generate();
 
 /** Returns a client that has sent the letters a, b and c, and has no receipts yet. */
-async function start(t: TestContext) {
-  const { relay, client } = await withFakeRelay(t);
+async function start(t: TestContext, options: Partial<ClientOptions> = {}) {
+  const { relay, client } = await withFakeRelay(t, {}, options);
+  client.on('error', () => undefined); // of the wait
   client.on('warning', () => undefined); // of the letters that a test leaves queued
   await client.connect();
   const conn = await relay.conn();
@@ -34,8 +35,8 @@ async function start(t: TestContext) {
   };
 }
 
-test('only the first letter is repeated, and in the end each gets one attempt', async (t) => {
-  const { sent, answer, refused } = await start(t);
+test('only the first letter is repeated, and after a retry timeout each gets one attempt', async (t) => {
+  const { sent, answer, refused } = await start(t, { retryTimeout: 120_000 });
   for (let second = 0, answered = 0; second < 160; second++) {
     while (answered < sent().length) await answer(answered++, 'internal');
     if (second === 60) assert.match(sent(), /^abca{5,20}$/);
@@ -63,16 +64,18 @@ test('other recipients are not held, and denied is final', async (t) => {
   assert.deepEqual(refused.map((r) => r.error.code), ['denied']);
 });
 
-test('a letter that was overtaken fails, whichever receipt comes first', async (t) => {
+test('a letter that was overtaken is sent again, whichever receipt comes first', async (t) => {
   const { client, sent, answer, refused } = await start(t);
   await answer(0, 'internal');
   await pass(3);
   await answer(2);
   await answer(1, 'internal');
-  await pass(10);
-  assert.equal(sent(), 'abc');
-  assert.deepEqual(refused.map((r) => r.error.code), ['internal', 'internal']);
-  await assert.rejects(client.shutdown(), { code: 'internal', dropped: 2 });
+  for (const n of [3, 4]) {
+    await pass(3);
+    await answer(n);
+  }
+  await client.flush();
+  assert.deepEqual([sent(), refused], ['abcab', []]);
 });
 
 test('a letter that was handed over and then dropped is repeated', async (t) => {

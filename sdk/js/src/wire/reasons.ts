@@ -19,7 +19,7 @@
  * - `deadline`: the deadline of a message has passed
  * - `not-sealed`: an incoming message was not handed over, because it is not sealed
  * - `legacy-recipient`: the relay says that the recipient uses MERK-BREP, which cannot open sealed messages
- * - `waiting`: messages wait for the relay because of the option `durable`, and none has failed
+ * - `waiting`: messages wait until the relay accepts them, and none has failed
  * - `unreachable`: somebody was waiting with a pairing code, but no channel to them opened
  */
 export type ErrorDetail =
