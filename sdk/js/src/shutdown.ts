@@ -131,7 +131,7 @@ export class Finisher {
     await untilAborted(this.parts.load(), stop);
     const left = await this.work.queue.waitWhile(isWorthFlushing, stop);
     const stalled = left.filter((item) => isAccepted(item) && !item.isFleeting);
-    const refusal = stalled.findLast((item) => item.lane?.noRoom)?.lane!.noRoom;
+    const refusal = stalled[0]?.lane?.noRoom;
     if (refusal === undefined) return undefined;
     const message = `${stalled.length} of the queued messages still wait for room at their recipients: ${refusal.message}`;
     return new SottoError(refusal.code, message, true, 'waiting');

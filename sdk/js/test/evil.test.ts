@@ -231,13 +231,13 @@ test('the same bytes are sent again, in order, until the relay has stored them',
   conn.end();
   const again = await relay.conn(1);
   assert.deepEqual(await again.frame(Type.sealed, 0), one); // handed over is not for good
-  assert.deepEqual(await again.frame(Type.sealed, 1), two);
   again.receipt(one.id, 2);
+  assert.deepEqual(await again.frame(Type.sealed, 1), two);
   again.end();
   const third = await relay.conn(2);
   assert.deepEqual(await third.frame(Type.sealed, 0), two);
   third.receipt(two.id, 2);
-  assert.deepEqual((await Promise.all(sent)).map((r) => r.status), ['stored', 'stored']);
+  assert.deepEqual((await Promise.all(sent)).map((r) => r.status), ['handed', 'stored']);
 });
 
 test('where the inbox is not durable, a message is kept until it was read', async () => {

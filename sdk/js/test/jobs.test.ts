@@ -125,6 +125,7 @@ test('a deadline and a key hold through a restart', async (t) => {
   await answer({});
   assert.equal(await queue({ idempotencyKey: 'a' }), keyed);
   const other = await queue({ idempotencyKey: 'b' });
+  conn.receipt((await conn.frame(Type.sealed)).id, ReceiptStatus.handed);
   await conn.frame(Type.sealed, 1);
   assert.deepEqual(sentIDs(conn), [keyed, other]);
   assert.deepEqual((await conn.frame(Type.sealed)).payload, original.payload);

@@ -326,7 +326,9 @@ test('calls that wait for an absent reader take no room, and their repeats come 
   relay.behave = {};
   await client.connect();
   const next = await relay.conn(1);
-  assert.equal(hex((await next.frame(Type.sealed)).id), id);
-  await next.frame(Type.sealed, 20);
+  const first = await next.frame(Type.sealed);
+  assert.equal(hex(first.id), id);
+  next.receipt(first.id, ReceiptStatus.stored);
+  await next.frame(Type.sealed, 1);
   await client.send(peer.key, 'while the repeats have no receipt', { until: 'queued' });
 });

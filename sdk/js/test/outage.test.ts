@@ -5,9 +5,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { after, afterEach, test, type TestContext } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
+import { openChat } from '../src/chat/index.js';
 import { type Log, openLog } from '../src/history/index.js';
 import { type Client, type ClientOptions, Identity, type Storage } from '../src/index.js';
 import { Links } from '../src/links/index.js';
+import { Backoff } from '../src/util/patience.js';
 import { collect, Disk } from './helpers.js';
 import { buildProgram, closeClients, newClient, type Relay, until } from './relay.js';
 
@@ -110,6 +112,30 @@ test('the rest of a burst does not overtake its first message', async () => {
   const entries = follow(log);
   await until(() => letters.length === 20 && entries.length === 21);
   assert.deepEqual([letters.map((l) => l.text), entries.slice(1)], [numbers, numbers]);
+});
+
+test('a letter does not overtake one whose put has failed', async () => {
+  const [producer, worker] = [await newClient(relay), await newClient(relay)];
+  const [errors, letters] = [collect(producer, 'error'), collect(worker, 'message')];
+  await fetch(`http://${address}/store-blip`, { method: 'POST' });
+  await producer.sendBatch(numbers.map((body) => ({ to: worker.key, body })));
+  await until(() => letters.length === numbers.length);
+  assert.deepEqual([letters.map((letter) => letter.text), errors.length], [numbers, 1]);
+});
+
+test('a queued message of a chat outlasts an outage of five minutes', async (t) => {
+  const client = await newClient(relay);
+  const chat = await openChat(client, await client.createGroup());
+  await chat.post('before');
+  let minutes = 0;
+  t.mock.method(Backoff.prototype, 'pause', async function (this: Backoff) {
+    this['paused'] += 60_000;
+    if (++minutes === 5) await setPolicy('up');
+  });
+  await setPolicy('down');
+  const { stored } = await chat.queue('during');
+  await stored;
+  assert.equal(minutes, 5);
 });
 
 test('a new device gets a group that the relay has left out of its list', async () => {

@@ -10,7 +10,7 @@ import { ReceiptStatus } from '../src/wire/payload.js';
 import type { Behaviour, FakeConn } from './fakerelay.js';
 import { batchOf, codes, producer, queue, quota, worker } from './inboxmodel.js';
 import { collect, Disk, mockTime, pass, requestIn, settled, withFakeRelay } from './helpers.js';
-import { closeClients, freePort, newClient, scratch, startRelay, until } from './relay.js';
+import { buildFastForward, closeClients, freePort, newClient, scratch, startRelay, until } from './relay.js';
 
 afterEach(closeClients);
 
@@ -95,7 +95,7 @@ test('after two minutes a full inbox holds up nothing, and its letters stay', as
   await pass(4);
   assert.deepEqual([late.error?.code, flush.error?.code], ['quota', 'quota']);
   await assert.rejects(client.send(worker.key, 'too many'), { code: 'quota' });
-  await assert.rejects(client.flush(), { code: 'quota', detail: 'waiting', message: /^1 of the queued messages/ });
+  await assert.rejects(client.flush(), { code: 'quota', detail: 'waiting', message: / 1 of the queued messages/ });
   await pass(600);
   await inbox.drain(quota + 1);
   await client.flush();
@@ -246,8 +246,8 @@ test('a relay without the feature gets no LIFETIME', async (t) => {
   assert.deepEqual(frames().map((f) => f.type), [Type.sealed]);
 });
 
-async function realRelay(t: TestContext, args: string[] = [], port = 0) {
-  const relay = await startRelay(['--log-level', 'error', ...args], port);
+async function realRelay(t: TestContext, args: string[] = [], port = 0, program?: string) {
+  const relay = await startRelay(['--log-level', 'error', ...args], port, program);
   t.after(() => closeClients().then(() => relay.stop()));
   return relay;
 }
@@ -315,4 +315,30 @@ test('a batch to 1,500 new recipients is queued', async (t) => {
   const receipts = await sender.sendBatch(recipients.map(({ key }) => ({ to: key, body: 'news' })));
   await sender.flush();
   assert.equal(receipts.length, 1500);
+});
+
+test('a worker that has lost its disk with a full inbox gets new jobs', async (t) => {
+  const relay = await realRelay(t, ['--data', scratch(), '--limit', 'brep-inbox-per-sender=8']);
+  const [from, to] = [await Identity.generate(), await Identity.generate()];
+  await (await newClient(relay, { identity: to, storage: new Disk() })).close();
+  const earlier = await newClient(relay, { identity: from });
+  await earlier.sendBatch(jobsFor(to.key, 8));
+  await earlier.shutdown();
+  const recipient = await newClient(relay, { identity: to, storage: new Disk() });
+  const received = assertReceives(recipient, numbers(3));
+  await until(() => recipient.unreadableCount === 8);
+  await (await newClient(relay, { identity: from })).sendBatch(jobsFor(to.key, 3));
+  await received;
+});
+
+test('late commands do not fill an inbox', { skip: process.platform !== 'linux' }, async (t) => {
+  const relay = await realRelay(t, ['--data', scratch(), '--limit', 'brep-inbox-per-sender=2'], 0, await buildFastForward());
+  const sender = await newClient(relay);
+  const refused = collect(sender, 'refused');
+  const poll = () => sender.send(worker.key, 'poll', { deadline: new Date(Date.now() + 50_000) });
+  await Promise.all([poll(), poll()]);
+  await assert.rejects(poll(), { code: 'quota' });
+  for (let i = 0; i < 4; i++) await relay.skip!(45);
+  await until(() => refused.length === 3);
+  assert.equal((await poll()).status, 'stored');
 });

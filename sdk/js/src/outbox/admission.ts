@@ -72,7 +72,7 @@ export class Admission {
   async waitForRoom(room: Promise<void>, turn: Turn, signal?: AbortSignal): Promise<void> {
     const call = turn.holdsUp();
     if (!isRunning(call)) return untilAborted(room, signal);
-    const oldest = this.outbox.oldest((p) => p.kind === 'letter' && p.stage === 'kept' && !p.isParked);
+    const oldest = this.outbox.oldest((p) => p.kind === 'letter' && p.stage === 'kept' && p.status !== 'queued' && !p.isParked);
     if (oldest === undefined || !this.isOnline) return within(checkInterval, room, signal);
     const inTime = await this.budget.wait(recipientOf(oldest.frame), call, () => room, signal);
     if (!inTime) this.outbox.park(oldest);

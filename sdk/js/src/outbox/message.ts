@@ -75,7 +75,7 @@ export interface Pending extends Traits {
   wasRefused?: boolean; // and has not been accepted since
   wasDeferred?: boolean; // it was refused out of turn on this connection, which a relay does only once
   isParked?: boolean; // see Outbox.park
-  isOnTrial?: boolean; // see Sender.awaitTrial
+  isOnTrial?: boolean; // the lanes were too full to hold it when it was added; see Sender.awaitTrial
   cancelDeadline?: () => void;
 
   status: Status;

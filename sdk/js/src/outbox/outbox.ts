@@ -80,7 +80,7 @@ export class Outbox {
   }
 
   /** Whether the held messages are within their own limit. */
-  get canHoldMore(): boolean {
+  private get canHoldMore(): boolean {
     return fits(this.schedule.held, 0, { messages: 4 * this.maxMessages, bytes: 2 * this.maxBytes });
   }
 
@@ -165,6 +165,7 @@ export class Outbox {
 
   private create(frame: Frame, keep: boolean, traits: Traits): Pending {
     const p = newPending(frame, traits);
+    p.isOnTrial = !this.canHoldMore;
     if (keep) p.number = this.store.nextNumber();
     const settled = this.done.get(p.id);
     if (settled?.reported) {

@@ -242,14 +242,13 @@ export class Sender {
       isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read',
     }, (room) => admission.waitForRoom(room, turn, o.signal));
     if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
-    if (o.until === 'queued' && !isRepeat && !outbox.canHoldMore) await this.awaitTrial(added, turn, o.signal);
+    if (o.until === 'queued' && added.isOnTrial) await this.awaitTrial(added, turn, o.signal);
     if (o.signal?.aborted) this.giveUp(added);
     return added;
   }
 
   /** When the lanes can hold no more, a message counts as queued only once the relay has accepted it. */
   private async awaitTrial(p: Pending, turn: Turn, signal?: AbortSignal): Promise<void> {
-    p.isOnTrial = true;
     p.awaitedBy = turn.holdsUp();
     await this.reach(p, 'handed', signal);
     delete p.awaitedBy;
