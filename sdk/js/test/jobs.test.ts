@@ -334,9 +334,8 @@ test('a batch takes one write, and the next client sends its rest in order', asy
   await assert.rejects(first.client.shutdown(AbortSignal.abort()), { stored: 50, dropped: 0 });
 
   const { client, conn } = await connected(t, options);
-  await conn.frame(Type.sealed, 49);
+  for (let n = 0; n < 50; n++) conn.receipt((await conn.frame(Type.sealed, n)).id, ReceiptStatus.stored);
   assert.deepEqual(sentIDs(conn), [...batch.slice(1).map((r) => r.id), single]);
-  for (const f of framesOf(conn, Type.sealed)) conn.receipt(f.id, ReceiptStatus.stored);
   await client.shutdown();
   assert.deepEqual(await storage.list('outbox/'), []);
 });

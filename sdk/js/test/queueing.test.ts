@@ -136,7 +136,7 @@ test('a batch waits at a full inbox while an unrelated listener runs', async (t)
   await pass(30);
   await inbox.drain(3 * quota);
   assert.equal(batch.value?.length, 3 * quota);
-  mock.timers.reset();
+  mock.timers.reset(); // a client with a running listener needs a timer to close
 });
 
 for (const [obstacle, seconds] of [['an outage', 5], ['no room', 0], ['no connection', 0]] as const) {
@@ -182,6 +182,7 @@ test('close hands over no letters while it waits', async (t) => {
   await pass(4);
   await settled(() => closing.isOver);
   assert.deepEqual([closing.value, letters, inbox.accepted.length], [0, [], 1]);
+  mock.timers.reset(); // a client with unread letters needs a timer to close
 });
 
 /** Returns a client whose relay answers each letter with a status, and a function that lists the frames of letters. */

@@ -12,6 +12,7 @@ import { Records } from '../src/store/records.js';
 import { Servers } from '../src/session/servers.js';
 import { expectedKey } from '../src/session/trust.js';
 import { Type } from '../src/wire/frame.js';
+import { ReceiptStatus } from '../src/wire/payload.js';
 import { FakeRelay } from './fakerelay.js';
 import { collect, Disk, offlineGroups, takeKey, withFakeRelay } from './helpers.js';
 import { until } from './relay.js';
@@ -66,7 +67,9 @@ for (const open of [releasedWebStorage, releasedIndexedDB]) {
     assert.deepEqual(client.groups.map((g) => g.members), [[released.friend]]);
     assert.equal(client.servers[1]!.url, 'wss://other.example/');
     const conn = await relay.conn();
-    assert.match(Buffer.from((await conn.frame(Type.signedData)).payload).toString(), /pending$/);
+    const pending = await conn.frame(Type.signedData);
+    assert.match(Buffer.from(pending.payload).toString(), /pending$/);
+    conn.receipt(pending.id, ReceiptStatus.stored);
     assert.equal((await conn.frame(Type.sealed)).payload[32], 3);
     for (const frame of released.frames) conn.raw(new Uint8Array(Buffer.from(frame, 'base64')));
     await until(() => letters.length > 0);

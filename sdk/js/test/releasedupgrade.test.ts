@@ -18,9 +18,10 @@ import { connectWhenNeeded, handlePush, pushState, resumePush } from '../src/pus
 import { Schedule } from '../src/push/schedule.js';
 import { Records } from '../src/store/records.js';
 import { isLetter } from '../src/wire/frame.js';
+import { ReceiptStatus } from '../src/wire/payload.js';
 import { type FullSDK, loadFullSDK } from './bundle.js';
 import { FakeRelay } from './fakerelay.js';
-import { collect } from './helpers.js';
+import { collect, requestIn } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
 import { PushService } from './pushservice.js';
 import { closeClients, idleClient, newClient, scratch, until } from './relay.js';
@@ -273,8 +274,11 @@ for (const commit of releasesFrom('fa4b8bfe')) {
     const consumer = await resume(t, dir, 'consumer', (options) => relay.client(options));
     const toConsumer = await relay.conn();
     toConsumer.respond(await toConsumer.request('capabilities'), {}); // letters with a deadline wait for this answer
-    relay.behave.onFrame = (frame) => {
-      if (isLetter(frame.type)) toConsumer.send(frame.type, frame);
+    relay.behave.onFrame = (frame, conn) => {
+      if (requestIn(frame).t === 'capabilities') conn.respond(frame, {});
+      if (!isLetter(frame.type)) return;
+      toConsumer.send(frame.type, frame);
+      conn.receipt(frame.id, ReceiptStatus.handed);
     };
     const refused: unknown[] = [];
     const producer = await resume(t, dir, 'producer', async (options) => {

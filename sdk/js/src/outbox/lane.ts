@@ -34,7 +34,7 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
   hasWarned = false;
   readonly backlog = new Backlog();
   private readonly waiters: (() => void)[] = [];
-  private timer: ReturnType<typeof setTimeout> | undefined;
+  private hasTimer = false;
 
   /** The refusal, while the recipient has no room. */
   get noRoom(): SottoError | undefined {
@@ -80,10 +80,13 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
 
   /** Resolves when the lane may have changed. */
   nextChange(): Promise<void> {
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      this.wake();
-    }, checkInterval);
+    if (!this.hasTimer) {
+      this.hasTimer = true;
+      setTimeout(() => {
+        this.hasTimer = false;
+        this.wake();
+      }, checkInterval);
+    }
     return new Promise((resolve) => this.waiters.push(resolve));
   }
 

@@ -80,16 +80,20 @@ export class Refusals {
       return this.options.outbox.fail(p, qualify(p, refusal));
     }
     if (p.stage === 'queued' || p.stage === 'held') return; // the refusal is about an earlier attempt
-    const setback = known ?? { refusal, lacksRoom, since: Date.now(), attempts: 0, isStalled: false };
     if (known === undefined) lane.endSetback();
-    lane.setback = setback;
+    const setback = known ?? { refusal, lacksRoom, since: Date.now(), attempts: 0, isStalled: false };
     setback.refusal = refusal;
+    lane.setback = setback;
     this.pause(lane, setback, giveUp);
     this.hold(p);
-    if (lacksRoom && !this.options.durable && Date.now() - setback.since >= stallTime) this.stall(lane, setback);
+    this.watchStall(lane, setback);
     this.options.queue.review();
-    if (p.kind !== 'letter' || p.isAwaited || lane.hasWarned) return;
-    lane.hasWarned = true;
+    this.warn(p, refusal);
+  }
+
+  private warn(p: Pending, refusal: SottoError): void {
+    if (p.kind !== 'letter' || p.isAwaited || p.lane!.hasWarned) return;
+    p.lane!.hasWarned = true;
     this.options.onWaiting(recipientOf(p.frame), refusal);
   }
 
@@ -110,8 +114,9 @@ export class Refusals {
     }, Math.min(backoff, giveUp - Date.now(), untilStall > 0 ? untilStall : Infinity));
   }
 
-  /** Stops all waiting for a lane. The letters that it has accepted stay. */
-  private stall(lane: Lane<Pending>, setback: Setback): void {
+  /** Stops all waiting for a lane that has lacked room for stallTime. The letters that it has accepted stay. */
+  private watchStall(lane: Lane<Pending>, setback: Setback): void {
+    if (this.options.durable || !setback.lacksRoom || Date.now() - setback.since < stallTime) return;
     setback.isStalled = true;
     const awaited = lane.held.filter((p) => (p.isAwaited || p.isOnTrial) && p.status === 'queued');
     for (const p of awaited) this.options.outbox.fail(p, qualify(p, setback.refusal));
