@@ -390,14 +390,14 @@ test('a batch of ids is written after 100 ms, and deleted after 14 days', async 
   assert.deepEqual(await storage.list(''), []);
 });
 
-test('nothing overtakes a letter of its batch that a full inbox has refused', async (t) => {
-  const { client, conn, refused, queue } = await connected(t, { pending: { messages: 2 } });
+test('nothing overtakes a letter of its batch that has failed for lack of room', async (t) => {
+  const { client, conn, refused, queue } = await connected(t, { pending: { messages: 2 }, retryTimeout: 0 });
   const batch = client.sendBatch(numbers(20).map((body) => ({ to: peer.key, body })));
   await conn.frame(Type.sealed, 1);
   await new Promise(setImmediate); // a real relay cannot answer within the task that has sent a frame
-  const first = await conn.frame(Type.sealed);
-  conn.receipt(first.id, ReceiptStatus.refused, Uint8Array.of(0, 9));
+  for (const f of framesOf(conn, Type.sealed)) conn.receipt(f.id, ReceiptStatus.refused, Uint8Array.of(0, 9));
   await assert.rejects(batch, { code: 'quota' });
+  await conn.seen();
   assert.equal(refused.length, 2);
   const next = await queue();
   assert.equal(hex((await conn.frame(Type.sealed, 2)).id), next);
