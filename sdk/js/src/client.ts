@@ -455,7 +455,7 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   private async stop(sendsUnstored: boolean): Promise<number> {
-    const { failures } = this.work.queue;
+    const failedBefore = this.work.queue.unattendedFailures;
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
     if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
     this.inbox.close();
@@ -467,7 +467,7 @@ export class Client extends Emitter<ClientEvents> {
     this.connection.close(closed);
     this.running ??= this.run();
     const wasRunning = (await this.running) === closed;
-    return wasRunning ? this.finisher.dropped + this.work.queue.failures.count - failures.count : 0;
+    return wasRunning ? this.finisher.dropped + this.work.queue.unattendedFailures - failedBefore : 0;
   }
 
   override on<K extends keyof ClientEvents>(name: K, f: (value: ClientEvents[K]) => unknown): Off {

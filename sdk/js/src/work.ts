@@ -55,6 +55,8 @@ export interface Queued {
 export class Queue {
   /** How many messages have failed unattended, or while a flush was waiting, and the latest error. */
   failures: { count: number; latest?: SottoError } = { count: 0 };
+  /** How many of those were unattended. */
+  unattendedFailures = 0;
   readonly items = new Set<Queued>();
   private readonly watchers = new Set<() => void>();
 
@@ -67,7 +69,10 @@ export class Queue {
   end(item: Queued | undefined, err?: SottoError): void {
     if (item === undefined || !this.items.delete(item)) return;
     const counts = item.unattended || (this.watchers.size > 0 && !item.isOwn);
-    if (err !== undefined && err.code !== 'aborted' && counts) this.failures = { count: this.failures.count + 1, latest: err };
+    if (err !== undefined && err.code !== 'aborted' && counts) {
+      this.failures = { count: this.failures.count + 1, latest: err };
+      if (item.unattended) this.unattendedFailures++;
+    }
     this.review();
   }
 

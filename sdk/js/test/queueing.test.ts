@@ -170,6 +170,18 @@ test('close waits neither for what the storage keeps, nor for awaited or ephemer
   await awaited;
 });
 
+test('close counts a queued letter that is refused meanwhile, but no awaited one', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  await client.connect();
+  const conn = await relay.conn();
+  const awaited = assert.rejects(client.send(worker.key, 'awaited'), { code: 'denied' });
+  await queue(client, 1);
+  const closing = client.close();
+  for (const n of [0, 1]) conn.receipt((await conn.frame(Type.sealed, n)).id, ReceiptStatus.refused, u16(codes.denied));
+  await awaited;
+  assert.equal(await closing, 1);
+});
+
 test('close hands over no letters while it waits', async (t) => {
   const { inbox, client } = await producer(t, { ...defaults, acceptUnsealed: true });
   const letters = collect(client, 'message');

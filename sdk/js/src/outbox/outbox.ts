@@ -318,8 +318,11 @@ export class Outbox {
   expireIfLate(p: Pending | undefined): void {
     if (p === undefined || !this.has(p)) return;
     const now = Date.now();
-    if (p.deadline !== undefined && now >= p.deadline) this.onDeadline?.(p);
-    else if (now - p.made >= retryTime) this.fail(p, new SottoError('expired', 'the message was not confirmed within 7 days; send it again'));
+    if (p.deadline !== undefined && now >= p.deadline) {
+      this.onDeadline?.(p);
+    } else if (now - p.made >= retryTime) {
+      this.fail(p, new SottoError('expired', 'the message was not confirmed within 7 days; send it again'));
+    }
   }
 
   /** Takes nothing more. What is kept in the storage is left to the next client. */
