@@ -16,6 +16,7 @@ const longestPause = 3_600_000;
  */
 export function expiryOf(entry: Entry, talk: Entry[], lifetime: number): number {
   if (!entry.mine || entry.progress !== 'stored') return Infinity;
+  if (entry.signed) return Infinity; // MERK-BREP confirms nothing
   const storedAt = entry.storedAt ?? entry.at;
   const hasAnswered = talk.some(({ mine, at }) => !mine && at > storedAt && at < storedAt + lifetime);
   return hasAnswered ? Infinity : storedAt + lifetime;

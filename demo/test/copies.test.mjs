@@ -108,6 +108,7 @@ test('only a stored message expires, and not if its recipient has written while 
   const expiry = (entry, ...others) => expiryOf(entry, [entry, ...others], 50);
   assert.deepEqual([expiry(stored), expiry(stored, theirs('before', 90), theirs('after', 160))], [150, 150]);
   assert.deepEqual([expiry(stored, theirs('meanwhile', 120)), expiry(mine('m', 0, 'read'))], [Infinity, Infinity]);
+  assert.equal(expiry({ ...stored, signed: true }), Infinity);
 });
 
 test('a lifetime starts at the relay, also if the receipt comes before the browser has stored the letter', async () => {

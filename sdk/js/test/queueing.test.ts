@@ -170,6 +170,27 @@ test('close waits neither for what the storage keeps, nor for awaited or ephemer
   await awaited;
 });
 
+test('a letter that has failed leaves the storage when that works again', async (t) => {
+  const storage = new Disk();
+  const { relay, client } = await withFakeRelay(t, {}, { storage });
+  client.on('warning', () => undefined);
+  await client.connect();
+  mockTime();
+  const stored = async () => (await storage.list('')).length;
+  const stop = new AbortController();
+  const sent = assert.rejects(client.send(worker.key, 'unlock', { signal: stop.signal }));
+  await (await relay.conn()).frame(Type.sealed);
+  const before = await stored();
+  const failing = mock.method(storage, 'delete', () => Promise.reject(new Error('the disk is busy')));
+  stop.abort();
+  await sent;
+  await pass(1000);
+  failing.mock.restore();
+  assert.equal(await stored(), before);
+  await pass(10_000);
+  assert.equal(await stored(), before - 1);
+});
+
 test('close counts a queued letter that is refused meanwhile, but no awaited one', async (t) => {
   const { relay, client } = await withFakeRelay(t);
   await client.connect();

@@ -2,6 +2,7 @@
 
 import { untilAborted } from '../util/abort.js';
 import type { Load } from './backlog.js';
+import { isDispensable } from '../groups/letters.js';
 import { Lane } from './lane.js';
 import { laneName, type Pending, sizeOf, type Stage } from './message.js';
 
@@ -87,8 +88,9 @@ export class Schedule {
   rewind(messages: Pending[]): void {
     for (const p of messages) {
       p.wasDeferred = false;
-      // The relay may repeat a refusal that it remembers, and accept the next letter.
-      if (p.kind === 'letter' && p.transmissions > 0) p.lane!.window = 1;
+      // The relay may repeat a refusal that it remembers, and accept the next letter. That does a group's rosters no harm,
+      // whereas an admin who gets only the first of them may act on it.
+      if (p.kind === 'letter' && p.transmissions > 0 && !isDispensable(p.frame.id)) p.lane!.window = 1;
       this.setStage(p, 'queued');
     }
     for (const lane of this.lanes.values()) {

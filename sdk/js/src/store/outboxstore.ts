@@ -9,6 +9,9 @@ const maxBatchBytes = 1 << 20;
 /** So many ms after a part of a batch has ended, the rest is written again. Usually all of it has ended by then. */
 const rewriteTime = 1000;
 
+/** So many ms after the storage has failed to remove a message, that is tried again. */
+const retryTime = 10_000;
+
 export interface StoredMessage {
   /** Its place in the order of sending. */
   number: number;
@@ -34,6 +37,7 @@ export class OutboxStore<T extends { frame: { id: Bytes; payload: Bytes } }> {
   private readonly records = new Map<string, StoredRecord<T>>(); // by name
   private readonly recordOf = new Map<T, StoredRecord<T>>();
   private next = 0;
+  private isClosed = false;
 
   constructor(
     private readonly storage: Storage, private readonly prefix: string, private readonly encode: (message: T) => StoredMessage,
@@ -91,6 +95,7 @@ export class OutboxStore<T extends { frame: { id: Bytes; payload: Bytes } }> {
 
   /** Leaves the remaining messages to the next client, and resolves when the others have been removed from their batches. */
   async close(): Promise<void> {
+    this.isClosed = true;
     this.recordOf.clear();
     const outdated = [...this.records.values()].filter((record) => record.timer !== undefined);
     for (const record of outdated) this.update(record);
@@ -113,7 +118,7 @@ export class OutboxStore<T extends { frame: { id: Bytes; payload: Bytes } }> {
     this.recordOf.set(message, record);
   }
 
-  /** Removes the messages that have ended from the storage. If that fails, the next client sends them once more. */
+  /** Removes the messages that have ended from the storage. Until that succeeds, the next client would send them once more. */
   private update(record: StoredRecord<T>): void {
     clearTimeout(record.timer);
     delete record.timer;
@@ -121,8 +126,11 @@ export class OutboxStore<T extends { frame: { id: Bytes; payload: Bytes } }> {
     const messages = [...record.messages].map(this.encode);
     const write = async (): Promise<void> => {
       if (messages.length > 0) return this.storage.set(name, { version: 2, messages });
-      return this.storage.delete(name).finally(() => this.records.delete(name));
+      await this.storage.delete(name);
+      this.records.delete(name);
     };
-    record.written = Promise.resolve(record.written).then(write, write).catch(() => undefined);
+    record.written = Promise.resolve(record.written).then(write, write).catch(() => {
+      if (!this.isClosed) record.timer ??= setTimeout(() => this.update(record), retryTime);
+    });
   }
 }
