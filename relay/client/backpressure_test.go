@@ -268,6 +268,7 @@ func TestUnobservedRevocationIsLogged(t *testing.T) {
 		send(t, alice, bob, "handed, but never read", Clear())
 		require.NoError(t, reader.Close())
 		time.Sleep(time.Minute)
+		synctest.Wait() // the client writes to the log
 		assert.NotContains(t, log.String(), "set Trace.Revoked", "it is still sent again")
 		r.skip(outbox.RetryTime)
 		alice.Close()

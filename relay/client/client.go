@@ -262,7 +262,7 @@ func (c *Client) end(err error) bool {
 		return false
 	}
 	c.logDropped()
-	c.out.Close(err)
+	c.out.Close(err, err != ErrClosed) // a relay in memory that refuses the Client has often restarted
 	c.subs.Close(err)
 	c.channels.Close(err)
 	c.links.Close(err)

@@ -38,7 +38,7 @@ func (d *cardDirectory) UntilStalled(ctx context.Context) (context.Context, cont
 	go func() {
 		defer cancel()
 		for busy := true; busy; {
-			before, sending := d.traffic(), d.out.IsSending()
+			before, sending := d.traffic(), d.out.BytesInFlight() > 0
 			select {
 			case <-time.After(patience):
 			case <-ctx.Done():

@@ -323,6 +323,32 @@ func TestFullRoomForKeptLettersIsLoggedOnce(t *testing.T) {
 	})
 }
 
+func TestForgettingALetterAtARelayInMemoryIsLoggedOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		var log warningLog
+		a := r.client(testenv.NumberedIdentity(1), allOf(log.watch, func(c *Config) { c.KeptMessages = 2 }))
+		for _, warnings := range []int{0, 0, 1, 1} {
+			send(t, a, testenv.NumberedIdentity(2), "x")
+			require.Equal(t, warnings, log.count("loses the oldest"))
+		}
+	})
+}
+
+func TestLettersAreRevokedIfARelayInMemoryEndsTheClient(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		revoked, trace := revocations()
+		a := r.client(testenv.NumberedIdentity(1), trace)
+		send(t, a, testenv.NumberedIdentity(2), "x")
+		r.stop()
+		r.dialect.Identity = testenv.Identity(t)
+		r.start()
+		time.Sleep(time.Minute)
+		require.Error(t, a.Err())
+		require.Len(t, revoked, 1)
+		require.ErrorIs(t, <-revoked, a.Err())
+	})
+}
+
 func TestAttemptsOutlastConnections(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)

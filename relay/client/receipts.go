@@ -39,6 +39,10 @@ func newOutbox(cfg *Config, queue *drain.Queue, shared, online func() bool) *out
 			cfg.Logger.Warn("client: sending is blocked until recipients read the letters that wait for Until(Read); "+
 				"raise Config.KeptMessages and KeptBytes, or wait only for Stored", "kept_messages", cfg.KeptMessages)
 		}),
+		Forgets: sync.OnceFunc(func() {
+			cfg.Logger.Warn("client: too many letters are unread to keep them all, so the relay loses the oldest if it restarts; "+
+				"give it a data directory, or raise Config.KeptMessages and KeptBytes", "kept_messages", cfg.KeptMessages)
+		}),
 		Settled: resultsTo(cfg.Trace.Settled),
 		Revoked: resultsTo(cfg.Trace.Revoked),
 	})

@@ -55,7 +55,7 @@ type stalledError struct {
 
 func (e *stalledError) Error() string {
 	return fmt.Sprintf("client: %d of the queued letters wait for room in an inbox that stays full; "+
-		"they are sent when the recipient has read its mail, if this Client or one with its Store is running then", e.count)
+		"they stay queued until the Client ends, and then in its Store, so send again only those that it has dropped", e.count)
 }
 
 func (e *stalledError) Unwrap() error { return e.refusal }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"iter"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -103,12 +101,4 @@ func TestDiscard(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.Zero(t, r.inboxLen(bob))
 	})
-}
-
-// slowReadStore takes a second to start reading an inbox.
-type slowReadStore struct{ inbox.Store }
-
-func (s slowReadStore) Entries(ctx context.Context, to inbox.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
-	time.Sleep(time.Second)
-	return s.Store.Entries(ctx, to, from)
 }

@@ -104,7 +104,7 @@ var exceptions = []struct {
 			if !run.program.hasStore || w.happened([]string{run.program.name}, b.earlier.ended.time, storeFails, storeLost) {
 				return true
 			}
-			return run.ending != shutDown && run.ended.time.Sub(b.earlier.ended.time) <= 100*time.Millisecond
+			return (run.ending != shutDown || run.leftHandlers) && run.ended.time.Sub(b.earlier.ended.time) <= 100*time.Millisecond
 		},
 	},
 	{
@@ -123,9 +123,11 @@ var exceptions = []struct {
 		},
 	},
 	{
-		"a notice has reached one device of a sender, while the other has sealed the letter again",
+		"a notice has reached a device or run of a sender that cannot know that the letter was sealed again",
 		[]rule{trueResult}, func(w *world, b breach) bool {
-			return errors.Is(b.err, client.ErrUnreadable) && b.job.stream.producer.config.SharedIdentity && w.sealings[b.job.id] > 1
+			producer := b.job.stream.producer
+			hasForgotten := !producer.hasStore && w.since(b.job, b.job.producer(), stops)
+			return errors.Is(b.err, client.ErrUnreadable) && w.sealings[b.job.id] > 1 && (producer.config.SharedIdentity || hasForgotten)
 		},
 	},
 	{

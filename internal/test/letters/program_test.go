@@ -44,6 +44,8 @@ type run struct {
 	ending  ending // empty while it runs
 	ended   moment
 	dropped map[*job]bool // the jobs that an error of Shutdown or Close has counted
+
+	leftHandlers bool // Shutdown has given up waiting for a handler
 }
 
 type ending string
@@ -128,7 +130,15 @@ func (p *program) stop(how ending) {
 	case shutDown:
 		ctx, cancel := context.WithTimeout(r.ctx, 30*time.Second)
 		defer cancel()
-		r.checkDrain("Shutdown", func() error { return r.client.Shutdown(ctx) })
+		r.checkDrain("Shutdown", func() error {
+			err := r.client.Shutdown(ctx)
+			if incomplete, ok := errors.AsType[*client.ShutdownError](err); ok {
+				w.mu.Lock()
+				r.leftHandlers = incomplete.Running > 0
+				w.mu.Unlock()
+			}
+			return err
+		})
 	case closed:
 		r.checkDrain("Close", r.client.Close)
 	}

@@ -75,6 +75,7 @@ func nativeSeeds(p *peer) (seeds [][]byte) {
 		add(p.signed(typ, 1, 0, []byte{0, 2, 'n'}))
 	}
 	add(p.frame(frame.TypeAck, make([]byte, 2*frame.AckSize)))
+	add(p.frame(frame.TypeLifetime, []byte{1}))
 	l := logPeer{peer: p, epoch: 1}
 	for _, f := range []*frame.Brep{
 		l.rosterFrame(fuzzRoster(p.id), true), l.entry(feed, "content"), l.entry(document, "content"),

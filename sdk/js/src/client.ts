@@ -126,6 +126,7 @@ export class Client extends Emitter<ClientEvents> {
   private warned = false;
   private warnedOfMemory = false;
   private warnedOfUnsealed = false;
+  private loggedUnreadable = 0; // how many were waiting then
   private readonly standby: boolean;
   private lacksRole = false; // as a standby client, in its latest session
   private heldRoleAt = -Infinity; // when the latest session ended, if it was the primary one
@@ -282,7 +283,7 @@ export class Client extends Emitter<ClientEvents> {
       onListenerFailure: ({ id, from }, err) => {
         this.logIfUnheard('error', `a listener has failed to handle the message ${id} from ${from} (${err.message})`);
       },
-      onUnreadable: (message) => this.warn('unreadable', message, message.error),
+      onUnreadable: (message) => this.reportUnreadable(message),
       onUnsealed: (err) => {
         if (!this.warnedOfUnsealed) this.logIfUnheard('error', err.message); // only once, since anybody can send such messages
         this.warnedOfUnsealed = true;
@@ -395,7 +396,7 @@ export class Client extends Emitter<ClientEvents> {
     this.relay.giveUp();
     this.role.close();
     if (why.code !== 'closed' && this.listenersOf('message').length > 0) {
-      this.logIfUnheard('disconnected', `the client has stopped, and handles no more messages (${why.code}: ${why.message})`);
+      this.logIfUnheard('disconnected', `the client has stopped, and handles no more messages (${why.message})`);
     }
     this.emit('disconnected', { error: why, retryIn: undefined });
     await untilAborted(stored, AbortSignal.timeout(1000)).catch(() => undefined); // a storage that hangs must not block `close`
@@ -1045,6 +1046,15 @@ export class Client extends Emitter<ClientEvents> {
   private warn<K extends keyof ClientEvents>(name: K, value: ClientEvents[K], error: Error): void {
     if (this.listenersOf(name).length > 0) this.emit(name, value);
     else this.emit('error', error);
+  }
+
+  /** Without a listener, the console gets the number of unreadable messages whenever that has grown tenfold. */
+  private reportUnreadable(message: ClientEvents['unreadable']): void {
+    if (this.unreadableCount >= Math.max(10 * this.loggedUnreadable, 1) && this.listenersOf('unreadable').length === 0) {
+      this.loggedUnreadable = this.unreadableCount;
+      this.logIfUnheard('error', message.error.message);
+    }
+    this.warn('unreadable', message, message.error);
   }
 
   private log(warning: Warning): void {

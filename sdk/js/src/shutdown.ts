@@ -133,7 +133,9 @@ export class Finisher {
     const stalled = left.filter((item) => isAccepted(item) && !item.isFleeting);
     const refusal = stalled[0]?.lane?.noRoom;
     if (refusal === undefined) return undefined;
-    const message = `${stalled.length} of the queued messages still wait for room at their recipients: ${refusal.message}`;
+    // The text of the refusal would advise sending them again.
+    const message = `${stalled.length} of the queued messages wait for room in an inbox that stays full; ` +
+      'they stay queued until the client ends, and then in its storage, so send again only if it has dropped some';
     return new SottoError(refusal.code, message, true, 'waiting');
   }
 

@@ -89,6 +89,16 @@ test('with discardUnreadable, a letter that its sender seals again still arrives
   assert.deepEqual(messages.map((m) => m.text), texts);
 });
 
+test('without a listener, the console tells how many unreadable letters wait', async (t) => {
+  const { identity } = await strand(12);
+  const warn = t.mock.method(console, 'warn', () => undefined);
+  const worker = idleClient(real, { identity, storage: new Disk() });
+  await worker.connect();
+  await until(() => worker.unreadableCount === 12);
+  const counts = warn.mock.calls.flatMap((call) => /\((\d+) waiting\)/.exec(String(call.arguments[0]))?.[1] ?? []);
+  assert.deepEqual(counts, ['1', '10']);
+});
+
 test('a readable copy ends the count of its letter', async (t) => {
   const { client, conn } = await connected(t);
   const messages = collect(client, 'message');

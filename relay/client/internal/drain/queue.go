@@ -53,12 +53,15 @@ type Failures struct {
 // Left counts the items for which no call is waiting, except harmless ones.
 type Left struct{ Stored, Dropped int }
 
-// Add appends an item, unless the Queue already has it.
+// Add sets the kind of an item, and appends it unless the Queue already has it.
 func (q *Queue) Add(item *Item, kind Kind) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if item.element == nil && !q.closed {
-		item.kind = kind
+	if q.closed {
+		return
+	}
+	item.kind = kind
+	if item.element == nil {
 		item.element = q.items.PushBack(item)
 	}
 }

@@ -15,7 +15,7 @@ var errDuplicate = errors.New("client: a message with this ID is already pending
 
 // Enqueue waits for room, adds a message, and waits until it is in the journal if it belongs there.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
-	m.settled = make(chan struct{})
+	m.outcome = newOutcome()
 	isRecorded := m.ready // by EnqueueBatch
 	a := admission{m: m}
 	blocked, err := o.tryAdd(&a)
@@ -136,6 +136,9 @@ func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 		switch {
 		case old.stage != kept:
 		case old.reported && (old.best == Stored || inHandler), old.isQuiet(time.Now()):
+			if old.best == Stored && !old.safe {
+				o.notes = append(o.notes, o.cfg.Forgets)
+			}
 			o.release(old)
 		case old.best == Stored:
 			awaitsRead = true

@@ -72,8 +72,8 @@ func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
 
 // answer gives a result to a message that is never added.
 func (o *Outbox) answer(m *Message, err error) {
-	o.cfg.Queue.Add(&m.item, drain.Kind{Awaited: m.Awaited}) // so that Flush reports a failure
-	o.cfg.Queue.Done(&m.item, err)
+	o.cfg.Queue.Add(m.item, drain.Kind{Awaited: m.Awaited}) // so that Flush reports a failure
+	o.cfg.Queue.Done(m.item, err)
 	o.report(m, err)
 	o.erase(m)
 }

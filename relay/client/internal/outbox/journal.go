@@ -19,7 +19,7 @@ func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 	o.journal = journal
 	for _, e := range entries {
 		m := &Message{To: e.To, Frame: e.Frame, Made: e.Made, Deadline: e.Deadline, Until: Status(e.Until)}
-		m.settled = make(chan struct{})
+		m.outcome = newOutcome()
 		m.progress = progress{number: e.Number, ready: true, transmissions: 1}
 		o.restore(m)
 	}

@@ -50,7 +50,7 @@ func TestErasureIsBatched(t *testing.T) {
 
 		send(frame.TypeData, Read)
 		require.Equal(t, 1, recorded())
-		o.Close(io.EOF)
+		o.Close(io.EOF, false)
 		o.CloseJournal()
 		require.Zero(t, recorded())
 	})

@@ -50,11 +50,13 @@ type Message struct {
 // An outcome is what the sender of a message is told. It is guarded by Outbox.mu until settled is closed.
 type outcome struct {
 	first   *Message      // if it was sealed again: the message that gets the result
-	item    drain.Item    // in Config.Queue until the relay has accepted it
+	item    *drain.Item   // in Config.Queue until the relay has accepted it
 	settled chan struct{} // closed once status and err are set
 	status  Status
 	err     error
 }
+
+func newOutcome() outcome { return outcome{item: new(drain.Item), settled: make(chan struct{})} }
 
 // progress is how far a message has come. It is guarded by Outbox.mu.
 type progress struct {

@@ -67,7 +67,8 @@ type Config struct {
 	Waiting func(to crypto.PublicKey, refusal error)
 
 	// KeptFull is called without the lock when a sender has to wait at MaxKept for stored letters to be read.
-	KeptFull func()
+	// Forgets is called likewise when one that a relay has only in memory is no longer kept.
+	KeptFull, Forgets func()
 }
 
 // An Outbox is safe for concurrent use. Unexported methods that do not lock mu require it.
@@ -158,7 +159,7 @@ func (o *Outbox) find(id [16]byte) *Message {
 
 // track adds a message to Config.Queue.
 func (o *Outbox) track(m *Message) {
-	o.cfg.Queue.Add(&m.item, drain.Kind{
+	o.cfg.Queue.Add(m.item, drain.Kind{
 		Stored:   m.number != 0,
 		Awaited:  m.isAwaited(),
 		Fleeting: m.lane.key.class == ephemeral || m.Transient,
@@ -179,8 +180,8 @@ func (o *Outbox) Recipient(id [16]byte) (to crypto.PublicKey, ok bool) {
 }
 
 // Close fails all current and later messages with err. Those in the journal stay there, and get a
-// result only if a call is waiting for it.
-func (o *Outbox) Close(err error) {
+// result only if a call is waiting for it. With revoke, the others fail even if a relay has them, unless that is durable.
+func (o *Outbox) Close(err error, revoke bool) {
 	o.update(func() {
 		o.end(err)
 		if o.timer != nil {
@@ -188,7 +189,7 @@ func (o *Outbox) Close(err error) {
 		}
 		for e := o.all.Front(); e != nil; e = e.Next() {
 			m := e.Value.(*Message)
-			if m.isAwaited() || !m.reported && m.number == 0 {
+			if m.isAwaited() || m.number == 0 && (!m.reported || revoke && m.isLetter() && !m.safe) {
 				o.report(m, err)
 			}
 			o.setStage(m, absent)
@@ -229,7 +230,7 @@ func (o *Outbox) release(m *Message) {
 func (o *Outbox) fail(m *Message, err error) {
 	err = m.qualify(err)
 	if err != ErrCancelled && !o.cfg.IsHarmless(m.Frame.ID, err) {
-		o.cfg.Queue.Done(&m.item, err)
+		o.cfg.Queue.Done(m.item, err)
 	}
 	o.report(m, err)
 	o.remove(m)
@@ -257,7 +258,7 @@ func (o *Outbox) remove(m *Message) {
 	}
 	o.all.Remove(e)
 	delete(o.byID, m.Frame.ID)
-	o.cfg.Queue.Done(&m.item, nil)
+	o.cfg.Queue.Done(m.item, nil)
 	o.setStage(m, absent)
 	o.leaveLane(m.lane)
 	o.erase(m)

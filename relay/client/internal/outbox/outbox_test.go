@@ -23,6 +23,7 @@ func newOutbox(cfg Config) *Outbox {
 	cfg.IsHarmless = func([16]byte, error) bool { return false }
 	cfg.Waiting = func(crypto.PublicKey, error) {}
 	cfg.KeptFull = func() {}
+	cfg.Forgets = func() {}
 	if cfg.Online == nil {
 		cfg.Online = func() bool { return true }
 	}
@@ -31,8 +32,9 @@ func newOutbox(cfg Config) *Outbox {
 
 func message(id byte, size int) *Message {
 	return &Message{
-		Frame: frame.Brep{Type: frame.TypeSealed, ID: [16]byte{id}, Payload: make([]byte, size)},
-		Made:  time.Now(), Until: Handed, Awaited: true,
+		outcome: newOutcome(),
+		Frame:   frame.Brep{Type: frame.TypeSealed, ID: [16]byte{id}, Payload: make([]byte, size)},
+		Made:    time.Now(), Until: Handed, Awaited: true,
 	}
 }
 
@@ -41,7 +43,7 @@ var small = Config{MaxPending: Load{3, 1000}, MaxKept: Load{3, 1000}}
 // TestOutboxBounds checks that settled messages make room.
 func TestOutboxBounds(t *testing.T) {
 	o := newOutbox(small)
-	defer o.Close(io.EOF)
+	defer o.Close(io.EOF, false)
 	for id := range byte(20) {
 		require.NoError(t, o.Enqueue(t.Context(), message(id, 300)))
 		require.NoError(t, o.Enqueue(t.Context(), message(id+100, 300))) // 840 bytes
@@ -61,7 +63,7 @@ func TestUnsealedLetterIsKeptWhileOffline(t *testing.T) {
 			config := small
 			config.Online = func() bool { return isOnline }
 			o, m := newOutbox(config), message(1, 0)
-			defer o.Close(io.EOF)
+			defer o.Close(io.EOF, false)
 			m.Frame.Type = frame.TypeSignedData
 			require.NoError(t, o.Enqueue(t.Context(), m))
 			require.Same(t, m, o.pop())
@@ -75,7 +77,7 @@ func TestUnsealedLetterIsKeptWhileOffline(t *testing.T) {
 
 func TestResentUntilSafe(t *testing.T) {
 	o, m := newOutbox(small), message(1, 0)
-	defer o.Close(io.EOF)
+	defer o.Close(io.EOF, false)
 	require.NoError(t, o.Enqueue(t.Context(), m))
 	for _, durable := range []bool{false, false, true} {
 		o.Rewind(durable)
@@ -96,6 +98,26 @@ func TestResealedLetterIsRememberedWhenItIsRead(t *testing.T) {
 	o.Confirm(m.Frame.ID, Read)
 	require.True(t, o.IsResealedTo(m.To, m.Frame.ID, nil))
 	require.False(t, o.IsResealedTo(m.To, [16]byte{2}, nil))
+}
+
+func TestFlushWaitsForTheResealedCopyOfALetterWithoutAReceipt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, m := newPatient(t, small), message(1, 10)
+		require.NoError(t, o.Enqueue(t.Context(), m))
+		flushed := make(chan error, 1)
+		go func() {
+			_, err := o.cfg.Queue.Wait(t.Context())
+			flushed <- err
+		}()
+		synctest.Wait()
+		resealed := message(1, 10)
+		resealed.Frame.Flags |= frame.FlagStore
+		require.NoError(t, o.Replace(t.Context(), resealed))
+		synctest.Wait()
+		require.Empty(t, flushed)
+		o.Confirm(o.pop().Frame.ID, Stored)
+		require.NoError(t, <-flushed)
+	})
 }
 
 func TestExpiryRevokesSuccess(t *testing.T) {

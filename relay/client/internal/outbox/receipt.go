@@ -29,7 +29,7 @@ func (o *Outbox) confirm(m *Message, s Status) {
 	m.onTrial = false
 	m.quietAt = time.Time{}
 	m.changed.fire()
-	o.cfg.Queue.Done(&m.item, nil)
+	o.cfg.Queue.Done(m.item, nil)
 
 	if m.stage == inFlight {
 		o.share.confirmed(m.Frame.Size(), o.inFlight.Bytes, time.Since(m.sentAt))

@@ -25,7 +25,7 @@ func newPatient(t *testing.T, cfg Config) *Outbox {
 	cfg.MaxKept = Load{100, 1 << 20}
 	cfg.LetterRetry = RetryTime
 	o := newOutbox(cfg)
-	t.Cleanup(func() { o.Close(io.EOF) })
+	t.Cleanup(func() { o.Close(io.EOF, false) })
 	o.Rewind(true)
 	return o
 }

@@ -121,6 +121,7 @@ func (o *Outbox) Replace(ctx context.Context, m *Message) (err error) {
 func (o *Outbox) swap(m *Message) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	m.outcome = newOutcome()
 	switch old := o.find(m.Frame.ID); {
 	case o.life.Err() != nil:
 		return false
@@ -130,7 +131,8 @@ func (o *Outbox) swap(m *Message) bool {
 		m.Awaited = old.Awaited
 		m.reported = old.reported
 		m.best = old.best
-		old.onTrial = false // it has arrived
+		m.item, old.item = old.item, m.item // so that Flush goes on waiting
+		old.onTrial = false                 // it has arrived
 		o.remove(old)
 	case o.unread.remove(m.Frame.ID):
 		m.Until = Stored

@@ -124,10 +124,7 @@ func (o *Outbox) Rewind(durable bool) {
 	o.signal()
 }
 
-// IsSending reports whether messages were passed to the connection and have no receipt yet.
-func (o *Outbox) IsSending() bool { return o.BytesInFlight() > 0 }
-
-// BytesInFlight returns the size of those messages.
+// BytesInFlight returns the size of the messages that were passed to the connection and have no receipt yet.
 func (o *Outbox) BytesInFlight() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()

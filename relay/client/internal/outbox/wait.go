@@ -127,7 +127,7 @@ func (w *waiter) sleep(blocked *obstacle, inHandler bool) error {
 		left := o.handlerTime(w.m.To)
 		if left <= 0 {
 			return fmt.Errorf("client: the recipient reads too slowly for a handler to wait any longer; "+
-				"drop the message, or send it from another goroutine with another context: %w", blocked.noRoom)
+				"return RetryAfter, drop the message, or send it from another goroutine with another context: %w", blocked.noRoom)
 		}
 		timeout = time.After(left)
 		defer o.chargeHandler(w.ctx, w.m.To, time.Now())

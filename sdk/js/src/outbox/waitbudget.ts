@@ -32,7 +32,7 @@ export function isRunning(call: ListenerCall | undefined): call is ListenerCall 
 /** Explains why a listener's letter fails instead of being sent again. */
 export function tooSlow(refusal: SottoError): SottoError {
   return new SottoError(refusal.code, 'the recipient reads too slowly for a message listener to wait any longer; ' +
-    `drop the message, or send it after the listener has returned (${refusal.message})`, true);
+    `call retryAfter, drop the message, or send it after the listener has returned (${refusal.message})`, true);
 }
 
 /** Waits for p, but for no more than ms. */
