@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -570,5 +571,26 @@ func TestHomeBeforeMail(t *testing.T) {
 		alice.text(id, "two")
 		assert.Equal(t, []string{"one", "two"}, bob.hears(5*time.Second))
 		w.balanced()
+	})
+}
+
+// misreportingPut stores each entry, but reports a failure.
+type misreportingPut struct{ inbox.Store }
+
+func (s misreportingPut) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	s.Store.Put(ctx, e, q, func(inbox.Result) { done(inbox.Result{Err: errors.New("the connection to the database broke")}) })
+}
+
+// Otherwise it would use up its sender's quota until it expires.
+func TestMailMovesAlthoughItsPutHasReportedAFailure(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := &node{w: w, name: "a", id: relayID(t, "a"), store: misreportingPut{inbox.NewMemory(nil)}, state: inbox.NewMemoryState(nil)}
+		a.run("")
+		b := w.start("b", "a")
+		settle()
+		alice, bob := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		alice.text(bob, "one")
+		require.Equal(t, []string{"one:4 internal"}, alice.hears(10*time.Second))
+		assert.Equal(t, []string{"one"}, b.attach(bob).hears(time.Minute))
 	})
 }

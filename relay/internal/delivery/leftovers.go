@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/msg"
 )
 
 // A store that fails can leave entries that the consuming session is not going to read: one that it could not delete, or one
@@ -22,8 +23,12 @@ func (rc *recipient) noteLeftovers() {
 func (rc *recipient) watchLeftovers(result inbox.Result) {
 	isFull := errors.Is(result.Err, inbox.ErrSenderQuota) || errors.Is(result.Err, inbox.ErrInboxFull)
 	if !isFull && !result.Repeat {
-		if result.Err != nil && !errors.Is(result.Err, inbox.ErrOutOfTurn) {
-			rc.noteLeftovers()
+		if result.Err == nil || errors.Is(result.Err, inbox.ErrOutOfTurn) {
+			return
+		}
+		rc.noteLeftovers()
+		if refusalCode(result.Err) == msg.CodeInternal {
+			rc.announceKept() // or a session at another relay would never fetch it
 		}
 		return
 	}
