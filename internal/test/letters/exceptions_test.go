@@ -64,7 +64,7 @@ var exceptions = []struct {
 			isAway := w.since(b.job, b.job.producer(), stops, disconnected) || b.job.stream.producer.config.Secondary
 			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
 			isCutOff := w.layout == aMesh && w.since(b.job, append(b.job.relays(), "the mesh"), relayDown, linkCut)
-			needsNotice := b.job.needsNotice() || w.since(b.job, b.job.worker(), storeLost)
+			needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost) // a card may be used for a day
 			return w.hasSmallQuota() && needsNotice && (isAway || isCutOff || hasLeftovers)
 		},
 	},
