@@ -61,10 +61,34 @@ func (w *world) hasEndlessCall(p *producer) bool {
 	})
 }
 
+// identifyWaitingJobs finds the IDs of the letters whose call has not returned, and that no handler has seen. It requires mu.
+func (w *world) identifyWaitingJobs() {
+	taken := make(map[[16]byte]bool)
+	for _, j := range w.jobs {
+		taken[j.id] = true
+	}
+	for _, s := range w.streams() {
+		for _, j := range s.jobs {
+			if j.id != [16]byte{} || len(j.calls) == 0 || j.calls[len(j.calls)-1].ended.number > 0 {
+				continue
+			}
+			c := j.calls[len(j.calls)-1]
+			for _, p := range c.run.client.Pending() {
+				if !taken[p.ID] && p.To == s.worker.key && p.Made.Equal(c.began.time) {
+					j.id = p.ID
+					taken[p.ID] = true
+					break
+				}
+			}
+		}
+	}
+}
+
 // judge fails the test for each breach that has no exception, and counts the others.
 func (w *world) judge(used *tally) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.identifyWaitingJobs()
 	used.jobs += len(w.jobs)
 	failures := 0
 	for _, s := range w.streams() {
