@@ -84,7 +84,9 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole(), shared: shared})
 			return x.checkTurn(m, n, s, mustWait)
 		}
-		if status, d := h.entry(n).status, h.detail(n); d.told == 0 || d.told != s.number {
+		// The sender of such a letter would not give it up, and later ones would pass a refusal that is only repeated.
+		isNew := s.requests.ordered && h.entry(n).storeFirst && h.detail(n).isRetriable()
+		if status, d := h.entry(n).status, h.detail(n); !isNew && (d.told == 0 || d.told != s.number) {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
 			d.shared = shared
 			if d.told != 0 {

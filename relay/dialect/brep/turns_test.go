@@ -245,3 +245,27 @@ func TestLettersWithoutRoomAreNewAfterAReconnect(t *testing.T) {
 		alice.hears(2, frame.ReceiptStored)
 	})
 }
+
+// If the relay repeated the refusal that it remembers, the third letter would pass the first.
+func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
+	bubble(t, withHeldStore, func(t *testing.T, r *rig) {
+		store, alice := r.server.Inbox.(*heldStore), r.loginOrdered(1)
+		alice.toBob(1, asLetter, 10)
+		store.decide(0, inbox.ErrSenderQuota)
+		alice.isRefused(1, relay.CodeQuota, false)
+		alice.toBob(2, asLetter, 10)
+		alice.isOutOfTurn(2)
+		alice.toBob(2, asLetter, 10)
+		store.decide(1, nil)
+		alice.hears(2, frame.ReceiptStored)
+		alice.leave()
+
+		alice = r.loginOrdered(1)
+		alice.toBob(1, asLetter, 10)
+		alice.toBob(3, asLetter, 10)
+		store.decide(2, nil)
+		require.Equal(t, frame.ReceiptStored, alice.receipt(1).Status)
+		store.decide(3, nil)
+		alice.hears(3, frame.ReceiptStored)
+	})
+}

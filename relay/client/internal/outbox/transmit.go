@@ -106,7 +106,7 @@ func (o *Outbox) Rewind(durable bool) {
 		m := e.Value.(*Message)
 		m.quietAt = time.Time{}
 		m.refusal = min(m.refusal, refused)
-		// The relay may repeat a refusal that it remembers, and accept the next letter. That does a group's rosters no harm,
+		// A relay of 0536fc56 may repeat a refusal that it remembers, and accept the next letter. That does rosters no harm,
 		// whereas an admin who gets only the first of them may act on it.
 		if m.isLetter() && m.transmissions > 0 && !o.cfg.IsHarmless(m.Frame.ID, nil) {
 			m.lane.window = 1
