@@ -115,8 +115,8 @@ func TestV1Peer(t *testing.T) {
 		Signed      string `json:"embedded_signed_frame"`
 	}
 	var signed, encrypted []vector
-	readVectors(t, "brep_signed.json", &signed)
-	readVectors(t, "brep_encrypted.json", &encrypted)
+	readVectors(t, "crypto/testdata/brep_signed.json", &signed)
+	readVectors(t, "crypto/testdata/brep_encrypted.json", &encrypted)
 	require.NotEmpty(t, signed)
 	require.NotEmpty(t, encrypted)
 	bubble(t, func(t *testing.T, r *rig) {

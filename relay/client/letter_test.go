@@ -217,7 +217,7 @@ func TestVectors(t *testing.T) {
 		Content     string
 		Frame       string
 	}
-	readVectors(t, "sealed.json", &vectors)
+	readVectors(t, "crypto/testdata/sealed.json", &vectors)
 	derived := 0
 	for _, v := range vectors {
 		self, err := crypto.IdentityFromSeed(unhex(t, v.Seed))
@@ -251,7 +251,7 @@ func FuzzOpen(f *testing.F) {
 		f.Add(s.Append(nil))
 	}
 	var vectors []struct{ Frame string }
-	readVectors(f, "brep_frames.json", &vectors)
+	readVectors(f, "frame/testdata/brep_frames.json", &vectors)
 	for _, v := range vectors {
 		f.Add(unhex(f, v.Frame))
 	}

@@ -39,9 +39,10 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-func readVectors(t testing.TB, name string, cases any) {
+// readVectors reads the cases of a file, whose path begins at the root of the module.
+func readVectors(t testing.TB, path string, cases any) {
 	t.Helper()
-	data, err := os.ReadFile("testdata/" + name)
+	data, err := os.ReadFile("../../" + path)
 	require.NoError(t, err)
 	file := struct{ Cases any }{cases}
 	require.NoError(t, json.Unmarshal(data, &file))
