@@ -138,7 +138,7 @@ type groupSender struct {
 }
 
 func (g groupSender) Send(ctx context.Context, l groupdriver.Outgoing) error {
-	o := sendOptions{noWait: true, quiet: l.Quiet, idPrefix: l.IDPrefix, aboutGroup: true}
+	o := sendOptions{noWait: true, quiet: l.Quiet, idPrefix: l.IDPrefix, aboutGroup: true, expendable: l.Expendable}
 	_, err := g.sender.send(ctx, l.To, Content{Content: l.Content}, o)
 	return err
 }

@@ -64,6 +64,7 @@ type sendOptions struct {
 	err       error // an option is invalid
 
 	aboutGroup bool
+	expendable bool
 	shared     *encapsulation.Cache // nil if the letter has an encapsulation of its own
 }
 

@@ -94,6 +94,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	m.Deadline = o.deadline
 	m.Keyed = o.key != ""
 	m.AboutGroup = o.aboutGroup
+	m.Expendable = o.expendable
 	if err := s.protect(ctx, m, content.Content, o.shared); err != nil {
 		return nil, err
 	}

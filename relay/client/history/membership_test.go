@@ -429,6 +429,37 @@ func TestRemovalHoldsWhenAdminRemoves(t *testing.T) {
 	})
 }
 
+// An admin that got the first of several lost rosters could repair the relay from it, without the later members.
+func TestLostRosterLetterIsNotSentAgain(t *testing.T) {
+	inWatchedWorld(t, func(w *watchedWorld) {
+		sealedForBob := func() (ids [][16]byte) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			bob := w.bob.key()
+			for _, f := range w.sent {
+				if f.Type == frame.TypeSealed && bytes.HasPrefix(f.Payload, bob[:]) {
+					ids = append(ids, f.ID)
+				}
+			}
+			w.sent = nil
+			return ids
+		}
+		require.NoError(w, w.ann.say("hosted"))
+		settle()
+		w.bob.Close()
+		sealedForBob()
+		w.member()
+		settle()
+		lost := sealedForBob()
+		require.Len(w, lost, 1)
+
+		w.state = inbox.NewMemoryState(nil)
+		w.restart(newStore(w.T))
+		settle()
+		assert.NotContains(w, sealedForBob(), lost[0])
+	})
+}
+
 // testBusyAdmin lets Ann, who is 30 ms away, remove Bob, an admin who submits a roster every 10 ms. He
 // signs them himself, because a client would be slowed down by telling the members. edit may change each one.
 func testBusyAdmin(t *testing.T, edit func(*watchedWorld, *roster.Roster)) {

@@ -242,7 +242,7 @@ export class Client extends Emitter<ClientEvents> {
       identity, storage, prefix: of('group'), cardPrefix: of('lasting'), records: this.recordTable, isShared: this.standby,
       patience,
       accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
-      send: (to, content, { id, toIdentity, quiet }) => this.sender.send(to, content, { until: 'queued', quiet }, { id: id && Promise.resolve(id), toIdentity }),
+      send: (to, content, { id, quiet, ...how }) => this.sender.send(to, content, { until: 'queued', quiet }, { ...how, id: id && Promise.resolve(id) }),
       seal: (to, content, id) => this.sender.sealed(to, content, id),
       open: async (f) => (await this.receiver.decrypt(f)).content,
       expireCard: (key) => this.contacts.expire(key),

@@ -1,17 +1,20 @@
 // A change that succeeds loses nothing and takes effect, and invitations cost little (spec groups.md).
 
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { hex, random } from '../src/util/bytes.js';
 import { encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
+import { hostedID } from '../src/groups/letters.js';
 import { hasKey } from '../src/groups/machine/state.js';
 import { openLog } from '../src/history/index.js';
 import type { Key } from '../src/index.js';
-import { filtered, withoutLastingCards } from './groupsetup.js';
+import { Type } from '../src/wire/frame.js';
+import { addMembers, filtered, recorded, withoutLastingCards } from './groupsetup.js';
 import { copyOf, type Mate, Team } from './groupteam.js';
 import { collect, Disk } from './helpers.js';
-import { closeClients, startRelay, until } from './relay.js';
+import { closeClients, freePort, newClient, scratch, startRelay, until } from './relay.js';
 
 const relay = await startRelay();
 afterEach(closeClients);
@@ -248,4 +251,28 @@ test('invitations that are accepted are not paced', async () => {
   let asked = 0;
   await away.again({ acceptGroup: () => ++asked > 0 });
   await until(() => asked === 20);
+});
+
+test('a roster letter that a relay in memory has lost is not sent again', async (t) => {
+  const args = ['--identity', join(scratch(), 'identity')];
+  const port = await freePort();
+  let inMemory = await startRelay(args, port);
+  t.after(() => inMemory.stop('SIGKILL'));
+  const { WebSocket, sent } = recorded();
+  const owner = await newClient(inMemory, { WebSocket });
+  const group = await owner.createGroup();
+  const bob = (await addMembers(inMemory, owner, {}))[0]!;
+  await openLog(owner, group, 'chat');
+  await bob.close();
+  const sealedForBob = () => sent.filter((f) => f.type === Type.sealed && hex(f.payload.subarray(0, 32)) === bob.key).map((f) => hex(f.id));
+  await addMembers(inMemory, owner, {});
+  await owner.send(bob.key, 'behind the roster');
+  const [roster, letter] = sealedForBob().slice(-2);
+  assert.ok(roster!.startsWith(hex(hostedID().subarray(0, 5))));
+
+  await inMemory.stop('SIGKILL');
+  sent.length = 0;
+  inMemory = await startRelay(args, port);
+  await until(() => sealedForBob().includes(letter!));
+  assert.ok(!sealedForBob().includes(roster!));
 });

@@ -118,6 +118,9 @@ type Outgoing struct {
 	Content  crypto.Content
 	IDPrefix string // the rest of its ID is random
 	Quiet    bool   // it causes no push
+
+	// Expendable letters are not sent again when a relay in memory has lost them. SendToIdentity ignores this.
+	Expendable bool
 }
 
 // An Incoming is a letter that has been opened. Its receiver calls one of the functions.

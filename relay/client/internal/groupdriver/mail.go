@@ -68,6 +68,7 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 		}
 	case groups.RosterLetter:
 		out.Content = roster.Content(l.Key, l.Roster)
+		out.Expendable = isHosted // an admin might repair an emptied relay from an outdated roster, and lose later members
 	case groups.Supply:
 		m.cfg.Sealer.Contacts.Expire(ctx, l.Peer) // it has probably lost the keys of its last card
 		out.Content = roster.Supply(l.Key, n.Owner)

@@ -41,6 +41,7 @@ type Message struct {
 	Transient  bool      // a control or a part of a file, whose sender does not outlive the client
 	StoreFirst bool      // although it is Transient
 	AboutGroup bool      // the client sends it by itself, and must not wait for one member
+	Expendable bool      // even a relay in memory is trusted with it
 	Original   *Original // nil if it cannot be sealed again
 
 	outcome
@@ -137,7 +138,7 @@ func (m *Message) isFinal() bool {
 		// After resealing, Stored may still be about the unreadable copy.
 		return m.best == Read
 	}
-	return m.safe
+	return m.safe || m.Expendable && m.best == Stored
 }
 
 // mayRepeat reports whether it does no harm if m is sent again after a crash: it has arrived for
