@@ -117,8 +117,8 @@ func (c *conn) ask(ctx context.Context, r *fileframe.Request) (result []byte, er
 	return result, err
 }
 
-// read makes a READ when the window allows.
-func (c *conn) read(ctx context.Context, r *fileframe.Request) ([]byte, error) {
+// read makes a READ when the window allows, and calls sent before it waits for the reply.
+func (c *conn) read(ctx context.Context, r *fileframe.Request, sent func()) ([]byte, error) {
 	err := c.readTurn.do(ctx, func() error {
 		return c.down.await(ctx, func(w *window) bool {
 			if w.inFlight >= w.size || w.requests >= maxReads {
@@ -131,13 +131,14 @@ func (c *conn) read(ctx context.Context, r *fileframe.Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	sent := time.Now()
+	start := time.Now()
 	k := c.start(ctx, r, nil)
 	defer c.forget(k)
+	sent()
 	result, err := k.wait()
 	c.down.update(func(w *window) {
 		if w.requests--; err == nil {
-			w.answered(r.Length, time.Since(sent))
+			w.answered(r.Length, time.Since(start))
 		} else {
 			w.inFlight -= r.Length
 		}

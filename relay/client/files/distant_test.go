@@ -64,7 +64,7 @@ func TestReadingAheadIsBounded(t *testing.T) {
 		ref := ann.put(w.content(12 * mib))
 		requests := w.delayStore(distance)
 		read := func(p *person, offset int64) error {
-			_, err := p.conn().read(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Offset: offset, Length: 1})
+			_, err := p.conn().read(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Offset: offset, Length: 1}, func() {})
 			return err
 		}
 		for i := range int64(12) {
@@ -109,7 +109,7 @@ func TestReadingAheadLeavesHalfOfTheMemory(t *testing.T) {
 		for i := range byte(readers) { // each would have three segments loaded, and then stops reading
 			conn := w.person(2 + i).conn()
 			for range 2 {
-				_, err := conn.read(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Offset: 1, Length: 1})
+				_, err := conn.read(w.Context(), &fileframe.Request{Op: fileframe.Read, File: ref.ref.ID, Offset: 1, Length: 1}, func() {})
 				require.NoError(w, err)
 			}
 		}

@@ -31,6 +31,7 @@ type File struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
+	turn      chan struct{} // closed when the next READ may be sent
 	pending   []*batch
 	fetched   [][]byte // the plaintext of chunks
 	requested int64    // chunks
@@ -55,6 +56,8 @@ func open(ctx context.Context, relay sealedReader, ref Ref) (*File, error) {
 		relay: relay, ref: ref.ref, aead: newAEAD(ref.ref.Key), size: fileframe.SealedSize(ref.Size()),
 	}}
 	f.ctx, f.cancel = context.WithCancelCause(ctx)
+	f.turn = make(chan struct{})
+	close(f.turn)
 	f.request(1)
 	first, err := f.nextChunk()
 	if err == nil {
@@ -156,12 +159,20 @@ func (f *File) nextChunk() ([]byte, error) {
 	return chunk, nil
 }
 
-// request starts fetching up to n more chunks.
+// request starts fetching up to n more chunks. The READs are sent in the file's order, because a later chunk is of no
+// use before the earlier ones, and is lost if the download is interrupted.
 func (f *File) request(n int64) {
 	first, b := f.requested, new(batch)
 	n = min(n, f.source.chunks()-first, fileframe.SegmentChunks-first%fileframe.SegmentChunks)
 	f.pending, f.requested = append(f.pending, b), first+n
-	b.done.Go(func() { b.err = f.source.fetch(f.ctx, b, first, n) })
+	turn, next := f.turn, make(chan struct{})
+	f.turn = next
+	b.done.Go(func() {
+		sent := sync.OnceFunc(func() { close(next) })
+		defer sent()
+		<-turn
+		b.err = f.source.fetch(f.ctx, b, first, n, sent)
+	})
 }
 
 // A batch is the result of one READ.
@@ -174,7 +185,8 @@ type batch struct {
 
 // A sealedReader gets parts of a sealed file from its relay, in a session or by HTTP.
 type sealedReader interface {
-	read(context.Context, *fileframe.Request) ([]byte, error)
+	// read calls sent when no later read can overtake it. It may call it again.
+	read(ctx context.Context, r *fileframe.Request, sent func()) ([]byte, error)
 	readChunks() int // how many the next read should ask for
 }
 
@@ -188,10 +200,10 @@ type source struct {
 
 func (s *source) chunks() int64 { return (s.size-1)/fileframe.SealedChunkSize + 1 }
 
-func (s *source) fetch(ctx context.Context, b *batch, first, n int64) error {
+func (s *source) fetch(ctx context.Context, b *batch, first, n int64, sent func()) error {
 	offset := first * fileframe.SealedChunkSize
 	request := &fileframe.Request{Op: fileframe.Read, File: s.ref.ID, Offset: offset, Length: int(min(n*fileframe.SealedChunkSize, s.size-offset))}
-	sealed, err := s.relay.read(ctx, request)
+	sealed, err := s.relay.read(ctx, request, sent)
 	if refusal, ok := errors.AsType[*client.RefusedError](err); ok && refusal.Code == frame.CodeMalformed || err == nil && len(sealed) != request.Length {
 		return ErrDamaged // it is shorter than its reference says
 	} else if err != nil {

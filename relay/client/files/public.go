@@ -97,18 +97,22 @@ func newPublicRoute(web *http.Client, relayURL string, ref Ref) (*publicRoute, e
 
 func (p *publicRoute) readChunks() int { return fileframe.PublicChunks }
 
-func (p *publicRoute) read(ctx context.Context, r *fileframe.Request) ([]byte, error) {
+func (p *publicRoute) read(ctx context.Context, r *fileframe.Request, sent func()) ([]byte, error) {
 	query := fmt.Sprintf("?offset=%d&length=%d", r.Offset, r.Length)
-	return p.do(ctx, publicRequest{method: http.MethodGet, query: query, length: r.Length})
+	var sealed []byte
+	err := p.turns.do(ctx, func() (err error) {
+		sent()
+		sealed, err = p.do(ctx, publicRequest{method: http.MethodGet, query: query, length: r.Length})
+		return err
+	})
+	return sealed, err
 }
 
 // do makes a request until it neither loses its connection nor gets a temporary refusal.
 func (p *publicRoute) do(ctx context.Context, r publicRequest) (result []byte, err error) {
-	err = p.turns.do(ctx, func() error {
-		return repeat(ctx, func() (err error) {
-			result, err = p.try(ctx, r)
-			return err
-		})
+	err = repeat(ctx, func() (err error) {
+		result, err = p.try(ctx, r)
+		return err
 	})
 	return result, err
 }

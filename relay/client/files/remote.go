@@ -104,9 +104,9 @@ func (r remote) ask(ctx context.Context, request fileframe.Request) (result []by
 	return result, err
 }
 
-func (r remote) read(ctx context.Context, request *fileframe.Request) (sealed []byte, err error) {
+func (r remote) read(ctx context.Context, request *fileframe.Request, sent func()) (sealed []byte, err error) {
 	err = r.do(ctx, func(ctx context.Context, c *conn) (err error) {
-		sealed, err = c.read(ctx, request)
+		sealed, err = c.read(ctx, request, sent)
 		return err
 	})
 	return sealed, err

@@ -126,6 +126,23 @@ func TestTransfersLeaveRoomOnASlowLink(t *testing.T) {
 	})
 }
 
+func TestSlowDownloadAdvancesSteadily(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		ref, bob := w.person(1).put(w.content(mib)), w.person(2)
+		link := relaytest.Faults{Bandwidth: fileframe.ChunkSize}
+		bob.network.Set(link, link)
+		f, err := Open(w.Context(), bob.Client, ref)
+		require.NoError(w, err)
+		defer f.Close()
+		for chunk := range mib / fileframe.ChunkSize {
+			began := time.Now()
+			_, err := f.Read(make([]byte, fileframe.ChunkSize))
+			require.NoError(w, err)
+			require.Less(w, time.Since(began), 2500*time.Millisecond, "chunk %d, at one a second", chunk)
+		}
+	})
+}
+
 func TestTransfersFillALongLink(t *testing.T) {
 	testenv.Medium(t)
 	inWorld(t, nil, func(w *world) {
