@@ -22,8 +22,14 @@ func (d *device) arriveAtHome() {
 	}
 	d.checkSetting()
 
+	d.account().lastLogin = time.Now()
+	d.recordCard()
+	d.checkLetters()
+}
+
+// recordCard adds the card that the device has published at home to the model.
+func (d *device) recordCard() {
 	account := d.account()
-	account.lastLogin = time.Now()
 	cardOf := d
 	if d.isShared {
 		cardOf = nil
@@ -33,7 +39,6 @@ func (d *device) arriveAtHome() {
 		d.cardChanged = time.Now()
 		account.cardOf = cardOf
 	}
-	d.checkLetters()
 }
 
 func (d *device) checkSetting() {

@@ -92,6 +92,9 @@ func TestKeptLives(t *testing.T) {
 	runLives(t, 1, life{seed: 39449338, years: 4})  // a newcomer leaves before the owner has read its repeated request
 	runLives(t, 1, life{seed: 118, years: 3})       // a request is repeated with the pass of another link
 
+	// A letter is sealed to the card that a guest has published with its pass, from a device that is then lost.
+	runLives(t, 1, life{seed: 661263838, years: 2})
+
 	// A restore repeats a late letter whose key has been erased.
 	runLives(t, 1, life{seed: 872445570, years: 6, hasReaders: true})
 
