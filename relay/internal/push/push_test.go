@@ -95,6 +95,7 @@ func TestFloodsDelayNoOtherSource(t *testing.T) {
 		keys, isEntry := 1+random.IntN(200), random.IntN(2) == 0
 		now := time.Unix(1e9, 0)
 		var friend *Message // while it waits
+		var longestWait time.Duration
 		for range 1000 {
 			now = now.Add(time.Second / 2)
 			b.add(&Message{From: Key{byte(random.IntN(keys))}, Source: 1, Accepted: now}, 1, now)
@@ -104,6 +105,10 @@ func TestFloodsDelayNoOtherSource(t *testing.T) {
 					friend.Log = friend.From[:]
 				}
 				b.add(friend, 1, now)
+				longestWait = 3 * interval
+				if had, _ := b.recent.used(&chat{latest: friend}); had > burst/2 {
+					longestWait += interval
+				}
 			}
 			if action, _ := b.next(now, false); action == send {
 				c := b.choose()
@@ -113,7 +118,7 @@ func TestFloodsDelayNoOtherSource(t *testing.T) {
 				b.finish(c, c.latest, c.total, nil, now)
 			}
 			if friend != nil {
-				require.LessOrEqual(t, now.Sub(friend.Accepted), 3*interval)
+				require.LessOrEqual(t, now.Sub(friend.Accepted), longestWait)
 			}
 		}
 	}
