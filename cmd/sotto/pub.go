@@ -27,7 +27,7 @@ func pubCommand() *cli.Command {
 		Flags: clientFlags(
 			messageFlag().IgnoreEnvWith("lines", "clear-retained"),
 			cli.Bool("lines", "publish each line of standard input as a message of its own"),
-			cli.Bool("retain", "make the message the topic's retained value; an empty message clears it"),
+			cli.Bool("retain", "make the message the topic's retained value; an empty TEXT clears it"),
 			cli.Bool("clear-retained", "clear the topic's retained value").Rare(),
 			timeoutFlag(),
 		),

@@ -132,6 +132,8 @@ func TestPublishFails(t *testing.T) {
 	long := strings.Repeat("a", 1000)
 	for _, c := range []struct{ name, stdin, args, want string }{
 		{"no text", "", "pub a", "text is empty, and nothing was published: .*--clear-retained"},
+		{"no input to retain", "", "pub a --retain", "text is empty, and nothing was published"},
+		{"a line break to retain", "\r\n", "pub a --retain", "text is empty, and nothing was published"},
 		{"too much text", strings.Repeat("x", console.MaxMessage+2), "pub a", "standard input is too large"},
 		{"a message that is too large", strings.Repeat("x", console.MaxMessage), "pub a", "the text is too large"},
 		{"a long topic", "x", "pub " + long, "has refused it: .*invalid-topic"},

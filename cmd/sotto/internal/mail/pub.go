@@ -28,6 +28,7 @@ func Publish(ctx context.Context, o *PubOptions) error {
 	if o.Lines {
 		return o.runLines(ctx)
 	}
+	mayClear := o.Retain && o.Text != nil // standard input is also empty when the command before a pipe has failed
 	if o.Text == nil {
 		text, err := o.Console.ReadStdin(ctx)
 		if err != nil {
@@ -37,12 +38,12 @@ func Publish(ctx context.Context, o *PubOptions) error {
 	} else if *o.Text != "" {
 		defer o.Console.WarnOfUnreadInput("to publish it, leave the text out", false)
 	}
-	var options []client.SendOption
-	switch {
-	case o.Retain:
-		options = append(options, client.Retain())
-	case *o.Text == "":
+	if *o.Text == "" && !mayClear {
 		return errors.New("the text is empty, and nothing was published: to clear the retained value, use --clear-retained")
+	}
+	var options []client.SendOption
+	if o.Retain {
+		options = append(options, client.Retain())
 	}
 	return o.RunWithTimeout(ctx, o.Timeout, false, func(ctx context.Context, c *client.Client) error {
 		receipt, err := c.Publish(ctx, o.Topic, []byte(*o.Text), options...)
