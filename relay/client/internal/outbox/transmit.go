@@ -106,8 +106,8 @@ func (o *Outbox) Rewind(durable bool) {
 		m := e.Value.(*Message)
 		m.quietAt = time.Time{}
 		m.refusal = min(m.refusal, refused)
-		// A relay of 0536fc56 may repeat a refusal that it remembers, and accept the next letter. That does rosters no harm,
-		// whereas an admin who gets only the first of them may act on it.
+		// A relay that does not keep letters in order may repeat a refusal that it remembers, and accept the next letter.
+		// Rosters are sent together all the same, since an admin who gets only the first of them may act on it.
 		if m.isLetter() && m.transmissions > 0 && !o.cfg.IsHarmless(m.Frame.ID, nil) {
 			m.lane.window = 1
 		}
