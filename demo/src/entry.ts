@@ -63,8 +63,8 @@ export const notes = {
 };
 
 /**
- * The conversation that has the letters without a valid signature, since a relay can make those up under any contact's key. Nobody
- * can own this key, and earlier releases show the copies as a stranger's.
+ * The conversation that has the letters without a valid signature, since a relay can make those up under any contact's key.
+ * Nobody can own this key, and earlier releases show the copies as a stranger's.
  */
 export const unsignedChat: Key = '0'.repeat(64);
 

@@ -33,7 +33,8 @@
 // A card is a signed set of public encryption keys that a client publishes at its relay. If
 // our relay finds the recipient's card, messages are sealed with suite 3, which is post-quantum.
 // Otherwise they are sealed with suite 2, to a key derived from the recipient's identity, and
-// the relay is asked again after about a second, or once a letter of that contact has arrived. Letter.Suite and Trace.Sealed show the suite.
+// the relay is asked again after about a second, or once a letter of that contact has arrived. Letter.Suite and
+// Trace.Sealed show the suite.
 //
 // Once a contact's card has been seen, there is no fallback to suite 2. If the relay forges
 // the card, rolls it back, or has none after the known one has expired, Send fails with a
@@ -75,8 +76,8 @@
 // because its store fails or the inbox is full is sent again, in order; see [NoWait].
 //
 // An unsealed message may go to a legacy session, which neither acknowledges nor drops duplicates. Unless the recipient
-// is known to do both, the Client stops resending one that is still only Handed after 15 s on one connection, or whose recipient the
-// relay knows as a legacy client. A legacy recipient may get it twice only if a relay in memory restarts.
+// is known to do both, the Client stops resending one that is still only Handed after 15 s on one connection, or whose
+// recipient the relay knows as a legacy client. A legacy recipient may get it twice only if a relay in memory restarts.
 //
 // The relay keeps an incoming letter until the application has consumed it (see
 // [Client.Messages] and [Client.Handle]). The Client then remembers its ID for 14 days (see

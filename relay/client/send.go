@@ -133,8 +133,8 @@ func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 //
 // A lower Status is reported if no better one can be expected. In a legacy session that is Written, and for a recipient that
 // uses MERK-BREP it is at most Stored. It is Handed instead of Stored if the relay has no inbox, has passed the letter
-// to a relay whose inbox is in memory, or is in memory itself and the letter is not sealed. It is Handed instead of Read if there is
-// no further receipt for 15 s, and the letter is evicted as described at Config.KeptMessages.
+// to a relay whose inbox is in memory, or is in memory itself and the letter is not sealed. It is Handed instead of Read if
+// there is no further receipt for 15 s, and the letter is evicted as described at Config.KeptMessages.
 func Until(s Status) SendOption { return func(o *sendOptions) { o.until = s } }
 
 // maxPayload is what relays accept by default (spec brep.md, "Frame").

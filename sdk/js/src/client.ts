@@ -242,7 +242,8 @@ export class Client extends Emitter<ClientEvents> {
       identity, storage, prefix: of('group'), cardPrefix: of('lasting'), records: this.recordTable, isShared: this.standby,
       patience,
       accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
-      send: (to, content, { id, quiet, ...how }) => this.sender.send(to, content, { until: 'queued', quiet }, { ...how, id: id && Promise.resolve(id) }),
+      send: (to, content, { id, quiet, ...how }) =>
+        this.sender.send(to, content, { until: 'queued', quiet }, { ...how, id: id && Promise.resolve(id) }),
       seal: (to, content, id) => this.sender.sealed(to, content, id),
       open: async (f) => (await this.receiver.decrypt(f)).content,
       expireCard: (key) => this.contacts.expire(key),
@@ -418,8 +419,8 @@ export class Client extends Emitter<ClientEvents> {
    * While offline, it waits for a connection. It rejects if one fails meanwhile, or if one for which no call was waiting has
    * failed since the previous flush. After an abort, they stay queued.
    *
-   * Without `durable`, it stops waiting for a full inbox after 2 minutes without progress. It then rejects with an error that counts
-   * the messages, and has the detail `waiting`. They stay queued too.
+   * Without `durable`, it stops waiting for a full inbox after 2 minutes without progress. It then rejects with an error
+   * that counts the messages, and has the detail `waiting`. They stay queued too.
    */
   async flush(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
@@ -447,9 +448,9 @@ export class Client extends Emitter<ClientEvents> {
    * for the other devices.
    *
    * If there is a connection, it also waits up to 5 s for the relay to accept the queued messages and log entries that no storage
-   * keeps, and passes no messages to the listeners meanwhile. It does not wait for files, for ephemeral messages, for those that a
-   * call is waiting for, or for a full inbox. It resolves with the number of queued messages that this call has dropped, or that
-   * were refused meanwhile. See also `shutdown`.
+   * keeps, and passes no messages to the listeners meanwhile. It does not wait for files, for ephemeral messages, for those
+   * that a call is waiting for, or for a full inbox. It resolves with the number of queued messages that this call has
+   * dropped, or that were refused meanwhile. See also `shutdown`.
    */
   close(): Promise<number> {
     return this.stop(true);
@@ -460,7 +461,9 @@ export class Client extends Emitter<ClientEvents> {
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
     if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
     this.inbox.close();
-    if (sendsUnstored && this.session !== undefined && this.finisher.hasUnstored) await this.finisher.sendUnstored(this.sessionSignal!);
+    if (sendsUnstored && this.session !== undefined && this.finisher.hasUnstored) {
+      await this.finisher.sendUnstored(this.sessionSignal!);
+    }
     if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');

@@ -141,8 +141,8 @@ export interface ClientOptions {
    */
   retryTimeout?: number;
   /**
-   * Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. Those that are held after
-   * a refusal have a limit of their own, of four times the messages and twice the bytes.
+   * Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. Those that are
+   * held after a refusal have a limit of their own, of four times the messages and twice the bytes.
    */
   pending?: { messages?: number; bytes?: number };
 }

@@ -59,7 +59,8 @@ export class Finisher {
     if (count === reported) throw stalled;
     const { code, message, byRelay, detail } = latest!;
     const also = stalled === undefined ? '' : `; and ${stalled.message}`;
-    throw new SottoError(code, `${count - reported} of the queued messages failed, the latest with: ${message}${also}`, byRelay, detail);
+    const summary = `${count - reported} of the queued messages failed, the latest with: ${message}${also}`;
+    throw new SottoError(code, summary, byRelay, detail);
   }
 
   /** Whether the end of the client would drop messages that the relay can be expected to accept soon. */

@@ -248,7 +248,8 @@ func ExplainDelivery(err error) error {
 	case errors.Is(err, client.ErrDiscarded):
 		return errors.New("it was discarded unread by the recipient; send it again if it is still wanted")
 	case code == frame.CodeQuota:
-		return fmt.Errorf("the relay stores no more from you for this recipient (%s); send it again when the recipient has run sotto recv, "+
+		return fmt.Errorf("the relay stores no more from you for this recipient (%s); "+
+			"send it again when the recipient has run sotto recv, "+
 			"or ask the relay's operator to raise brep-inbox-per-sender or brep-inbox-sender-bytes", reason)
 	case code == frame.CodeInboxFull:
 		return fmt.Errorf("the recipient's inbox is full (%s); send it again when the recipient has run sotto recv or sotto reserve for you, "+

@@ -131,7 +131,8 @@ func (s *sender) queue(ctx context.Context, c *client.Client, items []item) erro
 	unreachable := fmt.Sprintf("cannot reach the relay at %s within --timeout", s.Address)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && !s.Unsealed && s.Suite() == 0: // it has not been sealed
-		return fmt.Errorf("%s, and %s cannot be queued offline, because only the relay has the card (published encryption keys) of %s; "+
+		return fmt.Errorf("%s, and %s cannot be queued offline, "+
+			"because only the relay has the card (published encryption keys) of %s; "+
 			"nothing was sent, so try again later", unreachable, items[0].name, s.Who(s.To))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, client.ErrTooLarge):
 		return fmt.Errorf("%s, and %s cannot be queued offline; nothing was sent, so try again later", unreachable, items[0].name)

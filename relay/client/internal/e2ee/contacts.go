@@ -47,7 +47,8 @@ func IsCardError(err error) bool {
 var ErrNoCard = errors.New("client: the relay has no card")
 
 // ErrLegacyRecipient is the ErrNoCard of a contact that uses only handshake v1.
-var ErrLegacyRecipient = fmt.Errorf("%w for the recipient, and reports that it uses MERK-BREP, which cannot read sealed messages; "+
+var ErrLegacyRecipient = fmt.Errorf("%w for the recipient, and reports that it uses MERK-BREP, "+
+	"which cannot read sealed messages; "+
 	"give its X25519 key in Config.Contacts, or send with the option Signed, which does not encrypt", ErrNoCard)
 
 const (

@@ -19,7 +19,7 @@ type class uint8
 
 const (
 	letters   class = iota
-	resealed        // each has a lane of its own, since it replaces an unreadable copy, and so may make the room that others wait for
+	resealed        // each has its own lane, since replacing an unreadable copy may make the room that others wait for
 	transient       // publications, controls, and the parts of files, which have their own flow control
 	ephemeral       // letters that are of no use later
 )

@@ -10,7 +10,11 @@ import type { GroupName } from './name.js';
 
 export interface MailerOptions {
   /** Queues a content, sealed. With `toIdentity` it needs no card. */
-  send(to: Key, content: Content, how: { id?: Bytes | undefined; toIdentity?: boolean; expendable?: boolean; quiet: boolean }): Promise<unknown>;
+  send(
+    to: Key,
+    content: Content,
+    how: { id?: Bytes | undefined; toIdentity?: boolean; expendable?: boolean; quiet: boolean },
+  ): Promise<unknown>;
   /** Is pending while the session publishes its card. */
   login(): Promise<void> | undefined;
   expireCard(key: Key): Promise<void>;
@@ -39,7 +43,8 @@ export class Mailer {
     const { content, id } = encodeLetter(l, owner, address, hosted);
     if (l.kind === 'supply') await this.options.expireCard(l.peer); // it has probably lost the keys of its last one
     if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
-    const expendable = hosted && l.kind === 'rosterLetter'; // an admin might repair an emptied relay from an outdated roster, and lose later members
+    // An admin might repair an emptied relay from an outdated roster, and lose later members.
+    const expendable = hosted && l.kind === 'rosterLetter';
     await this.options.send(l.peer, content, { id, toIdentity: l.kind === 'evidence', expendable, quiet: !l.push });
   }
 

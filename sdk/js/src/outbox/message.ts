@@ -91,8 +91,8 @@ export interface Pending extends Traits {
 
 export function newPending(frame: Frame, traits: Traits): Pending {
   return {
-    frame, id: hex(frame.id), made: Date.now(), place: 0, stage: 'absent', transmissions: 0, status: 'queued', watchers: new Set(),
-    ...traits,
+    frame, id: hex(frame.id), made: Date.now(), place: 0, stage: 'absent', transmissions: 0, status: 'queued',
+    watchers: new Set(), ...traits,
   };
 }
 

@@ -53,7 +53,9 @@ export class Refusals {
   }
 
   private isTemporary({ frame }: Pending, { code }: SottoError): boolean {
-    if (code === 'not-in-room' && frame.type === Type.roomSend) return this.options.isRestoring(decodePublication(frame.payload).name);
+    if (code === 'not-in-room' && frame.type === Type.roomSend) {
+      return this.options.isRestoring(decodePublication(frame.payload).name);
+    }
     return code === 'internal' || code === 'overloaded' || code === 'going-away' || code === 'rate-limited';
   }
 

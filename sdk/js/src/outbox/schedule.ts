@@ -25,7 +25,7 @@ export class Schedule {
   /** `onRoom` is called when `pending` has become less. */
   constructor(private readonly onRoom: () => void) {}
 
-  /** Returns a lane, which is made if need be. Each time that the lanes have doubled, those with nothing to tell are forgotten. */
+  /** Returns a lane, which is made if need be. Whenever the number of lanes has doubled, the idle ones are forgotten. */
   lane(name: string): Lane<Pending> {
     const known = this.lanes.get(name);
     if (known !== undefined) return known;

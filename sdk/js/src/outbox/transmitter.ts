@@ -23,7 +23,10 @@ import type { Session } from '../session/session.js';
 
 export const maxBuffered = 1 << 20; // in the socket
 
-/** A relay stores a message that is unacknowledged for 10 s. After so many ms with only `handed`, its recipient is a legacy client. */
+/**
+ * A relay stores a message that is unacknowledged for 10 s. After so many ms with only `handed`, its recipient is a legacy
+ * client.
+ */
 const quietTime = 15_000;
 
 export interface TransmitterOptions {
@@ -47,8 +50,12 @@ export class Transmitter {
 
   /** Takes the session's answer to `capabilities`. */
   adopt(answer: Answer): void {
-    const limit = (name: string, otherwise: number): number => (Number.isFinite(limitOf(answer, name)) ? limitOf(answer, name) : otherwise);
-    this.options.admission.quota = { messages: limit('inbox_sender_messages', 1000), bytes: limit('inbox_sender_bytes', 32 << 20) };
+    const limit = (name: string, otherwise: number): number =>
+      Number.isFinite(limitOf(answer, name)) ? limitOf(answer, name) : otherwise;
+    this.options.admission.quota = {
+      messages: limit('inbox_sender_messages', 1000),
+      bytes: limit('inbox_sender_bytes', 32 << 20),
+    };
     this.setCapabilities?.(answer);
   }
 
@@ -75,7 +82,8 @@ export class Transmitter {
         outbox.settle(p);
         continue;
       }
-      const hasLifetime = p.deadline !== undefined && isLasting(p.frame) && takesLifetimes(await untilAborted(capabilities, signal));
+      const hasLifetime =
+        p.deadline !== undefined && isLasting(p.frame) && takesLifetimes(await untilAborted(capabilities, signal));
       if (hasLifetime) await pacer.wait(1, signal);
       await pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
       while (session.buffered > maxBuffered) await sleep(20, signal);
@@ -143,7 +151,9 @@ export class Transmitter {
     }
     if (r.code !== undefined) return this.refuse(p, refusal(r.code, r.reason ?? ''), (f.flags & Flag.outOfTurn) !== 0);
     refusals.accepted(p);
-    if (r.status !== ReceiptStatus.acknowledged) return this.confirm(p, r.status === ReceiptStatus.handed ? 'handed' : 'stored', session);
+    if (r.status !== ReceiptStatus.acknowledged) {
+      return this.confirm(p, r.status === ReceiptStatus.handed ? 'handed' : 'stored', session);
+    }
     const signed = ackToSign(this.options.identity.public, r.id);
     if (!equal(p.frame.payload.subarray(0, 32), r.recipient!) || !(await isSigned(r.recipient!, signed, r.signature!))) {
       throw new SottoError('bad-signature', 'the acknowledgement is not signed by the recipient');
@@ -170,7 +180,8 @@ export class Transmitter {
     const { backlog } = p.lane!;
     const isSealed = p.frame.type === Type.sealed;
     if (p.kind === 'letter' && p.status === 'queued') backlog.add(p.id, sizeOf(p.frame), status === 'handed', admission.quota);
-    if (status === 'handed' && isSealed) backlog.notePresence(false); // only a recipient that acknowledges is handed such a letter
+    // Only a recipient that acknowledges is handed such a letter.
+    if (status === 'handed' && isSealed) backlog.notePresence(false);
     outbox.advance(p, status);
     if (!isLasting(p.frame) || (status === 'stored' && p.expendable)) outbox.settle(p);
     else if (status === 'stored' && session.relay.durable) outbox.park(p); // a relay without a disk may lose it
@@ -213,7 +224,7 @@ function whyUnsendable({ type, flags, payload }: Frame, session: Session, limit:
   return new SottoError('legacy-session', `${rule}; use a sotto relay`);
 }
 
-/** Reports whether a relay has accepted a letter before, and its recipient may be a legacy client, which would not notice that. */
+/** Reports whether a relay has accepted a letter before, and its recipient may be a legacy client, which keeps repeats. */
 function mayBeDuplicate({ frame, kind, status, wasRefused, lane }: Pending): boolean {
   return status !== 'queued' && kind === 'letter' && frame.type !== Type.sealed && !wasRefused && !lane!.backlog.acknowledges;
 }
