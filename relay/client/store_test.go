@@ -361,7 +361,7 @@ func TestConcurrently(t *testing.T) {
 		var mu sync.Mutex
 		running := make(map[crypto.PublicKey]bool)
 		want := make(map[crypto.PublicKey]int)
-		most, total := 0, 0
+		most, started, total := 0, 0, 0
 		stop := errors.New("enough")
 		handle := func(fail int) error {
 			return b.Handle(t.Context(), func(ctx context.Context, l *Letter) error {
@@ -370,8 +370,10 @@ func TestConcurrently(t *testing.T) {
 				running[l.From] = true
 				most = max(most, len(running))
 				assert.Equal(t, strconv.Itoa(want[l.From]), l.Text())
+				started++
+				work := time.Second + time.Duration(started) // no other handler ends at the same time as the failing one
 				mu.Unlock()
-				time.Sleep(time.Second)
+				time.Sleep(work)
 				mu.Lock()
 				defer mu.Unlock()
 				delete(running, l.From)
