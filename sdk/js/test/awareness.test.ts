@@ -95,9 +95,8 @@ test('documents in many groups take about one subscription for each group', asyn
   for (let i = 0; i < 6; i++) {
     const ann = { ...w.ann, group: await w.ann.client.createGroup() };
     const [mine, again] = [shareMany(t, ann, 3), shareMany(t, ann, 3)];
-    await exchange(mine[2]!, again[2]!);
+    await exchange(mine[2]!, again[2]!).finally(() => assert.deepEqual(w.ann.errors, []));
   }
-  assert.deepEqual(w.ann.errors, []);
 });
 
 test('only a few publications are under way at a time, and none before the document is read', async (t) => {
