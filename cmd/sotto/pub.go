@@ -27,7 +27,7 @@ func pubCommand() *cli.Command {
 		Flags: clientFlags(
 			messageFlag().IgnoreEnvWith("lines", "clear-retained"),
 			cli.Bool("lines", "publish each line of standard input as a message of its own"),
-			cli.Bool("retain", "make the message the topic's retained value; an empty TEXT clears it"),
+			cli.Bool("retain", "make the message the topic's retained value"),
 			cli.Bool("clear-retained", "clear the topic's retained value").Rare(),
 			timeoutFlag(),
 		),
@@ -62,7 +62,7 @@ func parsePub(cmd *cli.Context) (*mail.PubOptions, error) {
 		if o.Text != nil {
 			return nil, errors.New("--clear-retained takes no text")
 		}
-		o.Text, o.Retain = new(string), true
+		o.Text, o.Retain, o.Clear = new(string), true, true
 	}
 	if o.Lines && o.Text != nil {
 		if cmd.Given("lines") {

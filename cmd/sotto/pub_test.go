@@ -80,15 +80,14 @@ func TestPublishAndSubscribe(t *testing.T) {
 	assert.Empty(t, all[3].Text)
 
 	t.Run("clear", func(t *testing.T) {
-		for _, args := range [][]string{{"--clear-retained", "home/attic"}, {"--retain", "home/attic", ""}} {
-			require.Zero(t, pub("", "--retain", "home/attic", "value").code)
-			assert.Equal(t, "home/attic: cleared\n", pub("", args...).out)
-			require.Zero(t, pub("", "--retain", "home/z", "last").code)
-			s := sub("home/#", "--count", "1")
-			assert.Zero(t, <-s.done)
-			s.done <- 0
-			assert.Contains(t, s.out.String(), "home/z: last")
-		}
+		require.Zero(t, pub("", "--retain", "home/attic", "value").code)
+		assert.Contains(t, pub("", "--retain", "home/attic", "").errOut, "use --clear-retained")
+		assert.Equal(t, "home/attic: cleared\n", pub("", "--clear-retained", "home/attic").out)
+		require.Zero(t, pub("", "--retain", "home/z", "last").code)
+		s := sub("home/#", "--count", "1")
+		assert.Zero(t, <-s.done)
+		s.done <- 0
+		assert.Contains(t, s.out.String(), "home/z: last")
 	})
 	t.Run("json", func(t *testing.T) {
 		got := pub("", "--json", "--retain", "home/x", "value")

@@ -19,6 +19,7 @@ type PubOptions struct {
 	Text    *string // if nil, it is read from standard input
 	Lines   bool    // publish each line of standard input
 	Retain  bool
+	Clear   bool // retain an empty Text, which clears the value
 	JSON    bool
 	Timeout time.Duration
 }
@@ -28,7 +29,6 @@ func Publish(ctx context.Context, o *PubOptions) error {
 	if o.Lines {
 		return o.runLines(ctx)
 	}
-	mayClear := o.Retain && o.Text != nil // standard input is also empty when the command before a pipe has failed
 	if o.Text == nil {
 		text, err := o.Console.ReadStdin(ctx)
 		if err != nil {
@@ -38,7 +38,7 @@ func Publish(ctx context.Context, o *PubOptions) error {
 	} else if *o.Text != "" {
 		defer o.Console.WarnOfUnreadInput("to publish it, leave the text out", false)
 	}
-	if *o.Text == "" && !mayClear {
+	if *o.Text == "" && !o.Clear { // the command that should have produced the text may have failed
 		return errors.New("the text is empty, and nothing was published: to clear the retained value, use --clear-retained")
 	}
 	var options []client.SendOption
@@ -60,7 +60,7 @@ func Publish(ctx context.Context, o *PubOptions) error {
 func (o *PubOptions) print(r client.Receipt, size int) error {
 	did := "published"
 	switch {
-	case o.Retain && size == 0:
+	case o.Clear:
 		did = "cleared"
 	case o.Retain:
 		did = "published and retained"
