@@ -33,6 +33,8 @@ func (c hostConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx
 
 func (c hostConn) ClaimRole() error { return c.server.backend.claims.claimRole(c.port()) }
 
+func (c hostConn) MaySendTo(to Address) bool { return c.identity.maySendTo(to) }
+
 func (c hostConn) Permissions() (read, write bool) {
 	permit := c.auth.current()
 	if permit.Logs != nil {

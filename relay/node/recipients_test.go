@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/history"
 	"github.com/sotto-relay/sotto/relay/client/pairing"
 )
 
@@ -67,6 +68,23 @@ func TestRecipientsCoverLettersAndChannels(t *testing.T) {
 		}
 		requireRecipientDenied(t, dial(bob))
 		require.NoError(t, dial(ann))
+	})
+}
+
+func TestRecipientsCoverTheMembersOfGroups(t *testing.T) {
+	withRestrictedGuest(t, func(t *testing.T, guest, ann, bob *client.Client) {
+		ctx := testContext(t)
+		group, err := guest.NewGroup(ctx)
+		require.NoError(t, err)
+		_, err = history.Open(ctx, group, "chat", nil)
+		require.NoError(t, err)
+
+		err = group.Add(ctx, bob.Key())
+		requireRecipientDenied(t, err)
+		assert.ErrorContains(t, err, "does not list in recipients")
+		require.NoError(t, group.Add(ctx, ann.Key()), "the refusal leaves the group usable")
+		assert.Contains(t, group.Members(), ann.Key())
+		assert.NotContains(t, group.Members(), bob.Key())
 	})
 }
 

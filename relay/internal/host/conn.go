@@ -22,6 +22,9 @@ type Conn interface {
 	Permissions() (read, write bool)
 	FilePermissions() (read, write bool)
 
+	// MaySendTo reports whether the session's relay.Permit.Recipients allow a recipient.
+	MaySendTo(inbox.Address) bool
+
 	// AdmitGuests lets the session's claim succeed for a guest, or for an applicant or a new device, whom the dialect must
 	// then restrict. It may be called only before the claim.
 	AdmitGuests(Pass)

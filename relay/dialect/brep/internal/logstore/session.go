@@ -246,6 +246,8 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 			return errNotSuccessor
 		case old != nil && r.DemotesWithinEpoch(&old.Roster):
 			return errDemotion
+		case addsUnlisted(r, old, s.key, s.conn.MaySendTo):
+			return errUnlisted
 		case old != nil:
 			oldSize, oldExpiry = old.size, old.expires
 			if len(r.Members) < len(old.Members) {
