@@ -41,7 +41,8 @@ func newEntrances(c *Config, srv *relay.Server, h *health) *entrances {
 	e := &entrances{config: c, srv: srv, health: h, hints: hints, mailbox: newTrackedRoute(handler)}
 	if c.PublicFileLinks {
 		host.OfServer(srv).Files.Outsiders.Served = true
-		e.files = newTrackedRoute(publicfiles.New(srv, c.Identity.Public(), c.TrustedProxies))
+		origins := httpconn.NewOrigins(c.Origins, c.Logger)
+		e.files = newTrackedRoute(publicfiles.New(srv, c.Identity.Public(), c.TrustedProxies, origins))
 	}
 	return e
 }

@@ -28,7 +28,7 @@ func (c *Config) derive(listeners []*listener) {
 	c.Brep.SealedOnly, c.Brep.Advertise, c.Brep.Keepalive = c.SealedOnly, c.Advertise, c.Keepalive
 	c.Brep.Logs = !c.NoLogs
 	c.JSON.Identity, c.JSON.Version = c.Identity, c.Version
-	c.Mailbox.Relay, c.Mailbox.TrustedProxies = &key, c.TrustedProxies
+	c.Mailbox.Relay, c.Mailbox.TrustedProxies, c.Mailbox.Origins = &key, c.TrustedProxies, c.Origins
 	c.UDP.MaxDatagram = c.JSON.DatagramBytes
 	if i := slices.IndexFunc(listeners, (*listener).isSTUN); i >= 0 {
 		c.Brep.STUNPort, c.Limits = uint16(listeners[i].addr().(*net.TCPAddr).Port), withSTUNLimits(c.Limits)

@@ -56,33 +56,44 @@ func TestHiddenConnectionIsLoggedOnce(t *testing.T) {
 	assert.Contains(t, log.String(), "Unwrap")
 }
 
-func TestCookieFromAnotherSiteIsLoggedOnce(t *testing.T) {
+func TestPageOfAnotherHostMayNotUseACookie(t *testing.T) {
+	const other, login = "https://other.example", "session=secret"
 	for name, c := range map[string]struct {
-		origins        []string
-		origin, cookie string
-		warnings       int
+		origins                   []string
+		origin, cookie, forwarded string
+		refused                   bool
 	}{
-		"another site":      {nil, "https://other.example", "session=secret", 1},
-		"a sandboxed frame": {nil, "null", "session=secret", 1},
-		"no cookie":         {nil, "https://other.example", "", 0},
-		"another port":      {nil, "http://127.0.0.1:3000", "session=secret", 0},
-		"a program":         {nil, "", "session=secret", 0},
-		"a listed site":     {[]string{"https://other.example"}, "https://other.example", "session=secret", 0},
+		"another site":          {origin: other, cookie: login, refused: true},
+		"a sandboxed frame":     {origin: "null", cookie: login, refused: true},
+		"an unlisted site":      {origins: []string{"https://app.example"}, origin: other, cookie: login, refused: true},
+		"another proxied host":  {origin: other, cookie: login, forwarded: "app.other.example", refused: true},
+		"no cookie":             {origin: other},
+		"another port":          {origin: "http://127.0.0.1:3000", cookie: login},
+		"a program":             {cookie: login},
+		"a listed site":         {origins: []string{other}, origin: other, cookie: login},
+		"all sites":             {origins: []string{"*"}, origin: "null", cookie: login},
+		"the host behind proxy": {origin: other, cookie: login, forwarded: "inner.example, Other.example:443"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
 			accepted := make(chan transport.Conn, 1)
 			accept := transport.HandlerFunc(func(conn transport.Conn) { accepted <- conn })
 			url := serve(t, false, nil, Handler(accept, &Options{Origins: c.origins, Logger: slog.New(slog.NewTextHandler(&log, nil))}))
-			header := http.Header{"Cookie": {c.cookie}, "Origin": {c.origin}}
-			for range 2 {
-				conn, err := Dialer(url, &DialOptions{Header: header})(t.Context())
-				require.NoError(t, err)
-				closeAtOnce.HandleConn(<-accepted)
-				closeAtOnce.HandleConn(conn)
+			header := http.Header{"Cookie": {c.cookie}, "X-Forwarded-Host": {c.forwarded}}
+			if c.origin != "" {
+				header.Set("Origin", c.origin)
 			}
-			assert.Equal(t, c.warnings, strings.Count(log.String(), "--origin"))
-			assert.NotContains(t, log.String(), "secret")
+			conn, err := Dialer(url, &DialOptions{Header: header})(t.Context())
+			if c.refused {
+				require.ErrorContains(t, err, "403")
+				assert.Contains(t, log.String(), "--origin")
+				assert.NotContains(t, log.String(), "secret")
+				return
+			}
+			require.NoError(t, err)
+			closeAtOnce.HandleConn(<-accepted)
+			closeAtOnce.HandleConn(conn)
+			assert.Empty(t, log.String())
 		})
 	}
 }

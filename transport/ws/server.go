@@ -7,8 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
-	"strings"
 	"sync"
 
 	"github.com/gorilla/websocket"
@@ -26,10 +24,11 @@ type Options struct {
 	// Origins, if not empty, are the origins that browsers may connect from, as
 	// "https://example.org" or "http://example.org:8080". They match the
 	// Origin header by scheme, host (in any case) and port. One without a scheme
-	// matches none, and there are no wildcards. A request without the header, as
-	// programs send it, is let in: it is not a browser's.
+	// matches none. "*" matches all, and there are no other wildcards. A request
+	// without the header, as programs send it, is let in: it is not a browser's.
 	//
-	// Set it if cookies authenticate connections, or any site could connect in a user's name.
+	// If it is empty, any page may connect without cookies. With a cookie, which may be a login,
+	// the page's host must be that of the Host or X-Forwarded-Host header. Others get status 403.
 	Origins []string
 
 	// Subprotocols lists the server's subprotocols in order of preference. The first
@@ -42,8 +41,8 @@ type Options struct {
 	// the header means nothing. No other header of the kind is looked at.
 	TrustedProxies []netip.Prefix
 
-	// Logger is told once if HTTP middleware prevents upgrades, and once if a page of another host
-	// connects with a cookie while Origins is empty. If nil, [slog.Default] is used.
+	// Logger is told once if HTTP middleware prevents upgrades, and once a minute if a page is
+	// refused because of its cookie. If nil, [slog.Default] is used.
 	Logger *slog.Logger
 }
 
@@ -79,14 +78,7 @@ func Handler(h transport.Handler, o *Options) http.Handler {
 		Subprotocols:    o.Subprotocols,
 		CheckOrigin:     func(*http.Request) bool { return true }, // done before
 	}
-	if len(o.Origins) > 0 {
-		s.origins = make(map[string]bool)
-		for _, origin := range o.Origins {
-			if o, ok := normalOrigin(origin); ok {
-				s.origins[o] = true
-			}
-		}
-	}
+	s.origins = httpconn.NewOrigins(o.Origins, o.Logger)
 	return s
 }
 
@@ -94,12 +86,12 @@ type server struct {
 	handler  transport.Handler
 	options  ConnOptions
 	upgrader websocket.Upgrader
-	origins  map[string]bool // nil: any
+	origins  *httpconn.Origins
 	trusted  []netip.Prefix
 	pools    stream.Pools
 
-	log                     *slog.Logger // may be nil
-	logHidden, logCrossSite sync.Once
+	log       *slog.Logger // may be nil
+	logHidden sync.Once
 }
 
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -107,8 +99,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "a WebSocket needs HTTP/1.1", http.StatusHTTPVersionNotSupported)
 		return
 	}
-	if status := s.checkOrigin(r.Header["Origin"]); status != http.StatusOK {
-		http.Error(w, "origin not allowed", status)
+	if status, reason := s.checkOrigin(r); status != http.StatusOK {
+		http.Error(w, reason, status)
 		return
 	}
 	if a, ok := s.handler.(transport.Admitter); ok {
@@ -137,13 +129,6 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the client was answered
 	}
-	if s.origins == nil && hasCrossSiteCookie(r) {
-		s.logCrossSite.Do(func() {
-			cmp.Or(s.log, slog.Default()).Warn("ws: a page of another host has connected with a cookie, so any site could use a "+
-				"login by cookie; list your own pages in Origins, or with sotto serve --origin",
-				"origin", fmt.Sprintf("%.256s", r.Header.Get("Origin")))
-		})
-	}
 	c := newConn(held.conn.Conn, false, &s.options, &s.pools, nil)
 	c.writeFirst(held.conn.written)
 	c.proto = g.Subprotocol()
@@ -163,45 +148,14 @@ func peerAddr(r *http.Request) net.Addr {
 	return net.TCPAddrFromAddrPort(a)
 }
 
-func (s *server) checkOrigin(values []string) (status int) {
-	switch {
+func (s *server) checkOrigin(r *http.Request) (status int, reason string) {
+	switch values := r.Header["Origin"]; {
 	case len(values) > 1:
-		return http.StatusBadRequest
-	case len(values) == 0 || s.origins == nil:
-		return http.StatusOK
+		return http.StatusBadRequest, "origin not allowed"
+	case !s.origins.AdmitCookie(r):
+		return http.StatusForbidden, httpconn.ForeignCookie
+	case len(values) == 1 && s.origins.Excludes(values[0]):
+		return http.StatusForbidden, "origin not allowed"
 	}
-	if o, ok := normalOrigin(values[0]); !ok || !s.origins[o] {
-		return http.StatusForbidden
-	}
-	return http.StatusOK
-}
-
-// hasCrossSiteCookie reports whether a browser has sent a cookie for a page of another host. Cookies ignore ports.
-func hasCrossSiteCookie(r *http.Request) bool {
-	origin := r.Header.Get("Origin")
-	if origin == "" || r.Header.Get("Cookie") == "" {
-		return false
-	}
-	page, err := url.Parse(origin)
-	own := url.URL{Host: r.Host}
-	return err != nil || !strings.EqualFold(page.Hostname(), own.Hostname())
-}
-
-// normalOrigin returns an origin (RFC 6454, section 6.2) in lower case with its
-// port.
-func normalOrigin(s string) (string, bool) {
-	u, err := url.Parse(s)
-	if err != nil || u.Hostname() == "" || u.User != nil || u.Path != "" || u.RawQuery != "" || u.Fragment != "" {
-		return "", false
-	}
-	port := u.Port()
-	if port == "" {
-		switch u.Scheme {
-		case "http":
-			port = "80"
-		case "https":
-			port = "443"
-		}
-	}
-	return u.Scheme + "://" + strings.ToLower(u.Hostname()) + ":" + port, true
+	return http.StatusOK, ""
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/transport"
@@ -28,6 +29,10 @@ type Options struct {
 
 	// TrustedProxies lists the proxies whose X-Forwarded-For header is used, as in ws.Options.
 	TrustedProxies []netip.Prefix
+
+	// Origins lists the pages of other hosts whose requests may have cookies, in the form of ws.Options.
+	// Any page may send requests without cookies.
+	Origins []string
 
 	Window  time.Duration // how far a timestamp may be from the relay's clock (5 min)
 	PerKey  int           // timestamps and nonces remembered per key (16,384, which is the maximum)
@@ -94,6 +99,7 @@ func Handler(srv *relay.Server, contacts Contacts, o *Options) http.Handler {
 	if h.log == nil {
 		h.log = slog.Default()
 	}
+	h.origins = httpconn.NewOrigins(h.Origins, h.log)
 	h.sources = newSources(h.limits.MessageRate, h.limits.MessageBurst)
 	h.bodies.all, h.bodies.each = h.BodyBytes, h.BodyBytes/4
 	h.waiting.all, h.waiting.each = int64(h.Waiting), int64(h.WaitingKey)
@@ -120,6 +126,7 @@ type handler struct {
 	srv          *relay.Server
 	contacts     Contacts
 	log          *slog.Logger
+	origins      *httpconn.Origins
 	admitter     transport.Admitter
 	limits       relay.DialectLimits
 	writeTimeout time.Duration
@@ -149,7 +156,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
-	// Any page may ask: nothing is granted to a browser but what is signed.
+	// Any page may ask without cookies: nothing is then granted to a browser but what is signed.
 	header.Set("Access-Control-Allow-Origin", "*")
 	header.Set("Access-Control-Expose-Headers", "Date, Retry-After")
 
@@ -178,6 +185,8 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	case r.Method != route.method, r.Method == http.MethodGet && r.ContentLength != 0:
 		header.Set("Allow", route.method+", OPTIONS")
 		return refuse(http.StatusMethodNotAllowed, "the method here is "+route.method+"; a GET has no body")
+	case !h.origins.AdmitCookie(r):
+		return refuse(http.StatusForbidden, httpconn.ForeignCookie)
 	}
 	remote := h.remote(r)
 	if err := h.ready(r.Context()); err != nil {

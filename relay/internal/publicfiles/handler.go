@@ -48,6 +48,8 @@ var (
 	errRange = &relay.Refusal{Code: relay.CodeMalformed, Reason: "offset and length must be numbers that lie within the file"}
 	errToken = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the body must be the file's token, as 32 hexadecimal digits"}
 	errStore = &relay.Refusal{Code: relay.CodeInternal, Reason: "the relay cannot access its file store; try again later"}
+
+	errCookie = &relay.Refusal{Code: relay.CodeDenied, Reason: httpconn.ForeignCookie}
 )
 
 // A Handler answers the requests for which [Matches] is true. It is safe for concurrent use.
@@ -55,15 +57,16 @@ type Handler struct {
 	files   *host.Files
 	relay   crypto.PublicKey
 	proxies []netip.Prefix
+	origins *httpconn.Origins
 	shares  shares
 	total   pacer
 }
 
 // New returns the handler of a server that stores files. The proxies may report the addresses of their clients.
-func New(server *relay.Server, key crypto.PublicKey, proxies []netip.Prefix) *Handler {
+func New(server *relay.Server, key crypto.PublicKey, proxies []netip.Prefix, origins *httpconn.Origins) *Handler {
 	files := host.OfServer(server).Files
 	return &Handler{
-		files: files, relay: key, proxies: proxies,
+		files: files, relay: key, proxies: proxies, origins: origins,
 		shares: shares{sourceRate: files.Outsiders.SourceRate, sources: make(map[netip.Prefix]*share)},
 		total:  newPacer(files.Outsiders.TotalRate),
 	}
@@ -110,6 +113,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serve answers a request, unless it returns an error.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
+	if !h.origins.AdmitCookie(r) { // the policy may go by a login
+		return errCookie
+	}
 	ctx, outsiders, remote := r.Context(), h.files.Outsiders, h.remoteOf(r)
 	source := relay.Source(remote)
 	if err := outsiders.CheckSource(source); err != nil {
