@@ -60,6 +60,10 @@ const FeatureMeshChannels uint32 = 1 << 3
 // one. FeatureSecondary is then set too.
 const FeatureStandby uint32 = 1 << 4
 
+// FeatureMeshTimes is a feature bit of the confirmation: the relay keeps the time of mail that it fetches from
+// other relays (spec mesh.md, "The time of moved mail").
+const FeatureMeshTimes uint32 = 1 << 5
+
 // A challenge is the 32 random bytes that start an exchange. It is public once
 // it has been sent.
 type challenge [challengeSize]byte

@@ -55,6 +55,8 @@ func (s *session) receiveOther(ctx context.Context, f frame.Brep, msg []byte, no
 		err = s.in.HandleMessage(&f, msg, now)
 	case f.Type == frame.TypeReceipt:
 		err = s.out.HandleReceipt(f.Payload, now)
+	case f.Type == frame.TypeWaited && !s.in.AwaitsEntry(): // any further ones count towards a flood
+		err = s.in.HandleWaited(f.Payload)
 	case f.Type == frame.TypeEntry:
 		err = s.in.HandleEntry(f.Payload, now)
 	case f.Type == frame.TypeDone:

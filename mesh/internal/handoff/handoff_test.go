@@ -174,7 +174,7 @@ func TestTransfer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
 				to := locate.AddressOf(r.bob.Public())
-				e := &inbox.Entry{To: to, Form: frame.FormExtended, Data: r.message(1).Append(nil)}
+				e := &inbox.Entry{Stored: time.Now(), To: to, Form: frame.FormExtended, Data: r.message(1).Append(nil)}
 				r.inbox.Put(t.Context(), e, inbox.Quota{}, func(inbox.Result) {})
 				synctest.Wait()
 				r.Do(func() { r.Lender.Stored(r.bob.Public(), time.Now()) })
@@ -203,7 +203,9 @@ func TestTransfer(t *testing.T) {
 func (r *rig) storeThree() []byte {
 	for id := range byte(3) {
 		f := r.message(1 + id)
-		e := &inbox.Entry{To: locate.AddressOf(r.bob.Public()), ID: f.ID, Form: frame.FormExtended, Data: f.Append(nil)}
+		e := &inbox.Entry{
+			To: locate.AddressOf(r.bob.Public()), ID: f.ID, Form: frame.FormExtended, Data: f.Append(nil), Stored: time.Now(),
+		}
 		r.inbox.Put(r.t.Context(), e, inbox.Quota{}, func(inbox.Result) {})
 	}
 	synctest.Wait()

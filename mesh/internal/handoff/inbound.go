@@ -30,6 +30,7 @@ type Inbound struct {
 	replies  *ReplyRoutes
 	fetcher  *Fetcher
 	barriers barriers
+	accepted time.Time // of the next entry, or zero
 }
 
 // HandleMessage handles a message for a client of this relay. msg is the encoding of f.
@@ -173,9 +174,20 @@ func (in *Inbound) messageSettled(key deliveryKey, o relay.Outcome) {
 
 const unaskedMail = "mail that nobody asked for"
 
+// HandleWaited handles WAITED: when the message in the next ENTRY was first accepted.
+func (in *Inbound) HandleWaited(payload []byte) (err error) {
+	in.accepted, err = linkframe.DecodeWaited(payload)
+	return err
+}
+
+// AwaitsEntry reports whether WAITED has come, and its ENTRY has not.
+func (in *Inbound) AwaitsEntry() bool { return !in.accepted.IsZero() }
+
 // HandleEntry handles ENTRY: a message that the other relay has stored for a client that is now
 // here. It is answered with DONE once it is in our inbox.
 func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
+	accepted := in.accepted
+	in.accepted = time.Time{}
 	e, err := linkframe.DecodeEntry(payload)
 	if err != nil {
 		return err
@@ -193,6 +205,7 @@ func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
 	}
 	key, m := deliveryOf(&f), messageOf(&f, e.Frame)
 	m.Note = binary.BigEndian.AppendUint64(f.Sender[:], e.Number)
+	m.Accepted = accepted
 	if !e.Expires.IsZero() {
 		m.TTL = e.Expires.Sub(now)
 	}

@@ -27,6 +27,10 @@ const (
 	maxLeases      = 64
 
 	maxLeasedOnLink = 8 << 20 // bytes
+
+	// maxRedated is the greatest age of an entry that moves to a relay which gives it a new time. A client finds derived keys
+	// by that time, and tries those of at least 37 days before.
+	maxRedated = 30 * 24 * time.Hour
 )
 
 // A transfer moves a client's mail to the relay where the client is. Each entry is leased, sent,
@@ -167,6 +171,9 @@ func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err er
 		if t.attempts[e.Seq] >= MaxAttempts || atHopLimit(e.Flags) || len(e.Data) < frame.BrepHeaderSize || len(e.Data) > peering.MaxMessage {
 			continue
 		}
+		if !t.leases.link.KeepsTimes && now.Sub(e.Stored) > maxRedated {
+			continue
+		}
 		if t.cfg.Server.Wanted(e) {
 			lastWanted = e
 			continue // the transfer is resumed if that session skips it, or ends
@@ -216,6 +223,9 @@ func (t *transfer) send(e *inbox.Entry, now time.Time) (sent bool, err error) {
 	}
 	entry := linkframe.Entry{Number: t.leases.add(t, e, now).number, Expires: e.Expires, Frame: withHeader(e.Data, flags+oneHop, id)}
 	l.Touch(now)
+	if l.KeepsTimes {
+		l.Send(frame.TypeWaited, linkframe.AppendWaited(nil, e.Stored))
+	}
 	l.Send(frame.TypeEntry, entry.Append(nil))
 	return true, nil
 }

@@ -52,6 +52,7 @@ var (
 	errAt          = malformed("AT does not match its length fields")
 	errFetch       = malformed("FETCH is longer or shorter than it should be")
 	errEntry       = malformed("ENTRY is too short or has an invalid expiry time")
+	errWaited      = malformed("WAITED does not have a valid time")
 	errEntries     = malformed("DONE is empty or truncated")
 	errLinkReceipt = malformed("RECEIPT of a relay is too short")
 )
@@ -202,6 +203,23 @@ func DecodeEntry(b []byte) (Entry, error) {
 		e.Expires = time.UnixMilli(int64(ms))
 	}
 	return e, nil
+}
+
+// AppendWaited appends the payload of WAITED for a time to dst and returns the extended slice.
+func AppendWaited(dst []byte, accepted time.Time) []byte {
+	return binary.BigEndian.AppendUint64(dst, uint64(max(1, accepted.UnixMilli())))
+}
+
+// DecodeWaited decodes the payload of WAITED.
+func DecodeWaited(b []byte) (time.Time, error) {
+	if len(b) != 8 {
+		return time.Time{}, errWaited
+	}
+	ms := int64(binary.BigEndian.Uint64(b))
+	if ms <= 0 {
+		return time.Time{}, errWaited
+	}
+	return time.UnixMilli(ms), nil
 }
 
 // AppendEntryNumbers appends the payload of DONE for entries to dst and returns the

@@ -40,6 +40,7 @@ var meshCodecs = map[string]codec{
 	"AT":      again(DecodeAt, func(v *At) []byte { return v.Append(nil) }),
 	"FETCH":   again(DecodeFetch, func(v *Fetch) []byte { return v.Append(nil) }),
 	"ENTRY":   again(DecodeEntry, func(v *Entry) []byte { return v.Append(nil) }),
+	"WAITED":  again(DecodeWaited, func(v *time.Time) []byte { return AppendWaited(nil, *v) }),
 	"RECEIPT": again(DecodeLinkReceipt, func(v *LinkReceipt) []byte { return v.Append(nil) }),
 	"DONE": func(b []byte) (all []byte, err error) {
 		for rest := b; ; {

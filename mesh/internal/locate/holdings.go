@@ -8,11 +8,15 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // prunedPerTick is how many clients are checked in each tick for whether they still have mail.
 const prunedPerTick = 20
+
+// renewTicks is the time after which mail is announced again, since it can wait for much longer than owners remember it.
+const renewTicks = uint64(holderTTL / 3 / peering.Tick)
 
 // Holdings holds the absent clients that have mail at this relay, and announces that mail.
 type Holdings struct {
@@ -89,6 +93,14 @@ func (h *Holdings) tell(to, client crypto.PublicKey, c *holding, now time.Time) 
 	case h.announcer.send(to, mailFrame(client, h.cfg.Self), now):
 		c.told[to] = true
 	}
+}
+
+// renew has all mail announced again.
+func (h *Holdings) renew() {
+	for _, c := range h.clients {
+		clear(c.told)
+	}
+	h.announcer.schedule()
 }
 
 // prune forgets some of the clients whose mail has expired or was removed.

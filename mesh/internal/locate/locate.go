@@ -109,6 +109,9 @@ func New(cfg *Config) *Parts {
 func (p *Parts) Tick(tick uint64, now time.Time) {
 	p.Announcer.tick(tick, now)
 	p.Holdings.prune()
+	if tick%renewTicks == 0 {
+		p.Holdings.renew()
+	}
 	if tick%30 == 0 {
 		p.Registry.sweep(now)
 		p.Cache.entries.Sweep(now)

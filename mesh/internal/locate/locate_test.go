@@ -135,6 +135,20 @@ func TestAnnouncementsAreRepeated(t *testing.T) {
 	assert.Equal(t, both, tick(), "to one that may have lost them")
 }
 
+func TestMailIsAnnouncedAgainBeforeOwnersForgetIt(t *testing.T) {
+	r := newRig(t)
+	owner := r.link(2).Key
+	r.Do(func() { r.Holdings.Add(meshtest.Key(1), time.Now()) })
+	require.Equal(t, []frame.Type{frame.TypeMail}, r.SentTypes(owner))
+	settled := time.Now().Add(time.Hour) // the owner has been linked for long
+	r.Do(func() {
+		for tick := range uint64(holderTTL / 2 / peering.Tick) {
+			r.Tick(tick+1, settled)
+		}
+	})
+	assert.Equal(t, []frame.Type{frame.TypeMail}, r.SentTypes(owner))
+}
+
 func TestAttachFetchesAnnouncedMail(t *testing.T) {
 	r := newRig(t)
 	holder := r.link(2)

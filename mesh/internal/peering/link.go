@@ -52,6 +52,7 @@ type LinkInfo struct {
 	OnDemand    bool // it is closed when it is no longer used
 	HasCards    bool // the other relay answers CARD_QUERY
 	HasChannels bool // see handshake.FeatureMeshChannels
+	KeepsTimes  bool // see handshake.FeatureMeshTimes
 
 	// AsDurable is set unless this relay's inbox survives a crash and the other's does not. Only
 	// then may stored messages move there, and may their senders be told "stored".

@@ -157,7 +157,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		m.CheckDialect(d.Identity.Public(), d.Advertise, d.SealedOnly)
 	}
 	if _, ok := d.Mesh.(cardMesh); ok {
-		cfg.Features |= handshake.FeatureMeshCards
+		cfg.Features |= handshake.FeatureMeshCards | handshake.FeatureMeshTimes // only package mesh has either
 	}
 	if _, ok := d.Mesh.(channelMesh); ok {
 		cfg.Features |= handshake.FeatureMeshChannels

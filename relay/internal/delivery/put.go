@@ -42,6 +42,7 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 	quota := rc.quotaFor(e.Message, e.origin.Quota.Quota)
 	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL)
 	done := r.reporting(entry, e.origin.Sender, p.done)
+	backdate(entry, e.Message)
 	rc.order.RLock()
 	r.puts.Put(r.config.Context, rc.storeFor(e.Message, r.config.Inbox, nil), entry, quota, done)
 	rc.order.RUnlock()
@@ -148,6 +149,13 @@ func (rc *recipient) newEntry(m *msg.Message, received, ttl time.Duration) *inbo
 		e.Expires = e.Stored.Add(ttl)
 	}
 	return e
+}
+
+// backdate gives the entry of moved mail its first time. It follows reporting, since pushes wait from the arrival.
+func backdate(e *inbox.Entry, m *msg.Message) {
+	if !m.Accepted.IsZero() && m.Accepted.Before(e.Stored) {
+		e.Stored = m.Accepted
+	}
 }
 
 // exceededLimit names the limits that may have made the inbox refuse or evict a message, if it did.

@@ -39,6 +39,7 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 		m.Turn.Decide(result.Err)
 		done(r.countPut(result, m.ID, origin.Sender))
 	})
+	backdate(entry, m)
 	r.puts.Put(r.config.Context, rc.storeFor(m, put, nil), entry, r.QuotaFor(m, origin.Quota.Quota), finish)
 }
 
