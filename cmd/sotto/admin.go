@@ -107,10 +107,15 @@ func adminCommand() *cli.Command {
 				Flags:  []cli.Flag{maxFlag},
 				Action: adminAction((*manage.Admin).ListInboxes),
 			}, {
-				Name: "purge", Summary: "delete the messages of a recipient", ArgsUsage: "TO",
+				Name: "purge", Summary: "delete the messages of a recipient, or all old ones", ArgsUsage: "TO",
 				Examples: []cli.Example{
 					{Comment: "Delete the messages for the user whose address is $KEY.", Line: `sotto admin inbox purge "brep:$KEY" --admin admin.sock`},
+					{
+						Comment: "Count the messages that have waited for two years.",
+						Line:    "sotto admin inbox purge all --before 2y --dry-run --admin admin.sock",
+					},
 				},
+				Flags:  ageFlags("the messages that were stored before"),
 				Action: adminAction((*manage.Admin).Purge),
 			}},
 		}, {
@@ -127,7 +132,7 @@ func adminCommand() *cli.Command {
 				Flags:  []cli.Flag{cli.String("by", "", "add up the logs by `WHAT`: owner or source"), maxFlag},
 				Action: adminAction((*manage.Admin).ListLogs),
 			}, {
-				Name: "erase", Summary: "delete a log, or those of a group, an owner or a source", ArgsUsage: "ID",
+				Name: "erase", Summary: "delete a log, those of a group, owner or source, or unused groups", ArgsUsage: "ID",
 				Examples: []cli.Example{
 					{Comment: "Delete all that one group has stored.", Line: "sotto admin logs erase 5f1c0a9e7b3d42c68a0e91d4b7f2c355 --admin admin.sock"},
 					{Comment: "Delete the logs that one address has filled.", Line: "sotto admin logs erase source:203.0.113.7 --admin admin.sock"},
@@ -135,6 +140,7 @@ func adminCommand() *cli.Command {
 				Description: "ID is as list prints it. That of a roster stands for the whole group, and begins those of\n" +
 					"its logs. owner:KEY stands for all groups of that key, and source:ADDRESS for the logs of\n" +
 					"which that address has written more than half. Members who still have the keys can start again, unless they are banned.",
+				Flags:  ageFlags("the groups that have had no entry and no removal since"),
 				Action: adminAction((*manage.Admin).EraseLog),
 			}},
 		}, {
@@ -190,14 +196,14 @@ func fileCommands(maxFlag cli.Flag) []*cli.Command {
 		Flags:  []cli.Flag{sinceFlag, maxFlag},
 		Action: adminAction((*manage.Admin).ListFiles),
 	}, {
-		Name: "erase", Summary: "erase one file, or the files of a key or a source", ArgsUsage: "WHAT",
+		Name: "erase", Summary: "erase one file, the files of a key or a source, or all old ones", ArgsUsage: "WHAT",
 		Examples: []cli.Example{
 			{Comment: "Erase what one address has uploaded.", Line: "sotto admin files erase source:203.0.113.7 --admin admin.sock"},
 		},
 		Description: "WHAT is a file's id from list, or its link or reference, whose secret is not passed to the relay.\n" +
 			"On a private relay, a KEY stands for all that it has uploaded; ban it first. On a public one,\n" +
 			"source:ADDRESS does, or a source as list prints it.",
-		Flags:  []cli.Flag{sinceFlag},
+		Flags:  append(ageFlags("the files that were uploaded before"), sinceFlag),
 		Action: adminAction((*manage.Admin).EraseFiles),
 	}}
 }
@@ -211,18 +217,27 @@ func recordCommands(maxFlag cli.Flag) []*cli.Command {
 		Flags:  []cli.Flag{maxFlag},
 		Action: adminAction((*manage.Admin).ListRecords),
 	}, {
-		Name: "erase", Summary: "erase the records of a source, or of all new keys", ArgsUsage: "ID",
+		Name: "erase", Summary: "erase the records of a source, or of all new or absent keys", ArgsUsage: "ID",
 		Examples: []cli.Example{
 			{
 				Comment: "Undo a flood from one network that began two hours ago.",
 				Line:    "sotto admin records erase source:2001:db8:7::/48 --since 2h --admin admin.sock",
 			},
 		},
-		Description: "ID is a source as list prints it, source:ADDRESS, or all, which requires --since. A device that\n" +
-			"has copies of erased records restores them at its next login, unless it is banned.",
-		Flags:  []cli.Flag{cli.String("since", "", "spare the keys that had records before this `TIME`, such as 2h").NoEnv()},
+		Description: "ID is a source as list prints it, source:ADDRESS, or all, which requires --since or --before.\n" +
+			"A device that has copies of erased records restores them at its next login, unless it is banned.",
+		Flags: append(ageFlags("the records of the keys that have not logged in since"),
+			cli.String("since", "", "spare the keys that had records before this `TIME`, such as 2h").NoEnv()),
 		Action: adminAction((*manage.Admin).EraseRecords),
 	}}
+}
+
+// ageFlags returns the flags with which a command erases by age. what describes the data, and is followed by a time.
+func ageFlags(what string) []cli.Flag {
+	return []cli.Flag{
+		cli.String("before", "", "with the argument all: "+what+" this `TIME`, such as 2y").NoEnv(),
+		cli.Bool("dry-run", "with --before: only count what would be deleted").NoEnv(),
+	}
 }
 
 // untimedCommands can take any time, so they apply --timeout only to single steps.
@@ -235,7 +250,8 @@ func adminAction(subcommand func(*manage.Admin, context.Context) error) cli.Acti
 		}
 		a, err := parseAdmin(cmd)
 		return func(ctx context.Context) error {
-			err := a.Run(ctx, subcommand, slices.Contains(untimedCommands, cmd.FullName()))
+			isByAge := a.Before != nil && cmd.FullName() != "sotto admin guests move"
+			err := a.Run(ctx, subcommand, isByAge || slices.Contains(untimedCommands, cmd.FullName()))
 			if errors.As(err, new(manage.UsageError)) {
 				return cli.Usage(err)
 			}
@@ -253,7 +269,7 @@ func parseAdmin(cmd *cli.Context) (a *manage.Admin, err error) {
 	a = &manage.Admin{
 		Report: parseReport(cmd), Console: cmd.Console, Relay: adminsocket.Client{Socket: cmd.String("admin")},
 		Since:  optional[string](cmd, "since"),
-		Before: optional[string](cmd, "before"), To: optional[string](cmd, "to"),
+		Before: optional[string](cmd, "before"), To: optional[string](cmd, "to"), DryRun: cmd.Bool("dry-run"),
 		Max: cmd.Int("max"), By: cmd.String("by"), Dialect: cmd.String("dialect"),
 		Subject: cmd.String("subject"), For: optional[string](cmd, "for"),
 		DiscardUnreadable: cmd.Bool("discard-unreadable"), Interval: cmd.Duration("interval"), Count: cmd.Int("count"),

@@ -145,6 +145,26 @@ func (c Client) EraseLog(ctx context.Context, id string) (deleted int, err error
 	return call[int](ctx, c, "erase-log", id)
 }
 
+// PurgeOld calls [admin.Admin.PurgeOld].
+func (c Client) PurgeOld(ctx context.Context, filter admin.AgeFilter) (admin.Freed, error) {
+	return call[admin.Freed](ctx, c, "purge-old", filter)
+}
+
+// EraseUnusedGroups calls [admin.Admin.EraseUnusedGroups].
+func (c Client) EraseUnusedGroups(ctx context.Context, filter admin.AgeFilter) (admin.Freed, error) {
+	return call[admin.Freed](ctx, c, "erase-unused-groups", filter)
+}
+
+// EraseOldFiles calls [admin.Admin.EraseOldFiles].
+func (c Client) EraseOldFiles(ctx context.Context, filter admin.AgeFilter) (admin.Freed, error) {
+	return call[admin.Freed](ctx, c, "erase-old-files", filter)
+}
+
+// EraseUnusedRecords calls [admin.Admin.EraseUnusedRecords].
+func (c Client) EraseUnusedRecords(ctx context.Context, filter admin.AgeFilter) (admin.Freed, error) {
+	return call[admin.Freed](ctx, c, "erase-unused-records", filter)
+}
+
 // Sample calls [admin.Admin.Sample].
 func (c Client) Sample(ctx context.Context) (admin.Sample, error) {
 	return call[admin.Sample](ctx, c, "sample", struct{}{})

@@ -57,6 +57,10 @@ func (a *Admin) erase(ctx context.Context, to relay.Address) (deleted int, err e
 	if err != nil {
 		return 0, err
 	}
+	return a.eraseMessages(ctx, to, messages)
+}
+
+func (a *Admin) eraseMessages(ctx context.Context, to relay.Address, messages []inbox.Message) (deleted int, err error) {
 	for batch := range slices.Chunk(messages, purgeBatch) {
 		var seqs []uint64
 		for _, m := range batch {

@@ -131,12 +131,28 @@ func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error
 		if err != nil {
 			return 0, err
 		}
-		ids = slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(id logs.ID) bool { return id.Group() != logs.Group(b) || !id.IsLog() })
-		ids = append(ids, logs.Group(b).Roster()) // last, or a removed member could present an old one and read the rest
+		ids = wholeGroup(logs.Group(b), slices.Collect(maps.Keys(all)))
 	default:
 		return 0, errors.New("the ID of a log has 64 hexadecimal digits, and that of a group 32; copy one from the list of logs, or name owner:KEY or source:ADDRESS")
 	}
 	defer func() { a.log.Info("admin: erased a log", "id", id, "entries", deleted) }()
+	return a.eraseLogs(ctx, ids)
+}
+
+// wholeGroup returns the logs of a group that have a part among stored, followed by its roster. That is erased last, or a
+// removed member could present an old one and read the rest.
+func wholeGroup(g logs.Group, stored []logs.ID) []logs.ID {
+	found := make(map[logs.ID]bool)
+	for _, part := range stored {
+		if id := part.Log(); id.Group() == g && id.IsLog() {
+			found[id] = true
+		}
+	}
+	return append(slices.Collect(maps.Keys(found)), g.Roster())
+}
+
+// eraseLogs deletes logs with their snapshots, and rosters with their moves. It returns the number of entries.
+func (a *Admin) eraseLogs(ctx context.Context, ids []logs.ID) (deleted int, err error) {
 	for _, id := range ids {
 		parts := []logs.ID{id}
 		if id.Kind() == logs.KindDocument {

@@ -143,7 +143,8 @@ func TestNotesGoWithTheirFiles(t *testing.T) {
 		require.NoError(t, public.login(testenv.Identity(t), false))
 		public.upload(5, victim, 0)
 		time.Sleep(3 * time.Minute)
-		assert.Equal(t, 1, public.countItems(noteBucket), "a public relay cleans up, and adds none")
+		assert.Equal(t, 2, public.countItems(noteBucket), "a public relay cleans up")
+		assert.Equal(t, []string{"02"}, public.uploads(admin.UploadFilter{}, 0), "and notes no uploader")
 	})
 }
 

@@ -168,7 +168,7 @@ func (c *cleaner) clean(id fileframe.ID) error {
 		switch {
 		case *r != old:
 		case r.is(erased):
-			r.size = 0
+			r.size, r.expires = 0, min(r.expires, time.Now().Add(takenFor).Unix())
 		default:
 			r.stage = absent
 		}

@@ -122,6 +122,9 @@ func (k *Keeper) Create(ctx context.Context, id fileframe.ID, by Uploader, size 
 		if err := k.records.ledger.change(source, Usage{}, k.config.fits(source, recordCost+size)); err != nil {
 			return err
 		}
+		if !k.config.NoteUploaders {
+			return nil
+		}
 		return k.putNote(ctx, id, by.Key)
 	})
 	return err

@@ -8,7 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
-// noteBucket has a note for each file that was uploaded to a private relay.
+// noteBucket has a note for each file. At a public relay, only a complete file has one, which names no uploader.
 const noteBucket = "file-uploaders"
 
 const noteVersion, noteSize = 1, 1 + 32 + 8
@@ -22,7 +22,7 @@ type Uploader struct {
 	Source Source
 }
 
-// A Note says who has uploaded a file, and when. It is zero if that is unknown.
+// A Note says who has uploaded a file, and when. Each field is zero if it is unknown.
 type Note struct {
 	Uploader Key
 	Time     time.Time // in whole milliseconds
@@ -49,15 +49,15 @@ func decodeNote(b []byte) Note {
 // IsKnown reports whether the note names an uploader.
 func (n Note) IsKnown() bool { return n.Uploader != Key{} }
 
-// NotesUploaders reports whether new files get a note.
+// NotesUploaders reports whether the notes of new files name their uploaders.
 func (k *Keeper) NotesUploaders() bool { return k.config.NoteUploaders }
 
 // putNote is called under the lock of a file's record, and before that is written. A failure can therefore leave a note
 // without a file, which the cleaner deletes, but no file without a note.
 func (k *Keeper) putNote(ctx context.Context, id fileframe.ID, uploader Key) error {
-	if !k.config.NoteUploaders {
-		return nil
+	note := Note{Time: time.Now()}
+	if k.config.NoteUploaders {
+		note.Uploader = uploader
 	}
-	note := Note{Uploader: uploader, Time: time.Now()}
 	return k.config.State.Put(ctx, noteBucket, string(id[:]), note.encode())
 }

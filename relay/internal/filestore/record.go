@@ -65,9 +65,13 @@ func (r record) is(s stage) bool { return r.stage == s && time.Now().Unix() < r.
 // isGone reports whether the file should have no segments.
 func (r record) isGone() bool { return !r.is(uploading) && !r.is(complete) }
 
-// needsCleaning reports whether the file is gone, but its segments or its expired record may still be there.
+// takenFor is the longest that the id of an erased file stays taken, so that its uploader cannot put it back.
+const takenFor = 90 * 24 * time.Hour
+
+// needsCleaning reports whether the file is gone, but its segments may still be there, or its record has expired or
+// would stay for too long.
 func (r record) needsCleaning() bool {
-	return r.stage != absent && r.isGone() && !(r.is(erased) && r.size == 0)
+	return r.stage != absent && r.isGone() && !(r.is(erased) && r.size == 0 && r.expires <= time.Now().Add(takenFor).Unix())
 }
 
 // These bound the number of records. The first also stands for a file's directory and its last block.

@@ -39,6 +39,12 @@ func (f Filter) selects(s summary) bool {
 	return isFromSource && isNew
 }
 
+// EraseUnused deletes the records of the keys that have not logged in for a time. A dry run only adds them up.
+func (t *Table) EraseUnused(ctx context.Context, d time.Duration, dryRun bool) (Usage, error) {
+	unused, _ := t.ledger.due(d)
+	return t.eraseUnused(ctx, unused, d, dryRun)
+}
+
 // EraseSelected deletes all records of the keys that a filter selects, and returns the number of those keys.
 func (t *Table) EraseSelected(ctx context.Context, f Filter) (erased int, err error) {
 	var keys []Key

@@ -240,25 +240,40 @@ func (t *Table) erase(ctx context.Context, key Key) error {
 
 // Sweep deletes the records of the keys that have not logged in for lifetime.
 func (t *Table) Sweep(ctx context.Context, lifetime time.Duration) error {
-	expired, connected := t.ledger.due(lifetime)
+	unused, connected := t.ledger.due(lifetime)
 	for _, key := range connected {
 		err := t.Renew(ctx, key)
 		if err != nil {
 			return err
 		}
 	}
-	for _, key := range expired {
+	_, err := t.eraseUnused(ctx, unused, lifetime, false)
+	return err
+}
+
+// eraseUnused deletes the records of those keys that still have not logged in for lifetime. A dry run only adds them up.
+func (t *Table) eraseUnused(ctx context.Context, keys []Key, lifetime time.Duration, dryRun bool) (erased Usage, err error) {
+	for _, key := range keys {
 		err := t.withIndex(ctx, key, func(ctx context.Context, x *index) error {
-			if x.summary().age()-renewStep <= lifetime {
+			s := x.summary()
+			if s.age()-renewStep <= lifetime {
 				return nil
 			}
-			return t.erase(ctx, key)
+			if !dryRun {
+				if err := t.erase(ctx, key); err != nil {
+					return err
+				}
+			}
+			if len(x.Records) > 0 { // or another node has erased them
+				erased = Usage{Keys: erased.Keys + 1, Bytes: erased.Bytes + s.cost}
+			}
+			return nil
 		})
 		if err != nil {
-			return err
+			return erased, err
 		}
 	}
-	return nil
+	return erased, nil
 }
 
 func (t *Table) locked(ctx context.Context, key Key, f func(context.Context) error) error {

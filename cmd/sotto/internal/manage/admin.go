@@ -31,7 +31,9 @@ type Admin struct {
 
 	Dialect, Subject  string        // of sessions
 	For               *string       // of ban; nil for a permanent one
-	Before, To        *string       // of guests move
+	Before            *string       // of guests move, and of erasing by age
+	DryRun            bool          // of erasing by age
+	To                *string       // of guests move
 	DiscardUnreadable bool          // of bans
 	By                string        // of logs list
 	Since             *string       // of files and records; nil for all
@@ -327,6 +329,9 @@ func (a *Admin) listMessages(ctx context.Context) error {
 
 // Purge deletes the messages of a recipient.
 func (a *Admin) Purge(ctx context.Context) error {
+	if a.erasesByAge() {
+		return a.eraseByAge(ctx, "messages", a.Relay.PurgeOld)
+	}
 	to, err := a.recipient()
 	if err != nil {
 		return err

@@ -112,15 +112,20 @@ func (a *Admin) since() (time.Time, error) {
 	if a.Since == nil {
 		return time.Time{}, nil
 	}
+	return pastTime("--since", *a.Since)
+}
+
+// pastTime parses the value of a flag.
+func pastTime(flag, value string) (time.Time, error) {
 	now := time.Now()
-	since, err := input.Time(*a.Since, now)
-	if err == nil && since.After(now) {
-		err = fmt.Errorf("%s is in the future; check the date and the time zone", stamp(since))
+	t, err := input.Time(value, now)
+	if err == nil && t.After(now) {
+		err = fmt.Errorf("%s is in the future; check the date and the time zone", stamp(t))
 	}
 	if err != nil {
-		return time.Time{}, UsageError{fmt.Errorf("--since: %w", err)}
+		return time.Time{}, UsageError{fmt.Errorf("%s: %w", flag, err)}
 	}
-	return since.UTC(), nil
+	return t.UTC(), nil
 }
 
 func (a *Admin) noteUnknownFiles(n int) {
@@ -131,6 +136,9 @@ func (a *Admin) noteUnknownFiles(n int) {
 
 // EraseFiles erases one file, or the files of a source or an uploader. Timeout applies only to the first.
 func (a *Admin) EraseFiles(ctx context.Context) error {
+	if a.erasesByAge() {
+		return a.eraseByAge(ctx, "files", a.Relay.EraseOldFiles)
+	}
 	word := input.Word(*a.Arg)
 	if strings.HasPrefix(word, "source:") || fileID.MatchString(word) {
 		return a.eraseFileOrSource(ctx, word)

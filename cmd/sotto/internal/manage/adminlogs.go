@@ -75,6 +75,9 @@ func (a *Admin) totalLogs(ctx context.Context) error {
 
 // EraseLog deletes a log, or all that is stored of a group, an owner or a source.
 func (a *Admin) EraseLog(ctx context.Context) error {
+	if a.erasesByAge() {
+		return a.eraseByAge(ctx, "groups", a.Relay.EraseUnusedGroups)
+	}
 	deleted, err := a.Relay.EraseLog(ctx, input.Word(*a.Arg))
 	if err != nil {
 		return err

@@ -40,6 +40,9 @@ func (a *Admin) ListRecords(ctx context.Context) error {
 
 // EraseRecords erases the records of a source's keys, or of the keys that are new.
 func (a *Admin) EraseRecords(ctx context.Context) error {
+	if a.erasesByAge() {
+		return a.eraseByAge(ctx, "keys' records", a.Relay.EraseUnusedRecords)
+	}
 	since, err := a.since()
 	if err != nil {
 		return err
@@ -49,7 +52,7 @@ func (a *Admin) EraseRecords(ctx context.Context) error {
 	case strings.HasPrefix(what, "source:"):
 		filter.Source = what
 	case what != "all" || a.Since == nil:
-		return UsageError{errors.New("expected source:ADDRESS, a source from sotto admin records list, or all with --since TIME")}
+		return UsageError{errors.New("expected source:ADDRESS, a source from records list, or all with --since or --before")}
 	}
 	keys, err := a.Relay.EraseRecords(ctx, filter)
 	if err != nil {
