@@ -243,7 +243,7 @@ type Config struct {
 	ByteRate     float64
 	ByteBurst    int
 
-	// Remembered is the number of consumed letters whose IDs are kept, for up to 14 days, to
+	// Remembered is the number of consumed letters whose IDs are kept, however old, to
 	// detect duplicates. Each takes about 250 bytes. The default is 65,536.
 	Remembered int
 

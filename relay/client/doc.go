@@ -80,7 +80,7 @@
 // recipient the relay knows as a legacy client. A legacy recipient may get it twice only if a relay in memory restarts.
 //
 // The relay keeps an incoming letter until the application has consumed it (see
-// [Client.Messages] and [Client.Handle]). The Client then remembers its ID for 14 days (see
+// [Client.Messages] and [Client.Handle]). The Client then remembers its ID (see
 // Config.Remembered) and acknowledges it, with a signature if the sender asked for a receipt.
 // The relay delivers up to 256 unacknowledged letters or 8 MiB. Receipts keep arriving when
 // that window is full, so an application may send from its handler, or never read letters at

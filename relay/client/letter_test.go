@@ -181,10 +181,10 @@ func TestRepeats(t *testing.T) {
 		synctest.Wait() // what came is counted after it can be taken
 		require.Equal(t, Stats{Letters: 7, Repeats: 4}, c.Stats())
 
-		time.Sleep(rememberTime - time.Minute)
+		time.Sleep(15 * day)
 		later <- withID(hello, 5)
 		none(t, c)
-		later <- withID(hello, 5)
+		later <- withID(hello, 6)
 		require.Equal(t, "hello", next(t, c).Text())
 		close(later)
 	})

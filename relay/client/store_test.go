@@ -33,7 +33,6 @@ const (
 
 	journalHead   = 1 + 32 + 8 + 1
 	letterKeySize = 32 + 16
-	rememberTime  = 14 * day
 )
 
 var errStored = store.ErrRecord
@@ -248,8 +247,8 @@ func TestJournalDamage(t *testing.T) {
 	})
 }
 
-// TestSeenStore: a letter that was taken does not come again to the next program, for
-// 14 days, nor do more stay recorded than Remembered.
+// TestSeenStore: a letter that was taken does not come again to the next program, however
+// late, nor do more stay recorded than Remembered.
 func TestSeenStore(t *testing.T) {
 	alice, self := testenv.NumberedIdentity(2), testenv.NumberedIdentity(1)
 	synctest.Test(t, func(t *testing.T) {
@@ -275,18 +274,14 @@ func TestSeenStore(t *testing.T) {
 		recorded := func() int { return len(keys(t, store, seenBucket, self)) }
 		require.Equal(t, Stats{Letters: 4, Repeats: 1}, live(5, 1, 2, 3, 1, 4))
 		require.Equal(t, 4, recorded())
-		time.Sleep(rememberTime - time.Minute)
+		time.Sleep(365 * day)
 		require.Equal(t, Stats{Letters: 2, Repeats: 4}, live(5, 1, 2, 3, 4, 5, 6), "six are one too many")
 		require.Equal(t, Stats{Letters: 1, Repeats: 5}, live(5, 2, 3, 4, 5, 6, 7))
-		time.Sleep(time.Minute)
-		require.Equal(t, Stats{Letters: 4, Repeats: 2}, live(5, 1, 2, 3, 4, 5, 6), "the others are of 14 days ago")
+		require.Equal(t, Stats{Letters: 1, Repeats: 2}, live(5, 3, 7, 2), "only the count has displaced one")
 		require.LessOrEqual(t, recorded(), 6)
 		require.Equal(t, Stats{Letters: 2}, live(2, 8, 9))
 		require.Equal(t, Stats{Letters: 1, Repeats: 2}, live(2, 8, 9, 10))
 		require.LessOrEqual(t, recorded(), 3)
-		time.Sleep(rememberTime)
-		live(5)
-		require.Zero(t, recorded())
 	})
 }
 

@@ -24,7 +24,7 @@ const (
 
 	// KeyRetention is how long a key is kept after it has gone out of use, for messages that are
 	// still being retried or wait in an inbox.
-	KeyRetention = store.Retention + clockSkew
+	KeyRetention = 14*24*time.Hour + clockSkew
 
 	// maxCards bounds the cards that are issued because another client has published a newer one.
 	maxCards = 1024

@@ -93,7 +93,7 @@ func TestCardLife(t *testing.T) {
 					for id, f := range latest {
 						_, _, err := r.Open(f)
 						switch late := time.Since(cards[id].NotAfter()); {
-						case late <= store.Retention:
+						case late <= KeyRetention-clockSkew:
 							require.NoError(t, err)
 						case late > KeyRetention+day+time.Hour && (o.stored || late > cardRenew):
 							require.ErrorIs(t, err, crypto.ErrUnknownKey)

@@ -5,7 +5,7 @@ import (
 )
 
 // RetryTime is how long a message is resent. Recipients rely on it when
-// they forget ids after 14 days (spec native.md, "Delivery").
+// they erase the keys of old cards (spec native.md, "Sealing").
 const RetryTime = 7 * 24 * time.Hour
 
 // QuietTime is the longest that a relay with an inbox takes to report more than Handed, since it

@@ -32,31 +32,22 @@ type File struct {
 // Errors go to Store.Failed.
 type Files struct{ bucket *bucket }
 
-// OpenFiles returns the files that were completed within Retention, oldest first, and deletes
-// the other records.
+// OpenFiles returns the completed files, oldest first.
 func (s *Store) OpenFiles(ctx context.Context) (*Files, []File, error) {
 	b := s.bucket(FilesBucket)
-	oldest := time.Now().Add(-Retention).UnixMilli()
 	var files []File
-	var stale []string
 	err := b.load(ctx, func(item inbox.Item) error {
 		key, value := []byte(item.Key), item.Value
 		if len(key) != fileKeySize || len(value) != fileValueSize {
 			return ErrRecord
 		}
-		f := File{
+		files = append(files, File{
 			From: crypto.PublicKey(key), Transfer: [16]byte(key[32:]),
 			completed: int64(binary.BigEndian.Uint64(value)),
 			LastPart:  binary.BigEndian.Uint32(value[8:]), HeaderSum: [32]byte(value[12:]),
-		}
-		if f.completed < oldest {
-			stale = append(stale, item.Key)
-		} else {
-			files = append(files, f)
-		}
+		})
 		return nil
 	})
-	b.tryDelete(context.Background(), stale...)
 	slices.SortFunc(files, func(a, b File) int { return cmp.Compare(a.completed, b.completed) })
 	return &Files{b}, files, err
 }

@@ -24,7 +24,8 @@ type LetterKey struct {
 	ID     [16]byte
 }
 
-// Seen remembers the most recently consumed letters, for at most Retention.
+// Seen remembers the most recently consumed letters. It forgets by count alone, since a relay keeps a letter whose ACK
+// was lost until the client returns.
 type Seen struct {
 	bucket  *bucket       // nil if nothing is persisted
 	writing chan struct{} // lock held during a write; taken before mu
@@ -64,29 +65,23 @@ func NewSeen(capacity int) *Seen {
 	return s
 }
 
-// OpenSeen returns a persistent Seen for up to capacity letters, and deletes outdated records.
+// OpenSeen returns a persistent Seen for up to capacity letters, and deletes the records of any others.
 func (s *Store) OpenSeen(ctx context.Context, capacity int) (*Seen, error) {
 	seen := NewSeen(capacity)
 	seen.bucket = s.bucket(SeenBucket)
-	now := time.Now()
-	err := seen.bucket.load(ctx, func(item inbox.Item) error { return seen.restore(item, now) })
+	err := seen.bucket.load(ctx, seen.restore)
 	seen.bucket.tryDelete(context.Background(), seen.stale...)
 	seen.stale = nil
 	return seen, err
 }
 
-func (s *Seen) restore(item inbox.Item, now time.Time) error {
+func (s *Seen) restore(item inbox.Item) error {
 	n := len(item.Value) / letterKeySize
 	if len(item.Key) != 8 || n == 0 || len(item.Value)%letterKeySize != 0 {
 		return ErrRecord
 	}
 	s.last = int64(binary.BigEndian.Uint64([]byte(item.Key)))
-	expires := notFuture(time.Unix(0, s.last), now).Add(Retention)
-	if !now.Before(expires) {
-		s.stale = append(s.stale, item.Key)
-		return nil
-	}
-	s.remember(item.Value, &seenRecord{item.Key, n}, expires)
+	s.remember(item.Value, &seenRecord{item.Key, n})
 	return nil
 }
 
@@ -94,9 +89,7 @@ func (s *Seen) restore(item inbox.Item, now time.Time) error {
 func (s *Seen) Has(k LetterKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
-	s.letters.Sweep(now)
-	return s.letters.Has(k, now)
+	return s.letters.Has(k, time.Time{})
 }
 
 // Add remembers a letter, after waiting until it is written. If that fails, the error is
@@ -129,7 +122,7 @@ func (s *Seen) collect(k LetterKey, unwritten int) *seenBatch {
 			s.deferred = batch
 		}
 	}
-	s.letters.Put(k, nil, time.Now().Add(Retention))
+	s.letters.Put(k, nil, time.Time{})
 	return nil
 }
 
@@ -180,14 +173,14 @@ func (s *Seen) write(batch *seenBatch) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.remember(batch.value, record, time.Now().Add(Retention))
+	s.remember(batch.value, record)
 	s.unwritten -= len(batch.value) / letterKeySize
 	close(batch.done)
 }
 
 // remember puts the letters in the value of a record into the cache.
-func (s *Seen) remember(value []byte, record *seenRecord, expires time.Time) {
+func (s *Seen) remember(value []byte, record *seenRecord) {
 	for b := range slices.Chunk(value, letterKeySize) {
-		s.letters.Put(LetterKey{[32]byte(b), [16]byte(b[32:])}, record, expires)
+		s.letters.Put(LetterKey{[32]byte(b), [16]byte(b[32:])}, record, time.Time{})
 	}
 }

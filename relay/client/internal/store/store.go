@@ -40,10 +40,6 @@ const (
 // Timeout bounds each background operation, and thus how long a client takes to close.
 const Timeout = 10 * time.Second
 
-// Retention is how long consumed letters and received files are remembered: 7 days in which the
-// sender retries, and 7 in an inbox (spec native.md, "Delivery").
-const Retention = 14 * 24 * time.Hour
-
 // batchSize is how many changes are made concurrently, so that they can share one disk write.
 const batchSize = 64
 

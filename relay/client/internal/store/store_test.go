@@ -106,6 +106,8 @@ func FuzzJournal(f *testing.F) {
 	})
 }
 
+const year = 365 * 24 * time.Hour
+
 func letter(n int) LetterKey { return LetterKey{ID: [16]byte{byte(n), byte(n >> 8)}} }
 
 // TestSeen checks that the capacity holds and that the oldest letters are forgotten first.
@@ -121,14 +123,8 @@ func TestSeen(t *testing.T) {
 			}
 			require.LessOrEqual(t, s.letters.Len(), capacity)
 		}
-		time.Sleep(Retention)
-		require.False(t, s.Has(letter(299)))
-		s.Add(letter(299))
-		require.True(t, s.Has(letter(299)))
-		for n := range 5 {
-			s.Add(letter(2000 + n))
-		}
-		require.True(t, s.Has(letter(299)), "the expired entry does not take the new one with it")
+		time.Sleep(year)
+		require.True(t, s.Has(letter(290)))
 	})
 }
 
@@ -149,13 +145,13 @@ func TestSeenDeletesTheRecordsOfForgottenLetters(t *testing.T) {
 		require.Len(t, s.items(t, SeenBucket), 3)
 		require.False(t, seen.Has(letter(6)))
 		require.True(t, seen.Has(letter(7)))
-		time.Sleep(Retention + time.Second)
-		require.False(t, open().Has(letter(9)))
-		require.Empty(t, s.items(t, SeenBucket))
+		time.Sleep(year)
+		require.True(t, open().Has(letter(7)))
+		require.Len(t, s.items(t, SeenBucket), 3)
 	})
 }
 
-func TestFilesComeOldestFirstAndExpire(t *testing.T) {
+func TestFilesComeOldestFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		files, _, err := s.OpenFiles(t.Context())
@@ -165,14 +161,14 @@ func TestFilesComeOldestFirstAndExpire(t *testing.T) {
 			time.Sleep(time.Hour)
 		}
 		files.Delete(crypto.PublicKey{}, [16]byte{2})
-		time.Sleep(Retention - 3*time.Hour)
+		time.Sleep(year)
 		_, got, err := s.OpenFiles(t.Context())
 		require.NoError(t, err)
-		require.Len(t, got, 2)
-		for i, n := range []byte{3, 1} {
+		require.Len(t, got, 3)
+		for i, n := range []byte{9, 3, 1} {
 			require.Equal(t, File{Transfer: [16]byte{n}, LastPart: uint32(n), HeaderSum: [32]byte{n}, completed: got[i].completed}, got[i])
 		}
-		require.Len(t, s.items(t, FilesBucket), 2)
+		require.Len(t, s.items(t, FilesBucket), 3)
 	})
 }
 

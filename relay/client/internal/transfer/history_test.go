@@ -55,8 +55,8 @@ func TestHistory(t *testing.T) {
 		require.False(t, known, "the oldest is forgotten first")
 
 		require.NoError(t, s.State.Put(t.Context(), bucket, "?", []byte("damaged")))
-		time.Sleep(store.Retention - 5*time.Minute)
-		require.Less(t, open().complete.Len(), maxOutcomes/2)
-		require.Less(t, kept(), maxOutcomes/2)
+		time.Sleep(365 * 24 * time.Hour)
+		require.Equal(t, maxOutcomes, open().complete.Len(), "none is forgotten for its age")
+		require.Equal(t, maxOutcomes+1, kept())
 	})
 }

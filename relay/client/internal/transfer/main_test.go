@@ -22,7 +22,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 	"github.com/sotto-relay/sotto/internal/wire/filepart"
-	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -144,7 +143,7 @@ type hand struct {
 
 func (r *network) hand(t *testing.T, from *crypto.Identity, to crypto.PublicKey) *hand {
 	n := r.receiver(from, func(n *node) {
-		n.policy.Idle = store.Retention
+		n.policy.Idle = 14 * 24 * time.Hour
 		n.policy.Accept = func(ctx context.Context, _ Offer) (string, error) {
 			<-ctx.Done()
 			return "", ctx.Err()

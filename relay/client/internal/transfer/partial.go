@@ -16,7 +16,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
-	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 const (
@@ -26,6 +25,9 @@ const (
 	// syncEvery is how many bytes are written between background syncs. Without them, the disk
 	// would be idle during the transfer and everybody would wait for it at the end.
 	syncEvery = 4 << 20
+
+	// abandonAfter is how long a partial file is kept after its last write. It only saves sending those bytes again.
+	abandonAfter = 14 * 24 * time.Hour
 )
 
 // PartialName returns the name of the hidden file in which a transfer is assembled. A later client
@@ -96,7 +98,7 @@ func removeAbandoned(root *os.Root, except string) {
 		if e.Name() == except || !strings.HasPrefix(e.Name(), partialPrefix) || !strings.HasSuffix(e.Name(), partialSuffix) {
 			continue
 		}
-		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > store.Retention {
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > abandonAfter {
 			_ = root.Remove(e.Name())
 		}
 	}
