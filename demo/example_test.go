@@ -17,6 +17,7 @@ import (
 func Example() {
 	n, err := node.New(node.Config{
 		Identity: newIdentity(),
+		InMemory: true,
 		Brep:     brep.Dialect{FileLinks: true}, // tells clients of the download page
 		Logger:   slog.New(slog.DiscardHandler),
 	})

@@ -13,7 +13,7 @@
 // relays from the brep dialect:
 //
 //	m := mesh.New(&mesh.Config{Identity: id, Dial: dial, Peers: peers})
-//	server := &relay.Server{Inbox: store, Mesh: m}
+//	server := &relay.Server{Inbox: db.Inbox(), State: db.State(), Mesh: m}
 //	mux.Handle("/", ws.Handler(server.Speak(brep.Dialect{Identity: id, Mesh: m}), nil))
 //	go m.Run(ctx, server)
 //

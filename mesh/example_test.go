@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay/node"
 )
@@ -14,11 +15,15 @@ import (
 func Example() {
 	identity, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
+	db, err := disk.Open("relay-data", nil)
+	check(err)
+	defer db.Close()
 	peer, err := mesh.ParsePeer(os.Getenv("PEER")) // wss://relay.example.net#KEY
 	check(err)
 
 	relay, err := node.New(node.Config{
 		Identity:  identity,
+		Store:     db,
 		Advertise: "wss://relay.example.org",
 		Mesh:      &mesh.Config{Peers: []mesh.Peer{peer}},
 	})

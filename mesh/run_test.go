@@ -176,7 +176,9 @@ func TestDurableIsDerived(t *testing.T) {
 					Identity: a.id, Dial: a.dial, Peers: []Peer{{Address: addressFor("b")}},
 					Durable: c.configured, Logger: slog.New(slog.DiscardHandler),
 				})
-				srv := &relay.Server{Inbox: c.store, Mesh: m, Logger: slog.New(slog.DiscardHandler)}
+				srv := &relay.Server{
+					Inbox: c.store, State: inbox.NewMemoryState(nil), Mesh: m, Logger: slog.New(slog.DiscardHandler),
+				}
 				a.wg.Go(func() { assert.NoError(t, m.Run(context.Background(), srv)) })
 				defer a.wg.Wait()
 				defer srv.Close()

@@ -15,20 +15,21 @@ import (
 
 var errMeshInCluster = errors.New("relay: Server.Mesh cannot be used with Server.Cluster, because other relays keep one link per key")
 
-// Ready returns nil unless the server has a Cluster and is not a member of it. The first use of a
-// Server, which may be this call, waits for one attempt to join. After that, the server joins again
-// by itself whenever necessary, and rejects connections in the meantime.
+// Ready returns why the server rejects all connections, or nil: it lacks the [Server.State] that its other stores need, or it
+// has a Cluster and is not a member of it. The first use of a Server, which may be this call, waits for one attempt to join.
+// After that, the server joins again by itself whenever necessary.
 func (s *Server) Ready() error {
 	s.init()
 	_, err := s.clusterParts()
 	return err
 }
 
-// clusterParts returns the parts of the current membership. Without a Cluster, both results are nil.
+// clusterParts returns the parts of the current membership. Without a Cluster there are none.
+// The error is that of Ready.
 func (s *Server) clusterParts() (*clustered.Parts, error) {
 	switch {
 	case s.node == nil:
-		return nil, nil
+		return nil, s.noState
 	case s.Mesh != nil:
 		return nil, errMeshInCluster
 	}

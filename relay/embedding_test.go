@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
+	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 type durableInbox struct{ inbox.Store }
@@ -28,24 +29,44 @@ type durableFiles struct{ blob.Store }
 
 func (durableFiles) Durable() bool { return true }
 
-func TestMissingStateIsReported(t *testing.T) {
+func TestMissingStateIsRefused(t *testing.T) {
 	memory := inbox.NewMemory(nil)
 	for name, test := range map[string]struct {
-		server   *relay.Server
-		warnings int
+		server  *relay.Server
+		refuses bool
+		logged  int
 	}{
-		"zero":             {&relay.Server{}, 0},
-		"all in memory":    {&relay.Server{Inbox: memory, Files: new(blob.Memory)}, 0},
-		"chosen State":     {&relay.Server{Inbox: durableInbox{memory}, State: inbox.NewMemoryState(nil)}, 0},
-		"durable inbox":    {&relay.Server{Inbox: durableInbox{memory}}, 1},
-		"undeclared inbox": {&relay.Server{Inbox: struct{ inbox.Store }{memory}}, 1},
-		"durable files":    {&relay.Server{Files: durableFiles{new(blob.Memory)}}, 1},
+		"zero":             {&relay.Server{}, false, 0},
+		"all in memory":    {&relay.Server{Inbox: memory, Files: new(blob.Memory)}, false, 0},
+		"chosen State":     {&relay.Server{Inbox: durableInbox{memory}, State: inbox.NewMemoryState(nil)}, false, 0},
+		"undeclared inbox": {&relay.Server{Inbox: struct{ inbox.Store }{memory}}, false, 1},
+		"durable inbox":    {&relay.Server{Inbox: durableInbox{memory}}, true, 1},
+		"durable files":    {&relay.Server{Files: durableFiles{new(blob.Memory)}}, true, 1},
 	} {
-		var out strings.Builder
-		test.server.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		require.NoError(t, test.server.Ready(), name)
-		require.NoError(t, test.server.Close(), name)
-		assert.Equal(t, test.warnings, strings.Count(out.String(), "set Server.State"), name)
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var out strings.Builder
+				srv, dialect := test.server, brep.Dialect{Identity: generate()}
+				srv.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
+				defer srv.Close()
+				ready := srv.Ready()
+				assert.Equal(t, test.logged, strings.Count(out.String(), "set Server.State"))
+				if !test.refuses {
+					require.NoError(t, ready)
+					return
+				}
+				require.ErrorContains(t, ready, "set Server.State")
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				_, conn := pipe.New()
+				require.ErrorIs(t, srv.ServeConn(ctx, conn, dialect), ready)
+				_, err := srv.BeginRequest(ctx, dialect, nil, nil)
+				require.ErrorIs(t, err, ready)
+				_, err = srv.Deliver(ctx, dialect, &relay.Message{To: relay.Address{Name: "away"}})
+				require.ErrorIs(t, err, ready)
+				require.ErrorIs(t, srv.Serve(pipe.Listen(), dialect), ready)
+			})
+		})
 	}
 }
 

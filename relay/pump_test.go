@@ -47,7 +47,7 @@ func TestBacklogOnDisk(t *testing.T) {
 				db, err := disk.Open(t.TempDir(), &disk.Options{CacheBytes: 1})
 				require.NoError(t, err)
 				t.Cleanup(func() { assert.NoError(t, db.Close()) })
-				b := newBench(t, &Server{Inbox: db.Inbox(), Limits: tt.limits}, words{})
+				b := newBench(t, &Server{Inbox: db.Inbox(), State: db.State(), Limits: tt.limits}, words{})
 				login := func() peer {
 					p := b.dial(1)
 					p.say("claim bob")

@@ -39,11 +39,12 @@ var ErrServerClosed = errors.New("relay: server closed")
 // also [KeyAddress].
 type Server struct {
 	// Inbox stores messages for offline recipients. If nil, such messages are refused. The
-	// server does not close it. A durable Inbox needs a durable State beside it.
+	// server does not close it.
 	Inbox inbox.Store
 
 	// State stores bans, cards, records, guests, push subscriptions and the retained values of topics. If nil,
-	// a bounded in-memory store is used, and the server logs a warning if its Inbox or Files would outlast that.
+	// a bounded in-memory store is used. If the Inbox or the Files are durable and would outlast that, the server
+	// refuses to serve; see [Server.Ready].
 	State State
 
 	// Files holds the contents of stored files (docs/spec/files.md), whose records are in the State. If nil,
@@ -127,6 +128,7 @@ type Server struct {
 	transit *budget.Budget // see Limits.TransitBytes
 	tasks   *tasks.Group   // what Shutdown waits for
 	backend backend        // for a single server or for a cluster
+	noState error          // if not nil, the server refuses to serve
 
 	// The parts. Each has its own locks.
 	conns     registry
@@ -186,7 +188,7 @@ func (s *Server) build() {
 		s.Inbox, s.State = s.Cluster.Inbox(), s.node.State()
 		topics.State, topics.Shared = nil, true
 	case s.State == nil: // the topics do without, since they need no second copy in memory
-		s.warnOfMissingState()
+		s.checkMissingState()
 		s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), limited}
 	}
 	s.topics = fanout.NewTopics(topics)
@@ -216,11 +218,18 @@ func (s *Server) build() {
 	s.backend.node.start()
 }
 
-// warnOfMissingState is for a server that was given no State. An inbox that does not say otherwise may be durable.
-func (s *Server) warnOfMissingState() {
-	if inbox.IsDurable(s.Inbox, true) || s.Files != nil && s.Files.Durable() {
-		s.log.Warn("the relay has no State, so it forgets bans, cards, records and stored files at a restart",
-			"remedy", "set Server.State too, for example to the State of the disk.DB")
+var errNoState = errors.New("relay: Server.Inbox or Server.Files is durable, but a restart would lose bans, cards and records; " +
+	"set Server.State too, for example to the State of the disk.DB")
+
+// checkMissingState is for a server that was given no State. It also logs its refusal, which Speak cannot return.
+func (s *Server) checkMissingState() {
+	switch {
+	case inbox.IsDurable(s.Inbox, false) || s.Files != nil && s.Files.Durable():
+		s.noState = errNoState
+		s.log.Error("the relay refuses to serve", "err", s.noState)
+	case inbox.IsDurable(s.Inbox, true): // it does not say, and may be a wrapper of one in memory
+		s.log.Warn("the relay has no State, so it forgets bans, cards and records at a restart",
+			"remedy", "if the inbox survives a restart, set Server.State too")
 	}
 }
 
@@ -228,6 +237,9 @@ func (s *Server) warnOfMissingState() {
 // starts the periodic work.
 func (s *Server) begin() error {
 	s.init()
+	if s.noState != nil {
+		return s.noState
+	}
 	if !s.tasks.Begin() {
 		return ErrServerClosed
 	}

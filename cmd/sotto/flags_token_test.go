@@ -41,7 +41,8 @@ type guardedRelay struct {
 func startGuarded(t *testing.T, p relay.Policy) *guardedRelay {
 	id := testenv.Identity(t)
 	n, err := node.New(node.Config{
-		Identity: id, Policy: p, Logger: slog.New(slog.DiscardHandler), Listeners: []node.Listener{{URL: "tcp://127.0.0.1:0"}},
+		Identity: id, InMemory: true, Policy: p, Logger: slog.New(slog.DiscardHandler),
+		Listeners: []node.Listener{{URL: "tcp://127.0.0.1:0"}},
 	})
 	require.NoError(t, err)
 	g := &guardedRelay{tcp: n.URLs()[0]}

@@ -47,7 +47,10 @@ func simulateFiles(t *testing.T, test func(t *testing.T, ann, bob *user, segment
 	home(t)
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		srv := &relay.Server{Inbox: inbox.NewMemory(nil), Files: blob.NewDir(dir), Logger: slog.New(slog.DiscardHandler)}
+		srv := &relay.Server{
+			Inbox: inbox.NewMemory(nil), State: inbox.NewMemoryState(nil), Files: blob.NewDir(dir),
+			Logger: slog.New(slog.DiscardHandler),
+		}
 		srv.Limits.TransitBytes = 8 << 20 // for one slow upload at a time
 		t.Cleanup(func() {
 			_ = srv.Close()

@@ -85,7 +85,7 @@ func run(ctx context.Context, out io.Writer, listen string) error {
 	if err != nil {
 		return err
 	}
-	relay, err := node.New(node.Config{Identity: relayID})
+	relay, err := node.New(node.Config{Identity: relayID, InMemory: true})
 	if err != nil {
 		return err
 	}

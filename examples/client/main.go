@@ -77,7 +77,7 @@ func run(ctx context.Context, out io.Writer) error {
 	}
 	ann, bob, relayID := ids[0], ids[1], ids[2]
 
-	relay, err := node.New(node.Config{Identity: relayID, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
+	relay, err := node.New(node.Config{Identity: relayID, InMemory: true, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	n, err := node.New(node.Config{Identity: id}) // a durable one also has a Store: disk.Open
+	n, err := node.New(node.Config{Identity: id, InMemory: true}) // a service has a Store instead: disk.Open
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func TestChat(t *testing.T) {
 	id, err := crypto.GenerateIdentity()
 	require.NoError(t, err)
 	relay, err := node.New(node.Config{
-		Identity: id, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
+		Identity: id, InMemory: true, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	defer relay.Close()

@@ -131,6 +131,6 @@ func startRelay() (*node.Node, error) {
 		return nil, err
 	}
 	return node.New(node.Config{
-		Identity: id, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
+		Identity: id, InMemory: true, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
 	})
 }

@@ -36,7 +36,9 @@ func run(ctx context.Context, out io.Writer) error {
 	}
 	// With a login by cookie, Origins keeps the pages of other sites from using it.
 	users := new(directory)
-	n, err := node.New(node.Config{Identity: id, Policy: tenantPolicy(users), Contacts: users, Origins: []string{"https://app.example"}})
+	n, err := node.New(node.Config{
+		Identity: id, InMemory: true, Policy: tenantPolicy(users), Contacts: users, Origins: []string{"https://app.example"},
+	})
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func run(ctx context.Context, out io.Writer, listen, identity string) error {
 	if err != nil {
 		return err
 	}
-	relay, err := node.New(node.Config{Identity: id}) // without a Store, messages wait in memory
+	relay, err := node.New(node.Config{Identity: id, InMemory: true}) // a Store would keep chats across restarts
 	if err != nil {
 		return err
 	}

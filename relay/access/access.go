@@ -2,7 +2,7 @@
 // of valid JSON Web Tokens. It implements the flags that docs/access.md describes.
 //
 //	members, err := access.Open(access.Config{TokenFile: "tokens"})
-//	n, err := node.New(node.Config{Identity: id, Access: members})
+//	n, err := node.New(node.Config{Identity: id, Store: db, Access: members})
 //
 // After changing a file, call node.Node.Reload, which ends the sessions that are no longer admitted.
 // Without package node, set [Authenticator.Authenticate] as relay.Server.Authenticate,

@@ -63,7 +63,8 @@ func TestAdminSocketOutlastsTheDrain(t *testing.T) {
 		t.Skip("there is no admin socket on Windows")
 	}
 	t.Chdir(t.TempDir())
-	_, err := New(Config{Identity: testenv.Identity(t), AdminSocket: "admin", Listeners: []Listener{{URL: "ws://127.0.0.1:99999"}}})
+	unusable := []Listener{{URL: "ws://127.0.0.1:99999"}}
+	_, err := New(Config{Identity: testenv.Identity(t), InMemory: true, AdminSocket: "admin", Listeners: unusable})
 	require.Error(t, err)
 	assert.NoFileExists(t, "admin")
 

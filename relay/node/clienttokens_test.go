@@ -60,7 +60,7 @@ func newcomer(t *testing.T) *crypto.Identity {
 func startDoorkeeper(t *testing.T) (context.Context, *doorkeeper) {
 	d := &doorkeeper{member: newcomer(t)}
 	n, err := node.New(node.Config{
-		Identity: newcomer(t), Access: d, Contacts: mailbox.Open{}, Logger: slog.New(slog.DiscardHandler),
+		Identity: newcomer(t), Access: d, InMemory: true, Contacts: mailbox.Open{}, Logger: slog.New(slog.DiscardHandler),
 		Listeners: []node.Listener{{URL: "tcp://127.0.0.1:0", Dialect: "json"}, {URL: "udp://127.0.0.1:0"}},
 	})
 	require.NoError(t, err)

@@ -35,7 +35,7 @@ import (
 //	Backup               see admin.Backupper
 type Store interface {
 	Inbox() inbox.Store // must not be nil
-	State() inbox.State // if nil, state is kept in memory
+	State() inbox.State // if nil, state is kept in memory, and the inbox must not be durable
 }
 
 // An Access decides who may use a private relay. *access.Authenticator implements it. See
@@ -47,17 +47,20 @@ type Access interface {
 	Authenticate(context.Context, relay.Credentials) (relay.Permit, error)
 }
 
-// A Config configures a [Node]. Only Identity is required. [New] makes a shallow copy, so the
-// values that it refers to must not be modified afterwards.
+// A Config configures a [Node]. It needs an Identity, and one of Store, Cluster and InMemory. Without any of the three, the
+// Node serves only [Node.Dialer], as in tests. [New] makes a shallow copy, so the values that it refers to must not be
+// modified afterwards.
 type Config struct {
 	// # Identity and storage
 	//
 	// Identity is the relay's identity. Clients remember its key, so keep it across restarts.
 	Identity *crypto.Identity
 
-	// Store holds messages for offline recipients, and the relay's state. If nil, both are kept
-	// in memory and lost at a restart. The caller closes it after the Node has shut down.
+	// Store holds messages for offline recipients, and the relay's state. The caller closes it after the Node has shut down.
 	Store Store
+
+	// InMemory takes the place of Store for a relay that may lose its messages, state and files at a restart.
+	InMemory bool
 
 	// Cluster, if not nil, makes the relay one of several nodes that share a database; see
 	// docs/scaling.md. It takes the place of Store, and excludes Mesh. All nodes must have the same
@@ -190,7 +193,7 @@ type Config struct {
 	Remedy func(scheme, dialect string) string
 }
 
-// memoryStore is the default Store.
+// memoryStore is the Store of a Config that has neither Store nor Cluster.
 type memoryStore struct{ inbox inbox.Store }
 
 func (s memoryStore) Inbox() inbox.Store { return s.inbox }
@@ -220,9 +223,19 @@ func (c *Config) hasDurableState() bool {
 	return c.Cluster != nil || c.Store.State() != nil && inbox.IsDurable(c.Store.Inbox(), c.Durable)
 }
 
-// checkCluster refuses what cannot be combined with a cluster. c does not have its defaults yet.
-func (c *Config) checkCluster() error {
+var errNoStore = errors.New("a restart would lose the messages that the relay has confirmed; " +
+	"set Config.Store, such as to the result of disk.Open, or Config.Cluster, or accept the loss with Config.InMemory")
+
+// lacksStore reports whether the Node may serve only its Dialer. c does not have its defaults yet.
+func (c *Config) lacksStore() bool { return c.Store == nil && c.Cluster == nil && !c.InMemory }
+
+// checkStorage refuses what does not go with the choice of Store, Cluster or InMemory. c does not have its defaults yet.
+func (c *Config) checkStorage() error {
 	switch {
+	case c.lacksStore() && (len(c.Listeners) > 0 || c.Mesh != nil):
+		return errNoStore
+	case c.InMemory && (c.Store != nil || c.Cluster != nil):
+		return errors.New("Config.InMemory cannot be combined with Config.Store or Config.Cluster; set only one of them")
 	case c.Cluster == nil:
 	case c.Store != nil:
 		return errors.New("Config.Cluster cannot be combined with Config.Store; the cluster's database is the store")
@@ -246,6 +259,9 @@ func (c *Config) checkFields() error {
 		return errors.New("Config.Store has no inbox")
 	case c.Durable && !inbox.IsDurable(store, true):
 		return errors.New("Config.Durable is set, but the inbox does not survive a crash; use a Store such as that of package inbox/disk")
+	case c.Cluster == nil && c.Store.State() == nil && inbox.IsDurable(store, c.Durable):
+		return errors.New("Config.Store has a durable inbox but no State, so a restart would lose its bans, cards and records; " +
+			"return one from its method State, such as that of the disk.DB")
 	case c.Guests && !admitsGuests:
 		return errors.New("Config.Guests requires a Config.Access with the method AuthenticateSponsor; see package access")
 	case c.Mailbox.Strict && c.Contacts == nil:

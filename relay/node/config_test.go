@@ -55,7 +55,7 @@ func TestBadConfig(t *testing.T) {
 		"wss:// requires TLS":                   {Listeners: []Listener{{URL: "wss://127.0.0.1:0", TLS: &tls.Config{}}}},
 		"ws:// is not encrypted":                {Listeners: []Listener{{URL: "ws://127.0.0.1:0", TLS: &tls.Config{}}}},
 	} {
-		c.Identity = id
+		c.Identity, c.InMemory = id, c.Store == nil
 		_, err := New(c)
 		assert.ErrorContains(t, err, want)
 	}
@@ -80,7 +80,8 @@ func TestDurableFollowsStore(t *testing.T) {
 		{silentInbox{memory}, false, false},
 		{silentInbox{memory}, true, true},
 	} {
-		config := Config{Identity: testenv.Identity(t), Store: testStore{inbox: c.inbox}, Durable: c.declared, Mesh: &mesh.Config{}}
+		store := testStore{c.inbox, inbox.NewMemoryState(nil)}
+		config := Config{Identity: testenv.Identity(t), Store: store, Durable: c.declared, Mesh: &mesh.Config{}}
 		require.NoError(t, config.check())
 		config.derive(nil)
 		assert.Equal(t, c.want, config.Brep.Durable, "%T", c.inbox)

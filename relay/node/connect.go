@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -15,10 +16,10 @@ import (
 // transport need not detect a dead peer. If it can be slow, it must be a [transport.Progresser].
 //
 // Like [relay.Server.Serve], it always closes l and returns an error, which is [relay.ErrServerClosed] once the
-// Node shuts down.
+// Node shuts down. It fails at once if the Config has none of Store, Cluster and InMemory.
 func (n *Node) Serve(l transport.Listener, dialect string) error {
 	d, err := n.dialect(dialect)
-	if err != nil {
+	if err = cmp.Or(err, n.noStore); err != nil {
 		_ = l.Close()
 		return err
 	}

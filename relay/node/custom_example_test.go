@@ -25,7 +25,7 @@ func ExampleNode_Serve() {
 	ctx := context.Background()
 	id, _ := crypto.GenerateIdentity()
 	me, _ := crypto.GenerateIdentity()
-	n, err := node.New(node.Config{Identity: id})
+	n, err := node.New(node.Config{Identity: id, InMemory: true})
 	check(err)
 	defer n.Close()
 

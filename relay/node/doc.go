@@ -2,7 +2,8 @@
 // and optionally listeners and links to other relays. It is what "sotto serve" runs.
 //
 //	id, err := crypto.LoadOrCreateIdentity("relay.key")
-//	n, err := node.New(node.Config{Identity: id})
+//	db, err := disk.Open("relay-data", nil)
+//	n, err := node.New(node.Config{Identity: id, Store: db})
 //	http.Handle("/sotto/", n.Handler())
 //
 // [New] returns a relay that is already working. Mount [Node.Handler] in an HTTP server, or set

@@ -77,11 +77,15 @@ func Example() {
 func ExampleNode_Run() {
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
+	db, err := disk.Open("relay-data", nil)
+	check(err)
+	defer db.Close()
 
 	cert, err := certs.LoadFiles("relay.crt", "relay.pem", nil)
 	check(err)
 	n, err := node.New(node.Config{
 		Identity: id,
+		Store:    db,
 		Listeners: []node.Listener{
 			{URL: "wss://:443", TLS: cert.Config()},
 			{URL: "tls://:7443", TLS: cert.Config()},
@@ -114,6 +118,7 @@ func ExampleConfig_policy() {
 
 	n, err := node.New(node.Config{
 		Identity: id,
+		InMemory: true,
 		Policy: relay.Policy{Connect: func(_ context.Context, c relay.ConnInfo) error {
 			if c.Dialect != "brep" {
 				return &relay.Refusal{Code: relay.CodeDenied, Reason: "only brep is allowed"}

@@ -81,7 +81,7 @@ func TestFilesInAnEarlierStoreAreReported(t *testing.T) {
 
 func TestNoFilesInMemoryBesideDurableChats(t *testing.T) {
 	t.Parallel()
-	log := withClient(t, Config{Store: testStore{inbox: openDisk(t).Inbox()}}, func(c *client.Client) {
+	log := withClient(t, Config{Store: testStore{openDisk(t).Inbox(), inbox.NewMemoryState(nil)}}, func(c *client.Client) {
 		_, err := files.Put(testContext(t), c, strings.NewReader("a photo"), nil)
 		require.ErrorIs(t, err, files.ErrUnsupported)
 	})

@@ -37,7 +37,7 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// start returns a Node that ends with the test.
+// start returns a Node that ends with the test. It is in memory unless c has a store.
 func start(t *testing.T, c Config) *Node {
 	t.Helper()
 	if c.Identity == nil {
@@ -46,6 +46,7 @@ func start(t *testing.T, c Config) *Node {
 	if c.Logger == nil {
 		c.Logger = quiet
 	}
+	c.InMemory = c.Store == nil && c.Cluster == nil
 	n, err := New(c)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = n.Close() })

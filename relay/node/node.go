@@ -34,6 +34,7 @@ type Node struct {
 	adminSocket  *adminsocket.Socket // nil if there is none
 	drainTimeout time.Duration
 	log          *slog.Logger
+	noStore      error // not nil if the Node serves only its Dialer
 
 	tasks sync.WaitGroup          // the listeners and the mesh
 	alive context.Context         // ends when a task fails, or after a shutdown
@@ -44,7 +45,7 @@ type Node struct {
 // is dialling its peers. It fails if the relay cannot join Config.Cluster. The caller must end the
 // Node with Run, Shutdown or Close.
 func New(c Config) (*Node, error) {
-	conflict := c.checkCluster()
+	conflict := c.checkStorage()
 	given := c
 	c = c.withDefaults()
 	if err := cmp.Or(conflict, c.check()); err != nil {
@@ -66,6 +67,9 @@ func New(c Config) (*Node, error) {
 	c.warnOfUnknownDialects()
 
 	n := &Node{listeners: listeners, adminSocket: adminSocket, drainTimeout: c.DrainTimeout, log: c.Logger}
+	if given.lacksStore() {
+		n.noStore = fmt.Errorf("node: %w", errNoStore)
+	}
 	limitHits := countLimitHits(&c)
 	n.srv, n.mesh = newServer(&c)
 	n.dialects = c.dialects()
@@ -114,7 +118,14 @@ func (n *Node) start(name string, task func() error) {
 //	.../demo/, .../file/            how to use a link, unless package demo serves its page in front
 //
 // A WebSocket at any other path speaks brep.
-func (n *Node) Handler() http.Handler { return n.handler }
+//
+// Handler panics if the Config has none of Store, Cluster and InMemory.
+func (n *Node) Handler() http.Handler {
+	if n.noStore != nil {
+		panic(n.noStore)
+	}
+	return n.handler
+}
 
 // Health returns a handler with only the health checks, for a separate port. A path that ends in
 // /healthz succeeds while the process works. One that ends in /readyz gets status 503 while the

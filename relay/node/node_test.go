@@ -109,7 +109,7 @@ func TestFailureIsReported(t *testing.T) {
 func TestListenersOpenAllOrNone(t *testing.T) {
 	taken := start(t, Config{Listeners: []Listener{{URL: "tcp://127.0.0.1:0"}}}).URLs()[0]
 	free := Listener{URL: "ws://" + testenv.FreeAddress(t)}
-	_, err := New(Config{Identity: testenv.Identity(t), Listeners: []Listener{free, {URL: taken}}})
+	_, err := New(Config{Identity: testenv.Identity(t), InMemory: true, Listeners: []Listener{free, {URL: taken}}})
 	assert.ErrorContains(t, err, "cannot listen on "+taken)
 	assert.Equal(t, []string{free.URL}, start(t, Config{Listeners: []Listener{free}}).URLs())
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/client/dial"
@@ -25,10 +26,13 @@ func ExampleConfig_private() {
 	check(os.WriteFile(dir+"/tokens", []byte(token), 0o600))
 	id, err := crypto.GenerateIdentity()
 	check(err)
+	db, err := disk.Open(dir+"/store", nil)
+	check(err)
+	defer db.Close()
 
 	members, err := access.Open(access.Config{TokenFile: dir + "/tokens"})
 	check(err)
-	n, err := node.New(node.Config{Identity: id, Access: members})
+	n, err := node.New(node.Config{Identity: id, Store: db, Access: members})
 	check(err)
 	defer n.Close()
 
@@ -64,7 +68,7 @@ func ExampleConfig_wake() {
 		return nil
 	}
 
-	n, err := node.New(node.Config{Identity: id, Wake: func(ctx context.Context, a relay.Address) error {
+	n, err := node.New(node.Config{Identity: id, InMemory: true, Wake: func(ctx context.Context, a relay.Address) error {
 		if key, ok := a.Key(); ok && a.Realm == relay.RealmBrep {
 			return push(ctx, key)
 		}

@@ -175,7 +175,7 @@ func TestSTUNConfigErrors(t *testing.T) {
 		`stun:// speaks stun, not "brep"`: {Listeners: []Listener{{URL: "stun://127.0.0.1:0", Dialect: "brep"}}},
 		"do not set Config.Brep.STUNPort": {Brep: brep.Dialect{STUNPort: 3478}},
 	} {
-		c.Identity = testenv.Identity(t)
+		c.Identity, c.InMemory = testenv.Identity(t), true
 		_, err := New(c)
 		assert.ErrorContains(t, err, want)
 	}

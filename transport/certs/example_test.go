@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport/certs"
 )
@@ -14,10 +15,13 @@ import (
 func ExampleLoadFiles() {
 	identity, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
+	db, err := disk.Open("relay-data", nil)
+	check(err)
+	defer db.Close()
 	cert, err := certs.LoadFiles("fullchain.pem", "privkey.pem", nil)
 	check(err)
 
-	relay, err := node.New(node.Config{Identity: identity})
+	relay, err := node.New(node.Config{Identity: identity, Store: db})
 	check(err)
 	defer relay.Close()
 	server := &http.Server{Addr: ":443", Handler: relay.Handler(), TLSConfig: cert.Config(), ReadHeaderTimeout: 15 * time.Second}

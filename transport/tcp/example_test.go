@@ -17,7 +17,7 @@ import (
 // A relay and its client talk over TCP. Any net.Listener will do, also one of Unix sockets.
 func Example() {
 	ctx := context.Background()
-	relay, err := node.New(node.Config{Identity: newIdentity(), Logger: slog.New(slog.DiscardHandler)})
+	relay, err := node.New(node.Config{Identity: newIdentity(), InMemory: true, Logger: slog.New(slog.DiscardHandler)})
 	check(err)
 	defer relay.Close()
 	socket, err := net.Listen("tcp", "127.0.0.1:0")

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 func startRelay() *node.Node {
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
-	n, err := node.New(node.Config{Identity: id, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
+	n, err := node.New(node.Config{Identity: id, InMemory: true, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}})
 	check(err)
 	relayURL = n.URLs()[0]
 	return n

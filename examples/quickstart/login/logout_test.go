@@ -31,7 +31,7 @@ func newIdentity(t *testing.T) *crypto.Identity {
 }
 
 func newRelay(t *testing.T) *node.Node {
-	n, err := node.New(node.Config{Identity: newIdentity(t), Access: logins{}})
+	n, err := node.New(node.Config{Identity: newIdentity(t), InMemory: true, Access: logins{}})
 	require.NoError(t, err)
 	t.Cleanup(func() { n.Close() })
 	return n

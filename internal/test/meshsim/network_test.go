@@ -157,7 +157,7 @@ func (n *node) peer() mesh.Peer {
 func (n *node) start() {
 	m := mesh.New(&n.cfg)
 	n.net = pipe.Listen()
-	n.srv = &relay.Server{Inbox: n.store, Mesh: m, Logger: n.cfg.Logger}
+	n.srv = &relay.Server{Inbox: n.store, State: inbox.NewMemoryState(nil), Mesh: m, Logger: n.cfg.Logger}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.wg.Go(func() { _ = m.Run(ctx, n.srv) })

@@ -89,7 +89,7 @@ func exampleRelay() (url string, stop func() error) {
 	id, err := crypto.GenerateIdentity()
 	check(err)
 	relay, err := node.New(node.Config{
-		Identity: id, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
+		Identity: id, InMemory: true, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
 	})
 	check(err)
 	return relay.URLs()[0], relay.Close

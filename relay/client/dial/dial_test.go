@@ -42,7 +42,7 @@ func startRelay(t *testing.T) *testRelay {
 	certified.Close()
 	server := &tls.Config{Certificates: certified.TLS.Certificates}
 	id := testenv.Identity(t)
-	n, err := node.New(node.Config{Identity: id, Listeners: []node.Listener{
+	n, err := node.New(node.Config{Identity: id, InMemory: true, Listeners: []node.Listener{
 		{URL: "ws://127.0.0.1:0"}, {URL: "wss://127.0.0.1:0", TLS: server},
 		{URL: "tcp://127.0.0.1:0"}, {URL: "tls://127.0.0.1:0", TLS: server},
 	}})

@@ -37,7 +37,7 @@ func TestJS(t *testing.T) {
 	id := testenv.Identity(t)
 	var logins, sends atomic.Int32
 	var server atomic.Pointer[relay.Server]
-	n, err := node.New(node.Config{Identity: id, Policy: relay.Policy{
+	n, err := node.New(node.Config{Identity: id, InMemory: true, Policy: relay.Policy{
 		Claim: func(_ context.Context, c relay.ClaimInfo) (relay.Grant, error) {
 			logins.Add(1)
 			assert.Equal(t, "a&b", c.Token)

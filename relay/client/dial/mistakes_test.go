@@ -15,7 +15,7 @@ import (
 
 func TestWrongPathNamesTheRemedy(t *testing.T) {
 	id := testenv.Identity(t)
-	n, err := node.New(node.Config{Identity: id})
+	n, err := node.New(node.Config{Identity: id, InMemory: true})
 	require.NoError(t, err)
 	defer n.Close()
 	mux := http.NewServeMux()

@@ -26,7 +26,7 @@ import (
 // startPrivate returns the ws and tcp URLs of a relay that admits what verify does.
 func startPrivate(t *testing.T, verify policy.Verifier) []string {
 	n, err := node.New(node.Config{
-		Identity: testenv.Identity(t), Policy: policy.Tokens(verify),
+		Identity: testenv.Identity(t), InMemory: true, Policy: policy.Tokens(verify),
 		Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}, {URL: "tcp://127.0.0.1:0"}},
 	})
 	require.NoError(t, err)

@@ -33,6 +33,7 @@ func TestDurableComesFromTheStore(t *testing.T) {
 	} {
 		var log bytes.Buffer
 		bubble(t, func(r *rig) {
+			r.server.State = inbox.NewMemoryState(nil)
 			r.server.Inbox, r.server.Logger, r.Durable = c.store, slog.New(slog.NewTextHandler(&log, nil)), c.declared
 		}, func(t *testing.T, r *rig) {
 			for n := range byte(2) {

@@ -74,6 +74,9 @@ func removeMember(r *roster.Roster) {
 func withLogs(store inbox.Store, set func(*relay.Server)) func(*rig) {
 	return func(r *rig) {
 		r.Logs, r.server.Inbox = true, store
+		if inbox.IsDurable(store, false) {
+			r.server.State = inbox.NewMemoryState(nil)
+		}
 		if set != nil {
 			set(r.server)
 		}

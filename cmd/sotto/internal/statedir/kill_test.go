@@ -172,7 +172,7 @@ func TestKilledProcessesLoseNoLetter(t *testing.T) {
 	for round := range kills / processes / killsPerProcess {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			relay, err := node.New(node.Config{
-				Identity: testenv.Identity(t), Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}},
+				Identity: testenv.Identity(t), InMemory: true, Listeners: []node.Listener{{URL: "ws://127.0.0.1:0"}},
 				Logger: slog.New(slog.DiscardHandler),
 			})
 			require.NoError(t, err)

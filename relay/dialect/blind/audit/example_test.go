@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
 	"github.com/sotto-relay/sotto/relay/node"
@@ -14,13 +15,16 @@ import (
 func Example() {
 	identity, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
+	db, err := disk.Open("relay-data", nil)
+	check(err)
+	defer db.Close()
 	file, err := audit.OpenFile("audit.jsonl")
 	check(err)
 	defer file.Close()
 	deliveries := &audit.Log{Sinks: []audit.Sink{file}}
 	defer deliveries.Close() // writes the lines that are still waiting
 
-	relay, err := node.New(node.Config{Identity: identity, Blind: blind.Dialect{Audit: deliveries}})
+	relay, err := node.New(node.Config{Identity: identity, Store: db, Blind: blind.Dialect{Audit: deliveries}})
 	check(err)
 	defer relay.Close()
 	log.Print(http.ListenAndServe("127.0.0.1:8080", relay.Handler()))
