@@ -106,6 +106,8 @@ func startSotto(t *trial, scheme, dialect string, flags ...string) error {
 
 func (s *server) startSotto(t *trial, query string, flags []string) error {
 	args := []string{"serve", "--listen", s.url() + query, "--metrics", s.profiler, "--log-level", "warn"}
+	inMemory := !slices.Contains(flags, "--data") && !slices.Contains(flags, "--cluster")
+	t.env = append(t.env, fmt.Sprint("SOTTO_MEMORY=", inMemory)) // a released program would refuse the flag
 	return s.start(t, "sotto", append(args, flags...)...)
 }
 

@@ -20,10 +20,11 @@ RUN mkdir -p /data/cache
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /sotto /sotto
 COPY --from=build --chown=65532:65532 /data /var/lib/sotto
-ENV XDG_CACHE_HOME=/var/lib/sotto/cache
+# The first is the default of --data.
+ENV STATE_DIRECTORY=/var/lib/sotto XDG_CACHE_HOME=/var/lib/sotto/cache
 VOLUME /var/lib/sotto
 EXPOSE 8080
 # A drain takes 30 s at most, hence the longer --stop-timeout.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/sotto", "serve"]
-CMD ["--listen", "ws://0.0.0.0:8080", "--data", "/var/lib/sotto"]
+CMD ["--listen", "ws://0.0.0.0:8080"]

@@ -283,6 +283,7 @@ func TestDoctorNoticesBackupsWithAnotherKey(t *testing.T) {
 	o.output("backup", dir, "--keep", "1")
 	require.Zero(t, r.end())
 	require.NoError(t, os.Remove(filepath.Join(data, "identity")))
+	require.NoError(t, testenv.Identity(t).Save(filepath.Join(data, "identity")))
 
 	r = runRelay(t, "--admin", o.socket, "--data", data)
 	assert.Contains(t, backupsFinding(t, r, dir).Text, "only backups with another key")

@@ -107,6 +107,7 @@ func TestDamagedBanClosesEveryEntrance(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, db.State().Put(t.Context(), "bans", "ueve", []byte("damaged")))
 	require.NoError(t, db.Close())
+	require.NoError(t, testenv.Identity(t).Save(filepath.Join(data, "identity")))
 	r, ann := serveEverything(t, o, "--data", data), newVisitor(t, hs256(`{"exp":4102444800}`))
 	web := "http" + r.ready.Listeners[0].URL[2:]
 	for _, path := range []string{"/readyz", "/relay/key?access_token=" + ann.token} {

@@ -109,7 +109,9 @@ func TestCheckFindsIncompleteFiles(t *testing.T) {
 	assert.NotZero(t, checked.code)
 
 	require.NoError(t, os.RemoveAll(filepath.Join(backup, "store", "files")))
-	assert.Contains(t, sotto(t, "inbox", "check", backup).out, "1 stored files are not in this directory")
+	checked = sotto(t, "inbox", "check", backup)
+	assert.Contains(t, checked.out, "0 of 1 stored files")
+	assert.NotZero(t, checked.code)
 }
 
 func TestFilesFlagIsChecked(t *testing.T) {
@@ -118,7 +120,7 @@ func TestFilesFlagIsChecked(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	identity, _ := person(t)
 	for want, args := range map[string][]string{
-		"--files requires --data DIR or --cluster URL":      {"--files", bucket},
+		"--files cannot be combined with --memory":          {"--files", bucket, "--memory"},
 		"--files: s3: the URL must not contain credentials": {"--files", bucket, "--data", data},
 		"--files: s3: the URL must have the form s3://":     {"--files", "/var/files", "--data", data},
 		"--file-links requires --files":                     {"--file-links", "--cluster", "postgres://127.0.0.1:1/sotto", "--identity", identity},

@@ -105,8 +105,8 @@ func TestAdmin(t *testing.T) {
 	endless.wants(&endless.out, `"stored_messages":0`)
 	assert.Zero(t, endless.end())
 
-	assert.Contains(t, o.run("backup", t.TempDir()).errOut, "start it with --data")
-	assert.Contains(t, sotto(t, "serve", "--port", "0", "--admin", o.socket).errOut, "is in use")
+	assert.Contains(t, o.run("backup", t.TempDir()).errOut, "start it without --memory")
+	assert.Contains(t, sotto(t, "serve", "--memory", "--port", "0", "--admin", o.socket).errOut, "is in use")
 	require.Zero(t, r.end())
 	assert.Contains(t, o.run("sessions").errOut, "check that the relay is running")
 }

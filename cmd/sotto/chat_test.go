@@ -110,7 +110,8 @@ func TestChatAgain(t *testing.T) {
 	home(t)
 	relayFile, _ := person(t)
 	ready := filepath.Join(t.TempDir(), "ready")
-	dies := process(t, t.TempDir(), nil, "serve", "--identity", relayFile, "--listen", "ws://127.0.0.1:0", "--ready", ready)
+	dies := process(t, t.TempDir(), nil,
+		"serve", "--memory", "--identity", relayFile, "--listen", "ws://127.0.0.1:0", "--ready", ready)
 	require.NoError(t, dies.Start())
 	url := awaitReady(t, ready).Listeners[0].URL
 	ann, bob := chat(t, url, "lobby"), chat(t, url, "lobby")
@@ -121,7 +122,7 @@ func TestChatAgain(t *testing.T) {
 	bob.wants(&bob.errOut, "no connection")
 	ann.wants(&ann.errOut, "no connection")
 
-	r := start(t, "serve", "--identity", relayFile, "--listen", url)
+	r := start(t, "serve", "--memory", "--identity", relayFile, "--listen", url)
 	r.wants(&r.errOut, "ready")
 	bob.wants(&bob.out, "gap: messages may be missing here")
 	ann.wants(&ann.out, "gap: messages may be missing here")

@@ -498,7 +498,7 @@ func TestTunnelSurvivesRelayRestart(t *testing.T) {
 	url := "ws://" + testenv.FreeAddress(t)
 	startRelay := func() (kill func()) {
 		ready := filepath.Join(t.TempDir(), "ready")
-		relay := process(t, t.TempDir(), nil, "serve", "--identity", identity, "--listen", url, "--ready", ready)
+		relay := process(t, t.TempDir(), nil, "serve", "--memory", "--identity", identity, "--listen", url, "--ready", ready)
 		require.NoError(t, relay.Start())
 		kill = sync.OnceFunc(func() {
 			_ = relay.Process.Kill()

@@ -188,7 +188,7 @@ func TestLiteralPathsStayInUse(t *testing.T) {
 	require.NoError(t, os.Mkdir("~", 0o700))
 	for _, literal := range []string{`"state"`, "state # note", "~/state", "$STATE"} {
 		require.NoError(t, os.Rename("old", literal))
-		r := runRelay(t, "--config", writeSettings(t, "data = "+literal))
+		r := runRelayIn(t, nil, "--config", writeSettings(t, "data = "+literal))
 		require.Zero(t, r.end())
 		assert.Equal(t, first.key, r.key)
 		assert.Contains(t, r.errOut.String(), "using the literal path")
@@ -288,7 +288,7 @@ func TestUnusedFilesAreNotCreated(t *testing.T) {
 	t.Parallel()
 	config := home(t)
 	ready := filepath.Join(t.TempDir(), "ready")
-	start(t, "serve", "--listen", "ws://127.0.0.1:0", "--ready", ready)
+	start(t, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--ready", ready)
 	relay := awaitReady(t, ready)
 	file, _ := person(t)
 	url := relay.Listeners[0].URL
@@ -329,7 +329,7 @@ func TestUnusedVariablesAreIgnored(t *testing.T) {
 		{environment{"SOTTO_LISTEN": "nonsense"}, []string{"--port", "0"}},
 	} {
 		ready := filepath.Join(t.TempDir(), "ready")
-		relay := startIn(t, c.env, append([]string{"serve", "--ready", ready}, c.args...)...)
+		relay := startIn(t, c.env, append([]string{"serve", "--memory", "--ready", ready}, c.args...)...)
 		awaitReady(t, ready)
 		require.Zero(t, relay.end())
 	}

@@ -238,7 +238,7 @@ func TestMoveGroupToARelayWithANewKey(t *testing.T) {
 	assert.Contains(t, ann.exits(cli.ExitFailed, "group members team").errOut, "sotto group move team URL")
 
 	ready := filepath.Join(t.TempDir(), "ready")
-	start(t, "serve", "--listen", relay.url, "--ready", ready)
+	start(t, "serve", "--memory", "--listen", relay.url, "--ready", ready)
 	awaitReady(t, ready)
 	assert.Contains(t, ann.exits(cli.ExitFailed, "post team -m lost").errOut, "delete each line")
 	require.NoError(t, os.Remove(filepath.Join(config, "known_relays")))

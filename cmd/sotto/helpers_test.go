@@ -201,11 +201,20 @@ func (r *running) wants(b *syncBuffer, pattern string) {
 	require.Eventually(r.t, func() bool { return re.MatchString(b.String()) }, wait, tick, "want %s in:\n%s", pattern, b)
 }
 
-// runRelay starts a relay and returns when it accepts connections.
+// runRelay starts a relay and returns when it accepts connections. Without --data or --cluster, it is in memory.
 func runRelay(t *testing.T, args ...string) *running {
 	t.Helper()
+	if !slices.Contains(args, "--data") && !slices.Contains(args, "--cluster") {
+		args = append([]string{"--memory"}, args...)
+	}
+	return runRelayIn(t, nil, args...)
+}
+
+// runRelayIn is like runRelay, but has an environment and leaves the store to the arguments.
+func runRelayIn(t *testing.T, env environment, args ...string) *running {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "ready")
-	r := start(t, append([]string{"serve", "--listen", "ws://127.0.0.1:0", "--ready", file}, args...)...)
+	r := startIn(t, env, append([]string{"serve", "--listen", "ws://127.0.0.1:0", "--ready", file}, args...)...)
 	require.Eventually(t, func() bool { _, err := os.Stat(file); return err == nil || len(r.done) > 0 }, wait, tick, "%s", &r.errOut)
 	require.FileExists(t, file, "%s", &r.errOut)
 	r.ready = awaitReady(t, file)

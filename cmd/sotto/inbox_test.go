@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -121,6 +122,7 @@ func TestInboxInUse(t *testing.T) {
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
 	data := realTempDir(t)
+	require.NoError(t, testenv.Identity(t).Save(filepath.Join(data, "identity")))
 	db, err := disk.Open(serve.StoreDir(data), nil)
 	require.NoError(t, err)
 	for range 100 {

@@ -5,38 +5,11 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
-
-func TestStoreWithoutIdentity(t *testing.T) {
-	t.Parallel()
-	const advice = "overwrite this file with the one in a backup from before this warning"
-	data := t.TempDir()
-	serveOnce := func() (key, log string) {
-		r := runRelay(t, "--data", data)
-		require.Zero(t, r.end())
-		return r.key, r.errOut.String()
-	}
-	formerKey, log := serveOnce()
-	assert.NotContains(t, log, advice)
-
-	file := filepath.Join(data, "identity")
-	require.NoError(t, os.Rename(file, file+".former"))
-	key, log := serveOnce()
-	assert.NotEqual(t, formerKey, key)
-	assert.Regexp(t, "WARN.*"+advice, log)
-
-	require.NoError(t, os.Rename(file+".former", file))
-	key, log = serveOnce()
-	assert.Equal(t, formerKey, key)
-	assert.NotContains(t, log, advice)
-}
 
 func TestServeSaysWhetherItIsPublic(t *testing.T) {
 	t.Parallel()
@@ -46,7 +19,7 @@ func TestServeSaysWhetherItIsPublic(t *testing.T) {
 		"WARN.*the relay is public.*SOTTO_TOKEN": {"SOTTO_TOKEN": token},
 		"INFO.*the relay is private":             {"SOTTO_TOKEN": token, "SOTTO_TOKENS": fileWith(t, token)},
 	} {
-		r := startIn(t, env, "serve", "--listen", "ws://127.0.0.1:0")
+		r := startIn(t, env, "serve", "--memory", "--listen", "ws://127.0.0.1:0")
 		r.wants(&r.errOut, want)
 		r.end()
 		assert.NotContains(t, r.errOut.String(), token)

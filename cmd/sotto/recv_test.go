@@ -27,7 +27,8 @@ func TestFollow(t *testing.T) {
 	relayFile, _ := person(t)
 	bob, to := person(t)
 	ready := filepath.Join(t.TempDir(), "ready")
-	dies := process(t, t.TempDir(), nil, "serve", "--identity", relayFile, "--listen", "ws://127.0.0.1:0", "--ready", ready)
+	dies := process(t, t.TempDir(), nil,
+		"serve", "--memory", "--identity", relayFile, "--listen", "ws://127.0.0.1:0", "--ready", ready)
 	require.NoError(t, dies.Start())
 	url := awaitReady(t, ready).Listeners[0].URL
 	recv := start(t, "recv", "--follow", "--relay", url, "--identity", bob)
@@ -37,7 +38,7 @@ func TestFollow(t *testing.T) {
 	require.Error(t, dies.Wait())
 	recv.wants(&recv.errOut, "no connection")
 
-	r := start(t, "serve", "--identity", relayFile, "--listen", url)
+	r := start(t, "serve", "--memory", "--identity", relayFile, "--listen", url)
 	r.wants(&r.errOut, "ready")
 	recv.wants(&recv.errOut, "connected again")
 	require.Zero(t, sotto(t, "send", "--relay", url, "-m", "two", to).code)

@@ -19,7 +19,8 @@ func serveCommand() *cli.Command {
 		Summary: "run a relay",
 		Examples: []cli.Example{
 			{Comment: "Try it out, with a chat page at http://127.0.0.1:8080/.", Line: "sotto serve --demo"},
-			{Comment: "Keep stored messages across restarts, and let sotto admin connect.", Line: "sotto serve --data relay-data --admin admin.sock"},
+			{Comment: "Choose where the data is kept, and let sotto admin connect.",
+				Line: "sotto serve --data relay-data --admin admin.sock"},
 			{Comment: "Run a private relay with TLS; see also sotto token.", Line: `sotto serve --data relay-data --tokens tokens.txt \
     --listen "wss://:443?acme=relay.example.org"`},
 		},
@@ -91,6 +92,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		PublicFileLinks: cmd.Bool("public-file-links"),
 
 		Data:       cmd.String("data"),
+		Memory:     cmd.Bool("memory"),
 		Files:      input.Token(cmd.String("files")),
 		Quarantine: cmd.Bool("quarantine"),
 		Identity:   cmd.String("identity"),

@@ -31,7 +31,7 @@ require-v2 = true
 limit = brep-rate=7
 log-level = error
 ready = `+ready+"\n")
-	r := start(t, "serve", "--config", file)
+	r := start(t, "serve", "--memory", "--config", file)
 	assert.Len(t, awaitReady(t, ready).Listeners, 2)
 	assert.Zero(t, r.end())
 	assert.Empty(t, r.errOut.String(), "the file's log-level")

@@ -223,7 +223,7 @@ func TestUDPPortInUse(t *testing.T) {
 	pc, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer pc.Close()
-	got := sotto(t, "serve", "--listen", "udp://"+pc.LocalAddr().String())
+	got := sotto(t, "serve", "--memory", "--listen", "udp://"+pc.LocalAddr().String())
 	assert.Equal(t, cli.ExitFailed, got.code)
 	assert.Contains(t, got.errOut, "cannot listen on udp://"+pc.LocalAddr().String())
 }

@@ -16,12 +16,15 @@ func serveFlags() []cli.Flag {
 	return slices.Concat(
 		cli.FlagGroup("Common flags",
 			cli.List("listen", []string{account.DefaultRelay}, "`URL` to listen on, as described above; may be repeated").IgnoreEnvWith("port"),
-			cli.String("data", "", "`DIR` for persistent state: stored messages, aliases, retained values, cards and the identity (default: keep everything in memory)").HoldsData(serve.HoldsData),
+			cli.String("data", "", "`DIR` for stored messages, chats, files, cards and the identity "+
+				"(default: the first of STATE_DIRECTORY, or one in sotto's configuration directory)").HoldsData(serve.HoldsData),
+			cli.Bool("memory", "keep everything in memory instead, and lose it when the relay stops"),
 			cli.Bool("demo", "serve a web page with chat, rooms and games at /demo/"),
 			cli.Bool("file-links", "serve the page at /file/ on which browsers download what sotto share --link has stored"),
 			cli.Bool("public-file-links", "let anybody who has a link of sotto share --link download its file, "+
 				"also from a private relay; implies --file-links"),
-			cli.String("files", "", "keep the contents of stored files in the bucket at `URL`, as s3://BUCKET[/PREFIX][?endpoint=https://HOST]; requires --data or --cluster").Once(),
+			cli.String("files", "", "keep the contents of stored files in the bucket at `URL`, "+
+				"as s3://BUCKET[/PREFIX][?endpoint=https://HOST]").Once(),
 			cli.String("admin", "", "create a Unix socket for sotto admin as this `FILE`; only this user can open it"),
 			cli.Config("config", "read flags from `FILE`, one NAME = VALUE per line; the command line and environment take precedence"),
 		),
@@ -65,7 +68,8 @@ func serveFlags() []cli.Flag {
 			cli.String("audit-log-path", "", "the same as --audit `FILE`").Once(),
 		),
 		cli.FlagGroup(cli.RareFlags,
-			identityFlag("the relay's identity `FILE`, created if missing (default: DIR/identity with --data, otherwise a new identity at each start)"),
+			identityFlag("the relay's identity `FILE`, created if missing "+
+				"(default: DIR/identity of --data; with --memory, a new one at each start)"),
 			cli.Bool("quarantine", "move a damaged store in --data aside and report it, instead of refusing to start"),
 			cli.Duration("drain", 30*time.Second, "longest `TIME` to keep sending queued messages at shutdown"),
 			cli.Duration("keepalive", 0, "`TIME` between keepalive pings to clients, from 1s to 30s (default: 4s in a cluster, else 30s)"),

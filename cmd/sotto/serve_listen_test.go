@@ -317,7 +317,7 @@ func TestCertificateExpiryFollowsReload(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	ready, cert := filepath.Join(dir, "ready"), newCert(t, dir, "relay", time.Hour)
-	relay := process(t, dir, nil, "serve", "--ready", ready, "--metrics", "127.0.0.1:0",
+	relay := process(t, dir, nil, "serve", "--memory", "--ready", ready, "--metrics", "127.0.0.1:0",
 		"--listen", "wss://127.0.0.1:0"+cert.params(), "--listen", "tls://127.0.0.1:0"+cert.params())
 	require.NoError(t, relay.Start())
 	url := awaitReady(t, ready).Metrics

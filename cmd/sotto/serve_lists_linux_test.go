@@ -33,7 +33,7 @@ func longList(lines int) []byte {
 func relayWithMemory(t *testing.T, limit string, args ...string) (*exec.Cmd, string, *syncBuffer) {
 	dir, log := t.TempDir(), new(syncBuffer)
 	ready := filepath.Join(dir, "ready")
-	args = append([]string{"serve", "--listen", "ws://127.0.0.1:0", "--ready", ready}, args...)
+	args = append([]string{"serve", "--memory", "--listen", "ws://127.0.0.1:0", "--ready", ready}, args...)
 	relay := process(t, dir, []string{"GOMEMLIMIT=" + limit}, args...)
 	relay.Stderr = log
 	require.NoError(t, relay.Start())
@@ -60,7 +60,8 @@ func TestListThatCannotFitIsRefused(t *testing.T) {
 	t.Parallel()
 	list := fileWith(t, string(longList(70_000)))
 	for _, flag := range []string{"--contacts", "--allow", "--tokens"} {
-		relay := process(t, t.TempDir(), []string{"GOMEMLIMIT=16MiB"}, "serve", "--listen", "ws://127.0.0.1:0", flag, list)
+		relay := process(t, t.TempDir(), []string{"GOMEMLIMIT=16MiB"},
+			"serve", "--memory", "--listen", "ws://127.0.0.1:0", flag, list)
 		log := new(syncBuffer)
 		relay.Stderr = log
 		require.NoError(t, relay.Start())

@@ -34,7 +34,7 @@ func TestMeshUsage(t *testing.T) {
 		"--mesh-allow cannot be":        {"--mesh", "open", "--mesh-allow", "x"},
 		"--mesh-allow: policy: open":    {"--mesh-allow", filepath.Join(t.TempDir(), "none")},
 	} {
-		r := sotto(t, append([]string{"serve", "--listen", "ws://127.0.0.1:0"}, args...)...)
+		r := sotto(t, append([]string{"serve", "--memory", "--listen", "ws://127.0.0.1:0"}, args...)...)
 		assert.NotZero(t, r.code, want)
 		assert.Contains(t, r.errOut, want)
 	}

@@ -33,7 +33,8 @@ import (
 func TestPresetNowwx7(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ready")
-	r := start(t, "serve", "--preset", "nowwx7", "--port", "0", "--ready", file, "--demo", "--demo-relay", "https://b.example")
+	r := start(t, "serve", "--memory", "--preset", "nowwx7", "--port", "0", "--ready", file,
+		"--demo", "--demo-relay", "https://b.example")
 	ready := awaitReady(t, file)
 	port := func(i int) string { url := ready.Listeners[i].URL; return url[strings.LastIndex(url, ":"):] }
 	talk(t, ws.Dialer("ws://127.0.0.1"+port(0), nil)).register("a")
@@ -51,7 +52,8 @@ func TestPresetNowwx7WithCertificate(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	cert, file := newCert(t, dir, "a&b c", time.Hour), filepath.Join(dir, "ready")
-	start(t, "serve", "--preset", "nowwx7", "--port", "0", "--ready", file, "--tls-cert", cert.cert, "--tls-key", cert.key)
+	start(t, "serve", "--memory", "--preset", "nowwx7", "--port", "0", "--ready", file,
+		"--tls-cert", cert.cert, "--tls-key", cert.key)
 	ready := awaitReady(t, file)
 	address := func(i int) string {
 		url := ready.Listeners[i].URL
@@ -188,7 +190,7 @@ func TestPresetMerkLinksEveryPair(t *testing.T) {
 	relays := make([]*running, 3)
 	run := func(i int) {
 		ready := filepath.Join(t.TempDir(), "ready")
-		args := []string{"serve", "--preset", "merk", "--metrics", "127.0.0.1:0", "--ready", ready, "--listen", hub}
+		args := []string{"serve", "--memory", "--preset", "merk", "--metrics", "127.0.0.1:0", "--ready", ready, "--listen", hub}
 		if i > 0 {
 			args = append(args[:len(args)-1], "ws://127.0.0.1:0", "--connect", hub)
 		}

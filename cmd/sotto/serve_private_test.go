@@ -239,7 +239,7 @@ func TestPrivateUsage(t *testing.T) {
 		"expected only the secret":        {"--wake-url", "http://127.0.0.1:1", "--wake-secret-file", fileWith(t, "# ours\nwhsec_"+strings.Repeat("hush", 8)+" prod")},
 		"--wake-url: expected https://HO": {"--wake-url", "example.org/hush"},
 	} {
-		r := sotto(t, append([]string{"serve", "--listen", "ws://127.0.0.1:0"}, args...)...)
+		r := sotto(t, append([]string{"serve", "--memory", "--listen", "ws://127.0.0.1:0"}, args...)...)
 		assert.NotZero(t, r.code, want)
 		assert.Contains(t, r.errOut, want)
 		assert.NotContains(t, r.errOut, "hush")
@@ -252,7 +252,7 @@ func TestHangupRevokes(t *testing.T) {
 	ann, bob, cat, dan := newVisitor(t, ""), newVisitor(t, ""), newVisitor(t, "cat-0123456789abcdef"), newVisitor(t, "dan-0123456789abcdef")
 	allow, tokens := fileWith(t, ann.String()+"\n"+bob.String()), fileWith(t, cat.token+"\n"+dan.token)
 	dir := t.TempDir()
-	relay := process(t, dir, nil, "serve", "--listen", "ws://127.0.0.1:0", "--ready", filepath.Join(dir, "ready"),
+	relay := process(t, dir, nil, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--ready", filepath.Join(dir, "ready"),
 		"--allow", allow, "--tokens", tokens, "--contacts", "open")
 	log := &running{t: t}
 	relay.Stderr = &log.errOut

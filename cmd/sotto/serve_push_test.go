@@ -56,7 +56,7 @@ func TestServeRefusesBadPushFlags(t *testing.T) {
 		"requires --push-contact": {"--push-allow", "host:80"},
 		"requires --wake-url":     {"--wake-entries"},
 	} {
-		got := sotto(t, append([]string{"serve", "--port", "0"}, args...)...)
+		got := sotto(t, append([]string{"serve", "--memory", "--port", "0"}, args...)...)
 		assert.NotZero(t, got.code)
 		assert.Contains(t, got.errOut, want)
 	}

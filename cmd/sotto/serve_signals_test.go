@@ -42,7 +42,7 @@ func TestSignals(t *testing.T) {
 		}
 	}
 
-	relay := process(t, dir, []string{"NOTIFY_SOCKET=" + socket}, "serve", "--ready", ready,
+	relay := process(t, dir, []string{"NOTIFY_SOCKET=" + socket}, "serve", "--memory", "--ready", ready,
 		"--listen", "wss://127.0.0.1:0"+cert.params()+"&page="+page, "--listen", "tls://127.0.0.1:0"+cert.params())
 	require.NoError(t, relay.Start())
 	hears("READY=1", "STATUS=relaying")
@@ -102,7 +102,7 @@ func TestHangupAtStart(t *testing.T) {
 	if err := exec.CommandContext(t.Context(), "mkfifo", contacts).Run(); err != nil {
 		t.Skip("no named pipes here: ", err)
 	}
-	relay := process(t, dir, nil, "serve", "--listen", "ws://127.0.0.1:0", "--contacts", contacts, "--ready", ready)
+	relay := process(t, dir, nil, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--contacts", contacts, "--ready", ready)
 	require.NoError(t, relay.Start())
 	pipe, err := os.OpenFile(contacts, os.O_WRONLY, 0) // waits until the relay opens it
 	require.NoError(t, err)
@@ -124,7 +124,7 @@ func TestLogIsGone(t *testing.T) {
 	ready := filepath.Join(dir, "ready")
 	reader, log, err := os.Pipe()
 	require.NoError(t, err)
-	relay := process(t, dir, nil, "serve", "--listen", "ws://127.0.0.1:0", "--ready", ready)
+	relay := process(t, dir, nil, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--ready", ready)
 	relay.Stderr = log
 	require.NoError(t, relay.Start())
 	require.NoError(t, log.Close())
@@ -139,7 +139,8 @@ func TestLogIsGone(t *testing.T) {
 
 func TestUnreachableServiceManager(t *testing.T) {
 	t.Parallel()
-	r := startIn(t, environment{"NOTIFY_SOCKET": filepath.Join(t.TempDir(), "missing")}, "serve", "--listen", "ws://127.0.0.1:0")
+	env := environment{"NOTIFY_SOCKET": filepath.Join(t.TempDir(), "missing")}
+	r := startIn(t, env, "serve", "--memory", "--listen", "ws://127.0.0.1:0")
 	r.wants(&r.errOut, "cannot notify the service manager")
 	assert.Zero(t, r.end(), "it goes on without")
 }

@@ -38,7 +38,7 @@ func TestServeSTUN(t *testing.T) {
 	assert.Error(t, refused)
 	assert.Contains(t, r.errOut.String(), `remedy="raise --limit brep-connections, which also applies to --stun"`)
 
-	taken := sotto(t, "serve", "--listen", "ws://127.0.0.1:0", "--stun", address)
+	taken := sotto(t, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--stun", address)
 	assert.Equal(t, cli.ExitFailed, taken.code)
 	assert.Regexp(t, portable("address already in use; choose another --stun,"), taken.errOut)
 	assert.Zero(t, r.end())

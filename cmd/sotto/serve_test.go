@@ -146,13 +146,10 @@ func TestReady(t *testing.T) {
 	assert.Equal(t, id.String(), r.key)
 	assert.Regexp(t, `^ws://localhost:\d+$`, r.url)
 	assert.Contains(t, r.errOut.String(), "relay_key="+r.key, "for pinning")
-	assert.Contains(t, r.errOut.String(), "kept in memory")
-	assert.NotContains(t, r.errOut.String(), "fresh identity")
 	assert.Zero(t, r.end())
 
 	again := runRelay(t, "--identity", file)
 	assert.Equal(t, r.key, again.key)
-	assert.Contains(t, runRelay(t).errOut.String(), "fresh identity")
 }
 
 func TestServeFails(t *testing.T) {
@@ -202,7 +199,7 @@ func TestServeFails(t *testing.T) {
 			if c.want == "chmod 600" || c.want == "set it to 0700" {
 				needsUnix(t, "permission bits")
 			}
-			r := sotto(t, append([]string{"serve", "--log-level", "error"}, strings.Fields(c.args)...)...)
+			r := sotto(t, append([]string{"serve", "--memory", "--log-level", "error"}, strings.Fields(c.args)...)...)
 			assert.Equal(t, cli.ExitFailed, r.code)
 			assert.Regexp(t, "^sotto: .*"+portable(c.want)+".*\n$", r.errOut)
 		})
@@ -237,7 +234,6 @@ func TestDrain(t *testing.T) {
 	assert.Equal(t, uint16(transport.CloseGoingAway), closed.Code)
 	recv.wants(&recv.errOut, "no connection to .*, retrying: the relay has closed it, probably to shut down")
 	assert.Zero(t, recv.end())
-	assert.Regexp(t, "stored messages are lost.*count=1\n", r.errOut.String())
 	assert.NotContains(t, r.errOut.String(), "not everything could be written")
 	assert.Regexp(t, "ended\n$", r.errOut.String())
 }

@@ -28,7 +28,7 @@ func (a *Admin) Backup(ctx context.Context, dir string) (err error) {
 	case a.srv.Cluster != nil:
 		return errors.New("a cluster keeps its data in its database; back that up with pg_dump, and keep a copy of the identity file")
 	case a.config.Store == nil || a.config.Identity == nil:
-		return errors.New("the relay has no store on disk that it could back up; start it with --data DIR, " +
+		return errors.New("the relay has no store on disk that it could back up; start it without --memory, " +
 			"or give an embedded relay a store that is an admin.Backupper")
 	case !a.backingUp.TryLock():
 		return errors.New("another backup is in progress; try again when it has finished")

@@ -70,7 +70,7 @@ func TestBackupIsRefused(t *testing.T) {
 			assert.ErrorContains(t, a.Backup(t.Context(), dir), "pg_dump")
 			return
 		}
-		assert.ErrorContains(t, a.Backup(t.Context(), dir), "--data")
+		assert.ErrorContains(t, a.Backup(t.Context(), dir), "without --memory")
 		var failing *admin.Admin
 		failing = admin.New(admin.Config{Server: a.srv, Identity: a.id, Store: backupFunc(func(ctx context.Context, _ string) error {
 			assert.ErrorContains(t, failing.Backup(ctx, dir+"2"), "another backup is in progress")

@@ -236,7 +236,7 @@ func (c *Client) run() {
 		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs},
 		warnOfMemory: sync.OnceFunc(func() {
 			c.cfg.Logger.Warn("client: Config.Durable is set, but the relay's inbox is in memory, so letters stay in the Store " +
-				"until they are read; start the relay with --data, or give it a durable store")
+				"until they are read; start the relay without --memory, or give it a durable store")
 		}),
 	}))
 }

@@ -134,7 +134,8 @@ func withoutSTUN(t *testing.T) *world { return newWorld(t) }
 
 func (w *world) startRelay() {
 	ready := filepath.Join(w.t.TempDir(), "ready")
-	w.relay = w.operator.start(w.operator.commandLine("serve", "--listen", w.url, "--identity", "identity", "--ready", ready)...)
+	serve := w.operator.commandLine("serve", "--memory", "--listen", w.url, "--identity", "identity", "--ready", ready)
+	w.relay = w.operator.start(serve...)
 	servetest.Eventually(w.t, "the relay is ready", func() bool {
 		_, err := os.Stat(ready)
 		return err == nil

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -93,13 +94,17 @@ type Process struct {
 	Metrics string // the address of --metrics
 }
 
-// Serve starts the program, and kills it at the end of the test.
+// Serve starts the program, and kills it at the end of the test. Without --data or --cluster, the relay is in memory.
 func Serve(t testing.TB, args ...string) *Process { return ServeWith(t, Program(t), args...) }
 
 // ServeWith is like Serve for any version of the program.
 func ServeWith(t testing.TB, path string, args ...string) *Process {
 	p := &Process{t: t, path: path, Addr: testenv.FreeAddress(t), Metrics: testenv.FreeAddress(t)}
 	p.Args = append([]string{"serve", "--listen", p.URL(), "--metrics", p.Metrics}, args...)
+	hasStore := slices.Contains(args, "--data") || slices.Contains(args, "--cluster")
+	if !hasStore && path == Program(t) { // a released program is in memory by default, and lacks the flag
+		p.Args = append(p.Args, "--memory")
+	}
 	t.Cleanup(func() {
 		p.Kill()
 		assert.NotContains(t, p.log.String(), pgtest.Password)

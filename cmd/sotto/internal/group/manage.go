@@ -72,7 +72,7 @@ func Create(ctx context.Context, o *Options, name string, isReadOnly bool) error
 			return err
 		}
 		if !s.account.Status().Durable {
-			s.Console.Warnf("the relay runs without --data, so it forgets the group and its messages when it restarts")
+			s.Console.Warnf("the relay keeps its data in memory, so it forgets the group and its messages when it restarts")
 		}
 		return s.printGroup(s.record, "created", "")
 	})

@@ -239,7 +239,7 @@ func (s *sender) warnIfUnsafe(status client.Status) {
 	case s.warned || status == client.Read || s.Until == client.Handed:
 	case !s.Status().Durable:
 		s.warned = true
-		s.Console.Warnf("the relay holds mail only in memory (it runs without --data), so a restart loses it; --until read waits for the recipient")
+		s.Console.Warnf("the relay holds mail only in memory, so a restart loses it; --until read waits for the recipient")
 	case status < client.Stored:
 		s.warned = true
 		s.Console.Warnf("the relay passed the message on without storing it, and the recipient has not confirmed it")

@@ -33,14 +33,14 @@ func (a *Admin) Backup(ctx context.Context) error {
 }
 
 // askFilePlace asks the relay, because a backup without files looks the same whether they are in a bucket or on a failed mount.
-func (a *Admin) askFilePlace(ctx context.Context) (filePlace, error) {
+func (a *Admin) askFilePlace(ctx context.Context) (serve.FilePlace, error) {
 	switch included, err := a.Relay.BacksUpFiles(ctx); {
 	case err != nil:
-		return unknownPlace, err
+		return serve.UnknownPlace, err
 	case included:
-		return inStore, nil
+		return serve.InStore, nil
 	}
-	return inBucket, nil
+	return serve.InBucket, nil
 }
 
 const mountAdvice = "check that the relay's folder store/files is mounted and readable"
@@ -57,9 +57,9 @@ func (a *Admin) writePlainBackup(ctx context.Context, dir string) error {
 	}
 	note := ""
 	switch place {
-	case inBucket:
+	case serve.InBucket:
 		note = "\n" + bucketNote
-	case inStore:
+	case serve.InStore:
 		damaged, err := a.Relay.CountDamagedFiles(ctx)
 		if err != nil {
 			return fmt.Errorf("the backup %s was written, but its stored files could not be checked: %w", dir, err)
@@ -143,7 +143,7 @@ func (a *Admin) addDatedBackup(ctx context.Context, series backups.Series, keep 
 
 // checkBackup returns an error if the store of a backup is damaged, or if its folder of files is empty although it
 // should not be. The result lists any damaged files.
-func checkBackup(ctx context.Context, dir string, place filePlace) (result checkResult, err error) {
+func checkBackup(ctx context.Context, dir string, place serve.FilePlace) (result checkResult, err error) {
 	store := &Store{Data: dir}
 	err = store.Run(ctx, func(s *Store, ctx context.Context) (err error) {
 		result, err = s.check(ctx, place)
@@ -161,7 +161,7 @@ func checkBackup(ctx context.Context, dir string, place filePlace) (result check
 // latestUndamaged returns the latest of the named backups that still passes its check. Earlier results do not tell, because
 // damage to a file reaches every backup that has a hard link to it. If none passes, it returns the latest that once did,
 // which may have some of the files, or else "".
-func latestUndamaged(ctx context.Context, series backups.Series, names []string, place filePlace) (string, error) {
+func latestUndamaged(ctx context.Context, series backups.Series, names []string, place serve.FilePlace) (string, error) {
 	names = slices.DeleteFunc(names, series.WasDamaged)
 	if len(names) == 0 {
 		return "", nil

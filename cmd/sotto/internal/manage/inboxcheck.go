@@ -20,17 +20,8 @@ type checkResult struct {
 	DamagedFiles []damagedFile `json:"damaged_files,omitempty"`
 	Damaged      []string      `json:"damaged,omitempty"`
 
-	place filePlace
+	place serve.FilePlace
 }
-
-// A filePlace says where a relay keeps the contents of stored files.
-type filePlace int
-
-const (
-	unknownPlace filePlace = iota // no relay has been asked
-	inStore
-	inBucket
-)
 
 type damagedFile struct {
 	ID    string `json:"id"`
@@ -43,7 +34,7 @@ var errDamagedStore = errors.New("the store is damaged: restore a backup, or sta
 
 // Check reads everything and verifies its checksums.
 func (s *Store) Check(ctx context.Context) error {
-	result, err := s.check(ctx, unknownPlace)
+	result, err := s.check(ctx, serve.UnknownPlace)
 	if err != nil {
 		return err
 	}
@@ -62,7 +53,8 @@ func (s *Store) Check(ctx context.Context) error {
 	return err
 }
 
-func (s *Store) check(ctx context.Context, place filePlace) (checkResult, error) {
+// check takes the place of the files from the store if the caller does not know it.
+func (s *Store) check(ctx context.Context, place serve.FilePlace) (checkResult, error) {
 	c, err := s.disk.Check(ctx)
 	if err != nil {
 		return checkResult{}, err
@@ -71,26 +63,30 @@ func (s *Store) check(ctx context.Context, place filePlace) (checkResult, error)
 	if len(c.Damaged) > 0 {
 		return result, nil // the records of files may be unreadable
 	}
-	result.place = place
-	if place == unknownPlace && serve.LocalFiles(s.Data) != "" {
-		result.place = inStore
+	if result.place = place; place == serve.UnknownPlace {
+		if result.place, err = serve.RecordedFilePlace(ctx, s.disk.State()); err != nil {
+			return result, err
+		}
+	}
+	if result.place == serve.UnknownPlace && serve.LocalFiles(s.Data) != "" {
+		result.place = serve.InStore
 	}
 	result.Files, err = admin.FindDamagedFiles(ctx, s.disk.State(), s.disk.Files(), func(id string, cause error) {
 		result.MissingFiles++
-		if result.place == inStore {
+		if result.place == serve.InStore {
 			result.DamagedFiles = append(result.DamagedFiles, damagedFile{id, cause.Error()})
 		}
 	})
 	return result, err
 }
 
-// mayLackFiles reports whether there are files that are either lost or in a bucket.
-func (r checkResult) mayLackFiles() bool { return r.place == unknownPlace && r.MissingFiles > 0 }
+// mayLackFiles reports whether a store without a record of their place has files that are either lost or in a bucket.
+func (r checkResult) mayLackFiles() bool { return r.place == serve.UnknownPlace && r.MissingFiles > 0 }
 
 func (r checkResult) text() string {
 	lines := []string{fmt.Sprintf("%d messages of %d bytes and %d values are intact", r.Messages, r.Bytes, r.Values)}
 	switch all := r.Files + r.MissingFiles; {
-	case r.place == inBucket:
+	case r.place == serve.InBucket:
 		lines = append(lines, bucketNote)
 	case r.mayLackFiles():
 		lines = append(lines, fmt.Sprintf("%d stored files are not in this directory; "+

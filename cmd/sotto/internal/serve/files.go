@@ -2,12 +2,14 @@ package serve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/sotto-relay/sotto/blob/s3"
+	"github.com/sotto-relay/sotto/inbox"
 )
 
 // openFiles opens the bucket of --files. An outage there must not keep messages from being relayed, so
@@ -26,10 +28,54 @@ func (s *Service) openFiles(ctx context.Context, res *resources) error {
 		s.Log.Warn("starting although the bucket of --files does not work; stored files will work when it does", "err", err)
 	}
 	res.files, res.closers = store, append(res.closers, store.Close)
-	if dir := LocalFiles(s.Data); dir != "" {
-		s.Log.Warn("files that were stored without --files are not read from --data; copy the contents of this directory into the bucket's prefix, and then delete it", "dir", dir)
-	}
 	return nil
+}
+
+// A FilePlace says where a relay keeps the contents of stored files. The values other than UnknownPlace are stored.
+type FilePlace string
+
+const (
+	UnknownPlace FilePlace = ""
+	InStore      FilePlace = "store"
+	InBucket     FilePlace = "bucket"
+)
+
+// The place is one value in the State, so that backups have it too.
+const placeBucket, placeKey = "serve-files-v1", "place"
+
+// RecordedFilePlace returns where the relay kept its files when it last ran. The stores of embedders and of earlier
+// releases have no record.
+func RecordedFilePlace(ctx context.Context, state inbox.State) (FilePlace, error) {
+	value, found, err := state.Get(ctx, placeBucket, placeKey)
+	switch place := FilePlace(value); {
+	case err != nil || !found:
+		return UnknownPlace, err
+	case place == InStore || place == InBucket:
+		return place, nil
+	}
+	return UnknownPlace, errors.New("the store's record of where its files are is invalid; start the relay, which writes it again")
+}
+
+// recordFilePlace updates the record of a store on disk. A failure does not stop the relay, which must start on a full disk.
+func (s *Service) recordFilePlace(ctx context.Context, res *resources) {
+	if !s.usesDisk() || s.limits.noFiles {
+		return
+	}
+	place, state := InStore, res.store.State()
+	if s.Files != "" {
+		place = InBucket
+		if dir := LocalFiles(s.Data); dir != "" {
+			s.Log.Warn("files that were stored without --files are not read from --data; "+
+				"copy the contents of this directory into the bucket's prefix, and then delete it", "dir", dir)
+		}
+	}
+	if recorded, _ := RecordedFilePlace(ctx, state); recorded == place {
+		return
+	}
+	if err := state.Put(context.WithoutCancel(ctx), placeBucket, placeKey, []byte(place)); err != nil {
+		s.Log.Warn("cannot record whether the files are in a bucket, so sotto inbox check may misjudge them; "+
+			"restart the relay once its store can be written", "err", err)
+	}
 }
 
 // LocalFiles returns the directory of stored files within the directory of --data, or "" if it has none.

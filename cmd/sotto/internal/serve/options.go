@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -50,6 +49,7 @@ type Options struct {
 
 	// Storage.
 	Data       string
+	Memory     bool
 	Files      string // a URL
 	Quarantine bool
 	Identity   string
@@ -86,6 +86,7 @@ type Options struct {
 type Service struct {
 	Options
 	preset               preset
+	hasDefaultData       bool // Data was not given
 	endpoints            []*endpoint
 	optionalPort         string       // of a default listener that the relay can do without, or empty
 	demo                 http.Handler // nil without --demo
@@ -202,16 +203,16 @@ func (s *Service) checkFiles() error {
 		return errors.New("--file-links cannot be combined with --limit file-ttl=0, which turns files off")
 	case s.FileLinks && s.Cluster.URL != "" && s.Files == "":
 		return errors.New("--file-links requires --files s3://BUCKET in a cluster, which otherwise has no stored files")
-	case s.Files != "" && s.Data == "" && s.Cluster.URL == "":
-		return errors.New("--files requires --data DIR or --cluster URL, where the records of the files are kept")
-	case s.Quarantine && s.Data == "":
-		return errors.New("--quarantine requires --data DIR")
-	case s.Data == "" && (s.limits.storeMessages > 0 || s.limits.storeReserve > 0):
-		return errors.New("--limit store-messages and store-reserve-bytes require --data; use store-bytes for the store in memory")
+	case s.Memory && (s.Data != "" || s.Cluster.URL != ""):
+		return errors.New("--memory cannot be combined with --data or --cluster; use only one of them")
+	case s.Memory && s.Files != "":
+		return errors.New("--files cannot be combined with --memory, because a restart would lose the records of the files")
+	case s.Quarantine && !s.usesDisk():
+		return errors.New("--quarantine applies to a store on disk, so it cannot be combined with --memory or --cluster")
+	case s.Memory && (s.limits.storeMessages > 0 || s.limits.storeReserve > 0):
+		return errors.New("--limit store-messages and store-reserve-bytes do not apply with --memory; use store-bytes")
 	case s.ContactsStrict && s.contacts == "":
 		return errors.New("--contacts-strict requires --contacts FILE or --contacts open")
-	case s.Data != "" && s.Identity == "":
-		s.Identity = filepath.Join(s.Data, "identity")
 	}
 	return nil
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cluster/nats"
 	"github.com/sotto-relay/sotto/cluster/postgres"
-	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
@@ -26,6 +23,7 @@ import (
 
 // resources are the stores, files and cluster connections that a relay has open.
 type resources struct {
+	identity *crypto.Identity
 	store    node.Store      // nil in a cluster
 	files    blob.Store      // nil without --files
 	cluster  cluster.Cluster // the carrier if there is one, otherwise the database; nil without --cluster
@@ -42,7 +40,7 @@ type resources struct {
 	closers   []func() error // called in reverse order
 }
 
-// openResources opens everything but the cluster. It creates the directory of --data if necessary.
+// openResources opens everything but the cluster.
 func (s *Service) openResources(ctx context.Context) (_ *resources, err error) {
 	res := new(resources)
 	defer func() {
@@ -51,6 +49,9 @@ func (s *Service) openResources(ctx context.Context) (_ *resources, err error) {
 		}
 	}()
 	if err := s.openFiles(ctx, res); err != nil {
+		return nil, err
+	}
+	if res.identity, err = s.prepareData(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.openStore(res); err != nil {
@@ -88,7 +89,7 @@ func (s *Service) openResources(ctx context.Context) (_ *resources, err error) {
 	return res, nil
 }
 
-// A memoryStore is the store without --data.
+// A memoryStore is the store of --memory.
 type memoryStore struct{ inbox inbox.Store }
 
 func (s memoryStore) Inbox() inbox.Store { return s.inbox }
@@ -99,23 +100,20 @@ func (s *Service) openStore(res *resources) error {
 	if s.Cluster.URL != "" {
 		return nil // openCluster needs the identity
 	}
-	if s.Data == "" {
+	if s.Memory {
 		res.store = memoryStore{inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: s.limits.storeBytes})}
 		if memory := memlimit.Limit(); s.limits.storeBytes > memory/2 {
-			s.Log.Warn("--limit store-bytes exceeds half of the memory, so a full store may prevent logins: lower it, or use --data", "memory", memory)
+			s.Log.Warn("--limit store-bytes exceeds half of the memory, so a full store may prevent logins: "+
+				"lower it, or leave out --memory", "memory", memory)
 		}
-		s.Log.Warn("everything is kept in memory, and lost when the relay stops; use --data DIR to keep it")
 		return nil
-	}
-	if err := os.MkdirAll(s.Data, 0o700); err != nil {
-		return fmt.Errorf("--data: %w", err)
 	}
 	db, err := disk.Open(StoreDir(s.Data), &disk.Options{
 		Quarantine: s.Quarantine, Logger: s.Log,
 		MaxBytes: s.limits.storeBytes, MaxMessages: s.limits.storeMessages, Reserve: s.limits.storeReserve,
 	})
 	if err != nil {
-		return fmt.Errorf("--data: %w", err)
+		return s.dataError(err)
 	}
 	res.store = db
 	res.closers = append(res.closers, func() error {
@@ -158,12 +156,4 @@ func (res *resources) close() error {
 		errs = append(errs, res.closers[i]())
 	}
 	return errors.Join(errs...)
-}
-
-// StoreDir returns the store's directory within the directory of --data.
-func StoreDir(data string) string { return filepath.Join(data, "store") }
-
-// HoldsData reports whether a relay has used dir as its --data.
-func HoldsData(dir string) bool {
-	return console.Exists(StoreDir(dir)) || console.Exists(filepath.Join(dir, "identity"))
 }

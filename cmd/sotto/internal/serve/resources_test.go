@@ -24,10 +24,10 @@ func storeWith(t *testing.T, data string, settings ...string) (fill func(from st
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(128 << 20))
 	l, err := ParseLimits("on", settings)
 	require.NoError(t, err)
-	s := &Service{Options: Options{Data: data, Log: slog.New(slog.DiscardHandler)}, limits: l}
+	s := &Service{Options: Options{Data: data, Memory: data == "", Log: slog.New(slog.DiscardHandler)}, limits: l}
 	res, err := s.openResources(t.Context())
 	require.NoError(t, err)
-	srv := &relay.Server{Inbox: res.store.Inbox(), Limits: l.Relay}
+	srv := &relay.Server{Inbox: res.store.Inbox(), State: res.store.State(), Limits: l.Relay}
 	t.Cleanup(func() { _, _ = srv.Close(), res.close() })
 	return func(from string) (int, relay.Code) {
 		m := &relay.Message{From: relay.Address{Name: from}, To: relay.Address{Name: "away"}, Data: make([]byte, 3e6)}
@@ -78,7 +78,8 @@ func TestRelayIdentityModes(t *testing.T) {
 	for mode, accepted := range map[os.FileMode]bool{0o440: true, 0o660: true, 0o644: false} {
 		require.NoError(t, os.Chmod(file, mode))
 		var log bytes.Buffer
-		_, err := loadRelayIdentity(file, slog.New(slog.NewTextHandler(&log, nil)))
+		s := &Service{Options: Options{Identity: file, Log: slog.New(slog.NewTextHandler(&log, nil))}}
+		_, err := s.loadIdentity(t.Context())
 		assert.Equal(t, accepted, err == nil, mode)
 		assert.Equal(t, accepted, strings.Contains(log.String(), "WARN"), mode)
 	}

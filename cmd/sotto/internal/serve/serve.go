@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/node"
@@ -40,21 +38,12 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	}
 	memlimit.SetRuntimeLimit()
 	memlimit.KeepHeadroom()
-	lacksIdentity := s.Data != "" && console.Exists(StoreDir(s.Data)) && !console.Exists(s.Identity)
 	res, err := s.openResources(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, res.close()) }()
-	id, err := s.loadIdentity()
-	if err != nil {
-		return err
-	}
-	if lacksIdentity {
-		s.Log.Warn("the store was there without its identity file, so the relay has made a new key, which its clients will refuse; "+
-			"stop the relay, overwrite this file with the one in a backup from before this warning, and start it again",
-			"file", s.Identity)
-	}
+	id := res.identity
 	if err := s.openCluster(ctx, res, id); err != nil {
 		return err
 	}
@@ -83,6 +72,7 @@ func (s *Service) Run(ctx context.Context) (err error) {
 		return err
 	}
 
+	s.recordFilePlace(ctx, res)
 	stopPlainSites := s.servePlainSites(res.plainSites) // after the node has bound its ports, of which 80 may be one
 	defer stopPlainSites()
 
@@ -178,30 +168,7 @@ func (r *runningNode) shutdown(ctx context.Context) {
 		_ = r.metricsServer.Close()
 	}
 	r.tasks.Wait()
-	if n := srv.Stats().Held; n > 0 && r.Data == "" && r.Cluster.URL == "" {
-		r.Log.Warn("stored messages are lost; use --data DIR to keep them across restarts", "count", n)
-	}
 	r.Log.Info("ended")
-}
-
-func (s *Service) loadIdentity() (*crypto.Identity, error) {
-	if s.Identity == "" {
-		s.Log.Warn("the relay has a fresh identity, so its key changes at every restart; use --data DIR or --identity FILE to keep it")
-		return crypto.GenerateIdentity()
-	}
-	return loadRelayIdentity(s.Identity, s.Log)
-}
-
-// loadRelayIdentity loads or creates the identity of serve. It may be accessible to its group on
-// any system, because container platforms mount secrets that way.
-func loadRelayIdentity(file string, log *slog.Logger) (*crypto.Identity, error) {
-	id, err := crypto.LoadSharedIdentity(file, func(mode fs.FileMode) {
-		log.Warn(input.AccessWarning("the identity file", file), "file", file, "mode", fmt.Sprintf("%04o", mode))
-	})
-	if errors.Is(err, fs.ErrNotExist) {
-		return crypto.LoadOrCreateIdentity(file)
-	}
-	return id, err
 }
 
 // StartLocal runs a relay without limits on a free loopback port, until ctx is done or stop is called.
@@ -216,7 +183,7 @@ func StartLocal(ctx context.Context, con *console.Console, version string) (url 
 	}
 	ready, ended := make(chan string, 1), make(chan error, 1)
 	s := &Service{
-		Options:   Options{Console: con, Log: log, Version: version},
+		Options:   Options{Console: con, Log: log, Version: version, Memory: true},
 		endpoints: []*endpoint{{scheme: "ws", host: "127.0.0.1:0", dialect: "brep"}}, limits: limits,
 		onReady: func(r *Readiness) { ready <- r.Listeners[0].URL },
 	}

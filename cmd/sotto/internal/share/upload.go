@@ -235,7 +235,7 @@ func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, n
 	}
 	u.Console.Warnf("%s", expiry)
 	if !u.Status().Durable {
-		u.Console.Warnf("the relay runs without --data, so a restart of it ends the link")
+		u.Console.Warnf("the relay keeps its data in memory, so a restart of it ends the link")
 	}
 	if !u.IsWeb() || !slices.Contains(relay.Features, fileframe.LinksFeature) {
 		u.Console.Warnf("the link works only with sotto get; a browser needs a ws:// or wss:// relay that runs with --file-links")
