@@ -15,9 +15,9 @@ import (
 
 var errMeshInCluster = errors.New("relay: Server.Mesh cannot be used with Server.Cluster, because other relays keep one link per key")
 
-// Ready returns why the server rejects all connections, or nil: it lacks the [Server.State] that its other stores need, or it
-// has a Cluster and is not a member of it. The first use of a Server, which may be this call, waits for one attempt to join.
-// After that, the server joins again by itself whenever necessary.
+// Ready returns why the server rejects all connections, or nil: it lacks the [Server.State] that its other stores need or
+// the Policy.Push that [Server.Push] needs, or it has a Cluster and is not a member of it. The first use of a Server, which may be
+// this call, waits for one attempt to join. After that, the server joins again by itself whenever necessary.
 func (s *Server) Ready() error {
 	s.init()
 	_, err := s.clusterParts()
@@ -28,7 +28,7 @@ func (s *Server) Ready() error {
 // The error is that of Ready.
 func (s *Server) clusterParts() (*clustered.Parts, error) {
 	switch {
-	case s.node == nil:
+	case s.node == nil || s.noState != nil:
 		return nil, s.noState
 	case s.Mesh != nil:
 		return nil, errMeshInCluster

@@ -51,7 +51,7 @@ type Policy struct {
 	// Push is called before each Web Push notification. Its recipient has no connection about which the other
 	// functions or [Server.Authenticate] could be asked, so refuse here whoever could no longer log in. Bans need
 	// no such check. CodeDenied and CodeNotAuthenticated withhold the push. After any other error, Push is
-	// called again later, up to three times.
+	// called again later, up to three times. A server with Server.Push and Authenticate refuses to serve without it.
 	Push func(context.Context, PushInfo) error
 }
 

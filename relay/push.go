@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"iter"
@@ -19,16 +20,20 @@ import (
 // A Pusher sends Web Push notifications for a [Server]. Only package webpush can make one.
 type Pusher = push.Sender
 
+var errNoPushPolicy = errors.New("relay: with Server.Push and Server.Authenticate, set Policy.Push too; " +
+	"otherwise users who are no longer admitted would still get pushes")
+
 func (s *Server) buildPush() {
 	if s.Push == nil || s.Inbox == nil {
 		return
 	}
+	if s.Authenticate != nil && s.Policy.Push == nil {
+		s.noState = errNoPushPolicy
+		s.log.Error("the relay refuses to serve", "err", errNoPushPolicy)
+		return
+	}
 	if w, ok := s.Push.(push.Warner); ok && w.Warning() != "" {
 		s.log.Warn(w.Warning())
-	}
-	if s.Authenticate != nil && s.Policy.Push == nil {
-		s.log.Warn("users who are no longer admitted still get pushes, unless they are banned; " +
-			"set Policy.Push, or give the node's Access the method CheckPush")
 	}
 	s.host.Push = push.NewScheduler(push.Config{
 		Table: push.NewTable(s.State, s.limits.PushBytes, s.log), Sender: s.Push,

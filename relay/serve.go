@@ -14,7 +14,7 @@ import (
 
 // Serve accepts connections from l and serves them with the dialect d. It retries temporary
 // errors of Accept. It always closes l and returns an error: [ErrServerClosed] after Drain,
-// Shutdown or Close, one that asks for a missing [Server.State], and otherwise the listener's.
+// Shutdown or Close, one that asks for a missing field (see [Server.Ready]), and otherwise the listener's.
 func (s *Server) Serve(l transport.Listener, d Dialect) error {
 	if err := s.begin(); err != nil {
 		_ = l.Close()

@@ -34,7 +34,6 @@ func run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	// With a login by cookie, Origins keeps the pages of other sites from using it.
 	users := new(directory)
 	n, err := node.New(node.Config{
 		Identity: id, InMemory: true, Policy: tenantPolicy(users), Contacts: users, Origins: []string{"https://app.example"},

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
@@ -42,7 +43,8 @@ type Store interface {
 // relay.Server.Authenticate for the rules.
 //
 // [Node.Reload] also uses the method Reload() error, if the Access has it. Likewise, the method
-// CheckPush(context.Context, relay.PushInfo) error is asked like relay.Policy.Push.
+// CheckPush(context.Context, relay.PushInfo) error is asked like relay.Policy.Push. With Config.Push, [New]
+// requires one of the two.
 type Access interface {
 	Authenticate(context.Context, relay.Credentials) (relay.Permit, error)
 }
@@ -90,8 +92,11 @@ type Config struct {
 	// The Access must have a method of that name, as *access.Authenticator has.
 	Guests bool
 
-	// Origins lists the pages from which browsers may open a WebSocket, such as
-	// "https://example.org". If empty, any page may, so set it if your middleware accepts cookies.
+	// Origins lists the pages from which browsers may open a WebSocket, such as "https://example.org", or
+	// "*" for all. If empty, any page may do so without cookies.
+	//
+	// A cookie may be a login. So a WebSocket, a mailbox request or a request for a public file that has one gets
+	// status 403, unless its page is listed here, or has the host of the Host or X-Forwarded-Host header.
 	Origins []string
 
 	// ForgetV2 lists clients that may use handshake v1 again, although they have used v2 here. New
@@ -252,6 +257,7 @@ func (c *Config) check() error {
 
 func (c *Config) checkFields() error {
 	_, admitsGuests := c.Access.(sponsorChecker)
+	_, checksPushes := c.Access.(pushChecker)
 	switch store := c.Store.Inbox(); {
 	case c.Identity == nil:
 		return errors.New("Config.Identity is required; see crypto.LoadOrCreateIdentity")
@@ -264,6 +270,9 @@ func (c *Config) checkFields() error {
 			"return one from its method State, such as that of the disk.DB")
 	case c.Guests && !admitsGuests:
 		return errors.New("Config.Guests requires a Config.Access with the method AuthenticateSponsor; see package access")
+	case c.Push != nil && c.Access != nil && !checksPushes && c.Policy.Push == nil:
+		return errors.New("Config.Push requires a Config.Access with the method CheckPush, or Config.Policy.Push; " +
+			"otherwise users who are no longer admitted would still get pushes")
 	case c.Mailbox.Strict && c.Contacts == nil:
 		return errors.New("Config.Mailbox.Strict requires Config.Contacts")
 	case c.PublicFileLinks && (c.Files == nil || c.Brep.NoFiles):
@@ -305,6 +314,7 @@ func (c *Config) checkDerived() error {
 		{c.JSON.Version != "", "JSON.Version", "Version"},
 		{c.Mailbox.Relay != nil, "Mailbox.Relay", "Identity"},
 		{c.Mailbox.TrustedProxies != nil, "Mailbox.TrustedProxies", "TrustedProxies"},
+		{c.Mailbox.Origins != nil, "Mailbox.Origins", "Origins"},
 		{c.UDP.MaxDatagram != 0, "UDP.MaxDatagram", "JSON.DatagramBytes"},
 		{c.UDP.Demux != nil, "UDP.Demux", "JSON"},
 		{c.UDP.Answer != nil, "UDP.Answer", "JSON"},
@@ -325,6 +335,9 @@ func (c *Config) checkDerived() error {
 // checkOrigins refuses origins that would match no page.
 func (c *Config) checkOrigins() error {
 	for i, origin := range c.Origins {
+		if origin == httpconn.AnyOrigin {
+			continue
+		}
 		u, err := url.Parse(origin)
 		if err != nil || u.Scheme == "" || u.Hostname() == "" || u.Host[0] == '*' || *u != (url.URL{Scheme: u.Scheme, Host: u.Host}) {
 			return fmt.Errorf("Config.Origins[%d] must be a scheme and a host, such as https://example.org", i)

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/access"
+	"github.com/sotto-relay/sotto/relay/webpush"
 )
 
 func TestAccessAndPolicyBothDecideOnPushes(t *testing.T) {
@@ -32,4 +33,16 @@ func TestAccessAndPolicyBothDecideOnPushes(t *testing.T) {
 	require.NoError(t, ask(t.Context(), relay.PushInfo{To: relay.KeyAddress(ann.Public())}))
 	require.Error(t, ask(t.Context(), relay.PushInfo{To: relay.KeyAddress(bob.Public())}))
 	require.Error(t, ask(t.Context(), relay.PushInfo{To: relay.KeyAddress(cat.Public())}))
+}
+
+func TestPushesNeedAnAccessOrPolicyThatDecidesAboutThem(t *testing.T) {
+	id := testenv.Identity(t)
+	pusher, err := webpush.New(id, webpush.Options{Contact: "mailto:ops@example.org"})
+	require.NoError(t, err)
+	c := Config{Identity: id, Push: pusher, Access: membersOnly{}, Logger: quiet}
+	_, err = New(c)
+	require.ErrorContains(t, err, "the method CheckPush")
+
+	c.Policy.Push = func(context.Context, relay.PushInfo) error { return nil }
+	require.NoError(t, start(t, c).Server().Ready())
 }

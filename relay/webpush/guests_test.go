@@ -18,6 +18,7 @@ func TestAGuestsPushesEndWithItsAdmission(t *testing.T) {
 	var isSponsorGone atomic.Bool
 	refused := &relay.Refusal{Code: relay.CodeNotAuthenticated}
 	inWorld(t, false, func(s *relay.Server) {
+		s.Policy.Push = allowPush
 		s.Authenticate = func(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 			if c.Token != "ann" {
 				return relay.Permit{}, refused

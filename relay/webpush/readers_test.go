@@ -26,6 +26,7 @@ func (p *person) chatOf(g *client.Group) *history.Log {
 func TestAGuestWhoOnlyReadsGetsHistoryFilesAndPushes(t *testing.T) {
 	inWorld(t, false, func(s *relay.Server) {
 		s.Files = new(blob.Memory)
+		s.Policy.Push = allowPush
 		s.Authenticate = func(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 			if c.Token != "ann" {
 				return relay.Permit{}, &relay.Refusal{Code: relay.CodeNotAuthenticated}

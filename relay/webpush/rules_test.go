@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,10 +17,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cluster/clustertest"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/history"
 	"github.com/sotto-relay/sotto/relay/client/push"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/policy"
 )
 
@@ -101,7 +103,10 @@ func TestWaitingPushObeysWhatHappensMeanwhile(t *testing.T) {
 }
 
 // admitByToken makes the token the ID of the permit, and its first letter the subject.
+func allowPush(context.Context, relay.PushInfo) error { return nil }
+
 func admitByToken(s *relay.Server) {
+	s.Policy.Push = allowPush
 	s.Authenticate = func(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 		return relay.Permit{Subject: c.Token[:1], TokenID: c.Token}, nil
 	}
@@ -159,6 +164,7 @@ func TestBanOfARenewedTokenEndsPushes(t *testing.T) {
 
 func TestTokenWithoutLogsEndsPushesOfEntries(t *testing.T) {
 	inWorld(t, false, func(s *relay.Server) {
+		s.Policy.Push = allowPush
 		s.Authenticate = func(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 			return relay.Permit{Logs: &relay.LogPermissions{Read: c.Token != "narrow", Write: true}}, nil
 		}
@@ -172,15 +178,25 @@ func TestTokenWithoutLogsEndsPushesOfEntries(t *testing.T) {
 	})
 }
 
-func TestPrivateServerWarnsWithoutAPolicyForPushes(t *testing.T) {
-	allow := func(context.Context, relay.PushInfo) error { return nil }
-	for warns, rules := range map[bool]relay.Policy{true: {}, false: {Push: allow}} {
-		var log bytes.Buffer
-		inWorld(t, false, func(s *relay.Server) {
+func TestPrivateServerNeedsAPolicyForPushes(t *testing.T) {
+	for _, clustered := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			id := testenv.Identity(t)
+			pusher, err := New(id, Options{Contact: "mailto:ops@example.org"})
+			require.NoError(t, err)
+			var log bytes.Buffer
+			s := &relay.Server{Inbox: inbox.NewMemory(nil), Push: pusher, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			if clustered {
+				s.Inbox, s.Cluster = nil, clustertest.New().Node()
+			}
 			admitByToken(s)
-			s.Policy, s.Logger = rules, slog.New(slog.NewTextHandler(&log, nil))
-		}, func(*world) {})
-		require.Equal(t, warns, strings.Contains(log.String(), "set Policy.Push"))
+			s.Policy.Push = nil
+			require.ErrorContains(t, s.Ready(), "set Policy.Push")
+			_, _, err = s.Dial(brep.Dialect{Identity: id}).Read()
+			require.Error(t, err, "there is no challenge")
+			require.NoError(t, s.Close())
+			require.Contains(t, log.String(), "set Policy.Push")
+		})
 	}
 }
 
