@@ -28,6 +28,10 @@ type Credentials struct {
 	// has proven to hold. It is zero in a dialect without addresses, such as blind.
 	Address Address
 
+	// Weak says that the proof of Address is not bound to this relay, as in brep's handshake v1. Another relay at which
+	// the key's holder logs in may have passed it on, so do not admit the peer for its key alone.
+	Weak bool
+
 	// X25519Key is a key that a json client has proven to hold, or zero.
 	X25519Key [32]byte
 
@@ -280,7 +284,7 @@ func (a *authentication) present(c Credentials) error {
 	if r != nil {
 		return a.final(r)
 	}
-	a.credentials = Credentials{Address: owned(c.Address), X25519Key: c.X25519Key, Token: strings.Clone(c.Token)}
+	a.credentials = Credentials{Address: owned(c.Address), Weak: c.Weak, X25519Key: c.X25519Key, Token: strings.Clone(c.Token)}
 	if r := a.apply(permit); r != nil {
 		a.port.End(r)
 	}

@@ -21,7 +21,8 @@ type Claim struct {
 	// from a newer connection.
 	Latest bool
 
-	// Weak prevents the session from taking over from a session that is not weak.
+	// Weak prevents the session from taking over from a session that is not weak. It is passed to
+	// Server.Authenticate and Policy.Claim.
 	Weak bool
 
 	// Strength grades the credentials behind the claim, for dialects in which an address can come

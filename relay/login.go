@@ -44,7 +44,7 @@ func (p *Port) Claim(c Claim) (err error) {
 	if c.Token == "" {
 		c.Token = p.login.token
 	}
-	credentials := Credentials{Address: c.Address, X25519Key: c.X25519Key, Token: c.Token}
+	credentials := Credentials{Address: c.Address, Weak: c.Weak, X25519Key: c.X25519Key, Token: c.Token}
 	if r := p.server.bans.check(credentials); r != nil {
 		return r
 	}

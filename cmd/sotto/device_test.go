@@ -223,7 +223,7 @@ func TestRecvOnTwoDevices(t *testing.T) {
 func TestDeviceLinkAtPrivateRelays(t *testing.T) {
 	t.Parallel()
 	home(t)
-	const token = "a-token-that-is-long-enough-for-the-relay"
+	const token = sponsorToken
 	oldFile, address := person(t)
 	listedFile, listed := person(t)
 	relay := runRelay(t, "--allow", fileWith(t, address+"\n"+listed), "--tokens", fileWith(t, token))

@@ -99,7 +99,6 @@ func TestRepeatableFlagSources(t *testing.T) {
 		assert.Equal(t, want, fmt.Sprint(got))
 	}
 	assert.Contains(t, sottoIn(t, "", environment{"SOTTO_TOKENS": ""}, "serve", "--port", "0").errOut, "--tokens is empty")
-	assert.Contains(t, runRelay(t, "--config", writeSettings(t, "")).errOut.String(), "--config is empty")
 }
 
 func TestFlagIsNotTakenForAValue(t *testing.T) {

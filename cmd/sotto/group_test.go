@@ -126,9 +126,9 @@ func TestLinkToAPrivateRelay(t *testing.T) {
 	t.Parallel()
 	home(t)
 	tokens := filepath.Join(t.TempDir(), "tokens")
-	require.NoError(t, os.WriteFile(tokens, []byte(memberToken[:40]), 0o600))
+	require.NoError(t, os.WriteFile(tokens, []byte(sponsorToken), 0o600))
 	ann, bob := newMember(t, runRelay(t, "--tokens", tokens).url), newMember(t, "")
-	ann.env["SOTTO_TOKEN"] = memberToken[:40]
+	ann.env["SOTTO_TOKEN"] = sponsorToken
 	ann.runs("group create team")
 	invited := ann.runs("group invite team")
 	assert.Contains(t, invited.errOut, "the link has no token")
@@ -137,7 +137,7 @@ func TestLinkToAPrivateRelay(t *testing.T) {
 	other := startGuarded(t, relay.Policy{})
 	ann.runs("group create elsewhere --relay", other.ws)
 	other.requests()
-	assert.Contains(t, ann.exits(cli.ExitFailed, "group list --token", memberToken[:40]).errOut, "add --relay")
+	assert.Contains(t, ann.exits(cli.ExitFailed, "group list --token", sponsorToken).errOut, "add --relay")
 	assert.Empty(t, other.requests())
 }
 

@@ -332,23 +332,23 @@ func TestOneRunCorrectsTheURLOfAMove(t *testing.T) {
 func TestMoveFromAPrivateRelayThatIsUnavailable(t *testing.T) {
 	t.Parallel()
 	home(t)
-	tokens := fileWith(t, memberToken[:40])
+	tokens := fileWith(t, sponsorToken)
 	former := runRelay(t, "--tokens", tokens).url
 	ann, bob := newMember(t, former), newMember(t, former)
-	ann.env["SOTTO_TOKEN"] = memberToken[:40]
-	bob.env["SOTTO_TOKEN"] = memberToken[:40]
+	ann.env["SOTTO_TOKEN"] = sponsorToken
+	bob.env["SOTTO_TOKEN"] = sponsorToken
 	team := ann.runs("group create team --json").field(t, "group")
 	ann.runs("group invite team", bob.address)
 	bob.runs("group join", team)
 
 	url := runRelay(t, "--tokens", tokens).url
 	delete(ann.env, "SOTTO_TOKEN")
-	warnings := ann.runs("group move team --token", memberToken[:40], url).errOut
+	warnings := ann.runs("group move team --token", sponsorToken, url).errOut
 	assert.Contains(t, warnings, "not recorded at the former relay")
 	assert.Contains(t, warnings, bob.address[:8]+": member")
 
-	ann.env["SOTTO_TOKEN"] = memberToken[:40]
-	assert.Contains(t, ann.runs("group move team --token", memberToken[:40], url).errOut, "now refuses posts")
+	ann.env["SOTTO_TOKEN"] = sponsorToken
+	assert.Contains(t, ann.runs("group move team --token", sponsorToken, url).errOut, "now refuses posts")
 	assert.Contains(t, bob.exits(cli.ExitFailed, "post team -m lost").errOut, "--relay "+url, "no token is taken along")
 }
 

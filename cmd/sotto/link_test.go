@@ -323,7 +323,7 @@ func TestLinkUsage(t *testing.T) {
 func TestLinkOfPrivateRelayBehindProxy(t *testing.T) {
 	t.Parallel()
 	home(t)
-	const token = "a-token-that-is-long-enough-0123456789"
+	const token = sponsorToken
 	target, err := url.Parse(strings.Replace(runRelay(t, "--tokens", fileWith(t, token)).url, "ws", "http", 1))
 	require.NoError(t, err)
 	var served atomic.Value

@@ -5,7 +5,6 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,7 +12,7 @@ import (
 
 func TestServeSaysWhetherItIsPublic(t *testing.T) {
 	t.Parallel()
-	const token = "0123456789abcdef-token"
+	const token = sponsorToken
 	for want, env := range map[string]environment{
 		"INFO.*the relay is public":              nil,
 		"WARN.*the relay is public.*SOTTO_TOKEN": {"SOTTO_TOKEN": token},
@@ -23,20 +22,6 @@ func TestServeSaysWhetherItIsPublic(t *testing.T) {
 		r.wants(&r.errOut, want)
 		r.end()
 		assert.NotContains(t, r.errOut.String(), token)
-	}
-}
-
-func TestAllowWarnsOfHandshakeV1(t *testing.T) {
-	t.Parallel()
-	_, member := person(t)
-	allow, tokens := "--allow="+fileWith(t, member), "--tokens="+fileWith(t, "0123456789abcdef-token")
-	for _, c := range []struct {
-		args     []string
-		warnings int
-	}{{[]string{allow}, 1}, {[]string{allow, "--require-v2"}, 0}, {[]string{tokens}, 0}} {
-		r := runRelay(t, c.args...)
-		r.end()
-		assert.Equal(t, c.warnings, strings.Count(r.errOut.String(), "add --require-v2"), c.args)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 func TestContactAtALinkedPrivateRelay(t *testing.T) {
 	t.Parallel()
 	home(t)
-	ourToken, theirToken := strings.Repeat("ours", 8), strings.Repeat("theirs", 8)
+	ourToken, theirToken := sponsorToken, "Zt3nWq8yKd5mRv2xJh7cFs4bLp9gEu6a"
 	ourIdentity, ourKey := person(t)
 	theirs := runRelay(t, "--tokens", fileWith(t, theirToken), "--mesh-allow", fileWith(t, ourKey), "--mesh-private-addresses")
 	ours := runRelay(t, "--tokens", fileWith(t, ourToken), "--identity", ourIdentity,

@@ -94,7 +94,7 @@ func TestNoFlagOrVariablePrintsASecret(t *testing.T) {
 	testenv.Long(t)
 	t.Chdir(t.TempDir())
 	home(t)
-	relay := runRelay(t, "--tokens", fileWith(t, "admits-none-of-the-samples"), "--limits", "off", "--log-level", "debug")
+	relay := runRelay(t, "--tokens", fileWith(t, sponsorToken), "--limits", "off", "--log-level", "debug")
 	config := fileWith(t, "")
 	secrets := sampleSecrets(t)
 	check := func(s sampleSecret, env environment, args ...string) {

@@ -105,6 +105,7 @@ func parseServe(cmd *cli.Context) (o serve.Options, err error) {
 		JSONRequireProof: cmd.Bool("json-require-proof"),
 		NoLogs:           cmd.Bool("no-logs"),
 		RequireV2:        cmd.Bool("require-v2"),
+		AllowV1:          optional[bool](cmd, "allow-v1"),
 		ForgetV2:         cmd.StringSlice("forget-v2"),
 		PresenceQueries:  optional[bool](cmd, "presence-queries"),
 		SealedOnly:       !cmd.Bool("allow-cleartext"),

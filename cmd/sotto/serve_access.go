@@ -30,6 +30,9 @@ func parseAccess(cmd *cli.Context, log *slog.Logger) (config *access.Config, err
 	if !takesJWTs && jwt != (access.JWTConfig{}) {
 		return nil, errors.New("--jwt-claim, --jwt-deny-unlisted, --jwt-issuer and --jwt-audience require --jwt-key, --jwt-secret or --jwks")
 	}
+	if jwt.JWKSURL != "" && required["iss"] == nil {
+		return nil, errors.New("--jwks requires --jwt-issuer NAME, because a provider may sign the tokens of all its tenants with the same keys")
+	}
 	if cmd.Bool("guests") && len(files.Keys)+len(files.Tokens) == 0 {
 		return nil, errors.New("--guests requires --tokens or --allow, because only users with a listed token or key can invite guests")
 	}
@@ -37,7 +40,8 @@ func parseAccess(cmd *cli.Context, log *slog.Logger) (config *access.Config, err
 		config = &access.Config{More: &files, JWT: jwt, Logger: log}
 	}
 	if config == nil && cmd.ConfigIsBlank() {
-		log.Warn("the file of --config is empty, and the relay is public", "file", cmd.String("config"))
+		return nil, fmt.Errorf("--config %s is empty, which would leave the relay open to anybody; "+
+			"add --tokens FILE or --allow FILE, or remove --config to run a public relay", cmd.String("config"))
 	}
 	// An unset shell variable must not leave the relay open, or lift a restriction unnoticed.
 	for _, f := range accessFlags() {
@@ -45,7 +49,10 @@ func parseAccess(cmd *cli.Context, log *slog.Logger) (config *access.Config, err
 		case !cmd.IsSet(name), cmd.Value(name) == false:
 		case config == nil:
 			return nil, fmt.Errorf("--%s is empty; give it a value, or remove it to run a public relay", name)
-		case cmd.Value(name) == "" || reflect.DeepEqual(cmd.Value(name), []string(nil)):
+		case cmd.Value(name) != "" && !reflect.DeepEqual(cmd.Value(name), []string(nil)):
+		case takesJWTs && (name == "jwt-issuer" || name == "jwt-audience"):
+			return nil, fmt.Errorf("--%s is empty; give it a value, or remove it", name)
+		default: // a further way to be admitted is missing, which lets nobody in
 			log.Warn(fmt.Sprintf("--%s is empty, and has no effect", name))
 		}
 	}

@@ -32,7 +32,8 @@ func serveFlags() []cli.Flag {
 			cli.String("port", "", "`PORT` of the default listeners, or 0 for a free one; cannot be combined with --listen").IgnoreEnvWith("listen").IgnoreEnvIf(isServiceLink),
 			cli.String("tls-cert", "", "serve the default listeners with TLS and the certificate chain in this PEM `FILE`; --preset nowwx7 then uses ports 8443, 8444, 443 and 8445"),
 			cli.String("tls-key", "", "PEM `FILE` with the private key of --tls-cert (default: the same file)"),
-			cli.List("origin", nil, "allow browser connections only from pages at this `HOST` or https://HOST:PORT; may be repeated (default: any)"),
+			cli.List("origin", nil, "allow browser connections only from pages at this `HOST` or https://HOST:PORT, or * for any; "+
+				"may be repeated (default: any, but with cookies only the relay's own, unless there is a --preset)"),
 			cli.List("trusted-proxy", nil, "trust proxies in this `CIDR` range to report client addresses; may be repeated"),
 			cli.Bool("proxy-protocol", "expect a PROXY protocol header from trusted proxies, on every --listen"),
 			cli.String("stun", "", "answer STUN over TCP at `HOST:PORT`, such as :3478, for direct paths between clients behind NATs; it must not be behind a proxy"),
@@ -58,6 +59,8 @@ func serveFlags() []cli.Flag {
 		cli.FlagGroup("Mesh (links with independent relays)", meshFlags()...),
 		cli.FlagGroup("Other systems' clients",
 			cli.String("preset", "", "use the dialect, port and limits that clients of `SYSTEM` expect, on all network addresses: merk, brainstorm, crow or nowwx7; other flags override it").Choices(serve.PresetNames()...),
+			cli.Bool("allow-v1", "admit the keys of --allow also with MERK-BREP's handshake v1, "+
+				"which another relay can pass on (default: only with --preset merk)"),
 			cli.String("contacts", "", "enable the mailbox for the keys in `FILE`, one per line, or for everyone with 'open'").Once(),
 			cli.Bool("contacts-strict", "require mailbox recipients to be in --contacts as well"),
 			cli.String("json-in-use", "takeover", "`POLICY` when a json address is already in use: takeover, reject or share").Choices(inUse...),

@@ -82,10 +82,8 @@ func fetchURL(t *testing.T, method, url string) (*http.Response, string) {
 
 func TestPresetCrow(t *testing.T) {
 	t.Parallel()
-	r := runRelay(t, "--preset", "crow")
-	assert.Regexp(t, "WARN.*the mailbox is open to anyone", r.errOut.String())
-	confirmed := runRelay(t, "--preset", "crow", "--contacts", "open")
-	assert.NotRegexp(t, "WARN.*mailbox", confirmed.errOut.String())
+	r := runRelay(t, "--preset", "crow", "--contacts", "open")
+	assert.NotRegexp(t, "WARN.*mailbox", r.errOut.String())
 	private := v1Key(1)
 	now := time.Now().UnixMilli()
 	key := fmt.Sprintf("%x", []byte(private[32:]))

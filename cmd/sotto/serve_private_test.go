@@ -37,7 +37,7 @@ import (
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
-const jwtSecret = "a-secret-of-more-than-thirty-two-bytes"
+const jwtSecret = "Xq4vLm8tRz2kWd6nHc9sBf3yPg7jUa5e"
 
 // hs256 returns a JWT, made without the library that the relay uses.
 func hs256(claims string) string {
@@ -137,7 +137,7 @@ func entrances(t *testing.T, ready serve.Readiness) map[string]entrance {
 
 func TestEveryEntranceIsPrivate(t *testing.T) {
 	t.Parallel()
-	listed, holder := newVisitor(t, ""), newVisitor(t, "hush-0123456789abcdef")
+	listed, holder := newVisitor(t, ""), newVisitor(t, "hush-7c1e09b4f2d8a653")
 	signed := newVisitor(t, hs256(`{"exp":4102444800}`))
 	strangers := []visitor{newVisitor(t, ""), newVisitor(t, "hush-wrong"), newVisitor(t, hs256(`{"exp":1}`))}
 	for flag, c := range map[string]struct {
@@ -174,7 +174,7 @@ func TestEveryEntranceIsPrivate(t *testing.T) {
 func TestJSONGivesStrangersNothing(t *testing.T) {
 	needsUnix(t, "admin socket")
 	t.Parallel()
-	ann := newVisitor(t, "ann-0123456789abcdef")
+	ann := newVisitor(t, "ann-8b3f6d1c9e07a452")
 	socket := socketPath(t)
 	r := runRelay(t, "--allow", fileWith(t, ann.String()), "--tokens", fileWith(t, ann.token), "--admin", socket, "--listen", "udp://127.0.0.1:0")
 	web := r.ready.Listeners[0].URL + "/json"
@@ -249,7 +249,7 @@ func TestPrivateUsage(t *testing.T) {
 func TestHangupRevokes(t *testing.T) {
 	needsUnix(t, "SIGHUP")
 	t.Parallel()
-	ann, bob, cat, dan := newVisitor(t, ""), newVisitor(t, ""), newVisitor(t, "cat-0123456789abcdef"), newVisitor(t, "dan-0123456789abcdef")
+	ann, bob, cat, dan := newVisitor(t, ""), newVisitor(t, ""), newVisitor(t, "cat-5d8e1b7f03a9c264"), newVisitor(t, "dan-c47a90e2f6b1d835")
 	allow, tokens := fileWith(t, ann.String()+"\n"+bob.String()), fileWith(t, cat.token+"\n"+dan.token)
 	dir := t.TempDir()
 	relay := process(t, dir, nil, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--ready", filepath.Join(dir, "ready"),
@@ -366,8 +366,8 @@ func TestRequiredClaimFlags(t *testing.T) {
 	home(t)
 	secret := fileWith(t, jwtSecret)
 	r := runRelay(t, "--jwt-secret", secret, "--jwt-issuer", "a", "--jwt-issuer", "b",
-		"--jwt-claim", "groups=Domain Users", "--jwt-claim", `groups="CN=x,OU=y"`, "--jwt-claim", "app.verified = true", "--jwt-audience", "")
-	assert.Contains(t, r.errOut.String(), "--jwt-audience is empty")
+		"--jwt-claim", "groups=Domain Users", "--jwt-claim", `groups="CN=x,OU=y"`, "--jwt-claim", "app.verified = true", "--tokens", "")
+	assert.Contains(t, r.errOut.String(), "--tokens is empty")
 	for claims, want := range map[string]string{
 		`"iss":"a","groups":["Domain Users"],"app":{"verified":true}`: "",
 		`"iss":"b","groups":["CN=x,OU=y"],"app":{"verified":true}`:    "",

@@ -138,7 +138,7 @@ function signJWT(secret, claims) {
 }
 
 test('a JWT that may only write logs learns of a signed move', async (t) => {
-  const secret = '0123456789abcdef'.repeat(2);
+  const secret = 'Xq4vLm8tRz2kWd6nHc9sBf3yPg7jUa5e';
   const file = join(scratch(), 'secret');
   writeFileSync(file, secret, { mode: 0o600 });
   const [home, other, owner, member] = await setUp(t, [current, current], ['--jwt-secret', file]);

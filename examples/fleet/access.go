@@ -19,7 +19,8 @@ type access struct {
 // Authenticate admits the backend, and enrolled devices that have their token. The relay has already checked the key.
 func (a access) Authenticate(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 	key := keyOf(c.Address)
-	if slices.ContainsFunc(a.backend, func(id *crypto.Identity) bool { return id.Public() == key }) {
+	// Another relay can pass on a weak login, so that needs a token.
+	if !c.Weak && slices.ContainsFunc(a.backend, func(id *crypto.Identity) bool { return id.Public() == key }) {
 		return relay.Permit{}, nil
 	}
 	token, err := a.db.tokenOf(key)

@@ -15,16 +15,16 @@ import (
 )
 
 func TestPushesEndWithTheReasonForTheLogin(t *testing.T) {
-	const token, secret = "a-token-of-one-member", "a shared secret that has over 32 bytes"
+	const token, secret = annsToken, randomSecret
 	id, signer, other := testenv.Identity(t), edKey(), edKey()
 	address := relay.KeyAddress(id.Public())
-	keys, tokens, otherTokens := file(t, id.String()), file(t, token), file(t, "the-token-of-another-member")
+	keys, tokens, otherTokens := file(t, id.String()), file(t, token), file(t, bobsToken)
 	signerFile, otherFile := file(t, publicPEM(signer.Public())), file(t, publicPEM(other.Public()))
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, jwks(jose.JSONWebKey{Key: signer.Public()}))
 	}))
 	defer provider.Close()
-	jwt := sign(jose.EdDSA, signer, year2100+`,"groups":["staff","choir"]`)
+	jwt := sign(jose.EdDSA, signer, year2100+`,"iss":"us","groups":["staff","choir"]`)
 	requiring := func(claims Claims) Config { return Config{JWT: JWTConfig{KeyFile: signerFile, Require: &claims}} }
 
 	for name, c := range map[string]struct {
@@ -49,11 +49,11 @@ func TestPushesEndWithTheReasonForTheLogin(t *testing.T) {
 		},
 		"shared secret": {
 			token: sign(jose.HS256, []byte(secret), year2100), login: Config{JWT: JWTConfig{SecretFile: file(t, secret)}},
-			ends: []Config{{JWT: JWTConfig{SecretFile: file(t, secret+"!")}}},
+			ends: []Config{{JWT: JWTConfig{SecretFile: file(t, bobsToken)}}},
 		},
 		"provider": {
-			token: jwt, login: Config{JWT: JWTConfig{JWKSURL: provider.URL}},
-			ends: []Config{{JWT: JWTConfig{JWKSURL: provider.URL + "/other"}}},
+			token: jwt, login: Config{JWT: JWTConfig{JWKSURL: provider.URL, Issuer: "us"}},
+			ends: []Config{{JWT: JWTConfig{JWKSURL: provider.URL + "/other", Issuer: "us"}}},
 		},
 		"required claims": {
 			token: jwt, login: requiring(Claims{"groups": {"staff", "guests"}}),
@@ -78,7 +78,7 @@ func TestPushesAfterOtherLogins(t *testing.T) {
 	member := testenv.Identity(t)
 	listed, stranger := relay.KeyAddress(member.Public()), relay.KeyAddress(testenv.Identity(t).Public())
 	keys := file(t, member.String())
-	byKey, byKeyOrToken := open(t, Config{KeyFile: keys}), open(t, Config{KeyFile: keys, TokenFile: file(t, "secret")})
+	byKey, byKeyOrToken := open(t, Config{KeyFile: keys}), open(t, Config{KeyFile: keys, TokenFile: file(t, annsToken)})
 	allows := func(a *Authenticator, info relay.PushInfo) bool { return a.CheckPush(t.Context(), info) == nil }
 
 	assert.True(t, allows(byKeyOrToken, relay.PushInfo{To: listed, Permit: new(relay.Permit), WasPublic: true}))

@@ -33,7 +33,12 @@ type Config struct {
 	// the clients that prove to hold one of the keys.
 	KeyFile string
 
-	// TokenFile is the path of a file with one token per line.
+	// AllowV1 lets a listed key count in brep's handshake v1, which is all that MERK-BREP's clients have. Any other
+	// relay at which such a client logs in can then log in here as that client.
+	AllowV1 bool
+
+	// TokenFile is the path of a file with one token per line. A line that could be guessed, such as a heading
+	// or a name, admits nobody and is logged. The output of sotto token, UUIDs and 32 random hexadecimal digits count.
 	TokenFile string
 
 	// JWT admits the holders of signed tokens, if it names a key.
@@ -74,6 +79,8 @@ type Authenticator struct {
 	*lists              // a pointer, so that the type stays comparable
 	jwts   *jwtVerifier // nil unless it is configured
 
+	allowV1 bool
+
 	log      *slog.Logger
 	refusals rate.Sometimes
 }
@@ -86,7 +93,7 @@ type lists struct {
 // Open reads the files of c, and fetches its JWKS. If the server of that is unreachable, Open only warns,
 // and tries again when a client needs the keys.
 func Open(c Config) (*Authenticator, error) {
-	a := &Authenticator{lists: new(lists), log: cmp.Or(c.Logger, slog.Default())}
+	a := &Authenticator{lists: new(lists), allowV1: c.AllowV1, log: cmp.Or(c.Logger, slog.Default())}
 	a.refusals.Interval = 10 * time.Second
 	files := c.files()
 	for _, path := range files.Keys {
@@ -136,7 +143,7 @@ func (a *Authenticator) Reload() error {
 }
 
 // Authenticate implements relay.Server.Authenticate. A listed key is admitted without restrictions,
-// whatever token comes with it. A stranger is refused with CodeNotAuthenticated, or with CodeDenied if
+// whatever token comes with it; but see Config.AllowV1. A stranger is refused with CodeNotAuthenticated, or with CodeDenied if
 // no token would help.
 func (a *Authenticator) Authenticate(ctx context.Context, c relay.Credentials) (relay.Permit, error) {
 	permit, err := a.decide(ctx, &c)
@@ -149,9 +156,11 @@ func (a *Authenticator) Authenticate(ctx context.Context, c relay.Credentials) (
 }
 
 func (a *Authenticator) decide(ctx context.Context, c *relay.Credentials) (relay.Permit, error) {
-	switch {
-	case a.listsKey(ctx, c):
+	switch isListed := a.listsKey(ctx, c); {
+	case isListed && (!c.Weak || a.allowV1):
 		return relay.Permit{Basis: listedKey, Sponsor: sponsorOfKey(c.Address)}, nil
+	case isListed && (c.Token == "" || a.tokens == nil && a.jwts == nil):
+		return relay.Permit{}, errListedV1
 	case a.tokens == nil && a.jwts == nil:
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "this relay is private, and admits only listed keys"}
 	case c.Token == "" && a.keys != nil:
@@ -174,7 +183,13 @@ func (a *Authenticator) listsKey(ctx context.Context, c *relay.Credentials) bool
 	return slices.ContainsFunc(a.keys, func(list *keyList) bool { return list.admits(ctx, c) })
 }
 
-var errInvalidToken = unauthenticated("the token is not valid")
+var (
+	errInvalidToken = unauthenticated("the token is not valid")
+	errListedV1     = &relay.Refusal{
+		Code:   relay.CodeDenied,
+		Reason: "a listed key needs handshake v2, unless the relay has --allow-v1 or access.Config.AllowV1",
+	}
+)
 
 func unauthenticated(reason string) error {
 	return &relay.Refusal{Code: relay.CodeNotAuthenticated, Reason: reason}

@@ -169,19 +169,18 @@ func TestJWKSWarnings(t *testing.T) {
 		}
 	}))
 	defer host.Close()
-	for _, c := range []JWTConfig{{JWKSURL: host.URL}, {JWKSURL: host.URL, Issuer: "us"}, {KeyFile: file(t, set)}} {
+	for _, c := range []JWTConfig{{JWKSURL: host.URL, Issuer: "us"}, {KeyFile: file(t, set)}} {
 		var log strings.Builder
 		a := open(t, Config{JWT: c, Logger: logTo(&log)})
 		if c.JWKSURL != "" {
 			require.NoError(t, a.Reload(), "which does not repeat the warnings")
 		}
-		assert.Equal(t, c == JWTConfig{JWKSURL: host.URL}, strings.Contains(log.String(), "without an issuer"))
 		assert.Equal(t, len(skipped), strings.Count(log.String(), "skipping a JWT key"))
 		assert.NotContains(t, log.String(), "c2VjcmV0")
 		for _, cause := range skipped {
 			assert.Contains(t, log.String(), cause)
 		}
 	}
-	_, err := Open(Config{JWT: JWTConfig{JWKSURL: host.URL + "/large"}, Logger: quiet})
+	_, err := Open(Config{JWT: JWTConfig{JWKSURL: host.URL + "/large", Issuer: "us"}, Logger: quiet})
 	assert.ErrorContains(t, err, "too large")
 }

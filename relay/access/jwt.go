@@ -20,7 +20,7 @@ type JWTConfig struct {
 	SecretFile string // a shared secret of at least 32 bytes, for HS256, HS384 and HS512
 	JWKSURL    string // where a JWK Set is fetched, and fetched again as it changes
 
-	// Issuer, if not empty, must equal the claim "iss".
+	// Issuer, if not empty, must equal the claim "iss". A JWKSURL needs it, or "iss" in Require.
 	Issuer string
 
 	// Audience must be among those of the claim "aud". If it is empty, tokens must have no audience, since
@@ -79,11 +79,12 @@ func newJWTVerifier(c JWTConfig, files Files, log *slog.Logger) (v *jwtVerifier,
 	if v.required, err = requiredClaims(&c); err != nil {
 		return nil, err
 	}
+	if c.JWKSURL != "" && v.required["iss"] == nil {
+		return nil, errors.New("access: Config.JWT.JWKSURL requires an Issuer, " +
+			"because a provider may sign the tokens of all its tenants with the same keys")
+	}
 	if err = v.readFiles(); err != nil || c.JWKSURL == "" {
 		return v, err
-	}
-	if v.required["iss"] == nil {
-		log.Warn("the JWKS is used without an issuer, so a provider that shares its keys among tenants admits the users of all of them; set the issuer (sotto serve --jwt-issuer)")
 	}
 	v.remote, err = openRemoteKeys(c.JWKSURL, log)
 	return v, err

@@ -55,7 +55,7 @@ func jwks(keys ...jose.JSONWebKey) string {
 
 func TestJWTSignatures(t *testing.T) {
 	ed, ec, rs := edKey(), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), must(rsa.GenerateKey(rand.Reader, 2048))
-	secret, keys := strings.Repeat("s", 32), publicPEM(ed.Public())+publicPEM(ec.Public())+publicPEM(rs.Public())
+	secret, keys := randomSecret, publicPEM(ed.Public())+publicPEM(ec.Public())+publicPEM(rs.Public())
 	path, secretPath := file(t, keys), file(t, secret+"\r\n")
 	a := open(t, Config{JWT: JWTConfig{KeyFile: path, SecretFile: secretPath}})
 	admits := func(token string) bool { return codeFor(t, a, relay.Credentials{Token: token}) == relay.CodeNone }
@@ -153,8 +153,9 @@ func TestInvalidConfig(t *testing.T) {
 		"expected complete PEM":      {KeyFile: file(t, strings.Repeat("s", 64))},
 		"looks like a key file":      {SecretFile: file(t, publicPEM(key.Public()))},
 		"at least 32 bytes":          {SecretFile: file(t, "short")},
-		"expected https://HOST/PATH": {JWKSURL: "example.org/hidden"},
-		"status 404":                 {JWKSURL: host.URL + "/hidden"},
+		"expected https://HOST/PATH": {JWKSURL: "example.org/hidden", Issuer: "us"},
+		"status 404":                 {JWKSURL: host.URL + "/hidden", Issuer: "us"},
+		"requires an Issuer":         {JWKSURL: host.URL, Audience: "relay"},
 	} {
 		_, err := Open(Config{JWT: c, Logger: quiet})
 		require.ErrorContains(t, err, want)
@@ -175,9 +176,10 @@ func TestJWKS(t *testing.T) {
 		fmt.Fprint(w, published.Load())
 	}))
 	defer host.Close()
-	a := open(t, Config{JWT: JWTConfig{JWKSURL: host.URL}})
+	a := open(t, Config{JWT: JWTConfig{JWKSURL: host.URL, Require: &Claims{"iss": {"us"}}}})
+	const claims = year2100 + `,"iss":"us"`
 	code := func(key jose.JSONWebKey) relay.Code {
-		return codeFor(t, a, relay.Credentials{Token: sign(jose.EdDSA, key, year2100)})
+		return codeFor(t, a, relay.Credentials{Token: sign(jose.EdDSA, key, claims)})
 	}
 	pass := func(d time.Duration) {
 		r := a.jwts.remote
@@ -206,7 +208,7 @@ func TestJWKS(t *testing.T) {
 
 	published.Store(jwks(first.Public()))
 	pass(jwksInterval - 50*time.Millisecond)
-	newcomer := relay.Credentials{Conn: relay.ConnInfo{Opened: time.Now()}, Token: sign(jose.EdDSA, first, year2100)}
+	newcomer := relay.Credentials{Conn: relay.ConnInfo{Opened: time.Now()}, Token: sign(jose.EdDSA, first, claims)}
 	assert.Equal(t, relay.CodeNone, codeFor(t, a, newcomer), "it waits for the next fetch")
 
 	published.Store(`{"keys":[]}`)

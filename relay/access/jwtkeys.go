@@ -111,18 +111,15 @@ func readSharedSecret(path string, log *slog.Logger) ([]jose.JSONWebKey, error) 
 	warnIfReadable(path, log)
 	text, err := input.ReadFile(path, maxKeyBytes)
 	secret := input.Trim(text)
-	switch {
+	switch problem := implausibility(secret); {
 	case err != nil:
 	case strings.Contains(secret, "-----BEGIN ") || strings.HasPrefix(secret, "{"):
 		err = fmt.Errorf("%s: it looks like a key file; anybody could sign with a public key that is used as a secret", path)
 	case len(secret) < minSecretBytes || strings.Contains(secret, "\n"):
 		err = fmt.Errorf("%s: it must be one line of at least %d bytes; make one with openssl rand -hex 32", path, minSecretBytes)
+	case problem != "":
+		err = fmt.Errorf("%s: it %s; the file must have only a random secret, as from openssl rand -hex 32", path, problem)
 	default:
-		if problem := implausibility(secret); problem != "" {
-			before, _, _ := strings.Cut(text, secret)
-			log.Warn("the JWT secret "+problem+"; the file should have only a random secret, as from openssl rand -hex 32",
-				"file", path, "line", strings.Count(before, "\n")+1)
-		}
 		return []jose.JSONWebKey{{Key: []byte(secret)}}, nil
 	}
 	return nil, fmt.Errorf("cannot read the JWT secret: %w", err)

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// This file recognizes text that was probably not meant as a secret, or that can be guessed. It only
-// causes warnings, so it may occasionally be wrong about a random secret.
+// This file recognizes text that was probably not meant as a secret, or that can be guessed. Such text admits
+// nobody, so the usual forms of random secrets must never be taken for it.
 
 const (
 	shortSecret  = 16
@@ -16,6 +16,9 @@ const (
 )
 
 var (
+	// generated matches the output of sotto token, and a UUID other than the nil and max placeholders.
+	generated = regexp.MustCompile(`^(?i:sotto_[\da-f]{32}|[\da-f]{8}-[\da-f]{4}-[1-8][\da-f]{3}-[\da-f]{4}-[\da-f]{12})$`)
+
 	// otherData matches an e-mail address, a URL, a path, a variable, a date and an IP address.
 	otherData = regexp.MustCompile(`^[\w.+-]+@[\w-]+\.[a-zA-Z]{2}|://|^[~.]*/[\w.-]*/[a-z./_-]+$|^//|^\$[{(]|^\{\{|^\d{4}-\d\d-\d\d|^(\d{1,3}\.){3}\d`)
 
@@ -32,9 +35,9 @@ func implausibility(secret string) string {
 	switch {
 	case len(secret) < shortSecret:
 		return "is short enough to be guessed"
-	case countNovel(secret) < leastNovel:
+	case countNovel(secret) < leastNovel && !generated.MatchString(secret):
 		return "is a simple pattern that can be guessed"
-	case isScrambled(secret): // the usual case, without the cost of the others
+	case isScrambled(secret) || generated.MatchString(secret): // the usual cases, without the cost of the others
 		return ""
 	case otherData.MatchString(secret):
 		return "looks like an address, a path or a date, and not like a secret"

@@ -77,16 +77,17 @@ func (l *tokenList) reload() error {
 		return fmt.Errorf("cannot read the tokens: %w", err)
 	}
 	if len(p.set) == 0 {
-		l.log.Warn("the token file is empty, so it admits nobody", "file", l.path)
+		l.log.Warn("the file has no usable token, so it admits nobody", "file", l.path)
 	}
 	warnEach(l.log, p.doubts, func(d doubt) {
-		l.log.Warn("a token "+d.problem+"; it is accepted until you remove the line, or replace it with one from sotto token", "file", l.path, "line", d.line)
+		l.log.Warn("ignoring a line that "+d.problem+"; remove it, make it a comment with #, or replace it with one from sotto token",
+			"file", l.path, "line", d.line)
 	})
 	l.set.Store(&p.set)
 	return nil
 }
 
-// A doubt is a reason to warn about a line.
+// A doubt is a reason to ignore a line.
 type doubt struct {
 	line    int
 	problem string
@@ -108,13 +109,14 @@ func (p *tokenParser) addLine(line input.Line) error {
 			"write one per line, and start names or comments with a space and #", line.Number)
 	}
 	hash, problem := sha256.Sum256([]byte(token)), implausibility(token)
-	if earlier := p.set[hash]; earlier > 0 && problem == "" {
-		problem = fmt.Sprintf("is also on line %d, so removing that line does not revoke it", earlier)
+	if earlier := p.set[hash]; earlier > 0 {
+		problem = fmt.Sprintf("repeats the token of line %d, so removing that line would not revoke it", earlier)
 	}
-	if problem != "" && len(p.doubts) <= mostWarnings {
+	if problem == "" {
+		p.set[hash] = line.Number
+	} else if len(p.doubts) <= mostWarnings {
 		p.doubts = append(p.doubts, doubt{line.Number, problem})
 	}
-	p.set[hash] = line.Number
 	return nil
 }
 

@@ -47,7 +47,8 @@ func OpenKeyFile(path string) (*KeyFile, error) {
 }
 
 // Policy returns the policy that lets the holders of the keys log in, and nobody
-// else: any other address is refused with relay.CodeDenied, and gets no pushes.
+// else: any other address is refused with relay.CodeDenied, and gets no pushes. So is a login
+// with brep's handshake v1, which another relay may have passed on; package access can admit those.
 // It follows the file as it is read again. Sessions that have logged in stay; see Reload.
 func (f *KeyFile) Policy() relay.Policy {
 	return allow(func() keySet { return *f.keys.Load() })

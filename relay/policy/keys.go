@@ -28,6 +28,9 @@ func allow(current func() keySet) relay.Policy {
 	}
 	return relay.Policy{
 		Claim: func(_ context.Context, c relay.ClaimInfo) (relay.Grant, error) {
+			if c.Weak { // another relay may have passed the login on
+				return relay.Grant{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "a listed key needs handshake v2"}
+			}
 			return relay.Grant{}, check(c.Address)
 		},
 		Push: func(_ context.Context, p relay.PushInfo) error { return check(p.To) },

@@ -62,6 +62,8 @@ func TestKeyPolicy(t *testing.T) {
 		assert.Equal(t, "denied: this key may not log in here", line(err), name)
 	}
 	assert.Error(t, ask(t, allowKeys(t), a))
+	_, err := p.Claim(t.Context(), relay.ClaimInfo{Address: address(string(a[:])), Weak: true})
+	assert.Equal(t, "denied: a listed key needs handshake v2", line(err))
 }
 
 // TestKeyPolicyOverBrep: a key that is not allowed is told so, and that it need

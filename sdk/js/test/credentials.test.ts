@@ -16,7 +16,7 @@ import { collect, requestIn } from './helpers.js';
 import { type Relay, scratch, startRelay, until, WebSocket } from './relay.js';
 
 const token = 's3cret-0123456789abcdef';
-const jwtSecret = 'the secret with which these tests sign their tokens';
+const jwtSecret = 'Xq4vLm8tRz2kWd6nHc9sBf3yPg7jUa5e';
 let relay: Relay;
 
 before(async () => {

@@ -94,7 +94,7 @@ test('equal roles and invalid HELLOs cost no guess', async () => {
 });
 
 test('a joiner whose token lists recipients is told why it cannot reach the inviter', async (t) => {
-  const [secret, file] = ['s'.repeat(32), `${scratch()}/secret`];
+  const [secret, file] = ['Xq4vLm8tRz2kWd6nHc9sBf3yPg7jUa5e', `${scratch()}/secret`];
   writeFileSync(file, secret, { mode: 0o600 });
   const home = await startRelay(['--jwt-secret', file]);
   const unsigned = [{ alg: 'HS256' }, { exp: 4102444800, sotto: { recipients: [] } }]

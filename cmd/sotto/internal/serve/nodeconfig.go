@@ -7,7 +7,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/input"
-	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
 	"github.com/sotto-relay/sotto/relay/node"
@@ -86,7 +85,7 @@ func (s *Service) newWebhook(id *crypto.Identity) (*webhook.Sender, error) {
 func dialectRemedy(scheme, dialect string) string {
 	switch dialect {
 	case "mailbox":
-		return "start the relay with --preset crow, --contacts FILE or --contacts open"
+		return "start the relay with --contacts FILE or --contacts open, and for Crow's clients also --preset crow"
 	case "invitation-page":
 		return "start it with --demo"
 	case "download-page":
@@ -102,35 +101,4 @@ func dialectRemedy(scheme, dialect string) string {
 		}
 	}
 	return "add a --listen ws://HOST:PORT for it"
-}
-
-// configureAccess reads the files that say who is admitted.
-func (s *Service) configureAccess(c *node.Config) (err error) {
-	if s.Access == nil {
-		s.logPublic()
-		return nil
-	}
-	c.Guests = s.Guests
-	c.Access, err = access.Open(*s.Access)
-	if err != nil {
-		return err
-	}
-	s.Log.Info("the relay is private")
-	if files := s.Access.More; files != nil && len(files.Keys) > 0 && !s.RequireV2 {
-		s.Log.Warn("with handshake v1, another relay that a key of --allow uses could log in here as that key; " +
-			"add --require-v2, unless you have MERK-BREP clients")
-	}
-	return nil
-}
-
-// logPublic says that the relay is public. It warns if the environment suggests that a private one was meant.
-func (s *Service) logPublic() {
-	const remedy = "to make it private, use --tokens FILE or --allow FILE"
-	for _, name := range []string{"SOTTO_TOKEN", "SOTTO_TOKEN_FILE", "SOTTO_TOKENS_FILE", "SOTTO_HEADER"} {
-		if value, _ := s.Console.LookupEnv(name); value != "" {
-			s.Log.Warn("the relay is public, because serve ignores " + name + "; " + remedy)
-			return
-		}
-	}
-	s.Log.Info("the relay is public, so anybody who can reach it may use it; " + remedy)
 }

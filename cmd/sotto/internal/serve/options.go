@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/demo"
+	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/access"
@@ -62,6 +63,7 @@ type Options struct {
 	JSONRequireProof                  bool
 	NoLogs                            bool
 	RequireV2                         bool
+	AllowV1                           *bool
 	ForgetV2                          []string
 	PresenceQueries                   *bool
 	SealedOnly                        bool
@@ -108,7 +110,11 @@ func New(o Options) (*Service, error) {
 	if s.Keepalive != 0 && (s.Keepalive < time.Second || s.Keepalive > 30*time.Second) {
 		return nil, errors.New("--keepalive must be between 1s and 30s")
 	}
-	for _, step := range []func() error{s.parsePreset, s.parseDialects, s.checkCluster, s.parseForgetV2, s.parseDemo, s.checkFiles, s.parseListeners, s.parseAdmission} {
+	steps := []func() error{
+		s.parsePreset, s.parseDialects, s.checkCluster, s.parseForgetV2, s.parseDemo, s.checkFiles, s.parseListeners,
+		s.parseAdmission, s.checkPublic,
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -251,6 +257,9 @@ func (s *Service) parseAdmission() error {
 		}
 		s.origins = append(s.origins, o...)
 	}
+	if s.origins == nil && s.Preset != "" { // the original servers let any page connect
+		s.origins = []string{httpconn.AnyOrigin}
+	}
 	for _, raw := range s.TrustedProxies {
 		prefix, err := parseNetwork("trusted-proxy", raw)
 		if err != nil {
@@ -284,13 +293,16 @@ func choice[T any](flag, value string, of map[string]T) (T, error) {
 // HTTPS on their usual ports.
 func parseOrigin(raw string) ([]string, error) {
 	raw = strings.TrimSuffix(strings.ToLower(input.Token(raw)), "/")
+	if raw == httpconn.AnyOrigin {
+		return []string{raw}, nil
+	}
 	u, err := url.Parse(raw)
 	if err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && *u == (url.URL{Scheme: u.Scheme, Host: u.Host}) && !strings.Contains(raw, "*") {
 		return []string{raw}, nil
 	}
 	u, err = url.Parse("https://" + raw)
 	if err != nil || u.Hostname() == "" || *u != (url.URL{Scheme: "https", Host: u.Host}) || strings.Contains(raw, "*") {
-		return nil, fmt.Errorf("--origin %q is neither a host nor an origin such as https://example.org:8443 (without --origin any page may connect)", raw)
+		return nil, fmt.Errorf("--origin %q is neither a host nor an origin such as https://example.org:8443; --origin '*' allows every page", raw)
 	}
 	return []string{"https://" + raw, "http://" + raw}, nil
 }

@@ -31,7 +31,8 @@ type preset struct {
 	sizeLimits []string // values of --limit
 	rateLimits []string // values of --limit that --limits off lifts
 
-	contacts string // default of --contacts
+	contacts string // default of --contacts on a private relay; a public one then needs the flag
+	allowV1  bool   // default of --allow-v1
 	openMesh bool   // any relay may link, peers introduce relays, and anybody may ask who is connected
 }
 
@@ -39,7 +40,7 @@ type defaultListener struct{ scheme, port string }
 
 var presets = map[string]preset{
 	"merk": {
-		dialect: "brep", schemes: []string{"ws"}, port: "8080", portEnv: "PORT", openMesh: true,
+		dialect: "brep", schemes: []string{"ws"}, port: "8080", portEnv: "PORT", openMesh: true, allowV1: true,
 		// A file of 100 MiB, with room for its name, keys and signatures.
 		sizeLimits: []string{"brep-payload-bytes=101MiB", "brep-inbox-bytes=256MiB", "outbox-bytes=8MiB"},
 		rateLimits: []string{"brep-byte-rate=64MiB", "brep-byte-burst=128MiB"},

@@ -27,7 +27,7 @@ func TestPresetListeners(t *testing.T) {
 		{"9", Options{Preset: "merk", Listen: []string{"localhost:5"}}, "ws://localhost:5 brep"},
 		{"9", Options{Preset: "brainstorm"}, "ws://:7780 blind"},
 		{"", Options{Preset: "brainstorm", Listen: []string{"HTTP://:5?Root=JSON", "tcp://:6"}}, "ws://:5 json, tcp://:6 brep"},
-		{"", Options{Preset: "crow"}, "ws://:3001 brep"},
+		{"", Options{Preset: "crow", Contacts: new("open")}, "ws://:3001 brep"},
 		{"", Options{Preset: "brainstorm", Listen: []string{"ws://localhost:5"}}, "ws://localhost:5 blind"},
 		{"", Options{Preset: "nowwx7"}, "ws://:7700 json, tcp://:7700 json, udp://:7700 json"},
 		{"", Options{Preset: "nowwx7", TLSCert: "c", TLSKey: "k"}, "tls://:8443 json, wss://:8444 json, wss://:443 json, udp://:8445 json"},

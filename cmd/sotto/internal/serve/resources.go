@@ -64,12 +64,7 @@ func (s *Service) openResources(ctx context.Context) (_ *resources, err error) {
 	case "":
 	case "open":
 		res.contacts = mailbox.Open{}
-		switch {
-		case s.Access != nil:
-		case s.Contacts == nil: // the preset has chosen it
-			s.Log.Warn("the mailbox is open to anyone who has a key, whereas Crow serves only contacts; " +
-				"restrict it with --contacts FILE, or confirm this with --contacts open")
-		default:
+		if s.Access == nil {
 			s.Log.Info("the mailbox is open to anyone who has a key; restrict it with --contacts FILE")
 		}
 	default:
