@@ -47,7 +47,9 @@ func TestCompletionOffersEveryCommandAndFlag(t *testing.T) {
 					continue
 				}
 				choices++
-				required := map[string][]string{"send": {key}, "admin": {"--admin", "socket"}}[path[0]]
+				required := map[string][]string{
+					"send": {key}, "admin": {"--admin", "socket"}, "serve": {"--contacts", "open"},
+				}[path[0]]
 				cmd, _, err := parse(t, nil, slices.Concat(path, required, []string{"--" + f.Name, value})...)
 				require.NoError(t, err)
 				_, err = cmd.Action(cmd)
