@@ -8,15 +8,14 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/relay"
 )
 
 // prunedPerTick is how many clients are checked in each tick for whether they still have mail.
 const prunedPerTick = 20
 
-// renewTicks is the time after which mail is announced again, since it can wait for much longer than owners remember it.
-const renewTicks = uint64(holderTTL / 3 / peering.Tick)
+// renewAfter is the time after which mail is announced again, since it can wait for much longer than owners remember it.
+const renewAfter = holderTTL / 3
 
 // Holdings holds the absent clients that have mail at this relay, and announces that mail.
 type Holdings struct {
@@ -26,6 +25,7 @@ type Holdings struct {
 	announcer  *Announcer
 	rendezvous *Rendezvous
 	clients    map[crypto.PublicKey]*holding
+	renewed    time.Time
 }
 
 type holding struct {
@@ -95,8 +95,12 @@ func (h *Holdings) tell(to, client crypto.PublicKey, c *holding, now time.Time) 
 	}
 }
 
-// renew has all mail announced again.
-func (h *Holdings) renew() {
+// renew has all mail announced again, if that is due. It goes by the wall clock, which also runs while the machine sleeps.
+func (h *Holdings) renew(now time.Time) {
+	if now.Sub(h.renewed).Abs() < renewAfter {
+		return
+	}
+	h.renewed = now.Round(0)
 	for _, c := range h.clients {
 		clear(c.told)
 	}

@@ -98,7 +98,7 @@ func New(cfg *Config) *Parts {
 	p.Rendezvous = &Rendezvous{cfg: cfg, registry: p.Registry, cache: p.Cache, finder: p.Finder, presence: p.Presence}
 	p.Holdings = &Holdings{
 		cfg: cfg, cache: p.Cache, budget: p.Budget, announcer: p.Announcer, rendezvous: p.Rendezvous,
-		clients: make(map[crypto.PublicKey]*holding),
+		clients: make(map[crypto.PublicKey]*holding), renewed: time.Now().Round(0),
 	}
 	p.Announcer.sources = []source{p.Presence, p.Holdings}
 	return p
@@ -109,9 +109,7 @@ func New(cfg *Config) *Parts {
 func (p *Parts) Tick(tick uint64, now time.Time) {
 	p.Announcer.tick(tick, now)
 	p.Holdings.prune()
-	if tick%renewTicks == 0 {
-		p.Holdings.renew()
-	}
+	p.Holdings.renew(now)
 	if tick%30 == 0 {
 		p.Registry.sweep(now)
 		p.Cache.entries.Sweep(now)

@@ -140,13 +140,14 @@ func TestMailIsAnnouncedAgainBeforeOwnersForgetIt(t *testing.T) {
 	owner := r.link(2).Key
 	r.Do(func() { r.Holdings.Add(meshtest.Key(1), time.Now()) })
 	require.Equal(t, []frame.Type{frame.TypeMail}, r.SentTypes(owner))
-	settled := time.Now().Add(time.Hour) // the owner has been linked for long
-	r.Do(func() {
-		for tick := range uint64(holderTTL / 2 / peering.Tick) {
-			r.Tick(tick+1, settled)
+	sentAfter := func(d time.Duration) []frame.Type {
+		for range 2 {
+			r.Do(func() { r.Tick(1, time.Now().Add(d)) })
 		}
-	})
-	assert.Equal(t, []frame.Type{frame.TypeMail}, r.SentTypes(owner))
+		return r.SentTypes(owner)
+	}
+	assert.Empty(t, sentAfter(holderTTL/4))
+	assert.Equal(t, []frame.Type{frame.TypeMail}, sentAfter(holderTTL/2))
 }
 
 func TestAttachFetchesAnnouncedMail(t *testing.T) {
