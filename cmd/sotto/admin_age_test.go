@@ -53,7 +53,8 @@ func testErasingByAge(t *testing.T, o operator, url string, hasFiles bool) {
 		if command[0] == "records" { // none can be a week old
 			continue
 		}
-		assert.Regexp(t, `^1 \w+ would be deleted, with [1-9]\d+ bytes\n$`, o.output(with("all", "--before", "0", "--dry-run")...))
+		predicted := o.output(with("all", "--before", "0", "--dry-run")...)
+		assert.Regexp(t, `^1 \w+ would be deleted, with [1-9]\d+ bytes\n$`, predicted)
 		assert.EqualValues(t, 1, o.object(with("all", "--before", "0")...)["deleted"], command)
 		assert.EqualValues(t, 0, o.object(with("all", "--before", "0", "--dry-run")...)["would_delete"], command)
 	}

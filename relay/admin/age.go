@@ -34,7 +34,7 @@ func (a *Admin) eraseByAge(filter AgeFilter, what string, erase func(*Freed) err
 	case filter.Before.IsZero() || filter.Before.After(time.Now()):
 		return freed, errors.New("give a time in the past; check the date and the time zone")
 	case host.OfServer(a.srv).DoubtsClock():
-		return freed, errors.New("nothing is erased for its age while the relay's clock may be wrong; see its log, and try again later")
+		return freed, errors.New("the relay's clock may be wrong, so nothing is erased by age; see its log, and try again later")
 	}
 	err = erase(&freed)
 	if filter.DryRun {

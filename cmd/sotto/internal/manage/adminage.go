@@ -31,7 +31,7 @@ func (a *Admin) eraseByAge(
 		return err
 	}
 	if freed.UnknownFiles > 0 {
-		defer a.Console.Warnf("warning: %d files are left out, because the relay has not noted when they were uploaded", freed.UnknownFiles)
+		defer a.Console.Warnf("warning: %d files are left out, because their age is unknown", freed.UnknownFiles)
 	}
 	if a.DryRun {
 		return a.print(struct {
