@@ -47,8 +47,8 @@
 //
 // The Client's own card is valid for 90 days and renewed after 45, so it stays valid during an
 // absence of up to 45 days. With Config.Store, its private keys are random and are erased 15
-// days after it expires: 7 days for retries, 7 in an inbox, and one for clock skew. After a longer
-// absence, they last 14 days from the return, for the letters that have waited. In case the local
+// days after it expires. After an absence, they last 14 days from the return, for the letters that
+// have waited, and longer while each login brings one that is still unhandled. In case the local
 // clock is wrong, erasure also waits until the relay has accepted the current card.
 // From then on, a stolen identity cannot decrypt messages sealed to the old card, unless
 // deleted data can be recovered from the storage device. Only the Store that has a card's keys

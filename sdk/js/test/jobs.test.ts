@@ -377,7 +377,7 @@ for (const mayRepeat of [1, 10]) {
   });
 }
 
-test('a batch of ids is written after 100 ms, and deleted after 14 days', async (t) => {
+test('a batch of ids is written after 100 ms, and deleted only when newer ones displace it', async (t) => {
   t.mock.timers.enable({ apis: ['Date', 'setTimeout'] });
   const storage = new Disk();
   const options = { storage, prefix: 'seen/', batchPrefix: 'seenbatch/', mayRepeat: 100, onError: assert.fail };
@@ -385,9 +385,13 @@ test('a batch of ids is written after 100 ms, and deleted after 14 days', async 
   for (const key of numbers(3)) seen.addToBatch(key);
   t.mock.timers.tick(100);
   assert.equal((await storage.list('')).length, 1);
-  t.mock.timers.tick(14 * 24 * hour);
+  t.mock.timers.tick(365 * 24 * hour);
+  const later = new Seen(options);
+  await later.load();
+  assert.ok(numbers(3).every((key) => later.has(key)));
+  await storage.set('seenbatch/newer', { version: 1, at: Date.now(), keys: numbers(50_000).map((key) => `newer ${key}`) });
   await new Seen(options).load();
-  assert.deepEqual(await storage.list(''), []);
+  assert.deepEqual((await storage.list('')).map(([name]) => name), ['seenbatch/newer']);
 });
 
 test('nothing overtakes a letter of its batch that has failed for lack of room', async (t) => {

@@ -45,10 +45,14 @@ func newOwnCard(card *crypto.Card, keys *crypto.CardKeys) (ownCard, error) {
 }
 
 // isObsolete reports whether no message sealed to a card can arrive any more. later are the cards that were issued after it.
-// After a long absence, the time counts from the return, because a relay may have kept messages until then.
+// The time also counts from the first of those that was issued around the card's end or after it. After a long absence
+// that is the return, until which a relay has kept the messages.
 func (o ownCard) isObsolete(now time.Time, later []ownCard) bool {
 	hasPassed := func(t time.Time) bool { return now.After(t.Add(KeyRetention)) }
-	isSettled := func(successor ownCard) bool { return hasPassed(successor.card.NotBefore()) }
+	isSettled := func(successor ownCard) bool {
+		start := successor.card.NotBefore()
+		return !start.Before(o.card.NotAfter().Add(-2*clockSkew)) && hasPassed(start)
+	}
 	return hasPassed(o.card.NotAfter()) && (len(later) == 0 || slices.ContainsFunc(later, isSettled))
 }
 
@@ -88,6 +92,10 @@ type Keyring struct {
 	open      []*crypto.OpenKey
 	renewed   chan struct{} // closed when the current card changes
 	published *crypto.Card  // the latest card that the relay has accepted, or nil
+
+	// neededAt says when a letter that had waited for a day or more last came for a card in random. The application may
+	// not have handled it.
+	neededAt map[crypto.KeyID]time.Time
 }
 
 // NewKeyring returns a Keyring with the stored cards, and issues one if necessary. stored may
@@ -102,7 +110,7 @@ func NewKeyring(
 	r := &Keyring{
 		identity: id, identityKey: identityKey, stored: stored, issuing: issuing, logger: logger, now: now,
 		wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
-		open: []*crypto.OpenKey{identityKey}, renewed: make(chan struct{}),
+		open: []*crypto.OpenKey{identityKey}, renewed: make(chan struct{}), neededAt: make(map[crypto.KeyID]time.Time),
 	}
 	if err := r.load(ctx); err != nil {
 		return nil, err
@@ -254,7 +262,7 @@ func (r *Keyring) maintain(ctx context.Context) error {
 	}
 	cards := r.random // which is replaced, and never modified
 	for i, old := range cards {
-		if !old.isObsolete(now, cards[i+1:]) {
+		if !old.isObsolete(now, cards[i+1:]) || r.isNeeded(old.card, now) {
 			continue
 		}
 		if err := r.stored.Delete(ctx, old.card.Serial()); err != nil {
@@ -262,9 +270,29 @@ func (r *Keyring) maintain(ctx context.Context) error {
 		}
 		r.update(func() {
 			r.random = slices.DeleteFunc(slices.Clone(r.random), func(o ownCard) bool { return o.card == old.card })
+			delete(r.neededAt, old.card.KeyID())
 		})
 	}
 	return nil
+}
+
+// noteLetter postpones the erasure of a card's keys if the letter that they have opened has waited. As long as the
+// application leaves it at the relay, it comes again after each login.
+func (r *Keyring) noteLetter(id crypto.KeyID, sent time.Time) {
+	if sent.IsZero() || time.Since(sent) < clockSkew {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if slices.ContainsFunc(r.random, func(own ownCard) bool { return own.card.KeyID() == id }) {
+		r.neededAt[id] = r.now()
+	}
+}
+
+func (r *Keyring) isNeeded(card *crypto.Card, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return now.Sub(r.neededAt[card.KeyID()]) < KeyRetention
 }
 
 // isFresh reports whether the newest stored card is valid and not yet due for renewal.

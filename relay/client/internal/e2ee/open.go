@@ -71,11 +71,11 @@ func (r *Keyring) openSealed(f *frame.Brep, sent time.Time) (crypto.Content, err
 		return crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, keys...)
 	}
 	c, err := open(r.openKeys()...)
-	if !errors.Is(err, crypto.ErrUnknownKey) {
-		return c, err
-	}
 	head, malformed := frame.DecodeSealed(f.Payload)
-	if malformed != nil || !r.isRecipient(f) {
+	if err == nil {
+		r.noteLetter(head.KeyID, sent)
+	}
+	if !errors.Is(err, crypto.ErrUnknownKey) || malformed != nil || !r.isRecipient(f) {
 		return c, err
 	}
 	for key := range r.derivedAs(crypto.Suite(head.Suite), head.KeyID, sent) {

@@ -9,7 +9,7 @@ import { NoRecords, type RecordTable } from '../identityrecords/table.js';
 const recordName = 'cards';
 const version = 1;
 
-/** The id and the secret are in hex. The row is removed when it expires, in ms since 1970. */
+/** The id and the secret are in hex. The row is removed once it has expired (in ms since 1970) and no letter needs it. */
 export type FormerCard = [id: string, secret: string, expires: number];
 
 export class FormerCards {
@@ -37,12 +37,19 @@ export class FormerCards {
     return this.secretOf(id) !== undefined;
   }
 
-  /** Adds this device's cards to the record, and removes those that have expired. */
-  async share(own: FormerCard[]): Promise<void> {
+  /** Adds this device's cards to the record. */
+  share(own: FormerCard[]): Promise<void> {
+    return this.update((known) => [...known, ...own.filter(([id]) => !known.some(([other]) => other === id))]);
+  }
+
+  /** Removes the cards that have expired, unless they are still needed. */
+  prune(isNeeded: (id: string) => boolean): Promise<void> {
+    return this.update((known) => known.filter(([id, , expires]) => expires > Date.now() || isNeeded(id)));
+  }
+
+  private async update(edit: (known: FormerCard[]) => FormerCard[]): Promise<void> {
     const change = (old: Bytes): Bytes => {
-      const known = decodeFormerCards(old);
-      const added = own.filter(([id]) => !known.some(([other]) => other === id));
-      const rows = [...known, ...added].filter(([, , expires]) => expires > Date.now());
+      const rows = edit(decodeFormerCards(old));
       return utf8(rows.length === 0 ? '' : JSON.stringify([version, ...rows]));
     };
     const cached = this.records.cached(recordName);

@@ -27,7 +27,7 @@ const cardRenew = maxCardLife / 2;
 
 /**
  * For how long keys open what is sealed to a card that has ended: a message sealed in
- * its last moment is tried for 7 days and waits in an inbox for 7. The day is for clocks.
+ * its last moment is tried for 7 days, and 7 more allow for a short absence. The day is for clocks.
  */
 const keyTime = 15 * 24 * 3600 * 1000;
 
@@ -52,6 +52,8 @@ export class Keyring {
   private readonly derivedKey: OpenKey;
   private stored: (OwnCard & { secret: CardSecret })[] = []; // with random keys, the newest last
   private readonly names = new Set<string>(); // of the records that were read or written
+  /** When a letter that had waited for a day or more last came for a random key, by its id. It may not have been handled. */
+  private readonly neededAt = new Map<string, number>();
   private derived: OwnCard[] = []; // this period's first
   private period = NaN; // the number of derived[0]
   private earlier: { period: number; cards: Promise<OwnCard[]> } | undefined; // see earlierCards
@@ -85,6 +87,8 @@ export class Keyring {
     const isKnown = () => all().some(({ card }) => equal(card.id, id));
     if (!isKnown()) await this.tendPatiently();
     const secret = isKnown() ? undefined : this.former?.secretOf(id);
+    const isRandom = secret !== undefined || this.stored.some(({ card }) => equal(card.id, id));
+    if (isRandom && Date.now() - sent >= clockSkew) this.neededAt.set(hex(id), Date.now());
     if (secret !== undefined) return openKeysOf({ id }, secret);
     const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
     return [...all(), ...earlier].flatMap((own) => own.keys);
@@ -159,6 +163,10 @@ export class Keyring {
       await this.tend();
       this.shareFormer().catch((err: unknown) => this.report(err));
       await this.publish();
+      if (this.role.secondary) return;
+      // The letters that have waited have come meanwhile, and have shown which keys they need.
+      await this.inTurn(() => this.erase(Date.now()));
+      this.former?.prune((id) => this.isNeeded(id)).catch((err: unknown) => this.report(err));
     } catch (err) {
       if (backoff === undefined || !mayPass(asError(err))) this.report(err);
       backoff ??= this.requests.patience.backoff();
@@ -238,7 +246,7 @@ export class Keyring {
     }
   }
 
-  /** Reads, makes, renews and erases cards, as it is time to. A secondary client only reads. */
+  /** Reads, makes and renews cards, as it is time to. A secondary client only reads. */
   private tend(): Promise<void> {
     return this.inTurn(async () => {
       await this.derive(Date.now());
@@ -251,7 +259,6 @@ export class Keyring {
       const hasReturned = !this.hasTended && newest !== undefined && newest.notAfter + keyTime < Date.now();
       if (this.sharedIdentity ? hasReturned : isDue) await this.renew(newest?.serial ?? 0n);
       this.hasTended = true;
-      await this.erase(Date.now());
     });
   }
 
@@ -280,15 +287,25 @@ export class Keyring {
     this.stored.sort((a, b) => (a.card.serial < b.card.serial ? -1 : 1));
   }
 
-  /** After a long absence, keyTime counts from the return, because a relay may have kept letters until then. */
+  private isNeeded(id: string): boolean {
+    return Date.now() - (this.neededAt.get(id) ?? -Infinity) < keyTime;
+  }
+
+  /**
+   * keyTime also counts from the first card that was made around the end of the old one, or after it. After a long
+   * absence that is the return, until which a relay has kept the letters.
+   */
   private async erase(now: number): Promise<void> {
     const obsolete = this.stored.filter(({ card }, i) => {
       const later = this.stored.slice(i + 1);
-      return card.notAfter + keyTime < now && (later.length === 0 || later.some((next) => next.card.notBefore + keyTime < now));
+      const isSettled = ({ card: next }: OwnCard) =>
+        next.notBefore >= card.notAfter - 2 * clockSkew && next.notBefore + keyTime < now;
+      return card.notAfter + keyTime < now && (later.length === 0 || later.some(isSettled)) && !this.isNeeded(hex(card.id));
     });
     for (const old of obsolete) {
       await this.storage.delete(this.name(old.card));
       this.stored = this.stored.filter((own) => own !== old);
+      this.neededAt.delete(hex(old.card.id));
     }
   }
 

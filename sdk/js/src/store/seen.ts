@@ -3,17 +3,13 @@
 import { asError, type SottoError } from '../errors.js';
 import type { Storage } from './storage.js';
 
-/** 7 days in which a sender tries and 7 in an inbox. */
-const rememberTime = 14 * 24 * 3600 * 1000;
-
-/** How many letters are remembered. */
+/** How many letters are remembered, however old: a relay keeps a letter whose ACK was lost until the client returns. */
 const rememberMost = 50_000;
 
 /** The longest that a key waits for others to share its write, in ms. */
 const batchTime = 100;
 
 interface Entry {
-  at: number;
   /** The record to delete when the key is forgotten. Of a batch, only the last key has it. */
   record?: string;
 }
@@ -62,7 +58,7 @@ export class Seen {
       ...batches.map(([name, batch]) => ({ name, ...(batch as Batch) })),
     ];
     records.sort((a, b) => a.at - b.at);
-    for (const { name, at, keys } of records) this.remember(keys, at, name);
+    for (const { name, keys } of records) this.remember(keys, name);
     this.forget();
   }
 
@@ -70,7 +66,7 @@ export class Seen {
   async reload(key: string): Promise<void> {
     const name = this.options.prefix + key;
     const at = await this.options.storage.get(name).catch(() => undefined); // a failing storage must not stop the mail
-    if (typeof at === 'number') this.remember([key], at, name);
+    if (typeof at === 'number') this.remember([key], name);
   }
 
   has(key: string): boolean {
@@ -79,10 +75,9 @@ export class Seen {
 
   /** Remembers a key, and resolves when it is in the storage. */
   add(key: string): Promise<void> {
-    const at = Date.now();
     const name = this.options.prefix + key;
-    this.remember([key], at, name);
-    return this.write(name, at);
+    this.remember([key], name);
+    return this.write(name, Date.now());
   }
 
   /** Waits until a crash would repeat fewer letters than allowed, and then counts one as running until `end`. */
@@ -101,7 +96,7 @@ export class Seen {
 
   /** Remembers the key of a running letter, and writes it later. */
   addToBatch(key: string): void {
-    this.entries.set(key, { at: Date.now() });
+    this.entries.set(key, {});
     this.batch.push(key);
     this.unwritten++;
     // One half is written while the other is being handled.
@@ -121,10 +116,9 @@ export class Seen {
   }
 
   private async writeBatch(keys: string[]): Promise<void> {
-    const at = Date.now();
     const name = this.options.batchPrefix + keys.at(-1);
-    this.remember(keys, at, name);
-    await this.write(name, { version: 1, at, keys });
+    this.remember(keys, name);
+    await this.write(name, { version: 1, at: Date.now(), keys });
     this.unwritten -= keys.length;
     this.wake();
   }
@@ -136,16 +130,15 @@ export class Seen {
     });
   }
 
-  private remember(keys: string[], at: number, record: string): void {
-    for (const key of keys) this.entries.set(key, key === keys.at(-1) ? { at, record } : { at });
+  private remember(keys: string[], record: string): void {
+    for (const key of keys) this.entries.set(key, key === keys.at(-1) ? { record } : {});
   }
 
   private forget(): void {
-    const oldest = Date.now() - rememberTime;
-    for (const [key, { at, record }] of this.entries) {
-      if (at > oldest && this.entries.size <= rememberMost) return;
+    for (const [key, { record }] of this.entries) {
+      if (this.entries.size <= rememberMost) return;
       this.entries.delete(key);
-      if (record !== undefined) this.options.storage.delete(record).catch(() => undefined); // it is too old next time, too
+      if (record !== undefined) this.options.storage.delete(record).catch(() => undefined); // the next client tries again
     }
   }
 
