@@ -78,10 +78,12 @@ function sentenceFor({ mine, progress }: Entry, note: string): string {
 
 const year = 365 * 86_400_000;
 
-/** Says how long the relay keeps a file, unless that is over a year. The date is only the sender's word. */
+/**
+ * Says how long the relay keeps a file, unless that is over a year. The date is only the sender's word, and the relay may have
+ * extended it, so a past one says nothing.
+ */
 export function availabilityOf(ref: string): string {
   const { expires } = parseRef(ref);
-  if (expires <= Date.now()) return 'expired';
-  if (expires > Date.now() + year) return '';
-  return day(expires) === day(Date.now()) ? 'expires today' : `available until ${day(expires)}`;
+  if (expires <= Date.now() || expires > Date.now() + year) return '';
+  return day(expires) === day(Date.now()) ? 'may expire today' : `available until ${day(expires)}`;
 }

@@ -13,7 +13,7 @@ interface Upload {
   id: string;
   token: string;
   relay: Key;
-  /** In ms since 1970. It is unknown until the upload is complete. */
+  /** In ms since 1970. It is unknown until the upload is complete. The relay may keep the file for longer. */
   expires?: number;
 }
 
@@ -91,7 +91,6 @@ export class FileTokens {
 
   private async advance(record: UploadRecord): Promise<void> {
     const { id, token, relay, expires, stage } = record;
-    if (expires !== undefined && expires < Date.now()) return this.forget(record);
     if (relay !== this.relay) return;
     if (stage === 'unwanted') return this.eraseNow(record);
     if (stage !== 'complete' || this.log === undefined) return;

@@ -13,6 +13,9 @@ import { plainName, size } from './text.js';
 
 const mostUnsent = 100;
 
+/** How many of the user's latest files are erased when an admin deletes their messages without being able to. */
+const mostUploads = 1000;
+
 export interface OutgoingHost {
   /** Returns the chat once the reader has caught up. */
   chat(): Chat | undefined;
@@ -79,8 +82,8 @@ export class Outgoing {
   arrived(line: Line, entry: string): void {
     this.remove(line);
     if (line.upload === undefined) return;
-    const unexpired = Object.entries(this.record.uploads ?? {}).filter(([, ref]) => parseRef(ref).expires > Date.now());
-    this.record.uploads = { ...Object.fromEntries(unexpired), [entry]: line.upload };
+    const latest = Object.entries({ ...this.record.uploads, [entry]: line.upload }).slice(-mostUploads);
+    this.record.uploads = Object.fromEntries(latest);
   }
 
   /** Takes the news that somebody has deleted an entry. */

@@ -9,12 +9,12 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'letters.mjs');
-const contents = ['copyformat', 'entrywords', 'filetokens', 'letters'].map((name) => `export * from './${name}.ts';`).join('');
+const contents = ['copyformat', 'entrywords', 'filetokens', 'letters', 'outgoing'].map((name) => `export * from './${name}.ts';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', outfile });
 const {
-  attachmentLetter, availabilityOf, copyOf, decodeUploadItem, entryOf, explanationOf, parseAttachment, retractedBy,
-  retractionLetter, stateWord, summaryOf,
+  attachmentLetter, availabilityOf, copyOf, decodeUploadItem, entryOf, explanationOf, FileTokens, Outgoing, parseAttachment,
+  retractedBy, retractionLetter, stateWord, summaryOf,
 } = await import(outfile);
 
 const chat = 'ab'.repeat(32);
@@ -32,7 +32,7 @@ test('an attachment has a harmless name, no token, and any expiry', () => {
   const names = { 'a].png': 'a].png', '../x\ny': '.._x_y', '\u202egpj.exe': 'gpj.exe', '': 'file' };
   for (const [name, shown] of Object.entries(names)) assert.equal(summaryOf(attachmentLetter(name, refWith())), shown);
   assert.equal(Buffer.from(parseAttachment(attachmentLetter('a', refWith({ kind: 2 }))).ref, 'base64url')[0], 1);
-  assert.deepEqual([1n, 2n ** 48n - 1n].map((expiry) => availabilityOf(refWith({ expiry }))), ['expired', '']);
+  assert.deepEqual([1n, 2n ** 48n - 1n].map((expiry) => availabilityOf(refWith({ expiry }))), ['', '']);
   const inDays = (days) => availabilityOf(refWith({ expiry: BigInt(Math.floor(Date.now() / 1000) + days * 86_400) }));
   assert.match(inDays(364), /^available until/);
   assert.equal(inDays(366), '');
@@ -63,6 +63,23 @@ test('only the other side’s sealed letter deletes, and only by the id of a let
   assert.equal(summaryOf(letter.text), 'Asked to delete a message.');
   const changes = [{ mine: true }, { note: 'not sealed (signed)' }, { text: retractionLetter(crypto.randomUUID()) }];
   for (const change of changes) assert.equal(retractedBy(chat, { ...letter, ...change }), undefined);
+});
+
+test('the tokens of files outlast the expiry in their references, which the relay may have extended', async () => {
+  const stored = new Map();
+  const storage = {
+    list: async () => [...stored], set: async (...pair) => stored.set(...pair), delete: async (name) => stored.delete(name),
+  };
+  const tokens = new FileTokens(storage, chat, assert.fail);
+  await tokens.begin(id, id);
+  await tokens.complete({ id, token: id, relay: chat, expires: 1 });
+  await new Promise(setImmediate);
+  assert.deepEqual([...stored.values()].map(({ token }) => token), [id]);
+
+  const record = { unsent: [] };
+  const outgoing = new Outgoing(record, {}, { changed() {} });
+  for (const entry of ['a', 'b']) outgoing.arrived({ upload: refWith({ kind: 2 }) }, entry);
+  assert.deepEqual(Object.keys(record.uploads), ['a', 'b']);
 });
 
 test('a shared token with any field of another type is refused', () => {

@@ -159,7 +159,8 @@ class Download {
   offer(): void {
     const { ref } = this;
     byID('name').textContent = this.access.name;
-    byID('facts').textContent = `${size(ref.size)} · available until ${date(ref.expires)}`;
+    const until = ref.expires > Date.now() ? ` · available until ${date(ref.expires)}` : ''; // the relay may have extended it
+    byID('facts').textContent = size(ref.size) + until;
     byID('facts').hidden = false;
     byID('once').hidden = ref.token === undefined;
     show({ control: 'download' });
