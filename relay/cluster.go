@@ -16,8 +16,8 @@ import (
 var errMeshInCluster = errors.New("relay: Server.Mesh cannot be used with Server.Cluster, because other relays keep one link per key")
 
 // Ready returns why the server rejects all connections, or nil: it lacks the [Server.State] that its other stores need or
-// the Policy.Push that [Server.Push] needs, or it has a Cluster and is not a member of it. The first use of a Server, which may be
-// this call, waits for one attempt to join. After that, the server joins again by itself whenever necessary.
+// the Policy.Push that [Server.Push] needs, or it has a Cluster and is not a member of it. The first use of a Server, which
+// may be this call, waits for one attempt to join. After that, the server joins again by itself whenever necessary.
 func (s *Server) Ready() error {
 	s.init()
 	_, err := s.clusterParts()

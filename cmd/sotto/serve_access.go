@@ -31,7 +31,8 @@ func parseAccess(cmd *cli.Context, log *slog.Logger) (config *access.Config, err
 		return nil, errors.New("--jwt-claim, --jwt-deny-unlisted, --jwt-issuer and --jwt-audience require --jwt-key, --jwt-secret or --jwks")
 	}
 	if jwt.JWKSURL != "" && required["iss"] == nil {
-		return nil, errors.New("--jwks requires --jwt-issuer NAME, because a provider may sign the tokens of all its tenants with the same keys")
+		return nil, errors.New("--jwks requires --jwt-issuer NAME, " +
+			"because a provider may sign the tokens of all its tenants with the same keys")
 	}
 	if cmd.Bool("guests") && len(files.Keys)+len(files.Tokens) == 0 {
 		return nil, errors.New("--guests requires --tokens or --allow, because only users with a listed token or key can invite guests")

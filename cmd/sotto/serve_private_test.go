@@ -249,7 +249,8 @@ func TestPrivateUsage(t *testing.T) {
 func TestHangupRevokes(t *testing.T) {
 	needsUnix(t, "SIGHUP")
 	t.Parallel()
-	ann, bob, cat, dan := newVisitor(t, ""), newVisitor(t, ""), newVisitor(t, "cat-5d8e1b7f03a9c264"), newVisitor(t, "dan-c47a90e2f6b1d835")
+	ann, bob := newVisitor(t, ""), newVisitor(t, "")
+	cat, dan := newVisitor(t, "cat-5d8e1b7f03a9c264"), newVisitor(t, "dan-c47a90e2f6b1d835")
 	allow, tokens := fileWith(t, ann.String()+"\n"+bob.String()), fileWith(t, cat.token+"\n"+dan.token)
 	dir := t.TempDir()
 	relay := process(t, dir, nil, "serve", "--memory", "--listen", "ws://127.0.0.1:0", "--ready", filepath.Join(dir, "ready"),

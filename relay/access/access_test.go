@@ -85,7 +85,8 @@ func TestTokenFile(t *testing.T) {
 	}
 	permit, err := a.Authenticate(t.Context(), relay.Credentials{Token: bob})
 	require.NoError(t, err)
-	assert.Equal(t, relay.Permit{Subject: "token on line 4", TokenID: TokenID(bob), Basis: permit.Basis, Sponsor: permit.Sponsor}, permit)
+	want := relay.Permit{Subject: "token on line 4", TokenID: TokenID(bob), Basis: permit.Basis, Sponsor: permit.Sponsor}
+	assert.Equal(t, want, permit)
 	assert.Equal(t, 1, strings.Count(log.String(), "refused a client"))
 
 	require.NoError(t, os.WriteFile(path, []byte(randomSecret+"\ndan dan-secret\n"), 0o600))

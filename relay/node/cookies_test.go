@@ -18,7 +18,9 @@ import (
 func TestPagesOfOtherHostsCannotUseACookieAtAnyEntrance(t *testing.T) {
 	const other, login = "https://other.example", "session=secret"
 	file := "/file/" + strings.Repeat("0", 32)
-	entrances := []string{"POST /relay/store", "GET /relay/fetch", "POST /relay/ack", "GET /relay/stream", "GET " + file, "POST " + file}
+	entrances := []string{
+		"POST /relay/store", "GET /relay/fetch", "POST /relay/ack", "GET /relay/stream", "GET " + file, "POST " + file,
+	}
 	for name, c := range map[string]struct {
 		origins []string
 		header  http.Header

@@ -51,6 +51,8 @@ func (everybody) AuthenticateSponsor(context.Context, string) (relay.Permit, err
 	return relay.Permit{Sponsor: "everybody"}, nil
 }
 
+func (everybody) CheckPush(context.Context, relay.PushInfo) error { return nil }
+
 // wrapped is a disk store that shows its doubts only through inbox.Wrap.
 type wrapped struct{ withInbox }
 

@@ -302,7 +302,8 @@ func parseOrigin(raw string) ([]string, error) {
 	}
 	u, err = url.Parse("https://" + raw)
 	if err != nil || u.Hostname() == "" || *u != (url.URL{Scheme: "https", Host: u.Host}) || strings.Contains(raw, "*") {
-		return nil, fmt.Errorf("--origin %q is neither a host nor an origin such as https://example.org:8443; --origin '*' allows every page", raw)
+		return nil, fmt.Errorf("--origin %q is neither a host nor an origin such as https://example.org:8443; "+
+			"--origin '*' allows every page", raw)
 	}
 	return []string{"https://" + raw, "http://" + raw}, nil
 }
