@@ -168,7 +168,7 @@ func adminCommand() *cli.Command {
 		}, {
 			Name: "backup", Summary: "write a copy of the store and the identity, for serve --data DIR", ArgsUsage: "DIR",
 			Examples: []cli.Example{
-				{Comment: "Back up a relay that runs with --data.", Line: "sotto admin backup relay-backup --admin admin.sock"},
+				{Comment: "Back up a running relay.", Line: "sotto admin backup relay-backup --admin admin.sock"},
 				{
 					Comment: "Add a dated backup, check it, and keep the last seven.",
 					Line:    "sotto admin backup backups --keep 7 --admin admin.sock",

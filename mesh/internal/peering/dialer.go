@@ -149,7 +149,8 @@ func (d *Dialer) finish(o *outgoing, err error) {
 			"address", o.address, "old", mismatch.Want, "new", mismatch.Got)
 		d.dir.remove(mismatch.Want)
 	default:
-		d.cfg.Log.Error("mesh: not linking with a relay whose key has changed; if the new key is genuine, configure the peer as URL#KEY, and have it keep its key with --data or --identity",
+		d.cfg.Log.Error("mesh: not linking with a relay whose key has changed; if the new key is genuine, "+
+			"configure the peer as URL#KEY, and if it runs with --memory, give it --identity",
 			"address", o.address, "want", mismatch.Want, "got", mismatch.Got)
 		d.screen.markWrong(mismatch.Want, o.address, now)
 	}

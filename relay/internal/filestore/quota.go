@@ -61,7 +61,7 @@ var errFull = &msg.Refusal{
 var errLittleRoom = &msg.Refusal{
 	Code: msg.CodeStorageFull,
 	Reason: "the relay has no room for this file, since it keeps few without a durable store; " +
-		"its operator can raise file-store-bytes, use --data, or set node.Config.Durable for a store that is durable",
+		"its operator can raise file-store-bytes, leave out --memory, or set node.Config.Durable for a store that is durable",
 }
 
 // checkSize refuses a sealed size beyond the limit for one file.
