@@ -924,7 +924,7 @@ export class Client extends Emitter<ClientEvents> {
     if (this.#options.durable && !session.relay.durable && !this.warnedOfMemory) {
       this.warnedOfMemory = true;
       const message = "the option durable is set, but the relay's inbox is in memory, so messages stay in the storage until " +
-        'they are read; start the relay with --data';
+        'they are read; start the relay without --memory';
       this.advise(new SottoError('unsupported-version', message));
     }
     this.requests.connect(session, [
