@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"time"
 )
 
 var (
@@ -50,6 +51,9 @@ type Store interface {
 type Segment struct {
 	Name string
 	Size int64
+
+	// Stored is optional: when the segment was put. A relay needs it only to extend the files that release 0536fc56 has stored.
+	Stored time.Time
 }
 
 // A Gauge is a Store that knows how much more it can hold. A relay refuses a file that would not fit, and

@@ -168,7 +168,7 @@ func (d *Dir) List(ctx context.Context, folder string) iter.Seq2[Segment, error]
 		visit = func(name string, info fs.FileInfo) error {
 			if info.IsDir() {
 				return d.each(ctx, name, visit, nil)
-			} else if !yield(Segment{name, info.Size()}, nil) {
+			} else if !yield(Segment{Name: name, Size: info.Size(), Stored: info.ModTime()}, nil) {
 				return stopped
 			}
 			return nil

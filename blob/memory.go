@@ -74,7 +74,7 @@ func (m *Memory) list(folder string) (found []Segment) {
 	for other, segments := range m.folders {
 		if rest, ok := strings.CutPrefix(other, folder); ok && (rest == "" || rest[0] == '/') {
 			for name, data := range segments {
-				found = append(found, Segment{name, int64(len(data))})
+				found = append(found, Segment{Name: name, Size: int64(len(data))})
 			}
 		}
 	}

@@ -46,24 +46,9 @@ func (s *shard) replaceable(to Address, r *Entry, dropped []*Record[kept]) *Reco
 	return rec
 }
 
-// replace puts a changed copy in the place of a record, which others may be reading without the lock.
+// replace gives a record the data and flags of r.
 func (s *shard) replace(old *Record[kept], r *Entry) {
-	b, growth := old.box, len(r.Data)-old.Size
-	rec := &Record[kept]{
-		Seq: old.Seq, ID: old.ID, Size: len(r.Data), Expires: old.Expires, Leased: old.Leased, Value: old.Value,
-		box: b, from: old.from, place: old.place,
-	}
-	rec.Value.data, rec.Value.flags = bytes.Clone(r.Data), r.Flags
-	i, _ := b.search(rec.Seq)
-	b.slots[i].Record = rec
-	if rec.place != 0 {
-		b.expiring[rec.place-1] = rec
-	}
-	if rec.ID != (ID{}) {
-		s.ids.set(idKey{rec.from, rec.ID}, rec)
-	}
-	s.Totals.replace(old, rec)
-	b.bytes += int64(growth)
-	rec.from.bytes += int64(growth)
-	s.count(b.to.Realm, 0, growth)
+	v := old.Value
+	v.data, v.flags = bytes.Clone(r.Data), r.Flags
+	s.Replace(old, len(r.Data), old.Expires, v)
 }

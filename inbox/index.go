@@ -180,6 +180,30 @@ func (x *Index[V]) add(e *Entry, seq uint64, size int, expires time.Duration, co
 	return rec
 }
 
+// Replace puts a changed copy in the place of a record, which others may still be reading. expires must be Never if
+// and only if that of the record is.
+func (x *Index[V]) Replace(old *Record[V], size int, expires time.Duration, v V) {
+	b, growth := old.box, size-old.Size
+	rec := &Record[V]{
+		Seq: old.Seq, ID: old.ID, Size: size, Expires: expires, Leased: old.Leased, Value: v,
+		box: b, from: old.from, place: old.place,
+	}
+	i, _ := b.search(rec.Seq)
+	b.slots[i].Record = rec
+	if rec.place != 0 {
+		b.expiring[rec.place-1] = rec
+		b.expiring.set(rec)
+		x.expiring.set(b)
+	}
+	if k := (idKey{rec.from, rec.ID}); x.ids.get(k) == old {
+		x.ids.set(k, rec)
+	}
+	x.Totals.replace(old, rec)
+	b.bytes += int64(growth)
+	rec.from.bytes += int64(growth)
+	x.count(b.to.Realm, 0, growth)
+}
+
 // Remove removes rec, which must be in the index.
 func (x *Index[V]) Remove(rec *Record[V]) {
 	b := rec.box

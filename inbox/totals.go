@@ -100,7 +100,9 @@ func (t *SenderTotals[V]) replace(old, rec *Record[V]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if rec.total, rec.inTotal = true, old.inTotal; rec.inTotal > 0 {
-		t.accounts.get(rec.From()).expiring[rec.inTotal-1] = totalled[V]{rec}
+		a := t.accounts.get(rec.From())
+		a.expiring[rec.inTotal-1] = totalled[V]{rec}
+		a.expiring.set(totalled[V]{rec})
 	}
 }
 

@@ -1,6 +1,9 @@
 package inbox
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // An extendedWrapper is a wrapper with every optional method. As returns it only as an interface that the inner
 // store has too.
@@ -23,6 +26,9 @@ type (
 	}
 	newestReader interface {
 		Newest(ctx context.Context, log Address) (*Entry, error)
+	}
+	extender interface {
+		Extend(ctx context.Context, letters, logs bool, before time.Time) error
 	}
 )
 
@@ -90,6 +96,12 @@ func (w extendedWrapper) Newest(ctx context.Context, log Address) (*Entry, error
 		return nil, err
 	}
 	return e, nil
+}
+
+// Extend leaves encoded letters as they are, because the inner store cannot tell which of them are sealed.
+func (w extendedWrapper) Extend(ctx context.Context, letters, logs bool, before time.Time) error {
+	c := w.begin(ctx, "Extend")
+	return c.end(innerAs[extender](w).Extend(ctx, letters && w.hooks.Encode == nil, logs, before))
 }
 
 func sizeOf(entries []*Entry) (size int) {

@@ -19,7 +19,7 @@ type edit struct {
 	lock  int64
 	seqs  []int64
 	kind  editKind
-	until int64 // of a lease
+	until int64 // the end of a lease, or the new expiry
 
 	changed []uint64 // the entries that were deleted or leased
 }
@@ -30,6 +30,7 @@ const (
 	editDelete editKind = iota
 	editLease
 	editRelease
+	editExtend
 )
 
 func (db *DB) newEdit(kind editKind, to inbox.Address, seqs []uint64) *edit {
@@ -168,7 +169,7 @@ func (db *DB) runEdits(s *session, groups [][]*edit) error {
 	edits := slices.Concat(groups...)
 	b := s.newWrite()
 	queueLocks(b, column(edits, func(e *edit) int64 { return e.lock }))
-	var deletes []*edit
+	var deletes, extensions []*edit
 	for _, e := range edits {
 		switch e.kind {
 		case editDelete:
@@ -180,7 +181,12 @@ func (db *DB) runEdits(s *session, groups [][]*edit) error {
 			})
 		case editRelease:
 			b.Queue(releaseEntries, e.inbox, e.seqs)
+		case editExtend:
+			extensions = append(extensions, e)
 		}
+	}
+	if len(extensions) > 0 {
+		queueExtensions(b, extensions)
 	}
 	var freed int64
 	if len(deletes) > 0 {

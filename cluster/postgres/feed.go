@@ -52,24 +52,40 @@ func (st store) PageBefore(ctx context.Context, to inbox.Address, before uint64,
 // maxSmallRewrite is the size of an entry that a full store accepts if it replaces others.
 const maxSmallRewrite = 4 << 10
 
-// A rewrite is a queued call of PutAndReplace.
+// A rewrite is a queued call of PutAndReplace or PutReplacement.
 type rewrite struct {
 	put
 	replacements []inbox.Entry
+	needsNoRoom  bool // a full store accepts it
 }
 
 // PutAndReplace implements [inbox.Rewriter]. It keeps no order with puts that have not completed.
 func (st store) PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry) inbox.Result {
+	return st.db.rewrite(ctx, e, q, replacements, len(replacements) > 0 && len(e.Data) <= maxSmallRewrite)
+}
+
+// PutReplacement is Put for an entry of a log whose other entries the caller deletes afterwards, such as a group's
+// roster. A full store accepts it if there are such entries. Unlike Put, it returns only after the commit.
+func (st store) PutReplacement(ctx context.Context, e *inbox.Entry, _ bool, done func(inbox.Result)) {
+	others, _, err := st.Count(ctx, e.To)
+	if err != nil {
+		done(inbox.Result{Err: err})
+		return
+	}
+	done(st.db.rewrite(ctx, e, inbox.Quota{}, nil, others > 0))
+}
+
+func (db *DB) rewrite(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry, needsNoRoom bool) inbox.Result {
 	own := func(e *inbox.Entry) inbox.Entry {
 		c := *e
 		c.Data = append([]byte{}, e.Data...)
 		return c
 	}
 	r := &rewrite{
-		put:          put{entryRow: newEntryRow(new(own(e))), lock: st.db.inboxLock(e.To), absent: q, connected: q},
-		replacements: column(replacements, own),
+		put:          put{entryRow: newEntryRow(new(own(e))), lock: db.inboxLock(e.To), absent: q, connected: q},
+		replacements: column(replacements, own), needsNoRoom: needsNoRoom,
 	}
-	if err := st.db.rewrites.do(ctx, st.db.session(), r, len(r.header)+len(r.data)); err != nil {
+	if err := db.rewrites.do(ctx, db.session(), r, len(r.header)+len(r.data)); err != nil {
 		return inbox.Result{Err: err}
 	}
 	return r.result
@@ -97,7 +113,7 @@ const replaceEntries = `
 func (db *DB) runRewrites(s *session, rewrites []*rewrite) error {
 	for _, r := range rewrites {
 		puts, room := []*put{&r.put}, db.inboxUsage.room()
-		if len(r.replacements) > 0 && len(r.data) <= maxSmallRewrite {
+		if r.needsNoRoom {
 			room = max(room, 1)
 		}
 		db.commitPuts(s, puts, func(b *pgx.Batch, growth *int64) {

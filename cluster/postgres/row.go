@@ -57,10 +57,7 @@ const headerSize = 2 + 16 + 2*12 + 1 + 4
 // name is present only if it is too long to be recovered from its key.
 func appendHeader(b []byte, e *inbox.Entry) []byte {
 	b = append(append(b, e.Form, e.Flags), e.ID[:]...)
-	for _, t := range [...]time.Time{e.Stored, e.Expires} {
-		b = binary.BigEndian.AppendUint64(b, uint64(t.Unix()))
-		b = binary.BigEndian.AppendUint32(b, uint32(t.Nanosecond()))
-	}
+	b = appendTime(appendTime(b, e.Stored), e.Expires)
 	b = binary.BigEndian.AppendUint32(append(b, byte(e.From.Realm)), uint32(len(e.From.Name)))
 	b = append(b, e.From.Name...)
 	if len(e.To.Name) > maxPlainName {
@@ -92,6 +89,10 @@ func parseEntry(key []byte, seq int64, header []byte) (*inbox.Entry, error) {
 		Stored: parseTime(header[18:]), Expires: parseTime(header[30:]),
 		Seq: uint64(seq),
 	}, nil
+}
+
+func appendTime(b []byte, t time.Time) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(t.Unix())), uint32(t.Nanosecond()))
 }
 
 func parseTime(b []byte) time.Time {

@@ -21,6 +21,7 @@ import (
 //	'm' "seq"                        a bound:8 on the numbers given
 //	'm' "time"                       the time:12 last recorded
 //	'm' "sum"                        a sum:40
+//	'm' "extended-v1"                a seq:8 and a time:12; see logExtension
 //	'm' "replaced" 'l' log:32 seq:8  the kind:1 that an entry had before it was replaced; see logreplace.go
 //
 // to and from are realm:1 len:2 name; stored and expires seconds:8 nanoseconds:4
@@ -187,6 +188,13 @@ func (s stamp) before(t stamp) bool { return s.sec < t.sec || s.sec == t.sec && 
 
 func earlier(s, t stamp) stamp {
 	if t.before(s) {
+		return t
+	}
+	return s
+}
+
+func later(s, t stamp) stamp {
+	if s.before(t) {
 		return t
 	}
 	return s

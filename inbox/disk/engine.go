@@ -44,6 +44,8 @@ type engine struct {
 	readOnly atomic.Bool // the disk had no room to open Pebble for writing
 	stuck    atomic.Bool // a write has waited too long for room, and still does
 
+	extension atomic.Pointer[logExtension] // nil if the logs have none
+
 	// Set by Pebble's events.
 	flushed atomic.Bool           // a memtable was flushed since the last throttle
 	blocked atomic.Pointer[error] // why a compaction could not read a table

@@ -59,7 +59,7 @@ func (db *DB) exportLogs(ctx context.Context, entry func(*inbox.Entry, bool) err
 	missing := db.catalog.logs.messages
 	db.catalog.mu.Unlock()
 	err := db.engine.scan([]byte{logSpace}, visitor{bad: bad, use: func(key, body []byte) error {
-		e, err := parseLogEntry(key, bytes.Clone(body))
+		e, err := db.engine.readLogEntry(key, bytes.Clone(body))
 		if err == nil && e.kind&external != 0 {
 			e.data, err = readParts(db.engine.get, e.seq, e.size)
 		}

@@ -77,7 +77,7 @@ func (v *logView) load(seq uint64) *logEntry {
 	var e logEntry
 	key := v.id.entryKey(seq)
 	if !v.lookup(key, func(body []byte) (err error) {
-		e, err = parseLogEntry(key, bytes.Clone(body))
+		e, err = v.engine.readLogEntry(key, bytes.Clone(body))
 		return err
 	}) {
 		return nil
@@ -161,7 +161,7 @@ func (v *logView) current() (logEntry, error) {
 	if err != nil {
 		return logEntry{}, err
 	}
-	e, err := parseLogEntry(v.it.Key(), body)
+	e, err := v.engine.readLogEntry(v.it.Key(), body)
 	if i, found := search(v.replaced, e.seq); found && err == nil {
 		e = v.replaced[i]
 	}

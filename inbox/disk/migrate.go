@@ -152,6 +152,7 @@ func (db *DB) migrateEntry(g *group, id logID, rec *record) error {
 	if err != nil {
 		return err
 	}
+	db.engine.extension.Load().apply(&e)
 	_ = g.batch.Delete(key, nil)
 	db.space.spend(int64(len(body)))
 	c := &db.catalog

@@ -220,6 +220,7 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 		db.meta("time", func(r *reader) { recorded = r.stamp().time() }),
 		db.meta("seq", func(r *reader) { *ceiling = r.uint64() }),
 		db.meta("sum", last.parse),
+		db.meta(extensionName, db.engine.parseExtension),
 	} {
 		if isDamage(err) {
 			return damaged(err)
@@ -305,7 +306,7 @@ func (db *DB) loadLogs(v visitor) error {
 	v.use = func(key, body []byte) error {
 		id, h, err := parseLogHead(key, body)
 		if err == nil {
-			db.catalog.setHead(&logInfo{id: id}, h)
+			db.catalog.setHead(&logInfo{id: id}, db.engine.extension.Load().head(h))
 			db.catalog.index.Skip(h.last)
 		}
 		return err

@@ -177,7 +177,8 @@ func (out *rescueWriter) copy(w *wreck) error {
 // isDerived reports whether a rescued store makes its own value for a key, instead of copying it.
 func isDerived(key []byte) bool {
 	return len(key) == 0 || key[0] == headSpace || key[0] == idSpace || key[0] == earlySpace ||
-		string(key) == string(metaKey("id")) || string(key) == string(metaKey("sum"))
+		string(key) == string(metaKey("id")) || string(key) == string(metaKey("sum")) ||
+		string(key) == string(metaKey(extensionName)) // the heads are made without it, so the relay has to extend the logs again
 }
 
 // scan visits a key space of the new store.

@@ -28,9 +28,12 @@ var (
 type kept struct {
 	stored, expires stamp
 	form, flags     uint8
+	unwritten       bool // expires has been extended, but not on the disk
 }
 
-func (h *header) kept() kept { return kept{h.stored, h.expires, h.form, h.flags} }
+func (h *header) kept() kept {
+	return kept{stored: h.stored, expires: h.expires, form: h.form, flags: h.flags}
+}
 
 type record = inbox.Record[kept]
 
