@@ -72,8 +72,16 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "The store of {{ $labels.instance }} is full, so mail for absent recipients is refused"
+          summary: "The store of {{ $labels.instance }} is full, so new letters and posts are refused"
           description: Free disk space, raise --limit store-bytes or store-messages, or use sotto admin inbox purge.
+
+      - alert: SottoStoreFilling
+        expr: sotto_filling{what="store"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The store of {{ $labels.instance }} is 80% full"
+          description: Nothing expires by age. Add disk space, raise --limit store-bytes or store-messages, or free room as in docs/operating.md.
 
       - alert: SottoStoreDamaged
         expr: increase(sotto_store_damaged_total[1h]) > 0
@@ -118,7 +126,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "The logs of groups at {{ $labels.instance }} cannot grow, so chats drop their oldest entries and documents are refused"
+          summary: "The logs of groups at {{ $labels.instance }} cannot grow, so new posts and edits are refused"
           description: Add disk space or raise --limit store-bytes, or erase what sotto admin logs list --by owner or --by source shows.
 
       - alert: SottoLogsFilling
@@ -128,6 +136,14 @@ groups:
         annotations:
           summary: "The logs of groups at {{ $labels.instance }} have filled 70% of their room"
           description: At 87.5% only small ones can grow. Add disk space or raise --limit store-bytes.
+
+      - alert: SottoChatFilling
+        expr: sotto_filling{what="chat"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A chat at {{ $labels.instance }} has reached 80% of its limits"
+          description: At 100% it drops its oldest entries. Raise --limit log-entries and log-bytes; sotto admin logs list shows the largest.
 
       - alert: SottoLogWritesRefused
         expr: increase(sotto_log_refused_total[15m]) > 0

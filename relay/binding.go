@@ -30,7 +30,7 @@ func (s *Server) bind(d Dialect) *binding {
 	s.init()
 	l := s.limits.ForDialect(d)
 	return &binding{
-		dialect: d, limits: l, quota: quotaOf(&l),
+		dialect: d, limits: l, quota: s.quotaFor(d, &l),
 		queue: sendq.Config{
 			Encoder: d, Ledger: &s.ledger, Budget: s.transit, WriteTimeout: s.limits.WriteTimeout,
 			Messages: l.OutboxMessages, Bytes: l.OutboxBytes, ControlBytes: l.ControlBytes, FairBytes: s.limits.EndpointBytes,

@@ -44,7 +44,9 @@ func (s *Server) deliver(ctx context.Context, d Dialect, m *Message, source neti
 	}
 	m.To, m.From = canonical(m.To), canonical(m.From)
 	limits := s.limits.ForDialect(d)
-	sender := &waitingSender{server: s, dialect: d.Name(), source: source, quota: quotaOf(&limits), settled: make(chan Receipt, 1)}
+	sender := &waitingSender{
+		server: s, dialect: d.Name(), source: source, quota: s.quotaFor(d, &limits), settled: make(chan Receipt, 1),
+	}
 	origin := &delivery.Origin{Sender: sender, Flusher: &sender.flusher, Quota: &sender.quota}
 	o, err := s.backend.mail.deliver(ctx, m, origin)
 	if err != nil || o.Status != Pending {

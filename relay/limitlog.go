@@ -37,7 +37,7 @@ func (l *limitLog) add(dialect, limit string, times int64) {
 		return
 	}
 	l.start.Do(func() { l.server.tasks.Repeat(limitQuietTime, l.reportEnded) })
-	name, remedy := l.describe(k)
+	name, remedy := l.server.describeLimit(k)
 	l.server.log.Warn("a limit is refusing or slowing clients", "limit", name, "times", times, "remedy", remedy)
 }
 
@@ -63,16 +63,16 @@ func (l *limitLog) reportEnded(time.Duration) {
 	for k, hits := range l.reached {
 		if hits.total == hits.atLastCheck {
 			delete(l.reached, k)
-			name, _ := l.describe(k)
+			name, _ := l.server.describeLimit(k)
 			l.server.log.Info("a limit is no longer reached", "limit", name, "times", hits.total)
 		}
 		hits.atLastCheck = hits.total
 	}
 }
 
-func (l *limitLog) describe(k limitKey) (name, remedy string) {
-	if l.server.DescribeLimit != nil {
-		return l.server.DescribeLimit(k.dialect, k.limit)
+func (s *Server) describeLimit(k limitKey) (name, remedy string) {
+	if s.DescribeLimit != nil {
+		return s.DescribeLimit(k.dialect, k.limit)
 	}
 	name = strings.TrimSpace(k.dialect + " " + k.limit)
 	field, _, _ := strings.Cut(k.limit, ",")

@@ -4,9 +4,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 	"github.com/sotto-relay/sotto/pubsub"
-	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // Limits bounds the resources of a server. A zero field selects the default; it never means
@@ -64,13 +64,14 @@ type Limits struct {
 	StateBytes int64
 
 	// LogEntries and LogBytes limit one log of a group, and LogTTL is how long its entries are
-	// kept. See docs/spec/logs.md. Defaults 100,000, 64 MiB and 90 days.
+	// kept. See docs/spec/logs.md. Defaults 100,000, 64 MiB and 100 years, but a Server whose Inbox is in
+	// memory defaults to 90 days.
 	LogEntries int
 	LogBytes   int64
 	LogTTL     time.Duration
 
 	// FileBytes limits the content of one stored file, and FileTTL is the longest that one is kept.
-	// Defaults 2 GiB and 90 days.
+	// Defaults 2 GiB and 100 years, but a Server whose Files are in memory defaults to 90 days.
 	FileBytes int64
 	FileTTL   time.Duration
 
@@ -177,12 +178,15 @@ type DialectLimits struct {
 	ControlBytes   int
 
 	// Inbox quotas. By default, only the store's own bounds apply.
-	InboxMessages  int           // entries per recipient
-	InboxBytes     int64         // bytes per recipient
-	InboxPerSender int           // entries from one sender to one recipient
-	SenderTotal    int           // entries from one sender to all recipients
-	InboxTTL       time.Duration // lifetime of an entry; default unlimited
-	DropOldest     bool          // a full inbox evicts its oldest entry instead of refusing the new one
+	InboxMessages  int   // entries per recipient
+	InboxBytes     int64 // bytes per recipient
+	InboxPerSender int   // entries from one sender to one recipient
+	SenderTotal    int   // entries from one sender to all recipients
+	DropOldest     bool  // a full inbox evicts its oldest entry instead of refusing the new one
+
+	// InboxTTL is the lifetime of an entry, and is unlimited by default. Unless Limits.Dialects sets that of brep, a durable
+	// Inbox keeps sealed letters for 100 years.
+	InboxTTL time.Duration
 
 	// InboxSenderBytes limits the bytes from one sender to one recipient; see
 	// inbox.Quota.SenderBytes. A dialect's default scales with InboxBytes.
@@ -221,9 +225,9 @@ func (l Limits) WithDefaults() Limits {
 	def(&l.StateBytes, 1<<30)
 	def(&l.LogEntries, 100_000)
 	def(&l.LogBytes, 64<<20)
-	def(&l.LogTTL, host.DefaultLogTTL)
+	def(&l.LogTTL, expiry.Lasting)
 	def(&l.FileBytes, 2<<30)
-	def(&l.FileTTL, 90*24*time.Hour)
+	def(&l.FileTTL, expiry.Lasting)
 	if !l.Unmetered {
 		def(&l.PublicFileByteRate, 4<<20)
 		def(&l.PublicFileTotalByteRate, 8<<20)

@@ -31,7 +31,7 @@ func (s *Server) buildLogs() {
 	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
 	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
-	l.Space, l.Appending = s.logSpace, s.notifyWhenAppended
+	l.Space, l.Appending, l.Filling = s.logSpace, s.notifyWhenAppended, s.filling
 	l.Loads = s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / 4, LimitSources: l.LimitSources})
 	l.Pages = s.transit.NewPool(budget.PoolOptions{
 		Limit: s.limits.TransitBytes / 2, LimitSources: l.LimitSources, OnWait: func() { s.limited("", "TransitBytes") },
@@ -43,7 +43,10 @@ type logSpaceKey struct{}
 func (s *Server) logSpace() *logspace.Space {
 	space, ok := s.shared.Load(logSpaceKey{})
 	if !ok {
-		c := logspace.Config{Context: s.ctx, Inbox: s.Inbox, Realm: RealmLog, State: s.State, Log: s.log}
+		c := logspace.Config{
+			Context: s.ctx, Inbox: s.Inbox, Realm: RealmLog, State: s.State, Log: s.log,
+			LogEntries: s.limits.LogEntries, LogBytes: s.limits.LogBytes,
+		}
 		if _, ok := s.State.(defaultState); ok {
 			c.State = nil // it would be a second copy in memory
 		}

@@ -8,6 +8,13 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 )
 
+// quotaFor returns the quota for the messages of a dialect, whose effective limits are l.
+func (s *Server) quotaFor(d Dialect, l *DialectLimits) delivery.Quota {
+	q := quotaOf(l)
+	q.SealedTTL = positiveOr(s.limits.Dialects[d.Name()].InboxTTL, s.host.SealedTTL)
+	return q
+}
+
 func quotaOf(l *DialectLimits) delivery.Quota {
 	q := inbox.Quota{
 		Messages: l.InboxMessages, Bytes: l.InboxBytes, SenderBytes: l.InboxSenderBytes,
@@ -44,7 +51,9 @@ func (p *Port) arrivalQuota(realm Realm) *delivery.Quota {
 		PerSender: positiveOr(set.PerSender, q.PerSender), SenderBytes: positiveOr(set.SenderBytes, q.SenderBytes),
 		SenderTotal: positiveOr(set.SenderTotal, q.SenderTotal), DropOldest: set.DropOldest || q.DropOldest,
 	}
-	return &delivery.Quota{TTL: positiveOr(set.TTL, q.TTL), Quota: merged, Connected: merged}
+	return &delivery.Quota{
+		TTL: positiveOr(set.TTL, q.TTL), SealedTTL: positiveOr(set.TTL, q.SealedTTL), Quota: merged, Connected: merged,
+	}
 }
 
 func positiveOr[T ~int | ~int64](v, fallback T) T { return cmp.Or(max(v, 0), fallback) }

@@ -150,6 +150,7 @@ type Server struct {
 	node      *clustered.Node // nil without a Cluster
 	waker     *wake.Waker     // nil without Wake
 	bans      bans
+	lasting   extension
 	reloader  *reloader
 	guests    *guestDoor  // nil without AuthenticateSponsor
 	host      host.Server // what other packages of the relay may use
@@ -191,6 +192,7 @@ func (s *Server) build() {
 		s.checkMissingState()
 		s.State = defaultState{inbox.NewMemoryState(&inbox.MemoryOptions{MaxBytes: s.limits.StateBytes}), limited}
 	}
+	s.chooseLifetimes()
 	s.topics = fanout.NewTopics(topics)
 	s.waker = s.newWaker(marks)
 	s.host.StoreFailed = newStoreLog(s.log, s.tasks).failed
@@ -250,7 +252,9 @@ func (s *Server) begin() error {
 			s.repeatSweep(guestSweepInterval, s.guests.sweep)
 		}
 		if s.Inbox != nil {
-			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.router.Purge() })
+			s.tasks.Start(func() { s.extendAll() })
+			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.purge() })
+			s.watchFilling()
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)
 			s.repeatSweep(time.Minute, s.sweepLogSpace)
 		}

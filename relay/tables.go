@@ -18,7 +18,7 @@ type table struct {
 
 // tables returns them in the order in which they are read. The bans come last, because loading them opens the admission.
 func (s *Server) tables() []table {
-	all := []table{{"the records", s.host.Records.Load}}
+	all := []table{{"the records", s.host.Records.Load}, {"the entries that are about to expire", s.extendWhatIsDue}}
 	if s.Cluster == nil { // otherwise package clustered reads them
 		all = append(all, table{"the retained values", func(context.Context, mirror.Reader) error { return s.topics.Load() }})
 	}

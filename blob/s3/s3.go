@@ -84,7 +84,7 @@ func (s *Store) List(ctx context.Context, folder string) iter.Seq2[blob.Segment,
 				return
 			}
 			name := strings.TrimPrefix(object.Key, s.prefix)
-			if names.Valid(name) && !yield(blob.Segment{Name: name, Size: object.Size}, nil) {
+			if names.Valid(name) && !yield(blob.Segment{Name: name, Size: object.Size, Stored: object.LastModified}, nil) {
 				return
 			}
 		}

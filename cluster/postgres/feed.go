@@ -75,7 +75,9 @@ func (st store) PutReplacement(ctx context.Context, e *inbox.Entry, _ bool, done
 	done(st.db.rewrite(ctx, e, inbox.Quota{}, nil, others > 0))
 }
 
-func (db *DB) rewrite(ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry, needsNoRoom bool) inbox.Result {
+func (db *DB) rewrite(
+	ctx context.Context, e *inbox.Entry, q inbox.Quota, replacements []*inbox.Entry, needsNoRoom bool,
+) inbox.Result {
 	own := func(e *inbox.Entry) inbox.Entry {
 		c := *e
 		c.Data = append([]byte{}, e.Data...)

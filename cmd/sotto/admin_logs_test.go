@@ -141,9 +141,10 @@ func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
 	c, quiet := connectFrames(t, r.url, hog), connectFrames(t, r.url, other)
 	require.Zero(t, quiet.append(quiet.hostGroup(1), 100))
 	feed := c.hostGroup(1)
-	for range 20 {
+	for range 12 {
 		require.Zero(t, c.append(feed, 10_000))
 	}
+	require.NotZero(t, c.append(feed, 10_000))
 	assert.Equal(t, "warn", logsCheck().Status)
 	for feed[17]++; c.append(feed, 1000) == 0; feed[17]++ {
 	}
@@ -155,8 +156,7 @@ func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
 	body, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
 	metrics := string(body)
-	assert.Contains(t, metrics, `sotto_log_dropped_total{reason="source"} 8`)
-	assert.Contains(t, metrics, `sotto_log_refused_total{reason="source"} 1`)
+	assert.Contains(t, metrics, `sotto_log_refused_total{reason="source"} 2`)
 
 	assert.Regexp(t, `^ID +LOGS +BYTES\nowner:`+hog.Public().String()+` +\d\d +1\d{5}\nowner:`+other.Public().String()+` +2 +\d{3}\n$`,
 		o.output("logs", "list", "--by", "owner"))
@@ -175,6 +175,29 @@ func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
 	c.hostGroup(2)
 	assert.EqualValues(t, 1, o.object("logs", "erase", "source:127.0.0.1")["deleted"])
 	assert.Empty(t, o.output("logs", "list", "--json"))
+}
+
+func TestDoctorAndMetricsWarnOfAChatThatIsNearlyFull(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	r := runRelay(t, "--data", t.TempDir(), "--limit", "log-entries=50", "--metrics", "127.0.0.1:0")
+	c := connectFrames(t, r.url, testenv.Identity(t))
+	feed := c.hostGroup(1)
+	for range 45 {
+		require.Zero(t, c.append(feed, 10))
+	}
+	_, found := doctor(t, r.url)
+	assert.Equal(t, "warn", found["logs"].Status)
+	assert.Equal(t, "a chat is nearly full", found["logs"].Text)
+	assert.Contains(t, found["logs"].Advice, "log-entries")
+
+	response, err := http.Get(r.ready.Metrics)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	assert.Contains(t, string(body), `sotto_filling{what="chat"} 1`)
+	assert.Contains(t, string(body), `sotto_filling{what="store"} 0`)
 }
 
 func TestDoctorFindsThatNoMoreLogsFit(t *testing.T) {

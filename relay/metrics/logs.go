@@ -27,19 +27,21 @@ func NewLogs(s *relay.Server) prometheus.Collector {
 		roomUsed:  desc("log_room_used_bytes", "How much of their room logs take, including the store's overhead."),
 		full:      desc("log_full", "1 while the room for logs is so full that only small ones can grow, or none."),
 		refused:   desc("log_refused_total", "Writes to logs that this server has refused for lack of room.", "reason"),
-		dropped:   desc("log_dropped_total", "Entries that feeds have dropped early, because they could not grow.", "reason"),
+		filling:   desc("filling", "1 while the store, the room for logs or files, or one chat is nearly full.", "what"),
 	}
 }
 
 type logCollector struct {
 	server                                     *relay.Server
 	appended, snapshots, reads, entries, bytes *prometheus.Desc
-	room, roomUsed, full, refused, dropped     *prometheus.Desc
+	room, roomUsed, full, refused, filling     *prometheus.Desc
 	deletions                                  *prometheus.Desc
 }
 
 func (c logCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.appended, c.snapshots, c.reads, c.entries, c.bytes, c.room, c.roomUsed, c.full, c.refused, c.dropped, c.deletions} {
+	for _, d := range []*prometheus.Desc{
+		c.appended, c.snapshots, c.reads, c.entries, c.bytes, c.room, c.roomUsed, c.full, c.refused, c.filling, c.deletions,
+	} {
 		ch <- d
 	}
 }
@@ -59,9 +61,14 @@ func (c logCollector) Collect(ch chan<- prometheus.Metric) {
 	parts := host.OfServer(c.server)
 	ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(parts.Deletions.Load()))
 	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(parts.StoreFull.Load()), "store")
-	for reason, s := range map[string]*host.Shortage{"room": &parts.RoomFull, "source": &parts.ShareFull} {
-		ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(s.Refused.Load()), reason)
-		ch <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(s.Dropped.Load()), reason)
+	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(parts.RoomFull.Load()), "room")
+	ch <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(parts.ShareFull.Load()), "source")
+	filling := map[logs.Resource]float64{logs.WholeStore: 0, logs.LogRoom: 0, logs.FileRoom: 0, logs.OneChat: 0}
+	for _, resource := range parts.Filling(ctx) {
+		filling[resource] = 1
+	}
+	for resource, value := range filling {
+		ch <- prometheus.MustNewConstMetric(c.filling, prometheus.GaugeValue, value, string(resource))
 	}
 }
 

@@ -19,7 +19,7 @@ func TestLogMetrics(t *testing.T) {
 	assert.Equal(t, map[string]float64{
 		"sotto_log_entries": 2, "sotto_log_bytes": 8, "sotto_log_appended_total": 0, "sotto_log_snapshots_total": 0, "sotto_log_reads": 0, "sotto_log_deletions_total": 0,
 		"sotto_log_room_bytes": 2000, "sotto_log_room_used_bytes": 2 * (4 + 704), "sotto_log_full": 1,
-		"sotto_log_refused_total": 0, "sotto_log_dropped_total": 0,
+		"sotto_log_refused_total": 0, "sotto_filling": 0,
 	}, valuesOf(t, NewLogs(s)))
 
 	_ = store.Close()

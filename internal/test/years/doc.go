@@ -10,5 +10,5 @@
 //
 // With -readers, the groups are read-only. Relays are switched off during most pauses, since their timers would take most of
 // the time; -uptime DAYS keeps them running for so long. A new bucket of the relay's State fails the test, unless it is empty
-// two years after its last use or itemsAllowed lists it.
+// two years after its last use or itemsAllowed lists it. For that, the relays of every fourth seed have short lifetimes.
 package years

@@ -57,7 +57,8 @@ func (d *device) checkStore(oldCards map[string]bool) {
 		w.check(len(item.Value) < 64<<10, "%v stores %d bytes in an item of %s", d, len(item.Value), kind)
 		return nil
 	})
-	counts["moves"] /= 2 // one for each relay
+	counts["moves"] /= 2   // one for each relay
+	delete(counts, "seen") // handled letters are forgotten by their count, which no life reaches
 	for kind, count := range counts {
 		w.check(count <= headcount+w.groupCount, "%v stores %d items of %s", d, count, kind)
 	}
@@ -82,7 +83,7 @@ func (h *host) checkStore(lastRound time.Time) {
 			}
 		}
 	}
-	if w.lifetimes != defaultLifetimes {
+	if w.lifetimes == defaultLifetimes {
 		keptEntries += 2 * w.groupCount // a roster and a move
 		keptEntries += h.groupLettersSince(lastRound)
 	}
@@ -123,11 +124,11 @@ func (w *world) itemsAllowed(bucket string, files int) int {
 		"brep-v2", "guests-v1": // each has a size limit too
 		return headcount + w.strangers
 	case "brep-used-groups-v1", "brep-log-room-v1":
-		if w.lifetimes != defaultLifetimes {
+		if w.lifetimes == defaultLifetimes {
 			return headcount * w.groupCount
 		}
 	case "brep-records-v1", "brep-record-data-v1":
-		if w.lifetimes != defaultLifetimes {
+		if w.lifetimes == defaultLifetimes {
 			return 3 * headcount // groups, links and the setting
 		}
 	case "file-folder":

@@ -7,39 +7,20 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"regexp"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
-	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pushcount"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport"
 )
-
-// privateLifetimes returns those of deploy/private.conf.
-func privateLifetimes(t *testing.T) lifetimes {
-	conf, err := os.ReadFile("../../../deploy/private.conf")
-	require.NoError(t, err)
-	limit := func(name string) time.Duration {
-		match := regexp.MustCompile(`limit = ` + name + `=(\w+)`).FindSubmatch(conf)
-		require.NotNil(t, match, name)
-		d, err := input.Duration(string(match[1]))
-		require.NoError(t, err)
-		return d
-	}
-	return lifetimes{letter: limit("brep-inbox-ttl"), post: limit("log-ttl"), file: limit("file-ttl")}
-}
 
 // A host is the machine of a relay. It has a disk store, on a file system in memory. But Pebble wakes ten times a second, so in
 // a life with uptime it has a memoryStore instead, of which there are no backups.

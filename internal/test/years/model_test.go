@@ -24,7 +24,10 @@ const (
 // lifetimes are those that an operator chooses.
 type lifetimes struct{ letter, post, file time.Duration }
 
-var defaultLifetimes = lifetimes{letter: 7 * day, post: 90 * day, file: 90 * day}
+var (
+	defaultLifetimes = lifetimes{letter: 100 * year, post: 100 * year, file: 100 * year}
+	briefLifetimes   = lifetimes{letter: 7 * day, post: 90 * day, file: 90 * day}
+)
 
 // idle returns how long a roster or a record lasts after its last use.
 func (l lifetimes) idle() time.Duration { return max(372*day, l.post) }

@@ -45,8 +45,8 @@ func newWorld(t *testing.T, l life) *world {
 		uptime: time.Duration(l.uptime) * day, lifetimes: defaultLifetimes, hasReaders: l.hasReaders,
 	}
 	isPrivate := l.seed%2 == 0
-	if isPrivate {
-		w.lifetimes = privateLifetimes(t)
+	if l.seed%4 == 3 { // so that things expire, and the stores must empty again
+		w.lifetimes = briefLifetimes
 	}
 	w.home = newHost(w, "home", isPrivate)
 	w.abroad = newHost(w, "abroad", false)

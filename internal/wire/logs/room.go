@@ -13,9 +13,21 @@ const (
 	Full      Fill = "full"
 )
 
+// A Resource is something at a relay that can fill up.
+type Resource string
+
+const (
+	WholeStore Resource = "store"
+	LogRoom    Resource = "logs"
+	FileRoom   Resource = "files"
+	OneChat    Resource = "chat" // any feed, which drops its oldest entries when it is full
+)
+
 // A Room is the answer to RoomVerb.
 type Room struct {
 	Verb   string `json:"t"`
 	Relay  Fill   `json:"relay,omitempty"`
 	Source Fill   `json:"source,omitempty"`
+
+	Filling []Resource `json:"filling,omitempty"` // those that are nearly full
 }

@@ -79,10 +79,13 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 	}
 }
 
-// listLifetimes fills in how long the relay keeps logs and files, rounded up to seconds.
+// listLifetimes fills in how long the relay keeps sealed letters, logs and files, rounded up to seconds.
 func (c *peerConn) listLifetimes(limits *frame.CapabilitiesLimits) {
 	seconds := func(d time.Duration) int64 { return int64((d-1)/time.Second) + 1 }
 	server, _ := host.Of(c.port)
+	if server.SealedTTL > 0 {
+		limits.InboxSeconds = seconds(server.SealedTTL)
+	}
 	if c.keepsLogs() {
 		limits.LogSeconds = seconds(server.TTL)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 )
@@ -240,29 +241,33 @@ func TestDeletingWhereThereIsNoRoom(t *testing.T) {
 		for name := range 255 { // uses up the share and its reserve
 			member.fill(logID(logs.KindDocument, byte(name)), 1, frame.CodeQuota)
 		}
-		for !strings.HasPrefix(member.numbers(feed), "2 ") {
-			member.add(feed, strings.Repeat(".", smallEntry))
-		}
-		member.add(feed, strings.Repeat(".", largeEntry-1000))
+		member.fill(feed, 1, frame.CodeQuota)
 		all := member.all(feed, logs.Anchor{})
-		member.must(member.deleteFrame(member.entry(feed, strings.Repeat("n", largeEntry-1000)), member.replacement(all[1], "-")))
-		require.Regexp(t, "^2 - 4 ", member.numbers(feed), "a deletion that frees enough drops nothing")
-		member.must(member.deleteFrame(member.entry(feed, strings.Repeat("n", 2*largeEntry)), member.replacement(all[9], "-")))
-		require.Regexp(t, "^[56] .* 10 - ", member.numbers(feed), "any other needs room like an append")
-		member.refused(frame.CodeQuota, member.deletion(strings.Repeat("n", 20*largeEntry), all[8]))
+		deleteWith := func(noticeSize, index int) *frame.Brep {
+			return member.deleteFrame(member.entry(feed, strings.Repeat("n", noticeSize)), member.replacement(all[index], "-"))
+		}
+		member.refused(frame.CodeQuota, member.deletion("a notice that deletes nothing"))
+		member.must(deleteWith(2000, 10)) // it adds more than it frees
+		member.must(deleteWith(largeEntry-1000, 1))
+		member.refused(frame.CodeQuota, deleteWith(2*largeEntry, 2))
+		require.Regexp(t, "^1 - 3 4 5 6 7 8 9 10 - ", member.numbers(feed), "nothing is dropped")
 	})
 	synctest.Test(t, func(t *testing.T) {
 		r := sharedRig(t, nil)
-		member := r.logPeerAt(groupMember, 1)
-		member.add(feed, "secret")
-		member.fill(logID(logs.KindDocument, 0), largeEntry, frame.CodeQuota)
+		member, owner := r.logPeerAt(groupMember, 1), r.logPeerAt(groupOwner, 1)
+		member.fill(feed, 1, frame.CodeQuota)
 		for name := range 255 {
 			member.fill(logID(logs.KindDocument, byte(name)), 1, frame.CodeQuota)
 		}
-		notice := strings.Repeat("n", 2000)
-		member.refused(frame.CodeQuota, member.deletion(notice))
-		member.must(member.deletion(notice, member.all(feed, logs.Anchor{})[0]))
-		require.Equal(t, notice, member.words(feed), "the notice is larger than the feed's room")
+		deleted := 0
+		for _, e := range member.all(feed, logs.Anchor{}) {
+			if member.call(member.deletion("notice", e)).Code == 0 {
+				deleted++
+			}
+		}
+		require.InDelta(t, 105_000/8/entryCost, deleted, 2, "deletions may take an eighth of a share more")
+		grow := func(r *roster.Roster) { r.KeyBlock = keyBlock(5000); removeMember(r) }
+		owner.must(owner.rosterFrame(signRoster(groupOwner, firstRoster, grow), false))
 	})
 	logBubble(t, func(s *relay.Server) { s.Limits.LogEntries = 3 }, func(t *testing.T, _ *rig, owner *logPeer) {
 		owner.add(feed, "a b c")

@@ -162,8 +162,8 @@ func TestOneSourceGetsASixteenth(t *testing.T) {
 			member := sharedRig(t, trusting).logPeerAt(groupMember, 1)
 			member.number(feed, largeEntry, 1, 3)
 			require.Equal(t, 143, member.fill(document, largeEntry, frame.CodeStorageFull))
-			member.number(feed, largeEntry, 4, 8)
-			require.Equal(t, "6 7 8", member.numbers(feed), "a feed goes on when the room for all logs is full")
+			require.Zero(t, member.fill(feed, largeEntry, frame.CodeStorageFull))
+			require.Equal(t, "1 2 3", member.numbers(feed), "a feed keeps its entries when the room for all logs is full")
 		})
 	}
 }
@@ -189,34 +189,19 @@ func TestDocumentAtAFullShareWantsASnapshot(t *testing.T) {
 	})
 }
 
-func TestFeedAtAFullShareDropsJustEnough(t *testing.T) {
+func TestFeedAtAFullShareDropsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := sharedRig(t, nil)
-		member, neighbour := r.logPeerAt(groupMember, 1), r.logPeerAt(groupOwner, 1)
-		member.number(feed, largeEntry, 1, 25)
-		require.Equal(t, "16 17 18 19 20 21 22 23 24 25", member.numbers(feed))
-		member.number(feed, 3*largeEntry, 26, 26)
-		require.Equal(t, "19 20 21 22 23 24 25 26", member.numbers(feed))
+		member := r.logPeerAt(groupMember, 1)
+		member.number(feed, largeEntry, 1, 9)
+		last := member.entry(feed, fmt.Sprintf("%-*d", largeEntry, 10))
+		member.must(last)
+		require.Zero(t, member.fill(feed, largeEntry, frame.CodeQuota))
+		member.must(last) // a repeat is confirmed
+		require.Equal(t, "1 2 3 4 5 6 7 8 9 10", member.numbers(feed))
 
-		resent := member.entry(feed, fmt.Sprintf("%-*d", largeEntry, 27))
-		member.must(resent)
-		member.must(resent)
-		member.refused(frame.CodeQuota, member.entry(feed, strings.Repeat("x", 12*largeEntry)))
-		require.Equal(t, "20 21 22 23 24 25 26 27", member.numbers(feed), "neither a repeat nor a refusal drops anything")
-
-		// Each large entry that a small one replaces leaves room free, which the neighbour must not get.
-		for n := range 150 {
-			member.number(feed, smallEntry, n, n)
-			require.Zero(t, neighbour.fill(document, 2*smallEntry+entryCost, frame.CodeQuota))
-			if n%10 == 0 {
-				time.Sleep(time.Minute)
-				member, neighbour = r.logPeerAt(groupMember, 1), r.logPeerAt(groupOwner, 1)
-			}
-		}
-		require.Len(t, member.all(feed, logs.Anchor{}), 105)
-
-		r.logPeerAt(groupAdmin, 2).number(feed, smallEntry, 1, 20)
-		require.Len(t, member.all(feed, logs.Anchor{}), 125, "a member at another address makes it grow")
+		r.logPeerAt(groupAdmin, 2).number(feed, largeEntry, 11, 12)
+		require.Len(t, member.all(feed, logs.Anchor{}), 12, "a member at another address makes it grow")
 	})
 }
 
@@ -236,15 +221,13 @@ func TestSmallLogsGrowFromTheReserve(t *testing.T) {
 		owner.must(owner.rosterFrame(newGroup, false))
 		chat := newGroup.Address().Roster()
 		chat[16] = byte(logs.KindFeed)
-		owner.number(chat, smallEntry, 1, 5)
-		require.Equal(t, "5", owner.numbers(chat), "it stays at the floor")
+		require.Equal(t, 1, owner.fill(chat, smallEntry, frame.CodeQuota), "it stays at the floor")
 
 		feeds := 0
 		for owner.call(owner.entry(logID(logs.KindFeed, byte(feeds)), strings.Repeat("x", smallEntry))).Code == 0 {
 			feeds++
 		}
 		require.InDelta(t, 105_000/4/1_000-3, feeds, 1, "the reserve is a quarter of the share")
-		owner.number(chat, smallEntry, 6, 6)
 	})
 }
 
@@ -255,8 +238,8 @@ func TestLogsRationTheLastEighthOfTheStore(t *testing.T) {
 		member.number(feed, largeEntry, 1, 2)
 		letter := &inbox.Entry{To: relay.KeyAddress(groupOutcast.Public()), Data: make([]byte, sharedStoreBytes/8*7)}
 		r.server.Inbox.Put(t.Context(), letter, inbox.Quota{}, func(r inbox.Result) { require.NoError(t, r.Err) })
-		member.number(feed, largeEntry, 3, 9)
-		require.Equal(t, "7 8 9", member.numbers(feed))
+		require.Equal(t, 1, member.fill(feed, largeEntry, frame.CodeStorageFull))
+		require.Len(t, member.all(feed, logs.Anchor{}), 3)
 		require.Zero(t, member.fill(document, largeEntry, frame.CodeStorageFull))
 		require.Equal(t, 1, r.logPeerAt(groupAdmin, 2).fill(document, largeEntry, frame.CodeStorageFull))
 	})

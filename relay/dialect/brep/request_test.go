@@ -128,7 +128,7 @@ func TestCapabilities(t *testing.T) {
 			BytesPerSecond: 16 << 20, ByteBurst: 32 << 20, PublicationsPerSecond: 200, PublicationBurst: 400, InboxSenderBytes: 32 << 20,
 			MessageBytes: 4 << 20, MessagesPerSecond: 10_000, MessageBurst: 400, SourceConnections: 1000,
 			NameBytes: 128, TopicBytes: 512, TopicLevels: 32, Subscriptions: 100, Rooms: 50, Matches: 10,
-			RoomMembers: 10_000, InboxMessages: 10_000, InboxSeconds: 7 * 24 * 3600,
+			RoomMembers: 10_000, InboxMessages: 10_000, InboxSeconds: 100 * 365 * 24 * 3600,
 		}, got.Limits)
 	})
 	bubble(t, func(r *rig) { r.server.Limits = relay.MaxLimits() }, func(t *testing.T, r *rig) {

@@ -105,8 +105,8 @@ func TestRosterThatCannotBeRenewedStillOutlastsEntries(t *testing.T) {
 		store := inbox.NewMemory(nil)
 		runWithTTL(t, store, 0, presentRoster)
 		time.Sleep(300 * oneDay)
-		runWithTTL(t, rosterRefuser{store}, 0, postAlert)
+		runWithTTL(t, rosterRefuser{store}, 90*oneDay, postAlert)
 		time.Sleep(10 * oneDay)
-		runWithTTL(t, rosterRefuser{store}, 0, func(owner *logPeer) { owner.refused(frame.CodeInternal, owner.entry(feed, "x")) })
+		runWithTTL(t, rosterRefuser{store}, 90*oneDay, func(owner *logPeer) { owner.refused(frame.CodeInternal, owner.entry(feed, "x")) })
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
@@ -40,7 +41,7 @@ func (r *Router) store(e *envelope, reason offerResult) msg.Outcome {
 	}
 	rc.beginPut(p.ordered)
 	quota := rc.quotaFor(e.Message, e.origin.Quota.Quota)
-	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota.TTL)
+	entry := rc.newEntry(e.Message, e.meta.Received, e.origin.Quota)
 	done := r.reporting(entry, e.origin.Sender, p.done)
 	backdate(entry, e.Message)
 	rc.order.RLock()
@@ -134,13 +135,17 @@ type idMapper interface {
 }
 
 // newEntry returns the inbox entry for m, which shares its memory.
-func (rc *recipient) newEntry(m *msg.Message, received, ttl time.Duration) *inbox.Entry {
+func (rc *recipient) newEntry(m *msg.Message, received time.Duration, q *Quota) *inbox.Entry {
 	e := &inbox.Entry{
 		To: rc.addr, From: m.From, ID: m.ID, Form: m.Form, Flags: m.Flags, Data: m.Data,
 		Stored: sendq.Redate(rc.router.start).Add(received), Turn: m.Turn, After: m.After,
 	}
 	if ids, ok := rc.router.config.Extension(rc.addr.Realm).(idMapper); ok {
 		e.ID = ids.EntryID(e)
+	}
+	ttl := q.TTL
+	if q.SealedTTL > 0 && expiry.IsSealedLetter(e.To, e.Data) {
+		ttl = q.SealedTTL
 	}
 	if m.TTL > 0 && (ttl == 0 || m.TTL < ttl) {
 		ttl = m.TTL

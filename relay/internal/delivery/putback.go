@@ -65,7 +65,7 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 			quota = rc.quotaFor(&l.Message, s.Quota.Quota)
 		}
 		rc.retain()
-		entry := rc.newEntry(&l.Message, l.Received, s.Quota.TTL)
+		entry := rc.newEntry(&l.Message, l.Received, s.Quota)
 		store := rc.storeFor(&l.Message, config.Inbox, func() { s.queue.Entries().Delayed(&l) })
 		rc.router.puts.Put(config.Context, store, entry, quota, rc.router.reporting(entry, nil, func(result inbox.Result) {
 			defer rc.release()

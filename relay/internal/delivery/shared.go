@@ -33,7 +33,7 @@ func (r *Router) Post(m *msg.Message, origin *Origin, received time.Time, put Pu
 		return
 	}
 	rc := r.recipients.acquire(m.To)
-	entry := rc.newEntry(m, r.sinceStart(received), origin.Quota.TTL)
+	entry := rc.newEntry(m, r.sinceStart(received), origin.Quota)
 	finish := r.reporting(entry, origin.Sender, func(result inbox.Result) {
 		rc.release()
 		m.Turn.Decide(result.Err)

@@ -110,6 +110,7 @@ func (c *cleaner) pass() {
 	}
 	c.nextSweep = time.Now().Add(sweepEvery)
 	c.records.config.Tasks.Go(func() {
+		c.failed(c.extendAll())
 		c.failed(c.sweepBucket(linkBucket))
 		c.failed(c.sweepBucket(noteBucket))
 		c.failed(c.sweep())
@@ -159,7 +160,9 @@ func (c *cleaner) clean(id fileframe.ID) error {
 	if err := c.deleteSegments(ctx, old.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
 		return err
 	}
-	for _, bucket := range []string{linkBucket, noteBucket} { // first, so that the next pass repeats this after a failure
+	// These go before the record, so that the next pass repeats this after a failure. The mark goes last, since it keeps the
+	// file from being extended for as long as the time of its upload is known.
+	for _, bucket := range []string{noteBucket, linkBucket} {
 		if err := c.deleteIfGone(ctx, bucket, id); err != nil {
 			return err
 		}
@@ -206,7 +209,7 @@ func (c *cleaner) sweepBucket(bucket string) error {
 		if err := cmp.Or(err, records.err); err != nil {
 			return err
 		}
-		if len(item.Key) != len(fileframe.ID{}) || !r.isGone() {
+		if len(item.Key) != len(fileframe.ID{}) || !r.isGone() || r.stage == complete { // an expired file is left to clean
 			continue
 		}
 		err = c.deleteIfGone(ctx, bucket, fileframe.ID([]byte(item.Key)))

@@ -40,6 +40,9 @@ type Config struct {
 	FileBytes  int64 // of one file's content
 	StoreBytes int64 // zero if it follows from the Store
 	TTL        time.Duration
+
+	// Extends says that TTL is the default for a durable store. That also applies to the files of earlier releases.
+	Extends bool
 }
 
 const (
@@ -220,9 +223,7 @@ func (k *Keeper) Finish(
 	if err != nil {
 		return 0, err
 	}
-	if longest := int64((k.config.TTL-1)/time.Second) + 1; ttl == 0 || ttl > longest {
-		ttl = longest
-	}
+	ttl, mark := k.config.terms(ttl, isLink)
 	checked := r.is(uploading)
 	ctx, cancel := k.settling()
 	defer cancel()
@@ -235,8 +236,8 @@ func (k *Keeper) Finish(
 			if err := k.putNote(ctx, id, by.Key); err != nil {
 				return err
 			}
-			if isLink { // before the record, so that no failure leaves a complete file without its mark
-				return k.config.State.Put(ctx, linkBucket, string(id[:]), r.linkMark())
+			if mark != 0 { // before the record, so that no failure leaves a complete file without its mark
+				return k.config.State.Put(ctx, linkBucket, string(id[:]), r.mark(mark))
 			}
 			return nil
 		case r.is(complete):

@@ -45,7 +45,7 @@ func (k *Keeper) Files(ctx context.Context) iter.Seq2[File, error] {
 				Source:     r.source,
 				Bytes:      r.usage().Bytes,
 				Unfinished: r.stage == uploading,
-				IsLink:     r.stage == complete && bytes.Equal(mark, r.linkMark()),
+				IsLink:     r.stage == complete && bytes.Equal(mark, r.mark(linkMark)),
 			}
 			if !yield(f, nil) {
 				return

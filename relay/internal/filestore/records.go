@@ -19,6 +19,22 @@ type table struct {
 
 // get returns the zero record for an unknown file.
 func (t *table) get(ctx context.Context, id fileframe.ID) (record, error) {
+	stored, err := t.stored(ctx, id)
+	if err != nil {
+		return stored, err
+	}
+	return t.inForce(ctx, id, stored)
+}
+
+// inForce returns a stored record as it applies: a brief file does not expire while it waits for its extension.
+func (t *table) inForce(ctx context.Context, id fileframe.ID, stored record) (record, error) {
+	if !stored.isGone() {
+		return stored, nil
+	}
+	return t.extended(ctx, id, stored)
+}
+
+func (t *table) stored(ctx context.Context, id fileframe.ID) (record, error) {
 	value, ok, err := t.config.State.Get(ctx, recordBucket, string(id[:]))
 	if !ok || err != nil {
 		return record{}, err
@@ -31,11 +47,13 @@ func (t *table) get(ctx context.Context, id fileframe.ID) (record, error) {
 func (t *table) update(ctx context.Context, id fileframe.ID, edit func(*record) error) (r record, err error) {
 	state := t.config.State
 	err = t.locks.Do(ctx, state, recordBucket, string(id[:]), func(ctx context.Context) error {
-		old, err := t.get(ctx, id)
+		old, err := t.stored(ctx, id)
+		if err == nil {
+			r, err = t.inForce(ctx, id, old)
+		}
 		if err != nil {
 			return err
 		}
-		r = old
 		if err := edit(&r); err != nil || r == old {
 			return err
 		}

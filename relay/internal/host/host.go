@@ -18,6 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/expiry"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
@@ -26,9 +27,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
-
-// DefaultLogTTL is the default of relay.Limits.LogTTL.
-const DefaultLogTTL = 90 * 24 * time.Hour
 
 // MinIdleLifetime is how long unused rosters and records are kept, or LogTTL if that is longer. A job without storage needs
 // both to find its group, and may run only once a year.
@@ -83,6 +81,11 @@ type Server struct {
 	Clustered    bool // other nodes write to the Inbox too
 	LimitSources bool // strangers are admitted
 
+	// Filling returns what is nearly full.
+	Filling func(context.Context) []logs.Resource
+
+	SealedTTL time.Duration // the lifetime of sealed letters, or zero for that of other letters
+
 	// The limits of one log.
 	Entries int
 	Bytes   int64
@@ -91,9 +94,8 @@ type Server struct {
 	Appended, Snapshots, Reads atomic.Int64 // see relay.LogStats
 	Deletions                  atomic.Int64 // DELETE frames whose notices were stored
 
-	// What has happened because all room for logs was taken, or a source's share of it.
-	RoomFull, ShareFull Shortage
-	StoreFull           atomic.Int64 // writes that the store itself has refused
+	// The writes to logs that were refused because all room for logs was taken, or a source's share of it, or by the store itself.
+	RoomFull, ShareFull, StoreFull atomic.Int64
 }
 
 // DoubtsClock reports whether the clock may be wrong. Whatever erases stored data for its age must ask it first.
@@ -152,12 +154,6 @@ type Guests struct {
 
 	// SponsorOf returns the relay.Permit.Sponsor that a key would get by logging in with a token, which may be empty.
 	SponsorOf func(ctx context.Context, key guests.Key, token string) (string, error)
-}
-
-// A Shortage counts the effects of a limit.
-type Shortage struct {
-	Refused atomic.Int64 // writes
-	Dropped atomic.Int64 // entries of feeds
 }
 
 // A Keeper is registered with Port.Shared, with relay.RealmLog as the key.

@@ -16,12 +16,13 @@ var (
 type Priority int
 
 const (
-	Normal  Priority = iota
-	Removal          // a roster that removes members may exceed the limits a little
-	Exempt           // no limit applies, but the source is charged
+	Normal   Priority = iota
+	Deletion          // the notice of a deletion may exceed the limits a little
+	Removal           // a roster that removes members may go further, so that deletions cannot block it
+	Exempt            // no limit applies, but the source is charged
 )
 
-// largestEntry exceeds the cost of any entry, and so what a feed can have free after it has dropped one.
+// largestEntry exceeds the cost of any entry.
 const largestEntry = 5 << 20
 
 // rules derives all limits from two. Its methods decide without I/O.
@@ -64,10 +65,7 @@ type grant struct {
 	growth int64  // of its room
 	credit int64  // may be appended after this write without another demand
 
-	// If the write does not fit, short is the limit that is the cause. The write is then refused, unless a
-	// feed can take it by dropping so many bytes.
-	short error
-	drop  int64
+	short error // if the write does not fit, the limit that is the cause
 }
 
 func (r rules) decide(d demand) (g grant) {
@@ -88,13 +86,10 @@ func (r rules) decide(d demand) (g grant) {
 		g.credit = min(room+g.growth-need, step)
 	case need <= limit:
 		g.growth = max(0, need-room)
-	case d.kind == logs.KindFeed && d.cost <= limit:
-		g = grant{growth: limit - room, short: short, drop: need - limit}
 	default:
 		return grant{record: d.record, short: short}
 	}
-	// Without a source to charge, a record is needed only to keep a feed that cannot grow from shrinking.
-	if d.limited() || recorded > 0 || g.drop > 0 && d.all.parts < r.parts {
+	if d.limited() || recorded > 0 {
 		g.record = d.record.plus(payer, room-recorded).plus(d.source, g.growth)
 	}
 	return g
@@ -121,6 +116,8 @@ func (r rules) reach(d demand, room int64) (ordinary, limit int64, short error) 
 	case Normal:
 		limit, _ = within(r.total, r.share()+r.reserve())
 		limit = max(ordinary, min(limit, r.floor()))
+	case Deletion:
+		limit, short = within(r.total+r.reserve()/2, r.share()+r.reserve()+r.reserve()/2)
 	case Removal:
 		limit, short = within(r.total+r.reserve(), r.share()+2*r.reserve())
 	case Exempt:
@@ -130,14 +127,8 @@ func (r rules) reach(d demand, room int64) (ordinary, limit int64, short error) 
 }
 
 // retained returns how much of its room a log keeps when it may have shrunk to a size.
-//
-// A feed that cannot grow drops whole entries, which leaves a part of its room free. If others could take
-// that part, they would shrink the feed with each of its appends.
-func (r rules) retained(room, size int64, feed bool) int64 {
+func (r rules) retained(room, size int64) int64 {
 	spare := r.step(room)
-	if feed && size > 0 {
-		spare = largestEntry
-	}
 	if room-size <= spare+spare/2 { // not worth a write
 		return room
 	}

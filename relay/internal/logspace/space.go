@@ -36,23 +36,31 @@ type Config struct {
 	Realm   inbox.Realm
 	State   inbox.State // nil keeps the records only in memory
 	Log     *slog.Logger
+
+	// The limits of one log, which the store enforces.
+	LogEntries int
+	LogBytes   int64
 }
 
 // A Space shares out the room for logs. If the store is no [inbox.Meter], it limits nothing. It is safe for
 // concurrent use.
 type Space struct {
-	config Config
-	gauge  gauge
-	ledger ledger
-	locks  locks
-	guard  fairshare.Guard // of the whole store's last eighth
+	config  Config
+	gauge   gauge
+	ledger  ledger
+	locks   locks
+	guard   fairshare.Guard // of the whole store's last eighth
+	fullest fullest
 
 	mu      sync.Mutex
 	credits *ttlcache.Cache[logs.ID, *credit]
 }
 
 // A credit is what may be appended to a log through this node, as long as the log's record has that much room.
-type credit struct{ left, overhead, recorded int64 }
+type credit struct {
+	left, overhead, recorded int64
+	entries                  int // that are left
+}
 
 // New returns a Space, which reads its records when they are first needed.
 func New(c Config) *Space {
@@ -76,10 +84,11 @@ func (s *Space) Take(id logs.ID, size int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, ok := s.credits.Use(id, time.Now())
-	if !ok || recorded < c.recorded || c.left < int64(size)+c.overhead {
+	if !ok || recorded < c.recorded || c.left < int64(size)+c.overhead || c.entries == 0 {
 		return false
 	}
 	c.left -= int64(size) + c.overhead
+	c.entries--
 	if recorded == 0 {
 		s.gauge.add(int64(size) + c.overhead)
 	}
@@ -103,21 +112,11 @@ func (s *Space) Cost(w Write) int64 {
 	return r.cost(w.Entries, w.Bytes)
 }
 
-// A Verdict says how a write is stored.
-type Verdict struct {
-	// Short is nil if the write fits, and otherwise ErrFull or ErrSourceFull.
-	Short error
-
-	// If Short is not nil, a feed takes the entry in place of its oldest ones, and then has Keep entries.
-	// Zero means that the write must be refused.
-	Keep int
-}
-
-// Admit finds room for a write, and calls store, which must wait for the write's commit. Meanwhile the log
-// gets no other room on any node. ctx ends only the waits before that.
-func (s *Space) Admit(ctx context.Context, w Write, store func(Verdict) error) error {
+// Admit finds room for a write, and calls store, which must wait for the write's commit. Meanwhile the log gets no other
+// room on any node. ctx ends only the waits before that. short is nil if the write fits, and otherwise ErrFull or ErrSourceFull.
+func (s *Space) Admit(ctx context.Context, w Write, store func(short error) error) error {
 	if s.gauge.meter == nil {
-		return store(Verdict{})
+		return store(nil)
 	}
 	unlock, err := s.locks.lock(ctx, w.Log)
 	if err != nil {
@@ -125,7 +124,7 @@ func (s *Space) Admit(ctx context.Context, w Write, store func(Verdict) error) e
 	}
 	if w.Log.IsLog() && s.Take(w.Log, int(w.Bytes)) { // the last holder has got new credit
 		unlock()
-		return store(Verdict{})
+		return store(nil)
 	}
 	defer unlock()
 	return s.measure(ctx, w.Log, func(r reading, entries int, size int64) error {
@@ -133,16 +132,14 @@ func (s *Space) Admit(ctx context.Context, w Write, store func(Verdict) error) e
 		if err != nil {
 			return err
 		}
-		v := Verdict{Short: g.short}
-		if g.drop > 0 {
-			dropped, err := s.oldest(w.Log, r, g.drop)
-			if err != nil {
-				return err
-			}
-			v.Keep = max(1, entries+1-dropped)
+		if w.Log.Kind() == logs.KindFeed {
+			s.fullest.note(w.Log, s.fillOf(entries, size-r.cost(entries, 0)))
 		}
-		if err = store(v); err == nil && g.credit > 0 {
-			c := &credit{g.credit, r.overhead, s.ledger.get(w.Log).Room()}
+		if err = store(g.short); err == nil && g.credit > 0 {
+			c := &credit{
+				left: min(g.credit, s.config.LogBytes/measuresPerLog), entries: s.config.LogEntries / measuresPerLog,
+				overhead: r.overhead, recorded: s.ledger.get(w.Log).Room(),
+			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.credits.Put(w.Log, c, time.Now().Add(creditTime))
@@ -174,20 +171,6 @@ func (s *Space) enlarge(w Write, r reading, size int64) (g grant, err error) {
 		return r.decide(d), nil
 	}
 	return g, err
-}
-
-// oldest returns how many of a log's oldest entries take at least so many bytes.
-func (s *Space) oldest(id logs.ID, r reading, bytes int64) (n int, err error) {
-	for e, err := range s.config.Inbox.Entries(s.config.Context, s.address(id), 0) {
-		if err != nil {
-			return 0, err
-		}
-		n++
-		if bytes -= r.cost(1, int64(len(e.Data))); bytes <= 0 {
-			break
-		}
-	}
-	return n, nil
 }
 
 // measure ends a log's credit, and calls f with the number and the cost of its entries. The caller holds the
@@ -251,7 +234,7 @@ func (s *Space) shrink(ctx context.Context, id logs.ID, dropEmpty bool) error {
 			if size == 0 && dropEmpty {
 				return nil
 			}
-			return old.scaled(r.retained(old.Room(), size, id.Kind() == logs.KindFeed))
+			return old.scaled(r.retained(old.Room(), size))
 		})
 	})
 }
@@ -271,7 +254,7 @@ func (s *Space) Sweep(ctx context.Context) error {
 		}
 		entries, bytes, err := s.config.Inbox.Count(ctx, s.address(id))
 		room := s.ledger.get(id).Room()
-		if err == nil && (entries == 0 || r.retained(room, r.cost(entries, bytes), id.Kind() == logs.KindFeed) < room) {
+		if err == nil && (entries == 0 || r.retained(room, r.cost(entries, bytes)) < room) {
 			err = s.shrink(ctx, id, true)
 		}
 		if err != nil {

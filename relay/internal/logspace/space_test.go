@@ -30,7 +30,10 @@ func newWorld(t *testing.T, store inbox.Store, state inbox.State) *world {
 }
 
 func (w *world) restart() {
-	w.Space = New(Config{Context: context.Background(), Inbox: w.store, Realm: 6, State: w.state, Log: slog.New(slog.DiscardHandler)})
+	w.Space = New(Config{
+		Context: context.Background(), Inbox: w.store, Realm: 6, State: w.state, Log: slog.New(slog.DiscardHandler),
+		LogEntries: 100_000, LogBytes: 64 << 20,
+	})
 }
 
 func logID(kind logs.Kind, n int) (id logs.ID) {
@@ -38,33 +41,30 @@ func logID(kind logs.Kind, n int) (id logs.ID) {
 	return id
 }
 
-// append returns the verdict for an entry, and the entries that it has dropped.
-func (w *world) append(id logs.ID, source Source, size int) (verdict Verdict, dropped int) {
-	put := func(v Verdict) error {
-		if verdict = v; v.Short == nil || v.Keep > 0 {
+// append stores an entry, or returns why room is short.
+func (w *world) append(id logs.ID, source Source, size int) (short error) {
+	put := func(verdict error) error {
+		if short = verdict; short == nil {
 			e := &inbox.Entry{To: w.address(id), Data: make([]byte, size), Expires: time.Now().Add(time.Hour)}
-			w.store.Put(w.t.Context(), e, inbox.Quota{Messages: v.Keep, DropOldest: true}, func(r inbox.Result) {
-				require.NoError(w.t, r.Err)
-				dropped = len(r.Dropped)
-			})
+			w.store.Put(w.t.Context(), e, inbox.Quota{}, func(r inbox.Result) { require.NoError(w.t, r.Err) })
 		}
 		return nil
 	}
 	if w.Take(id, size) {
-		_ = put(Verdict{})
+		_ = put(nil)
 	} else {
 		require.NoError(w.t, w.Admit(w.t.Context(), Write{Log: id, Entries: 1, Bytes: int64(size), Source: source}, put))
 	}
-	return verdict, dropped
+	return short
 }
 
-// costs returns what each entry of a log takes.
-func (w *world) costs(id logs.ID) (costs []int64, sum int64) {
+// cost returns what the entries of a log take.
+func (w *world) cost(id logs.ID) (sum int64) {
 	for e, err := range w.store.Entries(w.t.Context(), w.address(id), 0) {
 		require.NoError(w.t, err)
-		costs, sum = append(costs, int64(len(e.Data)+704)), sum+int64(len(e.Data)+704)
+		sum += int64(len(e.Data) + 704)
 	}
-	return costs, sum
+	return sum
 }
 
 func (w *world) erase(id logs.ID) {
@@ -115,10 +115,9 @@ func TestRandomWriters(t *testing.T) {
 func (w *world) checkAppend(r rules, id logs.ID, source Source, size int) bool {
 	t := w.t
 	require.NoError(t, w.ledger.loader.Load(t.Context()))
-	before, _ := w.costs(id)
 	oldRoom := w.ledger.get(id).Room()
-	v, dropped := w.append(id, source, size)
-	_, after := w.costs(id)
+	short := w.append(id, source, size)
+	after := w.cost(id)
 	room := w.ledger.get(id).Room()
 	all, own := w.ledger.sums(source)
 
@@ -130,14 +129,10 @@ func (w *world) checkAppend(r rules, id logs.ID, source Source, size int) bool {
 	if room > max(oldRoom, r.floor()) {
 		require.LessOrEqual(t, own.bytes, r.share(), "only small logs use the reserve")
 	}
-	if dropped > 0 {
-		require.Equal(t, logs.KindFeed, id.Kind())
-		require.Greater(t, after+before[dropped-1], room, "one entry fewer would not have been enough")
+	if short != nil {
+		require.Greater(t, after+int64(size+704), room, "only what exceeds the room is refused")
 	}
-	if v.Short != nil && v.Keep == 0 && id.Kind() == logs.KindFeed {
-		require.Greater(t, int64(size+704), room, "a feed refuses only what exceeds all of its room")
-	}
-	return v.Short != nil
+	return short != nil
 }
 
 type countingState struct {
@@ -169,9 +164,7 @@ func TestFewAppendsWriteARecord(t *testing.T) {
 func TestLogsOfAnEarlierReleaseCountAgainstNobody(t *testing.T) {
 	w, id := newWorld(t, inbox.NewMemory(&inbox.MemoryOptions{MaxBytes: 4 << 20}), inbox.NewMemoryState(nil)), logID(logs.KindFeed, 1)
 	w.store.Put(t.Context(), &inbox.Entry{To: w.address(id), Data: make([]byte, 1<<20)}, inbox.Quota{}, func(inbox.Result) {})
-	v, dropped := w.append(id, Source{1}, 100)
-	require.NoError(t, v.Short)
-	require.Zero(t, dropped)
+	require.NoError(t, w.append(id, Source{1}, 100))
 	_, own := w.ledger.sums(Source{1})
 	require.Less(t, own.bytes, int64(4<<10))
 }
@@ -182,9 +175,7 @@ func TestFullStateStopsOnlyGrowth(t *testing.T) {
 	w.append(id, Source{1}, 10_000)
 	room := w.ledger.get(id).Room()
 	state.err = inbox.ErrStorageFull
-	v, dropped := w.append(id, Source{1}, 10_000)
-	require.Equal(t, Verdict{Short: ErrFull, Keep: 1}, v)
-	require.Equal(t, 1, dropped)
+	require.ErrorIs(t, w.append(id, Source{1}, 10_000), ErrFull)
 	require.Equal(t, room, w.ledger.get(id).Room())
 }
 
@@ -197,17 +188,13 @@ func TestNumberOfLogsIsShared(t *testing.T) {
 	w := newWorld(t, fewLogs{inbox.NewMemory(nil)}, nil)
 	for n := range 32 {
 		source := Source{byte(1 + n/2)}
-		v, _ := w.append(logID(logs.KindFeed, n), source, 1)
-		require.NoError(t, v.Short)
+		require.NoError(t, w.append(logID(logs.KindFeed, n), source, 1))
 		if n%2 == 1 && n < 31 {
-			v, _ = w.append(logID(logs.KindFeed, 99), source, 1)
-			require.Equal(t, Verdict{Short: ErrSourceFull}, v)
+			require.ErrorIs(t, w.append(logID(logs.KindFeed, 99), source, 1), ErrSourceFull)
 		}
 	}
-	v, _ := w.append(logID(logs.KindFeed, 99), Source{99}, 1)
-	require.Equal(t, Verdict{Short: ErrFull}, v)
-	v, _ = w.append(logID(logs.KindFeed, 0), Source{1}, 100_000)
-	require.NoError(t, v.Short, "existing logs still grow")
+	require.ErrorIs(t, w.append(logID(logs.KindFeed, 99), Source{99}, 1), ErrFull)
+	require.NoError(t, w.append(logID(logs.KindFeed, 0), Source{1}, 100_000), "existing logs still grow")
 	u, err := w.Usage(t.Context(), Source{1})
 	require.NoError(t, err)
 	require.Equal(t, []logs.Fill{logs.Full, logs.Full}, []logs.Fill{u.All, u.Own})

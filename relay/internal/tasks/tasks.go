@@ -2,6 +2,7 @@
 package tasks
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -9,14 +10,18 @@ import (
 // A Group is a set of running tasks. It is safe for concurrent use.
 type Group struct {
 	mu        sync.Mutex // orders Begin and Close
-	closed    chan struct{}
+	ctx       context.Context
+	cancel    context.CancelFunc // closes the group
 	timers    []*time.Timer
 	tasks     sync.WaitGroup
 	followUps sync.WaitGroup
 }
 
 // NewGroup returns an empty, open group.
-func NewGroup() *Group { return &Group{closed: make(chan struct{})} }
+func NewGroup() *Group {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &Group{ctx: ctx, cancel: cancel}
+}
 
 // Begin registers a task, which must call End. It returns false if the group is closed.
 func (g *Group) Begin() bool {
@@ -75,26 +80,20 @@ func (g *Group) Repeat(pause time.Duration, f func(late time.Duration)) {
 func (g *Group) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.IsClosed() {
-		close(g.closed)
-	}
+	g.cancel()
 	for _, timer := range g.timers {
 		timer.Stop()
 	}
 }
 
 // Closed returns a channel that Close closes.
-func (g *Group) Closed() <-chan struct{} { return g.closed }
+func (g *Group) Closed() <-chan struct{} { return g.ctx.Done() }
+
+// Context returns a context that Close cancels.
+func (g *Group) Context() context.Context { return g.ctx }
 
 // IsClosed reports whether Close has been called.
-func (g *Group) IsClosed() bool {
-	select {
-	case <-g.closed:
-		return true
-	default:
-		return false
-	}
-}
+func (g *Group) IsClosed() bool { return g.ctx.Err() != nil }
 
 // Wait waits for all tasks and their follow-up work. The group must be closed.
 func (g *Group) Wait() {

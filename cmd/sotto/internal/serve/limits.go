@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
@@ -52,6 +53,7 @@ func defaultLimits() *Limits {
 		l.dialects[d.Name()] = &of
 	}
 	l.brepPayload = l.dialects["brep"].MessageBytes - frame.BrepHeaderSize
+	l.dialects["brep"].InboxTTL = expiry.Lasting // of sealed letters
 	l.blindFrame = l.dialects["blind"].MessageBytes - blindChannel
 	l.datagram = udp.Options{SourceRate: 50, PaceRate: 50, IdleTimeout: 5 * time.Minute}
 	l.json = jsonmsg.Dialect{NameBytes: frame.MaxName, DatagramBytes: 16 << 10, Aliases: 1_000_000, AliasesPerSource: 1_000, AliasTTL: 90 * 24 * time.Hour}
@@ -108,6 +110,7 @@ func (l *Limits) set(name, value string) error {
 	if name == "file-ttl" {
 		ttl, err := input.Duration(value)
 		if l.noFiles = err == nil && ttl == 0; l.noFiles {
+			l.Relay.FileTTL = expiry.BriefFiles // a lifetime that is set, so that stored files keep their dates
 			return nil
 		}
 	}

@@ -162,9 +162,11 @@ func commonLimits() []limit {
 		{"retained-bytes", "the same in bytes; by default at most an eighth of the memory", func(l *Limits) any { return &l.Relay.RetainedBytes }},
 		{"log-entries", "entries in one log of a group", func(l *Limits) any { return &l.Relay.LogEntries }},
 		{"log-bytes", "the same in bytes", func(l *Limits) any { return &l.Relay.LogBytes }},
-		{"log-ttl", "how long an entry of a log is stored", func(l *Limits) any { return &l.Relay.LogTTL }},
+		{"log-ttl", "how long an entry of a log is stored; by default 90 days with --memory",
+			func(l *Limits) any { return &l.Relay.LogTTL }},
 		{"file-bytes", "size of one stored file", func(l *Limits) any { return &l.Relay.FileBytes }},
-		{"file-ttl", "the longest that a file is stored; 0 turns files off, and lets the stored ones expire unread", func(l *Limits) any { return &l.Relay.FileTTL }},
+		{"file-ttl", "the longest that a file is stored; by default 90 days with --memory; 0 turns files off",
+			func(l *Limits) any { return &l.Relay.FileTTL }},
 		{"file-store-bytes", "bytes of stored files in total; by default half of the disk with --data, 64 GiB with --files, or else a sixteenth of the memory up to 1 GiB", func(l *Limits) any { return &l.Relay.FileStoreBytes }},
 		{
 			"public-file-byte-rate", "bytes per second that one source downloads with --public-file-links",

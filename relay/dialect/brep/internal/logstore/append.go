@@ -96,7 +96,7 @@ func (s *Session) append(f *frame.Brep, encoded []byte) (*group, error) {
 		k.puts.Put(k.Context, k.Inbox, e, q, func(r inbox.Result) { done <- r })
 		return <-done
 	}
-	return g, s.admit(w, func(v logspace.Verdict) error { return p.storeWithin(v, quota, put) })
+	return g, s.admit(w, func(short error) error { return p.storeWithin(short, quota, put) })
 }
 
 // checkSize refuses an entry that is larger than a whole log may be.
@@ -128,27 +128,21 @@ func (p *pendingAppend) begin() error {
 	return nil
 }
 
-// storeWithin has put store the entry as a Verdict allows. put waits for the commit.
-func (p *pendingAppend) storeWithin(v logspace.Verdict, quota inbox.Quota, put func(inbox.Quota) inbox.Result) error {
+// storeWithin has put store the entry unless room is short. put waits for the commit.
+func (p *pendingAppend) storeWithin(short error, quota inbox.Quota, put func(inbox.Quota) inbox.Result) error {
 	if err := p.begin(); err != nil {
 		return err
 	}
 	s, k := p.session, p.session.keeper
-	refused := v.Short != nil && v.Keep == 0
-	if refused {
+	if short != nil {
 		quota = inbox.Quota{Bytes: 1} // no entry fits, but one that is stored already is still confirmed
-	} else if v.Short != nil {
-		quota.Messages = min(quota.Messages, v.Keep)
 	}
 	r := put(quota)
-	if refused && errors.Is(r.Err, inbox.ErrInboxFull) {
-		r.Err = s.refuse(v)
+	if short != nil && errors.Is(r.Err, inbox.ErrInboxFull) {
+		r.Err = s.refuse(short)
 		if p.log.Kind() == logs.KindDocument {
 			k.askForRoom(p.log)
 		}
-	} else if v.Short != nil && len(r.Dropped) > 0 {
-		counters, _ := s.shortage(v)
-		counters.Dropped.Add(int64(len(r.Dropped)))
 	}
 	k.appends.finish(p, r)
 	return nil

@@ -82,18 +82,19 @@ func (s *Session) delete(f *frame.Brep) (*group, error) {
 		return r
 	}
 	w := logspace.Write{Log: d.log, Entries: 1, Bytes: int64(size) + d.added}
-	err = s.admit(w, func(v logspace.Verdict) error {
-		if v.Short != nil {
+	if len(d.replacements) > 0 && size <= maxAdminReplacement {
+		w.Priority = logspace.Deletion
+	}
+	err = s.admit(w, func(short error) error {
+		if short != nil {
 			if err := s.findTargets(d); err != nil { // again, because only now nobody else can claim the same bytes
 				return err
 			}
 			if d.freed >= k.space.Cost(w) {
-				v = logspace.Verdict{}
-			} else if len(d.replacements) > 0 && size <= maxAdminReplacement {
-				v.Keep = max(v.Keep, 1) // even if the feed's whole room is smaller than the notice
+				short = nil
 			}
 		}
-		return p.storeWithin(v, k.quotaOf(d.log), put)
+		return p.storeWithin(short, k.quotaOf(d.log), put)
 	})
 	if err == nil && d.freed > 0 {
 		_ = k.space.Release(k.Context, d.log)

@@ -141,7 +141,7 @@ func (g *group) load(ctx context.Context) error {
 			return err
 		}
 		r.Encoded, r.KeyBlock = nil, nil
-		stored := &storedRoster{Roster: *r, seq: e.Seq, size: len(e.Data), expires: e.Expires, since: e.Stored}
+		stored := &storedRoster{Roster: *r, seq: e.Seq, size: len(e.Data), expires: e.Expires, since: g.keeper.storedStart(e)}
 		stored.hasEnded = e.Flags&flagEnded != 0
 		if e.Flags&flagNoMove == 0 {
 			if err := g.loadMove(ctx, stored); err != nil {
@@ -249,28 +249,6 @@ func (g *group) replace(ctx context.Context, e *inbox.Entry, p logspace.Priority
 		}
 	}
 	return err
-}
-
-// groupStart returns since when a group may have had entries. That is stored as the time of each roster that follows old,
-// which may be nil. A repair without a predecessor brings back a group whose roster has expired or was lost, with its entries.
-func (k *keeper) groupStart(old *storedRoster, isRepair bool) time.Time {
-	switch {
-	case old != nil:
-		return old.since
-	case isRepair:
-		const earliest = 1 // stores take no time before 1970
-		return time.Unix(max(time.Now().Add(-k.TTL).Unix(), earliest), 0)
-	}
-	return time.Now()
-}
-
-// outlivedFlag returns logs.Outlived for a feed of a group that is older than the lifetime of entries, and otherwise zero.
-func (g *group) outlivedFlag(log logs.ID) uint8 {
-	r := g.roster.Load()
-	if r != nil && log.Kind() == logs.KindFeed && time.Since(r.since) >= g.keeper.TTL {
-		return logs.Outlived
-	}
-	return 0
 }
 
 // members yields the owner and the members of the latest roster that is known.

@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
@@ -12,7 +15,7 @@ import (
 
 // rosterLifetime returns how long a roster lasts at least after its last use.
 func (k *keeper) rosterLifetime() time.Duration {
-	if k.TTL < host.DefaultLogTTL { // the operator wants the relay to forget sooner
+	if k.TTL < expiry.BriefLogs { // the operator wants the relay to forget sooner
 		return k.TTL
 	}
 	return max(k.TTL, host.MinIdleLifetime)
@@ -53,7 +56,7 @@ func (g *group) renewNow(ctx context.Context) error {
 		if e == nil {
 			return err
 		}
-		e.Expires = g.keeper.rosterExpiry(e.Expires)
+		e.Stored, e.Expires = r.since, g.keeper.rosterExpiry(e.Expires)
 		if r.move != nil {
 			err = g.replace(ctx, newEntry(g.address.Move(), r.move.Owner, r.move.encoded, e.Expires), logspace.Normal)
 			if err != nil {
@@ -89,4 +92,38 @@ func (s *Session) useForEntry(g *group) (*storedRoster, error) {
 		return s.use(g)
 	}
 	return r, g.renewNow(s.conn.Context())
+}
+
+// longAgo is the start of a group that may have lost entries, however long they last. Stores take no time before 1970.
+var longAgo = time.Unix(1, 0)
+
+// groupStart returns since when a group may have had entries. That is stored as the time of each roster that follows old,
+// which may be nil. A repair without a predecessor brings back a group whose roster has expired or was lost, with its entries.
+func (k *keeper) groupStart(old *storedRoster, isRepair bool) time.Time {
+	switch {
+	case old != nil:
+		return old.since
+	case isRepair:
+		return time.Unix(max(time.Now().Add(-k.TTL).Unix(), longAgo.Unix()), 0)
+	}
+	return time.Now()
+}
+
+// storedStart returns the groupStart of a stored roster. If the store has extended that, its expiry tells when, and
+// so whether entries may have expired before.
+func (k *keeper) storedStart(roster *inbox.Entry) time.Time {
+	extended := roster.Expires.Add(-expiry.Lasting)
+	if k.needsRenewal(roster.Expires) && extended.Sub(roster.Stored) >= expiry.BriefLogs {
+		return longAgo
+	}
+	return roster.Stored
+}
+
+// outlivedFlag returns logs.Outlived for a feed of a group that is older than the lifetime of entries, and otherwise zero.
+func (g *group) outlivedFlag(log logs.ID) uint8 {
+	r := g.roster.Load()
+	if r != nil && log.Kind() == logs.KindFeed && (time.Since(r.since) >= g.keeper.TTL || r.since.Equal(longAgo)) {
+		return logs.Outlived
+	}
+	return 0
 }

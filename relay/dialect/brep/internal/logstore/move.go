@@ -131,7 +131,7 @@ func (s *Session) storeMove(ctx context.Context, g *group, m *roster.Move, encod
 		return errNotMember
 	}
 	e.Flags &^= flagNoMove
-	e.Expires = s.keeper.rosterExpiry(e.Expires)
+	e.Stored, e.Expires = r.since, s.keeper.rosterExpiry(e.Expires)
 	oldSize := 0
 	if r.move != nil {
 		oldSize = len(r.move.encoded)

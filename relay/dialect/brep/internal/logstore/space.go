@@ -34,26 +34,21 @@ func (s *Session) source() logspace.Source {
 }
 
 // admit is Space.Admit for a write of the peer.
-func (s *Session) admit(w logspace.Write, store func(logspace.Verdict) error) error {
+func (s *Session) admit(w logspace.Write, store func(short error) error) error {
 	w.Source, w.Address = s.source(), s.conn.Source()
 	return s.keeper.space.Admit(s.conn.Context(), w, store)
 }
 
-// shortage reports the limit of a Verdict to the operator, and returns its counters and its refusal.
-func (s *Session) shortage(v logspace.Verdict) (*host.Shortage, error) {
-	if errors.Is(v.Short, logspace.ErrSourceFull) {
+// refuse counts a write for which there is no room, reports the limit to the operator, and returns the refusal.
+func (s *Session) refuse(short error) error {
+	if errors.Is(short, logspace.ErrSourceFull) {
 		s.conn.Limited("LogSourceSpace")
-		return &s.keeper.ShareFull, errSourceSpace
+		s.keeper.ShareFull.Add(1)
+		return errSourceSpace
 	}
 	s.conn.Limited("LogSpace")
-	return &s.keeper.RoomFull, errLogSpace
-}
-
-// refuse counts a write that a Verdict refuses, and returns the refusal.
-func (s *Session) refuse(v logspace.Verdict) error {
-	counters, refusal := s.shortage(v)
-	counters.Refused.Add(1)
-	return refusal
+	s.keeper.RoomFull.Add(1)
+	return errLogSpace
 }
 
 // replace is group.replace within the limits on room. The entry replaces one of oldSize, or none if that is zero.
@@ -65,9 +60,9 @@ func (s *Session) replace(ctx context.Context, g *group, e *inbox.Entry, oldSize
 	if oldSize == 0 {
 		w.Entries = 1
 	}
-	return s.admit(w, func(v logspace.Verdict) error {
-		if v.Short != nil {
-			return s.refuse(v)
+	return s.admit(w, func(short error) error {
+		if short != nil {
+			return s.refuse(short)
 		}
 		if oldSize == 0 && w.Log.Kind() == logs.KindRoster {
 			err := s.catalog(ctx, g.address)
@@ -104,5 +99,5 @@ func (s *Session) Room() (logs.Room, error) {
 	if err != nil {
 		return logs.Room{}, s.refusal(err)
 	}
-	return logs.Room{Verb: logs.RoomVerb, Relay: u.All, Source: u.Own}, nil
+	return logs.Room{Verb: logs.RoomVerb, Relay: u.All, Source: u.Own, Filling: s.keeper.Filling(s.conn.Context())}, nil
 }

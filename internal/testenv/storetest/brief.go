@@ -1,0 +1,81 @@
+package storetest
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+)
+
+// These helpers test a store that extends what release 0536fc56 has stored.
+
+// The inboxes that PutBrief fills.
+var (
+	LetterInbox = inbox.Address{Realm: 1, Name: strings.Repeat("b", 32)}
+	logInbox    = inbox.Address{Realm: 6, Name: strings.Repeat("l", 32)}
+	jsonInbox   = inbox.Address{Realm: 2, Name: "ann"}
+)
+
+const day = 24 * time.Hour
+
+// BriefLetter returns a sealed letter for LetterInbox with the lifetime of that release.
+func BriefLetter(stored time.Time, size int) *inbox.Entry {
+	data := make([]byte, size)
+	data[frame.BrepTypeOffset] = byte(frame.TypeSealed)
+	return &inbox.Entry{To: LetterInbox, From: LetterInbox, Data: data, Stored: stored, Expires: stored.Add(7 * day)}
+}
+
+// PutBrief stores small and large entries of each kind. Only those of Form zero may be extended.
+func PutBrief(t *testing.T, s inbox.Store, stored time.Time) {
+	var id byte
+	for _, size := range []int{10, 40 << 10} {
+		for _, change := range []func(*inbox.Entry){
+			func(*inbox.Entry) {},
+			func(e *inbox.Entry) { e.To, e.Expires = logInbox, stored.Add(90*day) },
+			func(e *inbox.Entry) { e.To, e.Expires = logInbox, stored.Add(89*day) },
+			func(e *inbox.Entry) { e.Form, e.Data[frame.BrepTypeOffset] = 1, byte(frame.TypeSignedData) },
+			func(e *inbox.Entry) { e.Form, e.Expires = 1, stored.Add(time.Minute<<13) }, // it has a deadline
+			func(e *inbox.Entry) { e.Form, e.To = 1, jsonInbox },
+		} {
+			e := BriefLetter(stored, size)
+			id++
+			e.ID[0] = id
+			change(e)
+			done := make(chan error, 1)
+			s.Put(t.Context(), e, inbox.Quota{SenderTotal: 100}, func(r inbox.Result) { done <- r.Err })
+			require.NoError(t, <-done)
+		}
+	}
+}
+
+// CheckExtended checks which of the entries of PutBrief are left after all their former lifetimes, and returns their number.
+func CheckExtended(t *testing.T, s inbox.Store, letters, logs bool) (total int) {
+	t.Helper()
+	want := map[inbox.Address][]int{LetterInbox: nil, logInbox: nil, jsonInbox: nil}
+	if letters {
+		want[LetterInbox] = []int{10, 40 << 10}
+	}
+	if logs {
+		want[logInbox] = []int{10, 10, 40 << 10, 40 << 10}
+	}
+	for to, wantSizes := range want {
+		var sizes []int
+		for e, err := range s.Entries(t.Context(), to, 0) {
+			require.NoError(t, err)
+			assert.Zero(t, e.Form)
+			assert.Greater(t, e.Expires.Sub(e.Stored), 99*365*day)
+			sizes = append(sizes, len(e.Data))
+		}
+		assert.Equal(t, wantSizes, sizes, "realm %d", to.Realm)
+		n, _, err := s.Count(t.Context(), to)
+		require.NoError(t, err)
+		assert.Equal(t, len(wantSizes), n, "realm %d", to.Realm)
+		total += n
+	}
+	return total
+}

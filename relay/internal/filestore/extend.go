@@ -1,0 +1,96 @@
+package filestore
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/expiry"
+	"github.com/sotto-relay/sotto/internal/wire/fileframe"
+)
+
+// Releases up to 0536fc56 kept a file for 90 days by default. With Config.Extends, such a file gets today's default.
+
+// uploadSlack is how far the time of a file's last segment may be from that of its completion. An upload can wait for a day, a
+// daily backup may have copied the segment, and a bucket has its own clock.
+const uploadSlack = 25 * time.Hour
+
+// briefStart returns when the file was completed, if it is brief: if it expires expiry.BriefFiles after that.
+func (r record) briefStart() time.Time { return time.Unix(r.expires, 0).Add(-expiry.BriefFiles) }
+
+// mayBeBrief tells without I/O whether extended could change a record.
+func (t *table) mayBeBrief(r record) bool {
+	return t.config.Extends && r.stage == complete && time.Until(r.briefStart()) <= uploadSlack
+}
+
+// extended returns r with the lasting lifetime if it has the former default, and otherwise as it is.
+func (t *table) extended(ctx context.Context, id fileframe.ID, r record) (record, error) {
+	if !t.mayBeBrief(r) {
+		return r, nil
+	}
+	mark, _, err := t.config.State.Get(ctx, linkBucket, string(id[:]))
+	if err != nil || r.hasMark(mark) {
+		return r, err
+	}
+	uploaded, err := t.uploadTime(ctx, id, r)
+	if err == nil && r.briefStart().Sub(uploaded).Abs() <= uploadSlack {
+		r.expires = r.briefStart().Add(expiry.Lasting).Unix()
+	}
+	return r, err
+}
+
+// uploadTime returns the time in a file's note, or else that of its last segment. It is zero if neither is known.
+func (t *table) uploadTime(ctx context.Context, id fileframe.ID, r record) (time.Time, error) {
+	note, _, err := t.config.State.Get(ctx, noteBucket, string(id[:]))
+	uploaded := decodeNote(note).Time
+	if err != nil || !uploaded.IsZero() {
+		return uploaded, err
+	}
+	for s, err := range t.config.Store.List(ctx, r.folderOf(id)) {
+		if err != nil {
+			return time.Time{}, err
+		}
+		if s.Stored.After(uploaded) {
+			uploaded = s.Stored
+		}
+	}
+	return uploaded, nil
+}
+
+// extendAll writes the records of the brief files again. Until it has, table.get extends those whose time has passed.
+func (c *cleaner) extendAll() error {
+	if !c.records.config.Extends {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
+	defer cancel()
+	for item, err := range c.records.config.State.Range(ctx, recordBucket, "") {
+		if err != nil {
+			return err
+		}
+		if id, r, err := decodeItem(item); err == nil && c.records.mayBeBrief(r) { // counting reports a damaged one
+			if err := c.records.extend(ctx, id, r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// extend writes the record of a file again if it is brief, and gives the file a note if it has none.
+func (t *table) extend(ctx context.Context, id fileframe.ID, stored record) error {
+	extended, err := t.extended(ctx, id, stored)
+	if err != nil || extended == stored {
+		return err
+	}
+	_, err = t.update(ctx, id, func(r *record) error {
+		if *r != stored && *r != extended { // it has been erased meanwhile
+			return nil
+		}
+		*r = extended
+		if _, hasNote, err := t.config.State.Get(ctx, noteBucket, string(id[:])); hasNote || err != nil {
+			return err
+		}
+		return t.config.State.Put(ctx, noteBucket, string(id[:]), Note{Time: stored.briefStart()}.encode())
+	})
+	return err
+}
