@@ -2,6 +2,7 @@ package client
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,6 +35,13 @@ func (r yearRig) read(device func(*Config), texts ...string) {
 		require.Equal(r.t, text, next(r.t, c).Text())
 	}
 	none(r.t, c)
+	require.NoError(r.t, c.Close())
+}
+
+// stay logs the device in for long enough to erase keys, and handles no letter.
+func (r yearRig) stay() {
+	c := r.client(yearsRecipient, r.device)
+	time.Sleep(time.Minute)
 	require.NoError(r.t, c.Close())
 }
 
@@ -86,7 +94,7 @@ func TestLetterThatHasWaitedForAYearOpensAndIsHandledOnce(t *testing.T) {
 		send(t, sender, yearsRecipient, "second")
 		require.NoError(t, sender.Close())
 		r.skip(year)
-		r.visit(yearsRecipient, r.device)
+		r.stay()
 		cards := keys(t, storeOf(r.device), cardsBucket, yearsRecipient)
 		require.Len(t, cards, 3)
 		r.read(r.device, "second")
@@ -95,11 +103,11 @@ func TestLetterThatHasWaitedForAYearOpensAndIsHandledOnce(t *testing.T) {
 		r.write("hello")
 		r.skip(year)
 		for range 2 {
-			r.visit(yearsRecipient, r.device)
+			r.stay()
 			r.skip(20 * day)
 		}
 		r.read(r.device, "hello")
-		r.visit(yearsRecipient, r.device)
+		r.read(r.device)
 		require.Len(t, keys(t, storeOf(r.device), cardsBucket, yearsRecipient), 1, "then the old key is erased")
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -25,6 +26,10 @@ const (
 	// KeyRetention is how long a key is kept after it has gone out of use, for messages that are
 	// still being retried or wait in an inbox.
 	KeyRetention = 14*24*time.Hour + clockSkew
+
+	// backlogTime is how long a relay gets to begin with the letters that have waited, after it has accepted a card.
+	// They show which keys are still needed.
+	backlogTime = time.Second
 
 	// maxCards bounds the cards that are issued because another client has published a newer one.
 	maxCards = 1024
@@ -191,6 +196,9 @@ func (r *Keyring) Run(ctx context.Context) {
 		select {
 		case <-t.C:
 		case <-r.wake:
+			if !retry.Sleep(ctx, backlogTime) {
+				return
+			}
 		case <-ctx.Done():
 			return
 		}

@@ -21,12 +21,8 @@ export class FormerCards {
 
   /** Looks only at the device's copy of the record. */
   secretOf(id: Bytes): CardSecret | undefined {
-    try {
-      const row = decodeFormerCards(this.records.cached(recordName)).find(([other]) => other === hex(id));
-      return row && fromHex(row[1], 64);
-    } catch {
-      return undefined; // `share` reports it
-    }
+    const row = this.cached().find(([other]) => other === hex(id));
+    return row && fromHex(row[1], 64);
   }
 
   /** Reports whether the relay's record has a card that was unknown. If so, its letters come again. It never rejects. */
@@ -42,9 +38,21 @@ export class FormerCards {
     return this.update((known) => [...known, ...own.filter(([id]) => !known.some(([other]) => other === id))]);
   }
 
-  /** Removes the cards that have expired, unless they are still needed. */
-  prune(isNeeded: (id: string) => boolean): Promise<void> {
-    return this.update((known) => known.filter(([id, , expires]) => expires > Date.now() || isNeeded(id)));
+  /** Returns the ids of the cards that have expired. It looks only at the device's copy of the record. */
+  expired(): string[] {
+    return this.cached().filter(([, , expires]) => expires <= Date.now()).map(([id]) => id);
+  }
+
+  remove(ids: string[]): Promise<void> {
+    return this.update((known) => known.filter(([id]) => !ids.includes(id)));
+  }
+
+  private cached(): FormerCard[] {
+    try {
+      return decodeFormerCards(this.records.cached(recordName));
+    } catch {
+      return []; // `share` reports it
+    }
   }
 
   private async update(edit: (known: FormerCard[]) => FormerCard[]): Promise<void> {

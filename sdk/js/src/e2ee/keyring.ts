@@ -40,6 +40,9 @@ const tendTime = 3600 * 1000;
 /** How long a login waits for the relay's answer about the card. */
 const answerTime = 5000;
 
+/** How long the relay gets to begin with the letters that have waited, which show whether an old key is still needed. */
+const backlogTime = 1000;
+
 /** How long a letter waits for a storage that fails. No other frame is read meanwhile. */
 const storagePatience = 8000;
 
@@ -58,6 +61,7 @@ export class Keyring {
   private period = NaN; // the number of derived[0]
   private earlier: { period: number; cards: Promise<OwnCard[]> } | undefined; // see earlierCards
   private adopted: Card | undefined; // a card with derived keys under another serial
+  private readonly closing = new AbortController();
   private hasTended = false; // as the primary client
   private setAnswered!: () => void;
   private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
@@ -155,6 +159,7 @@ export class Keyring {
   }
 
   close(): void {
+    this.closing.abort();
     clearInterval(this.timer);
   }
 
@@ -163,10 +168,7 @@ export class Keyring {
       await this.tend();
       this.shareFormer().catch((err: unknown) => this.report(err));
       await this.publish();
-      if (this.role.secondary) return;
-      // The letters that have waited have come meanwhile, and have shown which keys they need.
-      await this.inTurn(() => this.erase(Date.now()));
-      this.former?.prune((id) => this.isNeeded(id)).catch((err: unknown) => this.report(err));
+      await this.erase();
     } catch (err) {
       if (backoff === undefined || !mayPass(asError(err))) this.report(err);
       backoff ??= this.requests.patience.backoff();
@@ -295,18 +297,33 @@ export class Keyring {
    * keyTime also counts from the first card that was made around the end of the old one, or after it. After a long
    * absence that is the return, until which a relay has kept the letters.
    */
-  private async erase(now: number): Promise<void> {
-    const obsolete = this.stored.filter(({ card }, i) => {
+  private obsolete(): OwnCard[] {
+    const now = Date.now();
+    return this.stored.filter(({ card }, i) => {
       const later = this.stored.slice(i + 1);
       const isSettled = ({ card: next }: OwnCard) =>
         next.notBefore >= card.notAfter - 2 * clockSkew && next.notBefore + keyTime < now;
       return card.notAfter + keyTime < now && (later.length === 0 || later.some(isSettled)) && !this.isNeeded(hex(card.id));
     });
-    for (const old of obsolete) {
-      await this.storage.delete(this.name(old.card));
-      this.stored = this.stored.filter((own) => own !== old);
-      this.neededAt.delete(hex(old.card.id));
-    }
+  }
+
+  private obsoleteFormer(): string[] {
+    return this.former?.expired().filter((id) => !this.isNeeded(id)) ?? [];
+  }
+
+  /** Erases the obsolete keys, once the relay has accepted the current card. */
+  private async erase(): Promise<void> {
+    if (this.role.secondary || this.obsolete().length + this.obsoleteFormer().length === 0) return;
+    await sleep(backlogTime, this.closing.signal).catch(() => undefined);
+    if (this.closing.signal.aborted) return;
+    this.former?.remove(this.obsoleteFormer()).catch((err: unknown) => this.report(err));
+    await this.inTurn(async () => {
+      for (const old of this.obsolete()) {
+        await this.storage.delete(this.name(old.card));
+        this.stored = this.stored.filter((own) => own !== old);
+        this.neededAt.delete(hex(old.card.id));
+      }
+    });
   }
 
   /**
