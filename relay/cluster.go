@@ -28,8 +28,8 @@ func (s *Server) Ready() error {
 // The error is that of Ready.
 func (s *Server) clusterParts() (*clustered.Parts, error) {
 	switch {
-	case s.node == nil || s.noState != nil:
-		return nil, s.noState
+	case s.node == nil || s.mistake != nil:
+		return nil, s.mistake
 	case s.Mesh != nil:
 		return nil, errMeshInCluster
 	}

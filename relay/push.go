@@ -28,8 +28,7 @@ func (s *Server) buildPush() {
 		return
 	}
 	if s.Authenticate != nil && s.Policy.Push == nil {
-		s.noState = errNoPushPolicy
-		s.log.Error("the relay refuses to serve", "err", errNoPushPolicy)
+		s.refuseToServe(errNoPushPolicy)
 		return
 	}
 	if w, ok := s.Push.(push.Warner); ok && w.Warning() != "" {

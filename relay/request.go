@@ -21,8 +21,8 @@ type Request struct {
 // the policy gets the values of ctx. The error is a [*Refusal]. A Request need not be ended.
 func (s *Server) BeginRequest(ctx context.Context, d Dialect, remote net.Addr, value func(key any) any) (*Request, error) {
 	s.init()
-	if s.noState != nil {
-		return nil, unavailable(s.noState)
+	if s.mistake != nil {
+		return nil, unavailable(s.mistake)
 	}
 	r := &Request{server: s, dialect: d, identity: identity{
 		id: s.conns.sequence.Add(1), dialect: d.Name(), opened: time.Now(), conn: requestPeer{remote, value},

@@ -89,8 +89,8 @@ type Server struct {
 	// WakeForEntries has Wake called for the absent members of a group too, when one of its logs has a new entry.
 	WakeForEntries bool
 
-	// Push, if not nil, lets the clients of brep subscribe to Web Push notifications. It needs an Inbox.
-	// All nodes of a Cluster need the same. See package webpush.
+	// Push, if not nil, lets the clients of brep subscribe to Web Push notifications. It needs an Inbox, and with
+	// Authenticate also Policy.Push. All nodes of a Cluster need the same. See package webpush.
 	Push Pusher
 
 	// Trace, if not nil, receives connection and load events.
@@ -128,7 +128,7 @@ type Server struct {
 	transit *budget.Budget // see Limits.TransitBytes
 	tasks   *tasks.Group   // what Shutdown waits for
 	backend backend        // for a single server or for a cluster
-	noState error          // if not nil, the server refuses to serve
+	mistake error          // if not nil, the server refuses to serve
 
 	// The parts. Each has its own locks.
 	conns     registry
@@ -223,24 +223,29 @@ func (s *Server) build() {
 var errNoState = errors.New("relay: Server.Inbox or Server.Files is durable, but a restart would lose bans, cards and records; " +
 	"set Server.State too, for example to the State of the disk.DB")
 
-// checkMissingState is for a server that was given no State. It also logs its refusal, which Speak cannot return.
+// checkMissingState is for a server that was given no State.
 func (s *Server) checkMissingState() {
 	switch {
 	case inbox.IsDurable(s.Inbox, false) || s.Files != nil && s.Files.Durable():
-		s.noState = errNoState
-		s.log.Error("the relay refuses to serve", "err", s.noState)
+		s.refuseToServe(errNoState)
 	case inbox.IsDurable(s.Inbox, true): // it does not say, and may be a wrapper of one in memory
 		s.log.Warn("the relay has no State, so it forgets bans, cards and records at a restart",
 			"remedy", "if the inbox survives a restart, set Server.State too")
 	}
 }
 
+// refuseToServe records a mistake in the server's fields. It also logs that, since Speak cannot return it.
+func (s *Server) refuseToServe(err error) {
+	s.mistake = err
+	s.log.Error("the relay refuses to serve", "err", err)
+}
+
 // begin registers a task that Shutdown waits for, and which must call s.tasks.End. The first one
 // starts the periodic work.
 func (s *Server) begin() error {
 	s.init()
-	if s.noState != nil {
-		return s.noState
+	if s.mistake != nil {
+		return s.mistake
 	}
 	if !s.tasks.Begin() {
 		return ErrServerClosed
