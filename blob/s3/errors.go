@@ -53,10 +53,18 @@ func diagnose(err error) error {
 	return errors.New(err.Error())
 }
 
+// isPlain404 reports whether a 404 lacks the error document of S3, as that of a proxy without a route does. minio then
+// makes up the code NoSuchKey or NoSuchBucket.
+func isPlain404(r minio.ErrorResponse) bool {
+	return r.StatusCode == http.StatusNotFound && r.XMLName.Local == ""
+}
+
 func diagnoseResponse(r minio.ErrorResponse) error {
 	answer := fmt.Sprintf("%.200q", r.Code+": "+r.Message)
 	remedy := "check that the endpoint is that of an S3 service"
 	switch {
+	case isPlain404(r):
+		return errors.New("the answer is a 404 that is not from S3; check the endpoint, and any proxy in front of the service")
 	case r.StatusCode == http.StatusInsufficientStorage, strings.HasSuffix(r.Code, "QuotaExceeded"):
 		return fmt.Errorf("%w (%s); raise the bucket's quota, or free some space", blob.ErrFull, answer)
 	case r.StatusCode >= 500 && r.StatusCode != http.StatusNotImplemented, r.StatusCode == http.StatusTooManyRequests,

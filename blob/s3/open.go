@@ -184,6 +184,7 @@ func (s *Store) checkMissing(ctx context.Context, name string) error {
 	case errors.Is(err, ErrUnreachable), err != nil && ctx.Err() != nil:
 		return err
 	}
-	return s.explain(ctx, "use", errors.New("the service does not answer 404 for a missing object, so no upload would work; "+
-		"S3 answers 403 instead unless the credentials have s3:ListBucket for the whole bucket, without a condition on the prefix"))
+	return s.explain(ctx, "use", errors.New("the service does not answer NoSuchKey for a missing object, "+
+		"so no upload would work; a proxy must pass on the body of a 404, and S3 answers 403 instead "+
+		"unless the credentials have s3:ListBucket for the whole bucket, without a condition on the prefix"))
 }

@@ -52,7 +52,7 @@ func (s *Store) Get(ctx context.Context, name string, offset int64, buf []byte) 
 	}
 	body, info, header, err := s.client.GetObject(ctx, s.bucket, s.prefix+name, o)
 	switch response := minio.ToErrorResponse(err); {
-	case response.Code == minio.NoSuchKey:
+	case response.Code == minio.NoSuchKey && !isPlain404(response):
 		return blob.ErrNotFound
 	case response.StatusCode == http.StatusRequestedRangeNotSatisfiable:
 		return io.ErrUnexpectedEOF

@@ -176,7 +176,7 @@ func TestOpenTriesEveryOperation(t *testing.T) {
 	for fault, want := range map[string]string{
 		"read": "cannot read from", "list": "cannot list", "delete": "cannot delete from",
 		"range": "ignores the Range header", "unlisted": "is missing", "cut": ErrUnreachable.Error(),
-		"hidden": "does not answer 404 for a missing object",
+		"hidden": "does not answer NoSuchKey for a missing object", "error page": "does not answer NoSuchKey",
 	} {
 		var object atomic.Pointer[[2]string] // key and content
 		var deleted atomic.Bool
@@ -197,6 +197,8 @@ func TestOpenTriesEveryOperation(t *testing.T) {
 				fmt.Fprintf(w, "<ListBucketResult><Contents><Key>%s</Key></Contents></ListBucketResult>", object.Load()[0])
 			case r.URL.Path != "/bucket/"+object.Load()[0] && fault == "hidden":
 				refuse(w, 403, "AccessDenied")
+			case r.URL.Path != "/bucket/"+object.Load()[0] && fault == "error page":
+				http.NotFound(w, r)
 			case r.URL.Path != "/bucket/"+object.Load()[0]:
 				refuse(w, 404, "NoSuchKey")
 			case fault == "cut":
@@ -215,6 +217,29 @@ func TestOpenTriesEveryOperation(t *testing.T) {
 		assert.NotErrorIs(t, err, io.ErrUnexpectedEOF, fault)
 		assert.True(t, deleted.Load(), fault)
 	}
+}
+
+func TestOnlyNoSuchKeyMeansMissing(t *testing.T) {
+	var answer atomic.Pointer[string] // the body of a 404
+	s, err := openFake(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		if answer.Load() == nil {
+			refuse(w, 503, "SlowDown") // so that Open returns the store
+			return
+		}
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, *answer.Load())
+	})+"&region=test")
+	require.ErrorIs(t, err, ErrUnreachable)
+
+	for _, body := range []string{"", "404 page not found\n", "<html><h1>404 Not Found</h1></html>", `{"message":"no route"}`} {
+		answer.Store(&body)
+		err := s.Get(t.Context(), "a/0", 0, make([]byte, 1))
+		assert.NotErrorIs(t, err, blob.ErrNotFound, body)
+		assert.ErrorContains(t, err, "any proxy in front of", body)
+		assert.Error(t, s.Delete(t.Context(), []string{"a/0"}), body)
+	}
+	answer.Store(new(`<?xml version="1.0"?><Error><Code>NoSuchKey</Code></Error>`))
+	assert.ErrorIs(t, s.Get(t.Context(), "a/0", 0, make([]byte, 1)), blob.ErrNotFound)
 }
 
 func TestOpenCanceled(t *testing.T) {
