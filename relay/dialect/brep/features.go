@@ -27,7 +27,7 @@ const (
 	reasonNotPublic   = "links are not public; see --public-file-links or node.Config.PublicFileLinks"
 	reasonPushOff     = "pushes are not set up; start the relay with --push-contact, or set node.Config.Push"
 	reasonNoMesh      = "there is no mesh; see --peer or node.Config.Mesh"
-	reasonNotDurable  = "the inbox is not durable; see --data or node.Config.Store"
+	reasonNotDurable  = "the inbox is not durable; see --memory or node.Config.Store"
 )
 
 // listFeatures fills in the features that the relay offers, and the reasons for the others.

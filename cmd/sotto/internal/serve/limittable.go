@@ -154,10 +154,27 @@ func commonLimits() []limit {
 		{"endpoint-bytes", "memory for channel frames waiting for one connection before some are dropped", func(l *Limits) any { return &l.Relay.EndpointBytes }},
 		{"flush-bytes", "bytes of a stored backlog in memory at a time, per connection", func(l *Limits) any { return &l.Relay.FlushBytes }},
 		{"transit-bytes", "memory for messages that are being received or wait to be sent, in total; by default at most an eighth of the memory", func(l *Limits) any { return &l.Relay.TransitBytes }},
-		{"store-bytes", "bytes of stored messages in total; by default a third of the memory up to 1 GiB, or 64 GiB with --data", func(l *Limits) any { return &l.storeBytes }},
-		{"store-messages", "stored messages in total, with --data, where a log counts as one; by default one per 2.5 KiB of memory, up to 4 million", func(l *Limits) any { return &l.storeMessages }},
-		{"store-reserve-bytes", "disk space kept free, with --data; by default an eighth of the disk up to 128 MiB", func(l *Limits) any { return &l.storeReserve }},
-		{"state-bytes", "bytes of cards, aliases and blocks, without --data; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.StateBytes }},
+		{
+			"store-bytes",
+			"bytes of stored messages in total; by default a third of the memory up to 1 GiB with --memory, or else 64 GiB",
+			func(l *Limits) any { return &l.storeBytes },
+		},
+		{
+			"store-messages",
+			"stored messages in total, on disk, where a log counts as one; " +
+				"by default one per 2.5 KiB of memory, up to 4 million",
+			func(l *Limits) any { return &l.storeMessages },
+		},
+		{
+			"store-reserve-bytes",
+			"disk space kept free; by default an eighth of the disk up to 128 MiB",
+			func(l *Limits) any { return &l.storeReserve },
+		},
+		{
+			"state-bytes",
+			"bytes of cards, aliases and blocks, with --memory; by default at most a sixteenth of the memory",
+			func(l *Limits) any { return &l.Relay.StateBytes },
+		},
 		{"retained-values", "retained values in total; a quarter of them for one publisher; by default at most one per 8 KiB of memory", func(l *Limits) any { return &l.Relay.RetainedValues }},
 		{"retained-bytes", "the same in bytes; by default at most an eighth of the memory", func(l *Limits) any { return &l.Relay.RetainedBytes }},
 		{"log-entries", "entries in one log of a group", func(l *Limits) any { return &l.Relay.LogEntries }},
@@ -167,7 +184,12 @@ func commonLimits() []limit {
 		{"file-bytes", "size of one stored file", func(l *Limits) any { return &l.Relay.FileBytes }},
 		{"file-ttl", "the longest that a file is stored; by default 90 days with --memory; 0 turns files off",
 			func(l *Limits) any { return &l.Relay.FileTTL }},
-		{"file-store-bytes", "bytes of stored files in total; by default half of the disk with --data, 64 GiB with --files, or else a sixteenth of the memory up to 1 GiB", func(l *Limits) any { return &l.Relay.FileStoreBytes }},
+		{
+			"file-store-bytes",
+			"bytes of stored files in total; " +
+				"by default half of the disk, 64 GiB with --files, or with --memory a sixteenth of the memory up to 1 GiB",
+			func(l *Limits) any { return &l.Relay.FileStoreBytes },
+		},
 		{
 			"public-file-byte-rate", "bytes per second that one source downloads with --public-file-links",
 			func(l *Limits) any { return &l.Relay.PublicFileByteRate },
@@ -179,7 +201,7 @@ func commonLimits() []limit {
 		{"push-bytes", "memory for push subscriptions, of which each takes about 3 KiB, for up to eight devices of a key; by default at most a sixteenth of the memory", func(l *Limits) any { return &l.Relay.PushBytes }},
 		{
 			"record-bytes",
-			"room for the records of all identities; by default at most a quarter of the memory, or a 64th without --data",
+			"room for the records of all identities; by default at most a quarter of the memory, or a 64th with --memory",
 			func(l *Limits) any { return &l.Relay.RecordBytes },
 		},
 		{"guests", "guests of one listed key or token, with --guests", func(l *Limits) any { return &l.Relay.Guests }},
