@@ -98,7 +98,7 @@ describe('attachments', { skip: !existsSync(browser) && `there is no ${browser}`
   let chromium, relay, sdk;
 
   before(async () => {
-    relay = new Relay(buildSotto());
+    relay = new Relay(buildSotto(), ['--limit', 'file-ttl=90d']); // a date beyond a year is not shown
     [chromium, sdk] = await Promise.all([launch(), loadSDK(), relay.start()]);
   });
 
