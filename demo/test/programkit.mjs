@@ -23,11 +23,11 @@ export async function releasedProgram(commit) {
   return createRequire(import.meta.url)(outfile).releasedProgram(commit);
 }
 
-/** Builds a main package of testdata, and returns the program's path. */
+/** Builds a main package of internal/test/testdata/sdk, and returns the program's path. */
 export async function buildTestProgram(name) {
   const program = join(scratch(), name);
-  const cwd = new URL('.', import.meta.url);
-  await promisify(execFile)('go', ['build', '-ldflags=-w', '-o', program, `./testdata/${name}`], { cwd });
+  const cwd = new URL('../../internal/test/testdata/sdk/', import.meta.url);
+  await promisify(execFile)('go', ['build', '-ldflags=-w', '-o', program, `./${name}`], { cwd });
   return program;
 }
 
