@@ -68,3 +68,5 @@ func TestFullStoreTakesReplacement(t *testing.T) {
 	assert.Len(t, entriesOf(t, db.Inbox(), ann), 2)
 	assert.ErrorIs(t, replace(ben), inbox.ErrStorageFull, "it would replace nothing")
 }
+
+func BenchmarkExtend(b *testing.B) { storetest.BenchmarkExtend(b, openDB(b, Options{}).Inbox()) }

@@ -44,6 +44,7 @@ func (s store) Extend(ctx context.Context, letters, logs bool, before time.Time)
 		if err := s.extendRecords(ctx, batch, until); err != nil {
 			return err
 		}
+		clear(batch) // these records have been replaced, and must not stay in memory
 		if !retry.Sleep(ctx, time.Since(began)) {
 			return ctx.Err()
 		}

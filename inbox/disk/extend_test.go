@@ -110,3 +110,10 @@ func TestExtendContinuesAfterCrash(t *testing.T) {
 		assert.Len(t, entriesOf(t, db, storetest.LetterInbox), count)
 	})
 }
+
+func BenchmarkExtend(b *testing.B) {
+	db, err := Open(b.TempDir(), nil)
+	require.NoError(b, err)
+	defer db.Close()
+	storetest.BenchmarkExtend(b, db.Inbox())
+}

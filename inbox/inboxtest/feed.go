@@ -240,3 +240,13 @@ func (r *rig) newestEntries() {
 	r.check(err)
 	equal(r, "an empty log has a newest entry", e != nil, false)
 }
+
+func (r *rig) extension() {
+	expires := r.afterTicks(1)
+	seq := r.store(&inbox.Entry{To: feed, From: alice, Data: []byte("entry"), Expires: expires})
+	r.check(as[expiry.Extender](r).Extend(ctx, false, true, expires.Add(time.Hour)))
+	r.pass(expires)
+	r.has(feed, seq)
+	r.reopenIfPersistent()
+	r.has(feed, seq)
+}

@@ -40,6 +40,8 @@ var optionalCases = []storeCase{
 		"the store has no method DoubtsClock, so a relay with a wrong clock erases what seems to have expired"),
 	optional[expiry.NewestReader]("Newest", (*rig).newestEntries,
 		"the store has no method Newest, so a wrong clock can hide a roster; "+onlyForOurs),
+	optional[expiry.Extender]("Extend", (*rig).extension,
+		"the store has no method Extend, so what an earlier release has stored keeps its dates; "+onlyForOurs),
 	{"Turns", (*rig).turns},
 }
 

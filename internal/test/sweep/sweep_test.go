@@ -130,6 +130,7 @@ var notCalled = map[string]string{
 	"Store.Release":        "only the mailbox and the mesh lease entries",
 	"Store.PutReplacement": "only a full store on disk needs it",
 	"Store.Newest":         "only a store on disk that doubts the clock needs it",
+	"Store.Extend":         "a store in memory lacks it; relay.TestFailingExtension covers its failures",
 	"Store.Close":          "the relay leaves that to the store's owner",
 	"State.Close":          "the relay leaves that to the store's owner",
 	"ClientState.Close":    "the client leaves that to the store's owner",

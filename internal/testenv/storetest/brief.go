@@ -1,7 +1,11 @@
 package storetest
 
 import (
+	"fmt"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/expiry"
 )
 
 // These helpers test a store that extends what release 0536fc56 has stored.
@@ -78,4 +83,71 @@ func CheckExtended(t *testing.T, s inbox.Store, letters, logs bool) (total int) 
 		total += n
 	}
 	return total
+}
+
+// BenchmarkExtend extends a million entries, of which half are letters. It reports how long that takes, by how much the heap
+// has grown after two seconds, and how fast four chats are meanwhile, as a fraction of their speed before.
+func BenchmarkExtend(b *testing.B, s inbox.Store) {
+	fillBrief(b, s, 1_000_000)
+	liveHeap := func() float64 {
+		var memory runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&memory)
+		return float64(memory.HeapAlloc) / (1 << 20)
+	}
+	before := postsPerSecond(b, s, func() { time.Sleep(10 * time.Second) })
+	heap := liveHeap()
+	growth := make(chan float64)
+	during := postsPerSecond(b, s, func() {
+		time.AfterFunc(2*time.Second, func() { growth <- liveHeap() - heap })
+		extender, _ := inbox.As[expiry.Extender](s)
+		b.ResetTimer()
+		assert.NoError(b, extender.Extend(b.Context(), true, true, time.Now().Add(expiry.Lasting/2)))
+		b.StopTimer()
+	})
+	b.ReportMetric(during/before, "chat-speed")
+	b.ReportMetric(<-growth, "MiB")
+}
+
+func fillBrief(b *testing.B, s inbox.Store, count int) {
+	window := make(chan struct{}, 1024)
+	for i := range count {
+		e := BriefLetter(time.Now(), 256)
+		e.To.Name = fmt.Sprintf("%032d", i/1000)
+		if i%2 == 0 {
+			e.To.Realm, e.Expires = logInbox.Realm, e.Stored.Add(90*day)
+		}
+		window <- struct{}{}
+		s.Put(b.Context(), e, inbox.Quota{}, func(r inbox.Result) {
+			assert.NoError(b, r.Err)
+			<-window
+		})
+	}
+	for range cap(window) {
+		window <- struct{}{}
+	}
+}
+
+// postsPerSecond has four chats await one post after another, for the duration of f.
+func postsPerSecond(b *testing.B, s inbox.Store, f func()) float64 {
+	var posts atomic.Int64
+	var ended atomic.Bool
+	var chats sync.WaitGroup
+	began := time.Now()
+	for chat := range 4 {
+		chats.Go(func() {
+			to := inbox.Address{Realm: logInbox.Realm, Name: fmt.Sprintf("%032d", chat)}
+			done := make(chan error, 1)
+			for !ended.Load() {
+				e := &inbox.Entry{To: to, Data: make([]byte, 256), Stored: time.Now(), Expires: time.Now().Add(expiry.Lasting)}
+				s.Put(b.Context(), e, inbox.Quota{}, func(r inbox.Result) { done <- r.Err })
+				assert.NoError(b, <-done)
+				posts.Add(1)
+			}
+		})
+	}
+	f()
+	ended.Store(true)
+	chats.Wait()
+	return float64(posts.Load()) / time.Since(began).Seconds()
 }
