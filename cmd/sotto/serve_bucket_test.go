@@ -123,8 +123,9 @@ func TestCheckKnowsWhetherFilesAreInABucket(t *testing.T) {
 	assert.Zero(t, checked.code, checked.errOut)
 	assert.Contains(t, checked.out, "back up that bucket separately")
 
-	require.Zero(t, runRelay(t, "--data", data).end())
-	assert.Contains(t, sotto(t, "inbox", "check", data).errOut, "2 stored files are damaged")
+	forgetful := sotto(t, "serve", "--listen", "ws://127.0.0.1:0", "--data", data)
+	assert.Equal(t, cli.ExitFailed, forgetful.code)
+	assert.Contains(t, forgetful.errOut, "files are in a bucket; add its --files")
 }
 
 // Like an embedded relay, an earlier release has not recorded where the files are.

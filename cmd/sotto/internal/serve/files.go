@@ -10,6 +10,8 @@ import (
 
 	"github.com/sotto-relay/sotto/blob/s3"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/relay/admin"
 )
 
 // openFiles opens the bucket of --files. An outage there must not keep messages from being relayed, so
@@ -54,6 +56,20 @@ func RecordedFilePlace(ctx context.Context, state inbox.State) (FilePlace, error
 		return place, nil
 	}
 	return UnknownPlace, errors.New("the store's record of where its files are is invalid; start the relay, which writes it again")
+}
+
+// checkFilePlace refuses a store whose files are in a bucket that --files does not name. Their readers would take them for lost.
+func (s *Service) checkFilePlace(ctx context.Context, db *disk.DB) error {
+	place, _ := RecordedFilePlace(ctx, db.State()) // recordFilePlace repairs it
+	if place != InBucket || s.Files != "" || s.limits.noFiles || LocalFiles(s.Data) != "" {
+		return nil
+	}
+	missing := 0
+	if _, err := admin.FindDamagedFiles(ctx, db.State(), db.Files(), func(string, error) { missing++ }); err != nil || missing == 0 {
+		return err
+	}
+	return fmt.Errorf("the store's files are in a bucket; add its --files URL, or copy the contents of its prefix into %s",
+		filepath.Join(StoreDir(s.Data), "files"))
 }
 
 // recordFilePlace updates the record of a store on disk. A failure does not stop the relay, which must start on a full disk.

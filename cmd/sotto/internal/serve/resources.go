@@ -54,7 +54,7 @@ func (s *Service) openResources(ctx context.Context) (_ *resources, err error) {
 	if res.identity, err = s.prepareData(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.openStore(res); err != nil {
+	if err := s.openStore(ctx, res); err != nil {
 		return nil, err
 	}
 	if err := s.openAllowedRelays(res); err != nil {
@@ -91,7 +91,7 @@ func (s memoryStore) Inbox() inbox.Store { return s.inbox }
 
 func (memoryStore) State() inbox.State { return nil }
 
-func (s *Service) openStore(res *resources) error {
+func (s *Service) openStore(ctx context.Context, res *resources) error {
 	if s.Cluster.URL != "" {
 		return nil // openCluster needs the identity
 	}
@@ -119,7 +119,7 @@ func (s *Service) openStore(res *resources) error {
 		}
 		return err
 	})
-	return nil
+	return s.checkFilePlace(ctx, db)
 }
 
 // openContacts opens the file of contacts, and watches it for changes.
