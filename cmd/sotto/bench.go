@@ -30,6 +30,7 @@ func benchCommand() *cli.Command {
 			caFlag().IgnoreEnvWith("local"),
 			tokenFlag(),
 			headerFlag(),
+			cleartextTokenFlag(),
 			cli.Int("pairs", 4, "`NUMBER` of senders, each with a recipient"),
 			cli.Int("size", 128, "`SIZE` of the content in each message"),
 			cli.Duration("duration", 5*time.Second, "`TIME` to send for"),

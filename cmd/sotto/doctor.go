@@ -26,6 +26,7 @@ func doctorCommand() *cli.Command {
 			caFlag(),
 			tokenFlag(),
 			headerFlag(),
+			cleartextTokenFlag(),
 			knownRelaysFlag(),
 			cli.String("backups", "", "`DIR` of admin backup --keep (default: "+probe.DefaultBackups+", if it is in use)"),
 			cli.Duration("timeout", 10*time.Second, "`TIME` that each check may take").Rare(),

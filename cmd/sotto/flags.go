@@ -35,6 +35,7 @@ func clientFlags(own ...cli.Flag) []cli.Flag {
 		relayKeyFlag(),
 		caFlag(),
 		headerFlag(),
+		cleartextTokenFlag(),
 		knownRelaysFlag(),
 	)
 }
@@ -64,6 +65,10 @@ func tokenFlag() cli.Flag {
 
 func headerFlag() cli.Flag {
 	return cli.Secrets("header", "add this `\"NAME: VALUE\"` to HTTP requests, for a proxy in front of the relay; may be repeated, and SOTTO_HEADER takes one per line").Rare()
+}
+
+func cleartextTokenFlag() cli.Flag {
+	return cli.Bool("cleartext-token", "allow a token and headers over ws:// to another machine, on a network that you trust").Rare()
 }
 
 func relayKeyFlag() cli.Flag {
@@ -192,8 +197,22 @@ func parseRemote(cmd *cli.Context, what, url string, fromLink bool) (*account.Re
 			return nil, err
 		}
 	}
+	if err := refuseExposure(cmd, r); err != nil {
+		return nil, err
+	}
 	r.UseSavedToken(cmd.Console)
 	return r, nil
+}
+
+// refuseExposure fails if the network could read the token or headers of r, unless the user allows that. Call it before
+// UseSavedToken, since a token is saved for a URL with its scheme, and the user has then allowed it.
+func refuseExposure(cmd *cli.Context, r *account.Remote) error {
+	if r.URL.Scheme != "ws" || r.IsLoopback() || len(r.Secrets()) == 0 || cmd.Bool("cleartext-token") {
+		return nil
+	}
+	return fmt.Errorf("the connection to %s would not be encrypted, so others on the network could read the token or headers; "+
+		"use wss://, or add --cleartext-token if you trust the network; if the relay needs neither, leave them out, "+
+		"and unset SOTTO_TOKEN and SOTTO_HEADER", r.Address)
 }
 
 func credential(s cli.Setting) account.Credential {

@@ -70,6 +70,40 @@ func startForMembers(t *testing.T) *guardedRelay {
 	}))
 }
 
+// TestTokenNeedsEncryption only reads command lines, so it connects nowhere.
+func TestTokenNeedsEncryption(t *testing.T) {
+	home(t)
+	token := environment{"SOTTO_TOKEN": "s3cret"}
+	for _, c := range []struct {
+		env       environment
+		flags     string
+		isRefused bool
+	}{
+		{token, "--relay ws://relay.test", true},
+		{environment{"SOTTO_HEADER": "Cookie: s3cret"}, "--relay ws://relay.test", true},
+		{nil, "--relay ws://192.0.2.1:8080 --token s3cret", true},
+		{nil, "--relay http://relay.test --header Cookie:s3cret", true},
+		{nil, "--relay ws://relay.test/?access_token=s3cret", true},
+		{nil, "--relay ws://relay.test", false},
+		{token, "--relay wss://relay.test", false},
+		{token, "--relay tcp://relay.test:1", false}, // the login encrypts the token
+		{token, "--relay ws://localhost:1", false},
+		{token, "--relay ws://[::1]:1", false},
+		{token, "--relay ws://relay.test --cleartext-token", false},
+		{environment{"SOTTO_TOKEN": "s3cret", "SOTTO_CLEARTEXT_TOKEN": "true"}, "--relay ws://relay.test", false},
+		{environment{"SOTTO_TOKEN": "s3cret", "SOTTO_RELAY": "wss://own.test"}, "--relay ws://relay.test", false}, // withheld
+	} {
+		cmd, _, err := parse(t, c.env, strings.Fields("recv "+c.flags)...)
+		require.NoError(t, err)
+		_, err = parseAccount(cmd)
+		if !c.isRefused {
+			assert.NoError(t, err, "%v %s", c.env, c.flags)
+		} else if assert.ErrorContains(t, err, "--cleartext-token", "%v %s", c.env, c.flags) {
+			assert.NotContains(t, err.Error(), "s3cret")
+		}
+	}
+}
+
 // requests returns the headers of the requests since the last call.
 func (g *guardedRelay) requests() (headers []http.Header) {
 	g.mu.Lock()

@@ -217,6 +217,9 @@ func parseOtherAccount(cmd *cli.Context, relay string, key crypto.PublicKey) (*a
 	}
 	exported := account.Credential{Text: cmd.FromEnv("token"), FromEnv: true}
 	err = a.SetToken(exported, a.OwnsEnvironment(cmd.FromEnv("relay"), saved.Relay, true))
+	if err == nil {
+		err = refuseExposure(cmd, a.Remote)
+	}
 	a.UseSavedToken(cmd.Console)
 	return a, err
 }

@@ -12,7 +12,7 @@ import (
 func meshCommand() *cli.Command {
 	flags := func(identity cli.Flag) []cli.Flag {
 		return []cli.Flag{
-			identity, relayFlag(), relayKeyFlag(), caFlag(), tokenFlag(), headerFlag(), knownRelaysFlag(),
+			identity, relayFlag(), relayKeyFlag(), caFlag(), tokenFlag(), headerFlag(), cleartextTokenFlag(), knownRelaysFlag(),
 			cli.Duration("timeout", 20*time.Second, "`TIME` to wait for the relay").Rare(),
 			cli.Bool("json", "print JSON, one value per line"),
 		}

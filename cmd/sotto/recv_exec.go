@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -125,5 +126,6 @@ func programEnv(cmd *cli.Context, a *account.Account) []string {
 		headers = append(headers, header.Literal)
 	}
 	pass("header", strings.Join(headers, "\n"))
+	pass("cleartext-token", strconv.FormatBool(cmd.Bool("cleartext-token")))
 	return env
 }

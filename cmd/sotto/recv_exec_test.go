@@ -284,12 +284,14 @@ func TestExecPassesOnTheAccount(t *testing.T) {
 	home(t)
 	dir, err := os.Getwd()
 	require.NoError(t, err)
-	cmd, _, err := parse(t, other, "recv", "--identity", "bot.key", "--relay", "ws://bots.test", "--header", "A: b", "--exec", "cat")
+	cmd, _, err := parse(t, other, "recv", "--identity", "bot.key", "--relay", "ws://bots.test", "--header", "A: b",
+		"--cleartext-token", "--exec", "cat")
 	require.NoError(t, err)
 	o, err := parseRecv(cmd)
 	require.NoError(t, err)
 	want := []string{"SOTTO_IDENTITY=" + filepath.Join(dir, "bot.key"), "SOTTO_RELAY=ws://bots.test", "SOTTO_HEADER=A: b"}
 	assert.Subset(t, o.Exec.Env, want)
+	assert.Contains(t, o.Exec.Env, "SOTTO_CLEARTEXT_TOKEN=true")
 	for name, value := range other {
 		assert.NotContains(t, o.Exec.Env, name+"="+value)
 	}

@@ -30,9 +30,6 @@ func TestUnencrypted(t *testing.T) {
 	a.warnUnencrypted(nil)
 	assert.Contains(t, errOut.String(), "the connection to ws://relay.example is not encrypted")
 	assert.Equal(t, 1, strings.Count(errOut.String(), "\n"))
-	r.Token = "secret"
-	a.warnUnencrypted(nil)
-	assert.Contains(t, errOut.String(), "the token and headers are sent to ws://relay.example unencrypted")
 }
 
 func TestExplainNamesTheClock(t *testing.T) {

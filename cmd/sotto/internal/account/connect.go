@@ -356,8 +356,5 @@ func (a *Account) warnUnencrypted(net.Addr) {
 	if a.IsAnonymous() { // the network sees only temporary keys, and data that is encrypted end to end
 		return
 	}
-	if a.HasToken() && a.IsWeb() || len(a.Header) > 0 {
-		a.Console.Warnf("the token and headers are sent to %s unencrypted; use wss:// to keep them secret", a.Address)
-	}
 	a.Console.Warnf("the connection to %s is not encrypted: others on the network can see who writes to whom, and read --clear and --signed messages; use wss:// or tls:// if the relay supports it", a.Address)
 }
