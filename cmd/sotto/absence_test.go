@@ -246,7 +246,7 @@ func TestJobPostsToAnUnusedGroup(t *testing.T) {
 		post("team").exits(0)
 		bob.relay.skip(2 * 365 * day)
 		for _, group := range []string{"team", team} {
-			assert.Regexp(t, "nobody has used for over a year.* sotto group list", post(group).exits(cli.ExitFailed).errOut)
+			assert.Regexp(t, "may forget an unused group.* sotto group list", post(group).exits(cli.ExitFailed).errOut)
 		}
 		ann.succeeds("group", "list")
 		post("team").exits(0)
@@ -299,7 +299,7 @@ func TestMemberOfALargeGroupIsNoLongerListed(t *testing.T) {
 
 func TestAMissingGroupMayHaveExpired(t *testing.T) {
 	simulate(t, func(t *testing.T, ann, _ *user) {
-		const advice = "over a year.* should connect first"
+		const advice = "may forget an unused group.* should connect first"
 		assert.Regexp(t, advice, ann.succeeds("group", "list").errOut)
 		env := environment{"SOTTO_IDENTITY_KEY": ann.succeeds("device", "recovery-key").out}
 		job := startDialing(t.Context(), t, ann.dial, strings.NewReader(""), env, "post", "alerts", "-m", "alert")

@@ -119,8 +119,8 @@ func TestRelayOfAContactGetsANewKey(t *testing.T) {
 	writeConfig(t, known, r.url+" "+oldKey+"\n")
 	send := []string{"send", "ann", "-m", "hi"}
 
-	assert.Regexp(t, `without its --data.*intercepted.*known_relays, and pair again`, sotto(t, "use", r.url).errOut)
-	assert.Regexp(t, `without its --data.*intercepted.*known_relays, and then run sotto pair again`, sotto(t, send...).errOut)
+	assert.Regexp(t, `lost its data.*intercepted.*known_relays, and pair again`, sotto(t, "use", r.url).errOut)
+	assert.Regexp(t, `lost its data.*intercepted.*known_relays, and then run sotto pair again`, sotto(t, send...).errOut)
 	writeConfig(t, known, "")
 	assert.Regexp(t, `intercepted.*confirms the new key, run sotto pair again`, sotto(t, send...).errOut)
 	succeeds(t, nil, "use", r.url)

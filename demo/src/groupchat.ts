@@ -259,7 +259,7 @@ export class GroupChat {
     this.remove(id);
     this.changed();
     if (isErased || isOwnUpload) return;
-    this.groups.options.alert('The message is deleted, but you cannot erase its file. That may stay until it expires.');
+    this.groups.options.alert('The message is deleted, but you cannot erase its file. The file may stay at the relay.');
   }
 
   async rename(title: string): Promise<void> {

@@ -38,7 +38,7 @@ var (
 var errRecordName = fmt.Errorf("client: the name of a record must be valid UTF-8 of 1 to %d bytes", maxAppRecordName)
 
 // A Record is a small named value that all devices of an identity share, such as a list of contacts. The relay keeps it
-// for over a year after the identity's last login, and can read neither the name nor the data. See docs/spec/records.md.
+// for 100 years by default, and can read neither the name nor the data. See docs/spec/records.md.
 type Record struct {
 	Name string
 	Data []byte // nil if the record has been deleted

@@ -16,7 +16,7 @@ import (
 
 // This file implements spec chat.md, "Deleting".
 
-// ErrFileKept means that a message is deleted, but its file stays at the relay until it expires.
+// ErrFileKept means that a message is deleted, but its file stays at the relay.
 var ErrFileKept = errors.New("chat: the message is deleted, but its file is not erased")
 
 // A Deletion says what has become of the files of a deleted entry.
@@ -26,7 +26,7 @@ type Deletion struct {
 	Kept   []KeptFile
 }
 
-// A KeptFile is a file that the client cannot erase. It stays at its relay until it expires.
+// A KeptFile is a file that the client cannot erase. It stays at its relay.
 type KeptFile struct {
 	File   File
 	Reason error

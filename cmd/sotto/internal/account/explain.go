@@ -181,11 +181,13 @@ const KeyOfGroup = "the group's record"
 
 // explainMismatch says why a relay may have another key than expected, and where to replace the old one.
 func (a *Account) explainMismatch(m *handshake.KeyMismatchError) error {
-	const causes = "it was restarted without its --data or --identity, or is another relay, or the connection is being intercepted. If its operator confirms the new key"
+	const causes = "it has lost its data or was restarted with --memory, or is another relay, " +
+		"or the connection is being intercepted. If its operator confirms the new key"
 	problem, to := fmt.Sprintf("the relay at %s has the key %v", a.Address, m.Got), a.Addressee
 	switch {
 	case a.KeySource == KeyInLink:
-		return fmt.Errorf("%s, not the one in the link: it is another relay, or was restarted without its --data, or the connection is being intercepted; check any --relay, or ask for a new link", problem)
+		return fmt.Errorf("%s, not the one in the link: it is another relay, or has lost its data or was restarted with --memory, "+
+			"or the connection is being intercepted; check any --relay, or ask for a new link", problem)
 	case a.KeySource == KeyOfGroup:
 		return fmt.Errorf("%s, but the group's relay had %v: %s, the owner and then the members must run sotto group move GROUP %s",
 			problem, m.Want, causes, console.ShellWord(a.Address))

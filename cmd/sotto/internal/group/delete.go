@@ -108,7 +108,7 @@ func Delete(ctx context.Context, o *Options, ids []string) error {
 
 func (s *session) printDeletion(d chat.Deletion) error {
 	for _, k := range d.Kept {
-		s.Console.Warnf("the file %q stays at its relay until it expires, because %s%s",
+		s.Console.Warnf("the file %q stays at its relay, because %s%s",
 			k.File.Name, withoutPackage(k.Reason), operatorsRemedy(k.File))
 	}
 	line := d.ID + ": deleted"

@@ -28,9 +28,10 @@ const keyIsMissing = "the group's key has not arrived; try again while another m
 const mayBeElsewhere = "the group may be at another relay, whose URL you can give with --relay"
 
 // A relay gives the same answer for a roster that has expired as for one that does not list the user.
-const mayHaveExpired = "A relay forgets a group that nobody has used for over a year (sooner with a short log-ttl), " +
-	"and its name. To restore it, whoever last changed its members (normally the owner) should connect first, with " +
-	"sotto group list on the device that made the change; until then, an outdated device can bring back removed members"
+const mayHaveExpired = "A relay may forget an unused group and its name if its operator erases them or has set log-ttl, " +
+	"or if it runs with --memory. To restore the group, whoever last changed its members (normally the owner) " +
+	"should connect first, with sotto group list on the device that made the change; " +
+	"until then, an outdated device can bring back removed members"
 
 // Options holds the arguments that all commands of this package have.
 type Options struct {

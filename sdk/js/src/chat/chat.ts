@@ -189,7 +189,7 @@ export class Chat {
   /**
    * Deletes a message for everybody, with any others of its entry, after erasing their files. The author, the owner and the
    * admins may call it, also again after an error; others get `denied`. It resolves to false if a file cannot be erased, and so
-   * stays at its relay until it expires.
+   * stays at its relay.
    */
   async delete(message: Pick<Message, 'id' | 'from' | 'file'> | Message, signal?: AbortSignal): Promise<boolean> {
     const [deletion] = await this.deleter(signal).deleteAll([message]);

@@ -17,7 +17,7 @@ export interface Deletion {
   id: string;
   /** How many files are gone. */
   erased: number;
-  /** The files that this client cannot erase. They stay at their relay until they expire. */
+  /** The files that this client cannot erase. They stay at their relay. */
   kept: { file: ChatFile; reason: string }[];
 }
 
