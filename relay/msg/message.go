@@ -33,8 +33,8 @@ type Message struct {
 	TTL  time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
 
 	// Accepted is for relay.Port.Keep: when another relay first accepted the message. It is stored with that time, unless
-	// that is zero or in the future. TTL counts from now in any case.
-	Accepted time.Time
+	// that is nil or in the future. TTL counts from now in any case.
+	Accepted *time.Time
 
 	// Form and Flags are defined by the dialect and stored with the message. Form tells
 	// Render how Data is encoded.

@@ -205,7 +205,9 @@ func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
 	}
 	key, m := deliveryOf(&f), messageOf(&f, e.Frame)
 	m.Note = binary.BigEndian.AppendUint64(f.Sender[:], e.Number)
-	m.Accepted = accepted
+	if !accepted.IsZero() {
+		m.Accepted = &accepted
+	}
 	if !e.Expires.IsZero() {
 		m.TTL = e.Expires.Sub(now)
 	}

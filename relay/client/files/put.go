@@ -29,7 +29,7 @@ type Options struct {
 	Size int64
 
 	// TTL is how long the relay keeps the file, from the end of the upload. If it is zero or too long, the
-	// relay's limit applies, which is 100 years by default, but 90 days for a link or in memory.
+	// relay's limit applies, which is 100 years by default, but 90 days for a public link or in memory.
 	// [Ref.Expires] has the result.
 	TTL time.Duration
 

@@ -38,7 +38,7 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 		m.Ephemeral = f.Flags&frame.FlagEphemeral != 0
 		m.StoreFirst = f.Flags&frame.FlagStore != 0
 		m.SecondaryOnly = f.IsReply()
-		m.TTL = s.lifetime.ttl()
+		m.TTL = s.lifetime().ttl()
 	} else {
 		m.ID = newID()
 	}

@@ -21,16 +21,24 @@ type lifetime struct {
 	current time.Duration // for the frame that is being received
 }
 
+// lifetime returns nil until the peer sends LIFETIME.
+func (s *session) lifetime() *lifetime {
+	if s.optional == nil {
+		return nil
+	}
+	return s.optional.lifetime
+}
+
 // receiveLifetime handles a LIFETIME frame.
 func (s *session) receiveLifetime(f *frame.Brep) error {
 	if len(f.Payload) != 1 {
 		return errLifetime
 	}
-	if s.lifetime == nil {
-		s.lifetime = new(lifetime)
+	if s.lifetime() == nil {
+		s.parts().lifetime = new(lifetime)
 	}
-	s.lifetime.id = f.ID
-	s.lifetime.next = time.Minute << min(f.Payload[0], maxLifetimeExponent)
+	l := s.lifetime()
+	l.id, l.next = f.ID, time.Minute<<min(f.Payload[0], maxLifetimeExponent)
 	return nil
 }
 

@@ -29,6 +29,7 @@ type optionalParts struct {
 	listener *logstore.Listener
 	files    *filesession.Session
 	records  *recordListener
+	lifetime *lifetime
 	unwatch  func()   // ends what linkedServers began
 	device   [16]byte // for which the session holds back pushes, or zero
 }

@@ -30,7 +30,6 @@ type session struct {
 	life        *life           // nil unless the relay sends PINGs
 	keepalive   *keepalive      // nil without Dialect.Keepalive
 	sent        *sent           // by the peer, before; nil in a legacy session
-	lifetime    *lifetime       // nil until the peer sends LIFETIME
 	msg         relay.Message   // the one that is being sent, so that none is allocated
 	secondary   *secondaryState // nil unless this is a secondary or standby session
 }
@@ -60,7 +59,7 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 		return s.authenticate(ctx, &f)
 	}
 	s.heard = true
-	s.lifetime.advance(&f)
+	s.lifetime().advance(&f)
 	switch {
 	case s.restriction == asApplicant:
 		return s.receiveFromApplicant(ctx, &f, msg)

@@ -158,8 +158,8 @@ func (rc *recipient) newEntry(m *msg.Message, received time.Duration, q *Quota) 
 
 // backdate gives the entry of moved mail its first time. It follows reporting, since pushes wait from the arrival.
 func backdate(e *inbox.Entry, m *msg.Message) {
-	if !m.Accepted.IsZero() && m.Accepted.Before(e.Stored) {
-		e.Stored = m.Accepted
+	if m.Accepted != nil && m.Accepted.Before(e.Stored) {
+		e.Stored = *m.Accepted
 	}
 }
 

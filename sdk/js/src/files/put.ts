@@ -21,7 +21,7 @@ export interface PutFileOptions {
   size?: number;
   /**
    * How long the relay keeps the file, in ms from the end of the upload. If it is not set, zero or too long, the relay's
-   * limit applies, which is 100 years by default, but 90 days for a link or in memory.
+   * limit applies, which is 100 years by default, but 90 days for a public link or in memory.
    * The reference's `expires` has the result.
    */
   ttl?: number;
