@@ -57,7 +57,8 @@ type Segment struct {
 }
 
 // A Gauge is a Store that knows how much more it can hold. A relay refuses a file that would not fit, and
-// by default lets files take half of the space that is free or theirs.
+// by default lets files take half of the space that is free or theirs. It also takes such a Store for its own, and deletes
+// the segments of which it has no record, so a Store that a copy of the relay's State may use must not be a Gauge.
 type Gauge interface {
 	// Free returns a number of bytes, and false if that is unknown. It must be quick.
 	Free() (bytes int64, known bool)

@@ -227,12 +227,7 @@ func TestSweep(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		ann := w.person(1)
 		kept := ann.put([]byte("kept"))
-		backup := inbox.NewMemoryState(nil)
-		for _, bucket := range []string{"files", "file-folder"} {
-			for item := range w.state.Range(w.Context(), bucket, "") {
-				require.NoError(w, backup.Put(w.Context(), bucket, item.Key, item.Value))
-			}
-		}
+		backup := w.copyOfState()
 		later := ann.put([]byte("later"))
 
 		ann.network.Set(relaytest.Faults{Bandwidth: mib}, relaytest.Faults{})
@@ -258,6 +253,40 @@ func TestSweep(t *testing.T) {
 		assert.Len(w, w.segments(), 1, "a segment without a record is gone")
 		w.person(1).expect(kept, []byte("kept"))
 	})
+}
+
+// A trial restore runs beside the original, whose later files it does not know.
+func TestCopyOfTheDatabaseLeavesABucketAlone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.configure = func(s *relay.Server) { s.Files = struct{ blob.Store }{w.store} } // like a bucket, it is no blob.Gauge
+	}, func(w *world) {
+		ann := w.person(1)
+		erased := ann.put([]byte("erased"))
+		segment := w.segments()[0]
+		require.NoError(w, Erase(w.Context(), ann.Client, erased.Token()))
+		backup := w.copyOfState()
+		later := ann.put([]byte("later"))
+		require.NoError(w, w.store.Put(w.Context(), segment, []byte("was under way during a crash")))
+
+		original := w.state
+		w.state = backup
+		w.restart(0)
+		assert.NotContains(w, w.segments(), segment, "the segments of an erased file are still deleted")
+		w.state = original
+		w.restart(0)
+		w.person(1).expect(later, []byte("later"))
+	})
+}
+
+func (w *world) copyOfState() inbox.State {
+	synctest.Wait()
+	backup := inbox.NewMemoryState(nil)
+	for _, bucket := range []string{"files", "file-folder"} {
+		for item := range w.state.Range(w.Context(), bucket, "") {
+			require.NoError(w, backup.Put(w.Context(), bucket, item.Key, item.Value))
+		}
+	}
+	return backup
 }
 
 func TestUnreadableRecordsAreKept(t *testing.T) {

@@ -221,7 +221,8 @@ func (c *cleaner) sweepBucket(bucket string) error {
 }
 
 // sweep deletes the segments in this relay's folder that belong to no file. A crash can leave those, and so does
-// restoring the database.
+// restoring the database. In a store that may be shared, it spares those without a record: this database may be a copy, and
+// they the later files of its original.
 func (c *cleaner) sweep() error {
 	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
 	defer cancel()
@@ -231,6 +232,7 @@ func (c *cleaner) sweep() error {
 	}
 	var last fileframe.ID // segments of one file usually follow each other
 	var known, orphaned bool
+	needsRecord := mayBeShared(c.records.config.Store)
 	return c.deleteSegments(ctx, hex.EncodeToString(folder[:]), func(s blob.Segment) bool {
 		parts := strings.Split(s.Name, "/")
 		id, err := hex.DecodeString(parts[1])
@@ -240,9 +242,22 @@ func (c *cleaner) sweep() error {
 		if !known || fileframe.ID(id) != last {
 			r, err := c.records.get(ctx, fileframe.ID(id))
 			last, known, orphaned = fileframe.ID(id), true, err == nil && r.isGone()
+			if needsRecord && r.stage == absent {
+				orphaned = false
+			}
 		}
 		return orphaned
 	})
+}
+
+// mayBeShared reports whether a copy of the database may use the same store, as with a bucket. Memory, the State and the
+// relay's own disk, which is a blob.Gauge, belong to one database.
+func mayBeShared(store blob.Store) bool {
+	switch store.(type) {
+	case *InState, blob.Gauge:
+		return false
+	}
+	return store.Durable()
 }
 
 // deleteSegments deletes the segments in a folder for which selects returns true.
