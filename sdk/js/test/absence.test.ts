@@ -1,7 +1,6 @@
 // Users return after 100 days or two years to a real relay, whose clocks the test advances.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { before, describe, test, type TestContext } from 'node:test';
 import { openChat } from '../src/chat/index.js';
 import { isControl } from '../src/crypto/content.js';
@@ -15,8 +14,8 @@ import { PushService } from './pushservice.js';
 import { buildFastForward, closeClients, idleClient, scratch, startRelay, until } from './relay.js';
 
 const day = 86_400_000;
-const privateConf = readFileSync(new URL('../../../../deploy/private.conf', import.meta.url), 'utf8');
-const privateLimits = [...privateConf.matchAll(/^limit = (.*)/gm)].map((line) => `--limit=${line[1]}`);
+const briefLimits = ['--limit=brep-inbox-ttl=168h', '--limit=log-ttl=2160h'];
+const limitsByName = { brief: briefLimits, default: [] };
 const absent = { name: 'SottoError', code: 'card', detail: 'card-expired', message: /been away for over 44 days.*forgetCard/ };
 
 type Device = Partial<ClientOptions> & { identity: Identity; storage: Disk };
@@ -128,7 +127,7 @@ async function oneIsAway(t: TestContext, days: number, limits: string[]): Promis
   const letters = collect(bob, 'message');
   await bob.connect();
   await until(() => letters.at(-1)?.text === 'anyway' && bob.groups.length === 2);
-  assert.deepEqual(letters.map(({ text }) => text), limits === privateLimits ? ['waiting', 'anyway'] : ['anyway']);
+  assert.deepEqual(letters.map(({ text }) => text), limits === briefLimits ? ['anyway'] : ['waiting', 'anyway']);
   assert.equal((await read(bob, group)).at(-1), 'after');
   assert.deepEqual(await read(bob, second.name), ['welcome']);
   assert.deepEqual(bob.group(group).admins, [cats.identity.key]);
@@ -161,7 +160,7 @@ async function allAreAway(t: TestContext, days: number, limits: string[]): Promi
   assert.equal((await resumePush(bob, registration)).status, 'on');
   await pass(1);
   ann = await connect(phone);
-  assert.deepEqual(await read(ann, group), limits === privateLimits ? ['before', 'back'] : ['back']);
+  assert.deepEqual(await read(ann, group), limits === briefLimits ? ['back'] : ['before', 'back']);
   await post(ann, group, 'me too');
   assert.equal((await ann.send(bob.key, 'hello', { until: 'stored' })).suite, 3);
   await until(() => service.pushes.length >= 2);
@@ -187,9 +186,9 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   });
 
   for (const days of [100, 730]) {
-    for (const [lifetimes, limits] of Object.entries({ default: [], private: privateLimits })) {
+    for (const [lifetimes, limits] of Object.entries(limitsByName)) {
       // By default the two scenarios take turns, so that each meets both durations and both kinds of lifetimes.
-      const isTurnOfOne = (days === 100) === (lifetimes === 'default');
+      const isTurnOfOne = (days === 100) === (lifetimes === 'brief');
       if (isTurnOfOne || process.env.TEST_FULL_SIZE) {
         test(`one member is away for ${days} days, with ${lifetimes} lifetimes`, (t) => oneIsAway(t, days, limits));
       }
@@ -228,7 +227,7 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   });
 
   test('a job without storage posts to a group that nobody has used for a year', async (t) => {
-    const { alarms, connect, pass } = await setUp(t);
+    const { alarms, connect, pass } = await setUp(t, briefLimits);
     const [anns, jobs] = await Promise.all([newDevice(), newDevice()]);
     const group = await newGroup(await connect(anns), await connect(jobs));
     await pass(365);
@@ -237,7 +236,7 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
     assert.deepEqual(alarms, []);
   });
 
-  for (const [limits, kept] of [[[], 7], [privateLimits, 14]] as const) {
+  for (const [limits, kept] of [[briefLimits, 7], [[], 14]] as const) {
     for (const days of [kept - 1, kept + 1]) {
       test(`the maker of a link has ${kept} days to come online, and takes ${days}`, async (t) => {
         const { start, pass } = await setUp(t, [...limits]);
@@ -283,7 +282,7 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   });
 
   test('a device that has become shared opens a letter that has waited for two years', async (t) => {
-    const { alarms, open, connect, pass } = await setUp(t, privateLimits);
+    const { alarms, open, connect, pass } = await setUp(t);
     const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
     await (await connect(bobs)).shutdown();
     await (await connect(anns)).send(bobs.identity.key, 'waiting', { until: 'stored' });
@@ -296,7 +295,7 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
   });
 
   test('a request that has waited for 100 days admits nobody, and worries nobody', async (t) => {
-    const { alarms, open, start, pass } = await setUp(t, privateLimits);
+    const { alarms, open, start, pass } = await setUp(t);
     const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
     const ann = await start(anns);
     const link = await ann.links.create(await ann.client.createGroup());
@@ -314,27 +313,29 @@ describe('long absences', { skip: process.platform !== 'linux' && 'the relay can
     await assert.rejects(request!.wait(), { reason: 'expired' });
   });
 
-  test('somebody who was admitted in time is a member on returning after 100 days', async (t) => {
-    const { open, start, pass } = await setUp(t);
-    const [anns, bobs] = await Promise.all([newDevice(), newDevice({ acceptGroup: () => false })]);
-    let ann = await start(anns);
-    const group = await newGroup(ann.client);
-    const link = await ann.links.create(ann.client.group(group));
-    await pass(1);
-    await (await start(bobs)).links.join(link);
-    await pass(1);
-    ann = await start(anns);
-    await until(() => ann.client.group(group).members.length === 1);
-    await pass(100);
-    const bob = open(bobs);
-    const [request] = await new Links(bob).pending();
-    assert.equal(request!.error, undefined);
-    await bob.connect();
-    assert.equal((await request!.wait()).name, group);
-  });
+  for (const [lifetimes, limits] of Object.entries(limitsByName)) {
+    test(`somebody who was admitted in time is a member on returning after 100 days, with ${lifetimes} lifetimes`, async (t) => {
+      const { open, start, pass } = await setUp(t, limits);
+      const [anns, bobs] = await Promise.all([newDevice(), newDevice({ acceptGroup: () => false })]);
+      let ann = await start(anns);
+      const group = await newGroup(ann.client);
+      const link = await ann.links.create(ann.client.group(group));
+      await pass(1);
+      await (await start(bobs)).links.join(link);
+      await pass(1);
+      ann = await start(anns);
+      await until(() => ann.client.group(group).members.length === 1);
+      await pass(100);
+      const bob = open(bobs);
+      const [request] = await new Links(bob).pending();
+      assert.equal(request!.error, undefined);
+      await bob.connect();
+      assert.equal((await request!.wait()).name, group);
+    });
+  }
 
   test('a restored identity and the owner hear nothing of a key letter for the lost device', async (t) => {
-    const { alarms, connect, pass } = await setUp(t, privateLimits);
+    const { alarms, connect, pass } = await setUp(t);
     const [anns, bobs] = await Promise.all([newDevice(), newDevice()]);
     await (await connect(bobs)).shutdown();
     let ann = await connect(anns);

@@ -63,13 +63,7 @@ export class Joiner {
     } catch (err) {
       if (hasExpired || signal?.aborted) throw err; // otherwise the maker can still answer
     }
-    try {
-      const isListed = isJoined(this.stateOf(terms.group)) && !this.isApplicant();
-      if (isListed && hasProvenKey(await compare(client, terms.group, signal))) return this.pendingOf(join);
-    } catch (err) {
-      // A client that was removed while it was away still has the group, if the signal has expired or went to another relay.
-      if (!['removed', 'notHosted', 'otherRelay'].includes(reasonOf(asError(err))!)) throw err;
-    }
+    if (await this.confirmMembership(terms.group, signal)) return this.pendingOf(join);
     const earlier = client.groupKeys.table.get(parseGroupName(terms.group))?.stored;
     if (hasProvenKey(earlier) && !this.isApplicant()) join.left = epoch(earlier);
     if (hasExpired) throw new JoinError('expired');
@@ -77,6 +71,18 @@ export class Joiner {
     await this.share(terms.group, true, signal);
     await this.send(join, false);
     return this.pendingOf(join);
+  }
+
+  /** Compares a group that the client has with the relay's roster, and reports whether the client is a member with its key. */
+  private async confirmMembership(group: string, signal?: AbortSignal): Promise<boolean> {
+    if (!isJoined(this.stateOf(group)) || this.isApplicant()) return false;
+    try {
+      return hasProvenKey(await compare(this.client, group, signal));
+    } catch (err) {
+      // A client that was removed while it was away still has the group, if the signal has expired or went to another relay.
+      if (!['removed', 'notHosted', 'otherRelay'].includes(reasonOf(asError(err))!)) throw err;
+      return false;
+    }
   }
 
   /** Tells the identity's other devices whether this one waits to join a group, unless there is no connection. */
@@ -162,6 +168,7 @@ export class Joiner {
     this.lastLooks.set(id, 'running');
     try {
       if (!this.isApplicant()) await this.client.groupKeys.find(parseGroupName(terms.group));
+      await this.confirmMembership(terms.group); // a waiting letter may have brought the key, which counts only with the roster
     } catch (err) {
       this.lastLooks.delete(id);
       throw err;
