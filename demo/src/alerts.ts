@@ -10,16 +10,27 @@ const toleratedSkew = 5 * 60_000;
 /** The codes of failures that the client overcomes by itself. */
 const passing = ['disconnected', 'going-away', 'internal', 'overloaded', 'rate-limited', 'timeout'];
 
+const discardQuestion = 'Delete all waiting messages that this device cannot open, whoever sent them? ' +
+  'They will be lost for good, even if another of your devices could open them. ' +
+  'So will any more that arrive before you close or reload this page.';
+
 export function undelivered(to: Key, name: string, err: Error): Alert {
   const action = { label: 'Open', href: `#/chats/${to}` };
   return { ...because(`Something that you sent to ${name} did not arrive.`, err), action };
 }
 
-export function unreadable(name: string, err: Error, isShared: boolean): Alert {
+export function unreadable(name: string, err: Error, isShared: boolean, discard: () => void): Alert {
   const cause = sentenceOf(err.message.replace(/; the option discardUnreadable .*/, '')); // the SDK's advice is for programmers
   const advice = ' If you use sotto on several devices, choose “Show my recovery key” under “Me” on each, ' +
     'so that all of them can open new messages.';
-  return { text: `A message from ${name} cannot be opened on this device.`, details: isShared ? cause : cause + advice };
+  const run = (): void => {
+    if (confirm(discardQuestion)) discard();
+  };
+  return {
+    text: `A message from ${name} cannot be opened on this device.`,
+    details: isShared ? cause : cause + advice,
+    action: { label: 'Delete', run },
+  };
 }
 
 export function wrongClock(skew: number, message: string, hasLoggedInAgain: () => boolean): Alert {

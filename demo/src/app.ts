@@ -3,8 +3,8 @@
 import { Channels } from '../../sdk/js/src/channel/index.js';
 import { followAttention } from '../../sdk/js/src/devices/index.js';
 import {
-  Client, type Identity, IndexedDBStorage, type Key, loadOrCreateIdentity, MemoryStorage, type Pairing, type RelayInfo,
-  replaceIdentity,
+  Client, type ClientOptions, type Identity, IndexedDBStorage, type Key, loadOrCreateIdentity, MemoryStorage, type Pairing,
+  type RelayInfo, replaceIdentity,
 } from '../../sdk/js/src/index.js';
 import type { AlertKind } from './alertqueue.js';
 import { newerData, undelivered, unreadable, unshared, wrongClock } from './alerts.js';
@@ -38,6 +38,9 @@ export interface Watcher {
   /** A problem that belongs to no entry of a conversation. */
   alert(kind: AlertKind, problem: Alert | string): void;
 }
+
+/** What holds for one client, and not for the next. */
+type StartOptions = Pick<ClientOptions, 'discardUnreadable'>;
 
 /** The record that says that an identity has, or may get, other devices. */
 const sharedPlace = (self: Key): string => `demo/shared-v1/${self}`;
@@ -269,8 +272,8 @@ export class App {
   }
 
   /** Begins with a client, which goes on until it is refused for good. */
-  private start(): void {
-    this.makeClient();
+  private start(options: StartOptions = {}): void {
+    this.makeClient(options);
     void this.runClient();
   }
 
@@ -281,11 +284,11 @@ export class App {
     await listening.catch((err: unknown) => this.reportUnshared(err));
   }
 
-  private makeClient(): void {
+  private makeClient({ discardUnreadable = false }: StartOptions = {}): void {
     const { storage, identity, log } = this;
     const url = this.allowed.urls.map((address) => ({ url: address }));
     const client = (this.client = new Client({
-      url, identity, storage, backoff: { min: 300, max: 5000 },
+      url, identity, storage, discardUnreadable, backoff: { min: 300, max: 5000 },
       acceptFile: async (o) => !(await this.isBlocked(o.from)) && this.chat.offers.offered(o),
       acceptGroup: async (owner, id, inviter) => {
         if (owner !== this.key) await this.awaitContact(inviter);
@@ -348,8 +351,14 @@ export class App {
         this.alert('failure', undelivered(r.to, this.people.label(r.to), r.error));
       }
     });
-    client.on('unreadable', ({ from, error }) =>
-      this.alert('unreadable', unreadable(this.people.label(from), error, this.isShared)));
+    client.on('unreadable', ({ from, error }) => {
+      if (discardUnreadable) return log.add(`deleted a message from ${shortKey(from)} that cannot be opened`);
+      const discard = (): void => {
+        this.restart({ discardUnreadable: true }).catch((err: unknown) => log.add(messageOf(err), true));
+      };
+      const alert = unreadable(this.people.label(from), error, this.isShared, discard);
+      this.alert('unreadable', { ...alert, isOver: () => client !== this.client });
+    });
     client.on('clock', ({ skew, message }) => this.alert('clock', wrongClock(skew, message, this.untilNextLogin())));
     client.on('file', (p) => this.chat.offers.file(p));
     client.on('gap', ({ room, topic }) => log.add(`messages may have been missed in ${room ?? topic}`));
@@ -405,12 +414,12 @@ export class App {
     void Promise.resolve(until).then(restart, restart);
   }
 
-  private async restart(): Promise<void> {
+  private async restart(options: StartOptions = {}): Promise<void> {
     const { client } = this;
     if (this.isClosed) return;
     this.setLink('connecting');
     await client.close();
-    if (!this.isClosed && client === this.client) this.start();
+    if (!this.isClosed && client === this.client) this.start(options);
   }
 
   private reportUnshared(err: unknown): void {

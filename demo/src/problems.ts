@@ -10,8 +10,8 @@ export interface Problem {
 
 /** A problem that is shown above every page. */
 export interface Alert extends Problem {
-  /** Where the user can do something about it. */
-  action?: { label: string; href: string };
+  /** Where the user can do something about it, or a button that does. */
+  action?: { label: string; href: string } | { label: string; run(): void };
   /** Reports whether the cause has gone. It is asked whenever the connection, a chat or a group changes. */
   isOver?(): boolean;
 }

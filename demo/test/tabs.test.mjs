@@ -6,9 +6,19 @@ import { existsSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { auditPage, browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
+import { auditPage, browser, buildSotto, launch, loadSDK, Person, programAt, Relay, scratch } from './kit.mjs';
 
 let chromium, relay, sdk;
+
+/** Leaves the application, and deletes the keys that open what is sealed to the person's cards. */
+async function loseCards(person) {
+  await person.page.goto(`${relay.url}demo/licenses.txt`);
+  await person.page.evaluate(sdk);
+  await person.page.evaluate(async () => {
+    const storage = new sotto.IndexedDBStorage();
+    for (const [name] of await storage.list('card/')) await storage.delete(name);
+  });
+}
 
 /** Opens a tab and starts `window.client` in it. */
 async function openTab(context, options = {}) {
@@ -167,12 +177,7 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     assert.equal(await ben.page.locator('.said').textContent(), text);
     assert.equal(await ann.page.locator('.talk h2').textContent(), text);
 
-    await ben.page.goto(`${relay.url}demo/licenses.txt`);
-    await ben.page.evaluate(sdk);
-    await ben.page.evaluate(async () => {
-      const storage = new sotto.IndexedDBStorage();
-      for (const [name] of await storage.list('card/')) await storage.delete(name);
-    });
+    await loseCards(ben);
     await ann.say('lost');
     await ann.sees('lost', '✓ sent');
     await ann.page.evaluate(sdk);
@@ -189,5 +194,43 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await ben.unfold(/stays at the relay.*If you use sotto on several devices/);
     await ann.sees('lost', /send it again/i);
     await auditPage(ben, 'warnings');
+  });
+
+  test('the demo deletes unreadable mail only when the user agrees, and not on later visits', async (t) => {
+    const [ben, library] = await Promise.all([Person.come(chromium, relay), loadSDK()]);
+    const alert = ben.page.locator('#alert-unreadable');
+    const visit = async () => {
+      await ben.page.goto(relay.url);
+      await ben.connected();
+    };
+    /** Returns the key of a stranger, who is no longer there to seal the letter again. */
+    const getUnreadable = async () => {
+      await loseCards(ben);
+      const stranger = await programAt(t, library, relay);
+      await stranger.send(ben.key, 'lost', { until: 'stored' });
+      await stranger.close();
+      await visit();
+      return stranger.key;
+    };
+
+    const first = await getUnreadable();
+    ben.agrees = false;
+    await ben.click('Delete');
+    assert.match(ben.asked, /lost for good, even if another of your devices could open them/);
+    await visit();
+    assert.match(await alert.textContent(), new RegExp(first));
+
+    ben.agrees = true;
+    await ben.click('Delete');
+    await alert.waitFor({ state: 'detached' });
+    await ben.go('relay');
+    await ben.page.getByText(/deleted a message from .* that cannot be opened/).waitFor();
+    const friend = await programAt(t, library, relay);
+    await friend.send(ben.key, 'still readable', { until: 'read' });
+    assert.equal(await alert.count(), 0);
+
+    const second = await getUnreadable();
+    assert.match(await alert.textContent(), new RegExp(second), 'the first letter would have come before it');
+    assert.deepEqual(ben.faults, []);
   });
 });

@@ -39,7 +39,9 @@ function alertRow(alert: QueuedAlert, dismiss: () => void): HTMLElement {
   return h('div', { id: `alert-${kind}`, class: isFailure ? 'problem small' : 'problem calm small', 'data-banner': rank },
     problemView(alert),
     h('span', { class: 'composer-row' },
-      action && h('a', { class: 'button quiet', href: action.href, click: dismiss }, action.label),
+      action && ('href' in action
+        ? h('a', { class: 'button quiet', href: action.href, click: dismiss }, action.label)
+        : button(action.label, action.run, { class: 'quiet' })),
       action
         ? button('×', dismiss, { class: 'tool', 'aria-label': 'Dismiss' })
         : button('Dismiss', dismiss, { class: 'quiet' })));
