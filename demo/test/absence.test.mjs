@@ -146,7 +146,7 @@ describe('long absences', { skip }, () => {
     await shows(ann, '1 member');
     await pass(30, ann);
     await ask();
-    await pass(10, bob);
+    await pass(15, bob); // the link lasts 7 days, and its maker has 7 more to answer
     await shows(bob, 'Ask them for a new link');
     await ann.open();
     await bob.unfold('did not answer the request in time');
