@@ -168,7 +168,7 @@ describe('stored files', { skip: !existsSync(browser), timeout: 300_000 }, () =>
     for (const [fragment, text] of [
       [ref.slice(0, 100), 'incomplete or damaged'],
       [`${changed(ref, (b) => b[33]++)}).`, 'may have been erased'],
-      [changed(erased, (b) => b.writeUInt32BE(1e9, 125)), 'This link expired on'],
+      [changed(erased, (b) => b.writeBigUInt64BE(1_000_000_000n, 121)), 'This link expired on'],
       [changed(ref, (b) => b.write('58'.padEnd(64, '6'), 1, 'hex')), 'not the relay that the file was stored at'],
     ]) {
       await page.goto(`${relay.url}file/#${fragment}`);
