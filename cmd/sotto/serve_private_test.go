@@ -228,7 +228,7 @@ func TestPrivateRelayLinksOnlyWithNamedRelays(t *testing.T) {
 
 func TestPrivateUsage(t *testing.T) {
 	t.Parallel()
-	tokens := fileWith(t, "hush hush")
+	tokens := fileWith(t, "hush 9f2c41d7be0a6385c1e94f7a02d8b653")
 	for want, args := range map[string][]string{
 		"cannot have --mesh open":         {"--tokens", tokens, "--mesh", "open"},
 		"--allow is empty":                {"--allow", ""},
@@ -269,7 +269,7 @@ func TestHangupRevokes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), wait)
 	defer cancel()
 
-	reload(ann.String()+"\nbob", cat.token+"\ndan dan", `(?s)previous version stays.*allowed keys.*line 2.*the tokens.*line 2`)
+	reload(ann.String()+"\nbob", cat.token+"\ndan "+dan.token, `(?s)previous version stays.*allowed keys.*line 2.*the tokens.*line 2`)
 	clients := make(map[visitor]*client.Client)
 	for _, v := range []visitor{ann, bob, cat, dan} {
 		config, err := dial.Config(url, v.Identity, &dial.Options{Token: v.token})

@@ -89,7 +89,7 @@ func TestTokenFile(t *testing.T) {
 	assert.Equal(t, want, permit)
 	assert.Equal(t, 1, strings.Count(log.String(), "refused a client"))
 
-	require.NoError(t, os.WriteFile(path, []byte(randomSecret+"\ndan dan-secret\n"), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(randomSecret+"\ndan-secret "+annsToken+"\n"), 0o600))
 	err = a.Reload()
 	require.ErrorContains(t, err, path+": line 2: ")
 	assert.NotRegexp(t, "-secret|9f2c41|Zt3nWq|Xq4vLm", strings.ReplaceAll(err.Error()+log.String(), path, ""))

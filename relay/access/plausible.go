@@ -25,6 +25,9 @@ var (
 	// labelled matches a secret that has a name, a comment or quotes attached.
 	labelled = regexp.MustCompile(`^([A-Z]?[a-z_.-]{3,}|[A-Z_]{3,})[=:][^=]|#[A-Za-z]{3,}$|\s#|^["'].*["']$`)
 
+	// deviceName matches a name, followed by words and short parts such as iPhone or 10th, with a separator before each.
+	deviceName = regexp.MustCompile(`^[A-Z][a-z]{2,}([-_.]([A-Z]?[a-z]+|[A-Za-z]{0,8}\d{0,4}[a-z]{0,2})){1,5}$`)
+
 	wordsAndNumber = regexp.MustCompile(`^(.{1,3}|([A-Z]?[a-z]{2,}|[A-Z]{3,})*\d{0,10})$`)
 	notAWord       = regexp.MustCompile(`[A-Z]{22}|(?i:[^aeiouy\d]{6}|^[\da-f]{12,}$)`)
 	alphanumeric   = regexp.MustCompile(`[A-Za-z\d]+`)
@@ -43,7 +46,7 @@ func implausibility(secret string) string {
 		return "looks like an address, a path or a date, and not like a secret"
 	case labelled.MatchString(secret):
 		return "seems to include a name, a comment or quotes, which count as part of it"
-	case isWords(secret):
+	case isWords(secret) || deviceName.MatchString(secret):
 		return "consists of words, like a heading, a name or a placeholder"
 	}
 	return ""

@@ -26,6 +26,8 @@ func TestImplausibleTokensAdmitNobody(t *testing.T) {
 		"xxxxxxxxxxxxxxxxxxxxxxxx", "1234567890123456", "abcdefghijklmnopqrstuvwxyz", "deadbeefdeadbeefdeadbeef", "Password123456789",
 		"https://relay.example.org/x9", "/run/secrets/sotto", "${SOTTO_TOKEN_1}xq7Zk", "2026-01-15T10:00:00Z", "192.168.100.200:8080",
 		"SOTTO_TOKEN=" + good, "ann:" + good, good + "#Ann", "//" + good, "hunter2",
+		"Annas-iPhone-15-Pro", "Grandpa-iPad-10th-gen", "Oma_Samsung_GalaxyS24", "Familie-Mueller-Zugangsschluessel",
+		"Tokens of the family", "Jürgen-Müller-Lüdenscheidt",
 		"00000000-0000-0000-0000-000000000000", "0123456789abcdef0123456789abcdef",
 	}
 	var log strings.Builder
@@ -74,7 +76,7 @@ func TestRandomTokensArePlausible(t *testing.T) {
 	}
 	for _, unlucky := range []string{
 		"sotto_00000000000000000000000000000000", "00000000-0000-4000-8000-000000000001", "DEADBEEF-FACE-4ABC-BEAD-DECADEFACADE",
-		"deadbeefcafebabefacadedecadefeed", "31415926535897932384626433832795",
+		"deadbeefcafebabefacadedecadefeed", "31415926535897932384626433832795", "Ann-Smith-9f2c41d7be0a",
 	} {
 		assert.Empty(t, implausibility(unlucky), unlucky)
 	}

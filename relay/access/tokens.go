@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -101,14 +102,18 @@ type tokenParser struct {
 
 func (p *tokenParser) addLine(line input.Line) error {
 	token := input.Token(strings.TrimRight(line.Text, ",;")) // a spreadsheet adds empty cells
-	switch {
-	case token == "":
+	if token == "" {
 		return nil
-	case strings.ContainsFunc(token, isNotInToken):
-		return fmt.Errorf("line %d: a token may contain only printable ASCII without spaces, quotes, commas and semicolons; "+
-			"write one per line, and start names or comments with a space and #", line.Number)
 	}
 	hash, problem := sha256.Sum256([]byte(token)), implausibility(token)
+	if strings.ContainsFunc(token, isNotInToken) {
+		isSecret := func(field string) bool { return implausibility(field) == "" }
+		if slices.ContainsFunc(strings.FieldsFunc(token, isNotInToken), isSecret) { // somebody is meant to be admitted
+			return fmt.Errorf("line %d: a token may contain only printable ASCII without spaces, quotes, commas and semicolons; "+
+				"write one per line, and start names or comments with a space and #", line.Number)
+		}
+		problem = "consists of words, like a heading, a name or a placeholder"
+	}
 	if earlier := p.set[hash]; earlier > 0 {
 		problem = fmt.Sprintf("repeats the token of line %d, so removing that line would not revoke it", earlier)
 	}
