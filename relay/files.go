@@ -28,7 +28,7 @@ func (s *Server) buildFiles() {
 		Keeper: filestore.New(filestore.Config{
 			Store: s.Files, State: s.State, Tasks: s.tasks, Log: s.log, DoubtsClock: s.host.DoubtsClock,
 			FileBytes: s.limits.FileBytes, StoreBytes: max(s.limits.FileStoreBytes, 0), TTL: s.limits.FileTTL,
-			NoteUploaders: s.Authenticate != nil, Extends: s.Limits.FileTTL <= 0 && s.Files.Durable(),
+			NoteUploaders: s.Authenticate != nil, Extends: s.lasting.files,
 		}),
 		Uploads: pool(4), SlowUploads: pool(4), Downloads: pool(8), Requests: pool(16),
 		ReadAhead:      pool(2),

@@ -24,7 +24,7 @@ const (
 
 // An extension holds what the server needs to extend its Inbox.
 type extension struct {
-	letters, logs bool // they have the lasting default
+	letters, logs, files bool // they have the lasting default
 
 	mu   sync.Mutex // held during a pass
 	next time.Time  // when the next pass is due
@@ -36,6 +36,7 @@ func (s *Server) chooseLifetimes() {
 	s.host.SealedTTL = max(s.Limits.Dialects["brep"].InboxTTL, 0)
 	s.lasting.letters = isDurable && s.host.SealedTTL == 0
 	s.lasting.logs = isDurable && s.Limits.LogTTL <= 0
+	s.lasting.files = s.Files != nil && s.Files.Durable() && s.Limits.FileTTL <= 0
 	if s.lasting.letters {
 		s.host.SealedTTL = expiry.Lasting
 	}
@@ -63,6 +64,21 @@ func (s *Server) extendWhatIsDue(ctx context.Context, _ mirror.Reader) error {
 		return err
 	}
 	return nil
+}
+
+// startExtending does not wait for the first connection, as other periodic work does. Entries would expire meanwhile.
+func (s *Server) startExtending() {
+	if s.mistake != nil {
+		return
+	}
+	if _, ok := inbox.As[expiry.Extender](s.Inbox); ok {
+		s.tasks.Start(func() { s.extendAll() })
+		s.tasks.Repeat(extendFirst/4, func(time.Duration) { s.extendAll() })
+	}
+	if files := s.host.Files; files != nil && s.lasting.files {
+		s.tasks.Start(files.ExtendAll)
+		s.tasks.Repeat(extendInterval, func(time.Duration) { files.ExtendAll() })
+	}
 }
 
 // purge removes what has expired, but only after it has extended all that is to last.

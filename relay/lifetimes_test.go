@@ -61,3 +61,15 @@ func TestFailingExtension(t *testing.T) {
 		assert.EqualValues(t, 2, store.passes.Load(), "earlier nodes of a cluster may have written more")
 	})
 }
+
+func TestExtensionNeedsNoConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &extensibleStore{Store: inbox.NewMemory(nil)}
+		store.failsBeyond.Store(int64(inbox.Never))
+		s := &Server{Inbox: store, State: inbox.NewMemoryState(nil)}
+		defer s.Close()
+		require.NoError(t, s.Ready())
+		time.Sleep(25 * time.Hour)
+		assert.EqualValues(t, 2, store.passes.Load())
+	})
+}

@@ -158,7 +158,7 @@ type Server struct {
 	serverHandle // leads to host
 }
 
-// init builds the parts. It starts nothing, except that it joins the Cluster.
+// init builds the parts. It starts nothing, except that it joins the Cluster and extends what earlier releases have stored.
 func (s *Server) init() { s.initOnce.Do(s.build) }
 
 func (s *Server) build() {
@@ -218,6 +218,7 @@ func (s *Server) build() {
 	s.buildGuests()
 	s.backend = newBackend(s)
 	s.backend.node.start()
+	s.startExtending()
 }
 
 var errNoState = errors.New("relay: Server.Inbox or Server.Files is durable, but a restart would lose bans, cards and records; " +
@@ -257,7 +258,6 @@ func (s *Server) begin() error {
 			s.repeatSweep(guestSweepInterval, s.guests.sweep)
 		}
 		if s.Inbox != nil {
-			s.tasks.Start(func() { s.extendAll() })
 			s.tasks.Repeat(s.limits.PurgeInterval, func(time.Duration) { s.purge() })
 			s.watchFilling()
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)

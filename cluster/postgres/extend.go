@@ -26,7 +26,7 @@ const selectDue = `
 // releases go on purging.
 func (st store) Extend(ctx context.Context, letters, logs bool, before time.Time) error {
 	db, s := st.db, st.db.session()
-	for after := int64(math.MinInt64); ; {
+	for after, count := int64(math.MinInt64), 0; ; {
 		began := time.Now()
 		due, err := collect(ctx, s, &db.scans, scanEntryWithData, selectDue,
 			after, nanos(before), extendBatch, int(expiry.LetterRealm), expiry.TypeOffset+1)
@@ -47,7 +47,11 @@ func (st store) Extend(ctx context.Context, letters, logs bool, before time.Time
 				return err
 			}
 		}
+		count += len(edits)
 		if len(due) < extendBatch {
+			if count > 0 {
+				db.o.Logger.Info("extended the lifetimes of letters and logs to 100 years", "entries", count)
+			}
 			return nil
 		}
 		if !retry.Sleep(ctx, time.Since(began)) {

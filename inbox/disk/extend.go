@@ -39,15 +39,21 @@ func (s store) Extend(ctx context.Context, letters, logs bool, before time.Time)
 			return letters && expiry.IsBriefLetter(rec.To(), v.stored.time(), v.expires.time())
 		}
 	})
+	var count int
 	for batch := range slices.Chunk(due, extendBatch) {
 		began := time.Now()
-		if err := s.extendRecords(ctx, batch, until); err != nil {
+		n, err := s.extendRecords(ctx, batch, until)
+		if err != nil {
 			return err
 		}
+		count += n
 		clear(batch) // these records have been replaced, and must not stay in memory
 		if !retry.Sleep(ctx, time.Since(began)) {
 			return ctx.Err()
 		}
+	}
+	if count > 0 {
+		s.engine.log.Info("inbox store: extended the lifetimes of messages to 100 years", "dir", s.engine.dir, "messages", count)
 	}
 	return nil
 }
@@ -66,17 +72,19 @@ func (c *catalog) selectRecords(selects func(*record) bool) (selected []*record)
 	return selected
 }
 
-// extendRecords gives entries a later expiry, except for letters that are not sealed.
-func (db *DB) extendRecords(ctx context.Context, records []*record, until stamp) error {
+// extendRecords gives entries a later expiry, except for letters that are not sealed, and returns their number.
+func (db *DB) extendRecords(ctx context.Context, records []*record, until stamp) (count int, err error) {
 	values := make([][]byte, len(records))
 	for i, rec := range records {
-		var err error
 		// An entry that is gone or damaged needs no extension, and one that is being written is of this release.
 		if values[i], err = db.extendedValue(rec, until); err != nil && !isDamage(err) && !errors.Is(err, pebble.ErrNotFound) {
-			return err
+			return 0, err
+		}
+		if values[i] != nil {
+			count++
 		}
 	}
-	_, err := db.committer.run(ctx, func(g *group) {
+	_, err = db.committer.run(ctx, func(g *group) {
 		isFull := db.committer.hasPostponed() || db.space.diskFull(db.o.Reserve)
 		c := &db.catalog
 		c.mu.Lock()
@@ -95,9 +103,9 @@ func (db *DB) extendRecords(ctx context.Context, records []*record, until stamp)
 		}
 	})
 	if errors.Is(err, inbox.ErrStorageFull) { // the change is written when there is room
-		return nil
+		return count, nil
 	}
-	return err
+	return count, err
 }
 
 // extendedValue returns the value of an entry with a new expiry, or nil for a letter that is not sealed.

@@ -101,7 +101,8 @@ func TestExtendContinuesAfterCrash(t *testing.T) {
 		}
 		until := newStamp(time.Now().Add(expiry.Lasting))
 		all := db.catalog.selectRecords(func(*record) bool { return true })
-		require.NoError(t, db.extendRecords(ctx, all[:extendBatch], until))
+		_, err := db.extendRecords(ctx, all[:extendBatch], until)
+		require.NoError(t, err)
 		crashed = mem.CrashClone(vfs.CrashCloneCfg{})
 	})
 	runAt(t, crashed, 100*day, func(t *testing.T, db *DB) {

@@ -58,6 +58,7 @@ func (db *DB) extendLogs(ctx context.Context, before time.Time, until stamp) err
 		// These keys have the former times. An entry that lacks one is removed once those before it have expired.
 		_ = g.batch.DeleteRange([]byte{earlySpace}, []byte{earlySpace + 1}, nil)
 		db.engine.extension.Store(x)
+		db.engine.log.Info("inbox store: extended the lifetimes of logs to 100 years", "dir", db.engine.dir, "logs", len(c.logs.byID))
 		for _, l := range c.logs.byID {
 			c.setHead(l, x.head(l.logHead))
 		}

@@ -110,7 +110,6 @@ func (c *cleaner) pass() {
 	}
 	c.nextSweep = time.Now().Add(sweepEvery)
 	c.records.config.Tasks.Go(func() {
-		c.failed(c.extendAll())
 		c.failed(c.sweepBucket(linkBucket))
 		c.failed(c.sweepBucket(noteBucket))
 		c.failed(c.sweep())

@@ -56,33 +56,40 @@ func (t *table) uploadTime(ctx context.Context, id fileframe.ID, r record) (time
 	return uploaded, nil
 }
 
-// extendAll writes the records of the brief files again. Until it has, table.get extends those whose time has passed.
-func (c *cleaner) extendAll() error {
-	if !c.records.config.Extends {
-		return nil
+// ExtendAll writes the records of the brief files again. Until it has, table.get extends those whose time has passed.
+func (k *Keeper) ExtendAll() {
+	extended, err := k.records.extendAll(k.cleaner.ctx)
+	k.cleaner.failed(err)
+	if extended > 0 {
+		k.config.Log.Info("extended the lifetimes of stored files to 100 years", "files", extended)
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
-	defer cancel()
-	for item, err := range c.records.config.State.Range(ctx, recordBucket, "") {
-		if err != nil {
-			return err
-		}
-		if id, r, err := decodeItem(item); err == nil && c.records.mayBeBrief(r) { // counting reports a damaged one
-			if err := c.records.extend(ctx, id, r); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
-// extend writes the record of a file again if it is brief, and gives the file a note if it has none.
-func (t *table) extend(ctx context.Context, id fileframe.ID, stored record) error {
-	extended, err := t.extended(ctx, id, stored)
-	if err != nil || extended == stored {
-		return err
+func (t *table) extendAll(ctx context.Context) (count int, err error) {
+	for item, err := range t.config.State.Range(ctx, recordBucket, "") {
+		if err != nil {
+			return count, err
+		}
+		id, stored, err := decodeItem(item)
+		if err != nil { // counting reports it
+			continue
+		}
+		extended, err := t.extended(ctx, id, stored)
+		if err == nil && extended != stored {
+			if err = t.extend(ctx, id, stored, extended); err == nil {
+				count++
+			}
+		}
+		if err != nil {
+			return count, err
+		}
 	}
-	_, err = t.update(ctx, id, func(r *record) error {
+	return count, nil
+}
+
+// extend replaces the record of a file, and gives the file a note if it has none.
+func (t *table) extend(ctx context.Context, id fileframe.ID, stored, extended record) error {
+	_, err := t.update(ctx, id, func(r *record) error {
 		if *r != stored && *r != extended { // it has been erased meanwhile
 			return nil
 		}

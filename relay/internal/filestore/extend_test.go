@@ -89,6 +89,7 @@ func testExtension(t *testing.T, isFull bool) {
 	upload(t, k, id(chosen), 90*day, false)
 	upload(t, k, id(freshLink), 0, true)
 	readable := func(k *Keeper) (files []byte) {
+		k.ExtendAll()
 		k.Clean()
 		synctest.Wait()
 		for n := range byte(freshLink + 1) {
