@@ -234,7 +234,7 @@ func TestRestoredRelayHasAnOlderCard(t *testing.T) {
 }
 
 func TestJobPostsToAnUnusedGroup(t *testing.T) {
-	simulate(t, func(t *testing.T, ann, bob *user) {
+	simulateExpiring(t, func(t *testing.T, ann, bob *user) {
 		team := ann.makeTeam(bob)
 		key, err := os.ReadFile(bob.identity)
 		require.NoError(t, err)
@@ -255,7 +255,7 @@ func TestJobPostsToAnUnusedGroup(t *testing.T) {
 }
 
 func TestRejoinAfterARemovalWhileAway(t *testing.T) {
-	simulate(t, func(t *testing.T, ann, bob *user) {
+	simulateExpiring(t, func(t *testing.T, ann, bob *user) {
 		ann.makeTeam(bob)
 		ann.succeeds("group", "remove", "team", bob.address)
 		bob.relay.skip(10 * day)
@@ -268,7 +268,7 @@ func TestRejoinAfterARemovalWhileAway(t *testing.T) {
 }
 
 func TestMemberOfALargeGroupIsNoLongerListed(t *testing.T) {
-	simulate(t, func(t *testing.T, ann, bob *user) {
+	simulateExpiring(t, func(t *testing.T, ann, bob *user) {
 		team := ann.makeTeam()
 		for range 20 { // so many that a member gets only its own part of the key block
 			_, address := person(t)

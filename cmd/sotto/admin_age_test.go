@@ -32,7 +32,8 @@ func TestAdminErasesByAge(t *testing.T) {
 
 func testErasingByAge(t *testing.T, o operator, url string, hasFiles bool) {
 	_, bob := person(t)
-	require.Zero(t, sotto(t, "send", "--relay", url, "-m", "hello", bob).code)
+	sent := sotto(t, "send", "--relay", url, "-m", "hello", bob)
+	require.Zero(t, sent.code, sent.errOut)
 	member := connectFrames(t, url, testenv.Identity(t))
 	require.Zero(t, member.append(member.hostGroup(1), 100))
 	commands := [][]string{{"inbox", "purge"}, {"logs", "erase"}, {"records", "erase"}}

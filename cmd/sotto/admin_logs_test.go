@@ -141,10 +141,8 @@ func TestOperatorSeesAndErasesFullLogs(t *testing.T) {
 	c, quiet := connectFrames(t, r.url, hog), connectFrames(t, r.url, other)
 	require.Zero(t, quiet.append(quiet.hostGroup(1), 100))
 	feed := c.hostGroup(1)
-	for range 12 {
-		require.Zero(t, c.append(feed, 10_000))
+	for c.append(feed, 500) == 0 {
 	}
-	require.NotZero(t, c.append(feed, 10_000))
 	assert.Equal(t, "warn", logsCheck().Status)
 	for feed[17]++; c.append(feed, 1000) == 0; feed[17]++ {
 	}

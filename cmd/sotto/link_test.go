@@ -111,7 +111,7 @@ func TestLinkOfFile(t *testing.T) {
 func TestLinkLifetime(t *testing.T) {
 	simulateFiles(t, func(t *testing.T, ann, bob *user, _ func() int) {
 		path := fileWith(t, "")
-		assert.Contains(t, ann.succeeds("share", "--link", "--expire", "91d", path).errOut, "shortened")
+		assert.Contains(t, ann.succeeds("share", "--link", "--expire", "101y", path).errOut, "shortened")
 		brief, once := ann.link("--expire", "1m", path), ann.link("--once", path)
 		time.Sleep(2 * time.Minute)
 		assert.Contains(t, bob.fails("get", brief, "--yes").errOut, "the link expired on")

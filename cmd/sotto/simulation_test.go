@@ -46,6 +46,16 @@ func simulate(t *testing.T, test func(t *testing.T, ann, bob *user)) {
 
 // simulateWith is simulate at a relay with other limits.
 func simulateWith(t *testing.T, limits relay.DialectLimits, test func(t *testing.T, ann, bob *user)) {
+	simulateLimited(t, relay.Limits{Dialects: map[string]relay.DialectLimits{"brep": limits}}, test)
+}
+
+// simulateExpiring is simulate at a relay that keeps letters for a week, and logs for 90 days.
+func simulateExpiring(t *testing.T, test func(t *testing.T, ann, bob *user)) {
+	const day = 24 * time.Hour
+	simulateLimited(t, relay.Limits{LogTTL: 90 * day, Dialects: map[string]relay.DialectLimits{"brep": {InboxTTL: 7 * day}}}, test)
+}
+
+func simulateLimited(t *testing.T, limits relay.Limits, test func(t *testing.T, ann, bob *user)) {
 	home(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &simulatedRelay{
@@ -67,7 +77,7 @@ func simulateWith(t *testing.T, limits relay.DialectLimits, test func(t *testing
 // A simulatedRelay keeps its stores across restarts.
 type simulatedRelay struct {
 	id      *crypto.Identity
-	limits  relay.DialectLimits
+	limits  relay.Limits
 	inbox   inbox.Store
 	state   inbox.State
 	server  *relay.Server
@@ -76,7 +86,7 @@ type simulatedRelay struct {
 
 func (r *simulatedRelay) start() {
 	r.server = &relay.Server{Inbox: struct{ inbox.Store }{r.inbox}, State: r.state, Logger: slog.New(slog.DiscardHandler)}
-	r.server.Limits.Dialects = map[string]relay.DialectLimits{"brep": r.limits}
+	r.server.Limits = r.limits
 	r.handler.Store(ws.Handler(r.server.Speak(brep.Dialect{Identity: r.id, Durable: true, Logs: true}), nil))
 }
 

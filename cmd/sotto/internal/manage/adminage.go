@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/admin"
@@ -34,6 +35,7 @@ func (a *Admin) eraseByAge(
 		defer a.Console.Warnf("warning: %d files are left out, because their age is unknown", freed.UnknownFiles)
 	}
 	if a.DryRun {
+		a.Console.Warnf("counting what is from before %s", before.Format(time.RFC3339))
 		return a.print(struct {
 			WouldDelete int   `json:"would_delete"`
 			Bytes       int64 `json:"bytes"`

@@ -43,11 +43,14 @@ func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
 	return statusOK, "the logs of groups have room" + keptFor("entries", d.capabilities.Limits.LogSeconds), ""
 }
 
+const storeRemedy = "add disk space, raise --limit store-bytes or store-messages, " +
+	"or free room with sotto admin inbox purge all --before TIME"
+
 // describeFilling says what is nearly full, and what to do about it.
 func describeFilling(resources []logs.Resource) (text, advice string) {
 	var texts, remedies []string
 	for _, resource := range resources {
-		name, remedy := "the store", "add disk space, or raise --limit store-bytes or store-messages"
+		name, remedy := "the store", storeRemedy
 		switch resource {
 		case logs.LogRoom:
 			name, remedy = "the room for logs", "see sotto admin logs list, and add disk space or raise --limit store-bytes"

@@ -188,7 +188,7 @@ func (d *doctor) checkReady(ctx context.Context) (status, text, advice string) {
 	switch resp.StatusCode {
 	case http.StatusOK:
 		if strings.Contains(answer, "full") {
-			return statusWarn, "the relay says " + answer, "nobody can be written to who is not connected: make room on the relay's disk"
+			return statusWarn, "the relay says " + answer, storeRemedy
 		}
 		return statusOK, "the relay says " + answer, ""
 	case http.StatusServiceUnavailable:

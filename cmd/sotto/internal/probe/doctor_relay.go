@@ -115,6 +115,8 @@ func (d *doctor) checkInbox(ctx context.Context) (status, text, advice string) {
 	switch {
 	case err != nil:
 		return fail("the receipt for a message to somebody who is away", err)
+	case receipt.Status == frame.ReceiptRefused && receipt.Code == frame.CodeStorageFull:
+		return statusFail, "the store is full, so new letters are refused", storeRemedy
 	case receipt.Status == frame.ReceiptRefused:
 		return statusWarn, "the relay keeps nothing for those who are away: " + receipt.Reason, "give it an inbox, unless that is meant"
 	}

@@ -100,7 +100,7 @@ func (s *Service) loadIdentity(ctx context.Context) (*crypto.Identity, error) {
 			"the store cannot be read either: %w", s.Identity, err))
 	case hasData:
 		return nil, fmt.Errorf("the store in %s has data, but its identity file %s is missing, "+
-			"and clients would refuse a new key; restore the file from a backup, or name it with --identity FILE; "+
+			"and clients would refuse a new key; restore the file from a backup, or name both with --data DIR --identity FILE; "+
 			"if it is lost, create a new one there with sotto id --identity FILE", s.Data, s.Identity)
 	}
 	id, err = crypto.LoadOrCreateIdentity(s.Identity)

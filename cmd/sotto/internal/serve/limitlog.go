@@ -36,7 +36,8 @@ func (k limitKey) describe() (name, remedy string) {
 	case "PublicFileRequests":
 		return "public-file-requests", "outsiders wait for their turn to download; behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
-		return "storage-full", "raise --limit store-bytes; on a disk, also check --limit store-messages and the free disk space"
+		return "storage-full", "raise --limit store-bytes; on a disk, also check --limit store-messages and the free disk space; " +
+			"or free room with sotto admin inbox purge all --before TIME"
 	}
 	var names []string
 	for field := range strings.SplitSeq(k.limit, ",") {
