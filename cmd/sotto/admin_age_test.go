@@ -31,8 +31,9 @@ func TestAdminErasesByAge(t *testing.T) {
 }
 
 func testErasingByAge(t *testing.T, o operator, url string, hasFiles bool) {
+	ann, _ := person(t)
 	_, bob := person(t)
-	sent := sotto(t, "send", "--relay", url, "-m", "hello", bob)
+	sent := sotto(t, "send", "--identity", ann, "--relay", url, "-m", "hello", bob)
 	require.Zero(t, sent.code, sent.errOut)
 	member := connectFrames(t, url, testenv.Identity(t))
 	require.Zero(t, member.append(member.hostGroup(1), 100))
