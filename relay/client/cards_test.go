@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -239,8 +240,11 @@ func TestEvilRelay(t *testing.T) {
 		"withheld":           {func(*testing.T) func([]byte) []byte { return always(nil) }, ErrCardWithheld, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, r *rig) {
-				b := r.client(bob, nil)
+			synctest.Test(t, func(t *testing.T) {
+				// The first letter has to expire, or Bob's notice about it would bring Alice his card.
+				r := newRig(t)
+				r.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxTTL: 7 * day}}
+				b := r.start().client(bob, nil)
 				synctest.Wait()
 				real, _ := b.cards.keys.Current()
 				answer := func() func([]byte) []byte {
@@ -339,8 +343,9 @@ func TestCardWithheldWhileValid(t *testing.T) {
 		require.Equal(t, []byte{2}, p.sent())
 
 		b = r.client(bob, nil)
-		require.Equal(t, "in its last moment", next(t, b).Text())
-		require.Equal(t, "as to somebody new", next(t, b).Text())
+		for _, want := range []string{"seen", "no need to ask", "asked", "not asked again", "in its last moment", "as to somebody new"} {
+			require.Equal(t, want, next(t, b).Text())
+		}
 	})
 }
 

@@ -71,6 +71,7 @@ func (m *machine) bootAt(t *testing.T, offset time.Duration, f func(*boot)) {
 		n, err := node.New(node.Config{
 			Identity: identity, Store: wrapped{withInbox{db, inbox.Wrap(db.Inbox(), encryption(t))}},
 			Access: everybody{}, Guests: true, Push: pusher, Logger: quiet,
+			Limits: relay.Limits{LogTTL: year / 4, FileTTL: year / 4, Dialects: map[string]relay.DialectLimits{"brep": {InboxTTL: year / 52}}},
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = n.Close() })

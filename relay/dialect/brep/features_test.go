@@ -39,7 +39,7 @@ func TestUnavailableFeaturesNameTheRemedy(t *testing.T) {
 		{feature: "file-links", remedy: "--file-links", set: withFiles},
 		{feature: "push", remedy: "node.Config.Push", request: `{"t":"put_push"}`},
 		{feature: "mesh", remedy: "node.Config.Mesh", request: `{"t":"attach"}`},
-		{feature: "durable", remedy: "--data"},
+		{feature: "durable", remedy: "--memory"},
 	} {
 		bubble(t, c.set, func(t *testing.T, r *rig) {
 			p := r.logPeer(groupMember)

@@ -109,11 +109,11 @@ func (k *keeper) groupStart(old *storedRoster, isRepair bool) time.Time {
 	return time.Now()
 }
 
-// storedStart returns the groupStart of a stored roster. If the store has extended that, its expiry tells when, and
-// so whether entries may have expired before.
+// storedStart returns the groupStart of a stored roster. If the store has extended that, its expiry tells how old the group
+// was then, and so whether entries may have expired. By the margin of rosterExpiry, any other seems to have been far older.
 func (k *keeper) storedStart(roster *inbox.Entry) time.Time {
-	extended := roster.Expires.Add(-expiry.Lasting)
-	if k.needsRenewal(roster.Expires) && extended.Sub(roster.Stored) >= expiry.BriefLogs {
+	age := roster.Expires.Add(-expiry.Lasting).Sub(roster.Stored)
+	if k.needsRenewal(roster.Expires) && age >= expiry.BriefLogs && age < expiry.Lasting/5 {
 		return longAgo
 	}
 	return roster.Stored
