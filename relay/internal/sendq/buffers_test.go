@@ -2,6 +2,7 @@ package sendq
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,7 +42,7 @@ func TestPooledMessagesStayIntact(t *testing.T) {
 				unacked = append(unacked[:k], unacked[k+1:]...)
 			}
 		}
-		assert.Equal(t, append(unacked, unwritten...), textsOf(f.Halt()))
+		assert.Equal(t, slices.Concat(unacked, unwritten), textsOf(f.Halt()))
 	})
 }
 
