@@ -397,3 +397,19 @@ func TestSyncFails(t *testing.T) {
 		})
 	}
 }
+
+func TestLogSaysOnlyWithRoomThatTheStoreIsNoLongerFull(t *testing.T) {
+	var log strings.Builder
+	db := reopen(t, &Options{FS: vfs.NewMem(), MaxBytes: 10_000, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	defer db.Close()
+	large := putTo(db, bob, strings.Repeat("x", 9000), inbox.Quota{})
+	require.NoError(t, large.Err)
+	require.ErrorIs(t, putTo(db, bob, strings.Repeat("x", 2000), inbox.Quota{}).Err, inbox.ErrStorageFull)
+	require.NoError(t, putTo(db, bob, "small", inbox.Quota{}).Err)
+	assert.NotContains(t, log.String(), "no longer full")
+
+	_, err := db.Inbox().Delete(ctx, bob, large.Seq)
+	require.NoError(t, err)
+	require.NoError(t, putTo(db, bob, "small", inbox.Quota{}).Err)
+	assert.Contains(t, log.String(), "no longer full")
+}

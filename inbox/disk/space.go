@@ -82,12 +82,13 @@ func (s *spaceManager) admit(g growth) bool {
 		return false
 	}
 	if !s.diskFull(s.o.Reserve) {
-		if s.overdraft = 0; s.warned && !g.rotates && !g.replaces {
+		used, _ := s.fillWith(0, s.free)
+		isCrowded := used >= 0.8 // a small message may fit where larger ones are still refused
+		s.crowded.Store(isCrowded)
+		if s.overdraft = 0; s.warned && !isCrowded {
 			s.warned = false
 			s.engine.log.Info("inbox store: no longer full, new messages are accepted", "dir", s.engine.dir)
 		}
-		used, _ := s.fillWith(0, s.free)
-		s.crowded.Store(used >= 0.8)
 		return true
 	}
 	s.crowded.Store(true)

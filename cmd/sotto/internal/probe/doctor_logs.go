@@ -44,7 +44,7 @@ func (d *doctor) checkLogs(ctx context.Context) (status, text, advice string) {
 }
 
 const storeRemedy = "add disk space, raise --limit store-bytes or store-messages, " +
-	"or free room with sotto admin inbox purge all --before TIME"
+	"or erase old unread letters; try sotto admin inbox purge all --before TIME --dry-run"
 
 // describeFilling says what is nearly full, and what to do about it.
 func describeFilling(resources []logs.Resource) (text, advice string) {

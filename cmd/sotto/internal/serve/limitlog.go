@@ -37,7 +37,7 @@ func (k limitKey) describe() (name, remedy string) {
 		return "public-file-requests", "outsiders wait for their turn to download; behind a reverse proxy, set --trusted-proxy"
 	case "Inbox":
 		return "storage-full", "raise --limit store-bytes; on a disk, also check --limit store-messages and the free disk space; " +
-			"or free room with sotto admin inbox purge all --before TIME"
+			"or erase old unread letters; try sotto admin inbox purge all --before TIME --dry-run"
 	}
 	var names []string
 	for field := range strings.SplitSeq(k.limit, ",") {
