@@ -98,8 +98,8 @@ func Clear() SendOption {
 	return func(o *sendOptions) { o.frameType = frame.TypeData }
 }
 
-// Ephemeral tells the relay never to store the message. If the recipient is offline, it is
-// refused with frame.CodeNotHere.
+// Ephemeral tells the relay never to store the message. If the recipient is offline, or still
+// reading what has waited for its login, it is refused with frame.CodeNotHere. It may overtake stored letters.
 func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true } }
 
 // Quiet tells the relay not to send a push notification for the message. The mark is part of its ID.

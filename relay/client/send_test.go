@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
@@ -435,4 +436,23 @@ func TestRelayPayloadLimit(t *testing.T) {
 			require.Empty(t, a.Pending())
 		})
 	}
+}
+
+// A slowDisk takes a second for each put.
+type slowDisk struct{ inbox.Store }
+
+func (s slowDisk) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, done func(inbox.Result)) {
+	s.Store.Put(ctx, e, q, func(r inbox.Result) { time.AfterFunc(time.Second, func() { done(r) }) })
+}
+
+func TestEphemeralLetterReachesARecipientWhoseOtherMailIsBeingStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, bob := newRig(t), testenv.NumberedIdentity(2)
+		r.store = slowDisk{r.store}
+		b, a, carol := r.start().client(bob, nil), r.client(testenv.NumberedIdentity(1), nil), r.client(testenv.NumberedIdentity(3), nil)
+		send(t, carol, bob, "stored", NoWait())
+		time.Sleep(time.Millisecond)
+		send(t, a, bob, "typing", Ephemeral())
+		require.ElementsMatch(t, []string{"typing", "stored"}, []string{next(t, b).Text(), next(t, b).Text()})
+	})
 }

@@ -22,6 +22,7 @@ type flow struct {
 	rescan     bool   // the inbox must be read from its start again
 	leftovers  bool   // see leftovers.go
 	unread     bool   // an entry may have been stored since the inbox was last read; see Router.Wake
+	caughtUp   bool   // the consuming session has been live
 	cursor     uint64 // where the next reader of a shared inbox continues
 	generation uint64 // increases whenever the consuming session changes
 	inFlight   int    // puts and forwarded messages that have not ended
@@ -40,7 +41,7 @@ func (f *flow) divert() {
 // starts with a backlog.
 func (f *flow) newGeneration(hasInbox bool) {
 	f.generation++
-	f.cursor = 0
+	f.cursor, f.caughtUp = 0, false
 	if hasInbox {
 		f.phase = backlog
 	}
@@ -65,6 +66,6 @@ func (f *flow) catchUp(next uint64) bool {
 	if f.inFlight > 0 || f.unread || f.lastSeq >= next {
 		return false
 	}
-	f.phase = live
+	f.phase, f.caughtUp = live, true
 	return true
 }

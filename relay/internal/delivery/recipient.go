@@ -55,6 +55,12 @@ func (rc *recipient) sessions() (consumer *Session, others []*Session) {
 // isLive reports whether messages go straight to a session. The caller holds mu.
 func (rc *recipient) isLive() bool { return rc.consumer != nil && rc.flow.phase == live }
 
+// takesNow reports whether e may go straight to a session. An ephemeral message cannot wait in the inbox, through which other
+// senders' letters may pass all the time, so it overtakes those once the session has read what waited for it. The caller holds mu.
+func (rc *recipient) takesNow(e *envelope) bool {
+	return rc.isLive() || e.Ephemeral && rc.consumer != nil && rc.flow.caughtUp
+}
+
 // An offerResult says whether the consuming session took a message, or why not.
 type offerResult uint8
 
@@ -76,7 +82,7 @@ func (rc *recipient) offer(e *envelope) offerResult {
 		rc.mu.Lock()
 	}
 	e.offered = true
-	if !rc.isLive() || e.After.Failed() { // under the lock, since that failure may be what has ended the backlog
+	if !rc.takesNow(e) || e.After.Failed() { // under the lock, since that failure may be what has ended the backlog
 		rc.mu.Unlock()
 		return unavailable
 	}
