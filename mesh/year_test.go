@@ -15,19 +15,10 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
-	"github.com/sotto-relay/sotto/relay"
 	relayclient "github.com/sotto-relay/sotto/relay/client"
 )
 
 const year = 365 * 24 * time.Hour
-
-// startKeeping starts a relay that keeps letters for a century.
-func (w *world) startKeeping(name string) *node {
-	n := &node{w: w, name: name, id: relayID(w.t, name), store: inbox.NewMemory(nil), state: inbox.NewMemoryState(nil)}
-	n.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxTTL: 100 * year}}
-	n.run("")
-	return n
-}
 
 // pause stops a relay for a time, which would otherwise take a tick for each second.
 func (n *node) pause(d time.Duration) {
@@ -41,7 +32,7 @@ func TestLetterThatHasWaitedForAYearOpensAtAnotherRelay(t *testing.T) {
 	for name, dials := range map[string]string{"the holder accepts": "a", "the holder dials": ""} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
-				a, bob := w.startKeeping("a"), testenv.NumberedIdentity(2)
+				a, bob := w.start("a", ""), testenv.NumberedIdentity(2)
 				require.NoError(t, a.user(bob).Close()) // it has published its card
 				ann, sent := a.user(testenv.NumberedIdentity(1)), time.Now()
 				_, err := ann.Send(t.Context(), bob.Public(), relayclient.Text("hello"))
@@ -76,7 +67,7 @@ func TestLetterThatHasWaitedForAYearOpensAtAnotherRelay(t *testing.T) {
 // A relay of 0536fc56 would give a letter a new time, and takes WAITED for a frame of an unknown type.
 func TestOldMailDoesNotMoveToARelayThatForgetsItsTime(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		a, bob := w.startKeeping("a"), testenv.NumberedIdentity(2)
+		a, bob := w.start("a", ""), testenv.NumberedIdentity(2)
 		a.attach(testenv.NumberedIdentity(1)).sealed(bob, "old")
 		time.Sleep(time.Minute)
 		a.pause(2 * 24 * time.Hour)
@@ -136,5 +127,23 @@ func TestTimeOfMovedMailAppliesToOneEntryAndIsNotInTheFuture(t *testing.T) {
 			assert.WithinDuration(t, want, stored[i].Stored, time.Second)
 			assert.True(t, stored[i].Expires.After(now))
 		}
+	})
+}
+
+func TestMailFromTheMeshLasts(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, key := w.start("a", ""), testenv.NumberedIdentity(2).Public()
+		a.attach(testenv.NumberedIdentity(2)) // it acknowledges nothing
+		settle()
+		r := a.rogue(testenv.NumberedIdentity(152))
+		r.say(frame.TypeMail, key[:])
+		r.gets(frame.TypeFetch)
+		letter := frame.Brep{Type: frame.TypeSealed, ID: [16]byte{1}, Sender: crypto.PublicKey{1}, Payload: key[:]}
+		r.say(frame.TypeEntry, (&linkframe.Entry{Frame: letter.Append(nil)}).Append(nil))
+		r.gets(frame.TypeDone)
+		messages, err := a.store.(inbox.Inspector).Messages(t.Context(), locate.AddressOf(key))
+		require.NoError(t, err)
+		require.Len(t, messages, 1)
+		assert.Equal(t, 100*year, messages[0].Expires.Sub(messages[0].Stored))
 	})
 }

@@ -57,7 +57,7 @@ func TestLetterThatHasWaitedForAYearOpensAndIsHandledOnce(t *testing.T) {
 			bubble(t, func(t *testing.T, plain *rig) {
 				r := yearRig{plain, device}
 				r.dialect.Durable, r.state = true, inbox.NewMemoryState(nil)
-				r.limit(relay.DialectLimits{InboxTTL: 100 * year})
+				r.limit(relay.DialectLimits{})
 				r.visit(yearsRecipient, device)
 				test(t, r)
 				require.Zero(t, r.inboxLen(yearsRecipient))

@@ -117,7 +117,6 @@ func TestReleasedStoreKeepsLifetimesThatAreSet(t *testing.T) {
 func TestExtendedChatSaysWhetherEntriesMayHaveExpired(t *testing.T) {
 	testenv.Long(t)
 	for age, want := range map[time.Duration]bool{80 * day: false, 100 * day: true} {
-		unpackWithTimes(t, ".")
 		check := func(t *testing.T, r *rig) {
 			for e, err := range must(history.Open(t.Context(), hostedGroup(r), "chat", nil)).Read(t.Context(), history.Cursor{}) {
 				require.NoError(t, err)
@@ -125,8 +124,11 @@ func TestExtendedChatSaysWhetherEntriesMayHaveExpired(t *testing.T) {
 				break
 			}
 		}
-		runOnDisk(t, age, relay.Limits{}, check)
-		runOnDisk(t, 445*day, relay.Limits{}, check) // the roster has been renewed
+		t.Run(age.String(), func(t *testing.T) {
+			unpackWithTimes(t, ".")
+			runOnDisk(t, age, relay.Limits{}, check)
+			runOnDisk(t, 445*day, relay.Limits{}, check) // the roster has been renewed
+		})
 	}
 }
 

@@ -30,7 +30,7 @@ async function setUp(t: TestContext, relayCount = 1) {
   const url = (n: number) => `ws://127.0.0.1:${ports[n]}/`;
   const relays = await Promise.all(ports.map((port, n) => {
     const mesh = ['--mesh', 'open', '--mesh-private-addresses', '--advertise', url(n), '--peer', url(1 - n)];
-    const args = ['--data', scratch(), '--log-level', 'error', '--limit', 'brep-inbox-ttl=100y'];
+    const args = ['--data', scratch(), '--log-level', 'error'];
     return startRelay(relayCount === 1 ? args : [...args, ...mesh], port, program);
   }));
   const realNow = Date.now;
