@@ -3,10 +3,12 @@
 import assert from 'node:assert/strict';
 import nodeCrypto from 'node:crypto';
 import { test, type TestContext } from 'node:test';
-import { type Bytes, hex } from '../src/util/bytes.js';
+import { type Bytes, concat, hex, sha256 } from '../src/util/bytes.js';
 import * as exchanger from '../src/crypto/exchanger.js';
 import * as kem from '../src/crypto/mlkem.js';
-import { portable, symmetric } from '../src/crypto/symmetric.js';
+import { symmetric } from '../src/crypto/symmetric.js';
+import * as native from '../src/node/primitives.js';
+import * as portable from '../src/util/primitives.js';
 import { Recent } from '../src/util/recent.js';
 import { seeded } from './seeded.js';
 import { compareXWing } from './xwingchecks.js';
@@ -33,8 +35,44 @@ test("Node's X25519 agrees with WebCrypto's", async (t) => {
   assert.equal(hex(await peer.exchange(inNode.public)), hex(await inWebCrypto.exchange(peer.public)));
 });
 
+test('Node.js gets its own primitives, which have the names and types of the portable ones', () => {
+  assert.deepEqual(Object.keys(native satisfies typeof portable), Object.keys(portable));
+  assert.equal(sha256, native.sha256);
+  assert.equal(symmetric.encrypt, native.encrypt);
+});
+
+test("Node's base64 and SHA-256 agree with the portable ones, also on a part of a buffer", async (t) => {
+  const bytes = seededBytes(t);
+  for (const size of [0, 1, 2, 3, 64, 20_000]) {
+    const b = bytes(size + 2).subarray(1, -1);
+    const [text, digest] = [portable.base64(b), await portable.sha256(b)];
+    for (const variant of [native, portable]) {
+      assert.equal(variant.base64(b), text);
+      assert.deepEqual(variant.fromBase64(text), b);
+      assert.equal(variant.fromBase64(text)!.buffer.byteLength, size, 'it shares no buffer');
+      assert.deepEqual([await variant.sha256(b), variant.sha256Sync(b)], [digest, digest]);
+      const hash = variant.createSHA256();
+      hash.update(b.subarray(0, 1));
+      hash.update(b.subarray(1));
+      assert.deepEqual(concat(hash.digest()), digest);
+    }
+  }
+});
+
+test('both variants accept only canonical base64', (t) => {
+  const invalid = ['QQ', 'QQ=', 'QR==', 'QQ==\n', ' QQ==', 'QQ==QQ==', '-_-_', '=', 'QUJ\u0143', null, 1234, ['QQ==']];
+  for (const text of invalid as string[]) {
+    assert.deepEqual([native.fromBase64(text), portable.fromBase64(text)], [undefined, undefined], text);
+  }
+  const below = seeded(t);
+  const alphabet = 'AQgw9+/-_= \n\u0141';
+  for (let i = 0; i < 5000; i++) {
+    const text = Array.from({ length: below(9) }, () => alphabet[below(alphabet.length)]).join('');
+    assert.deepEqual(native.fromBase64(text), portable.fromBase64(text), text);
+  }
+});
+
 test("Node's HMAC and AES-GCM agree with the portable ones, and both reject altered or truncated ciphertexts", async (t) => {
-  assert.notEqual(symmetric, portable);
   const bytes = seededBytes(t);
   for (const size of [0, 1, 16, 1000]) {
     const [key, nonce, text] = [bytes(32), bytes(12), bytes(size)];

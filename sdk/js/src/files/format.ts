@@ -1,7 +1,7 @@
 // The sizes, the header and the cryptography of a stored file (spec files.md, "Format").
 
-import { sha256 as sha256Now } from '@noble/hashes/sha2.js';
-import { type Bytes, concat, own, sha256, u16, u64, utf8, view } from '../util/bytes.js';
+import { sha256Sync } from '#primitives';
+import { type Bytes, concat, sha256, u16, u64, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
 
 export const headerSize = 1024;
@@ -47,11 +47,11 @@ export function decodeHeader(b: Bytes): { name: string; type: string } {
   return { name: text(2, n), type: text(3 + n, b[2 + n]!) };
 }
 
-export const idOf = (token: Bytes): Bytes => sha256Now(concat(utf8('sotto file id v1\0'), token)).slice(0, 16);
+export const idOf = (token: Bytes): Bytes => sha256Sync(concat(utf8('sotto file id v1\0'), token)).slice(0, 16);
 
-export const initialHash = (): Bytes => own(sha256Now(utf8('sotto file hash v1\0')));
+export const initialHash = (): Bytes => sha256Sync(utf8('sotto file hash v1\0'));
 
-export const extendHash = (hash: Bytes, chunk: Chunk): Bytes => own(sha256Now(concat(hash, chunk.digest)));
+export const extendHash = (hash: Bytes, chunk: Chunk): Bytes => sha256Sync(concat(hash, chunk.digest));
 
 /** A chunk that has been sealed or opened, with the hash of its plaintext. */
 export interface Chunk {

@@ -1,6 +1,6 @@
 // The formats of invitation links and their letters (spec invitations.md).
 
-import { sha256 } from '@noble/hashes/sha2.js';
+import { sha256Sync } from '#primitives';
 import { base64url, type Bytes, concat, fromHex, fromUTF8, hex, random, u32, utf8, view } from '../util/bytes.js';
 import { aString, check } from '../util/check.js';
 import type { Content } from '../crypto/content.js';
@@ -45,7 +45,7 @@ export type LinkLetter = { group: string } & (
 
 export const isRelayURL = (url: string): boolean => url.length <= 255 && /^((wss?|tcp|tls):\/\/[!-~]+)?$/.test(url);
 
-export const linkID = (secret: Bytes): string => hex(sha256(concat(utf8('sotto invitation v1\x00'), secret)).subarray(0, 8));
+export const linkID = (secret: Bytes): string => hex(sha256Sync(concat(utf8('sotto invitation v1\x00'), secret)).subarray(0, 8));
 
 const groupAt = (b: Bytes, at: number): string => formatGroupName({ owner: hex(b.subarray(at, at + 32)), id: hex(b.subarray(at + 32, at + 48)) });
 
@@ -64,7 +64,7 @@ export function encodeTerms(t: Terms): Bytes {
 /** Returns the text of a link. */
 export function encodeLink(t: Terms, page = demoPage(t.relay)): string {
   const b = encodeTerms(t);
-  return (page && `${page}#join=`) + base64url(concat(b, sha256(b).subarray(0, 4)));
+  return (page && `${page}#join=`) + base64url(concat(b, sha256Sync(b).subarray(0, 4)));
 }
 
 const damaged = (): SottoError => malformed('the invitation link is incomplete or damaged; copy the whole link, or ask for a new one');

@@ -1,6 +1,6 @@
 // Keeps the passes at a private relay in step with this identity's links (spec guests.md, "The maker").
 
-import { sha256 } from '@noble/hashes/sha2.js';
+import { sha256Sync } from '#primitives';
 import { base64url, concat, hex, utf8 } from '../util/bytes.js';
 import { aString, check } from '../util/check.js';
 import type { Client } from '../client.js';
@@ -19,12 +19,12 @@ const maxPasses = 256;
 type PassState = 'open' | 'ended' | 'used-up' | 'revoked';
 
 function passFor({ relayKey, secret }: Pick<Terms, 'relayKey' | 'secret'>): string {
-  return `sotto-pass.${base64url(sha256(concat(utf8('sotto pass v1\x00'), keyBytes(relayKey), secret)))}`;
+  return `sotto-pass.${base64url(sha256Sync(concat(utf8('sotto pass v1\x00'), keyBytes(relayKey), secret)))}`;
 }
 
 /** Returns the name under which a link's pass is registered. */
 export function passID(terms: Pick<Terms, 'relayKey' | 'secret'>): string {
-  return hex(sha256(utf8(`sotto pass id v1\x00${passFor(terms)}`)).subarray(0, 16));
+  return hex(sha256Sync(utf8(`sotto pass id v1\x00${passFor(terms)}`)).subarray(0, 16));
 }
 
 /**

@@ -1,3 +1,3 @@
-// The entry point for what needs Node.js. No other entry point may import this directory.
+// The entry point for what needs Node.js. The others reach this directory only through '#primitives'.
 
 export { FileStorage } from './filestorage.js';

@@ -1,7 +1,7 @@
 // Files of any size that come in. Nothing is asked for, and nothing written, before the
 // application has accepted the name and the size.
 
-import { sha256 } from '@noble/hashes/sha2.js';
+import { createSHA256, type Hash } from '#primitives';
 import { type Bytes, hex } from '../util/bytes.js';
 import {
   areOfDifferentRuns, encodeControl, type FileControl, type FileHeader, type FilePart, Layout,
@@ -94,7 +94,7 @@ interface Incoming {
   began?: Promise<void>; // writing part 0, once it was accepted
   touched: number; // when it made progress, ms since 1970
   lost: number; // what was next when it was last found missing
-  hash?: { update(b: Uint8Array): unknown; digest(): Uint8Array }; // once it was accepted
+  hash?: Hash; // once it was accepted
   writer?: WritableStreamDefaultWriter<Uint8Array>;
   spool?: Spool; // if the application wants a Blob
   told: number; // what the sender was told last
@@ -218,7 +218,7 @@ export class FileReceiver {
         t.spool = await Spool.open(t.offer.size);
         decision = t.spool.stream;
       }
-      t.hash = sha256.create();
+      t.hash = createSHA256();
     } catch (err) {
       if (t.cancelled) return;
       const error = new SottoError('cancelled', `the file was refused for now, because acceptFile failed: ${asError(err).message}`);

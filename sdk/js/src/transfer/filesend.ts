@@ -1,6 +1,6 @@
 // Files of any size, on their way out (spec native.md, "Files").
 
-import { sha256 } from '@noble/hashes/sha2.js';
+import { createSHA256 } from '#primitives';
 import { anySignal, untilAborted } from '../util/abort.js';
 import { type Bytes, concat, hex, random } from '../util/bytes.js';
 import { encodeControl, type FileControl, runMarker } from '../crypto/filepart.js';
@@ -81,7 +81,7 @@ export class FileSender {
 
 /** Computes the SHA-256 of a file piece by piece, which WebCrypto does not. */
 async function sha256Of(file: Blob, signal: AbortSignal): Promise<string> {
-  const hash = sha256.create();
+  const hash = createSHA256();
   for (let at = 0; at < file.size; at += 1 << 20) {
     signal.throwIfAborted();
     hash.update(await read(file, at, at + (1 << 20)));

@@ -1,5 +1,9 @@
 // Byte arrays: the few things that the platform leaves out.
 
+import { base64, fromBase64 } from '#primitives';
+
+export { base64, fromBase64, sha256 } from '#primitives';
+
 /** Bytes that stand on a buffer of their own kind, as WebCrypto takes them. */
 export type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -69,25 +73,6 @@ export function fromHex(s: string, size: number): Bytes | undefined {
   return Uint8Array.from({ length: size }, (_, i) => parseInt(s.slice(2 * i, 2 * i + 2), 16));
 }
 
-/** Returns standard base64, with padding. */
-export function base64(b: Uint8Array): string {
-  let s = '';
-  for (let i = 0; i < b.length; i += 0x2000) s += String.fromCharCode(...b.subarray(i, i + 0x2000));
-  return btoa(s);
-}
-
-/** Returns the bytes of canonical standard base64; undefined for all else. */
-export function fromBase64(s: string): Bytes | undefined {
-  let text: string;
-  try {
-    text = atob(s);
-  } catch {
-    return undefined;
-  }
-  const b = Uint8Array.from(text, (c) => c.charCodeAt(0));
-  return base64(b) === s ? b : undefined;
-}
-
 /** Returns base64url, without padding. */
 export function base64url(b: Uint8Array): string {
   return base64(b).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
@@ -120,9 +105,4 @@ export function u64(n: bigint): Bytes {
 /** Reads the big-endian integers in b. */
 export function view(b: Uint8Array): DataView {
   return new DataView(b.buffer, b.byteOffset, b.byteLength);
-}
-
-/** Returns the SHA-256 of b. */
-export async function sha256(b: Uint8Array): Promise<Bytes> {
-  return new Uint8Array(await crypto.subtle.digest('SHA-256', own(b)));
 }

@@ -1,7 +1,7 @@
 // Finds the link to a stored file, or an invitation link, in pasted text (spec links.md). Go's internal/pasted does the
 // same, and both are tested with its testdata/cases.json.
 
-import { sha256 } from '@noble/hashes/sha2.js';
+import { sha256Sync } from '#primitives';
 import { base64url, type Bytes, concat, equal, fromBase64url, u32 } from './bytes.js';
 import { malformed, severalLinks } from '../errors.js';
 import { unwrapURLs } from './unwrap.js';
@@ -29,7 +29,7 @@ export function crc32(b: Bytes): number {
   return ~crc >>> 0;
 }
 
-const checksum = (kind: LinkKind, b: Bytes): Bytes => (kind === 'file' ? u32(crc32(b)) : sha256(b).slice(0, 4));
+const checksum = (kind: LinkKind, b: Bytes): Bytes => (kind === 'file' ? u32(crc32(b)) : sha256Sync(b).slice(0, 4));
 
 /** A place where a value may begin. */
 interface Candidate {
