@@ -115,6 +115,7 @@ func (s *session) run(ctx context.Context, started func()) error {
 		wg.Go(func() { s.followRole(ctx) })
 	}
 	err := s.read(ctx)
+	s.out.Disconnect()
 	cancel()
 	wg.Wait()
 	s.subs.Disconnect()

@@ -13,7 +13,7 @@ const maxHeldAboutGroups = 64
 
 var errDuplicate = errors.New("client: a message with this ID is already pending")
 
-// Enqueue waits for room, adds a message, and waits until it is in the journal if it belongs there.
+// Enqueue waits for room, adds a message, and waits until it is in the journal if it has to be there before it is sent.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 	m.outcome = newOutcome()
 	isRecorded := m.ready // by EnqueueBatch
@@ -23,9 +23,9 @@ func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 		err = o.waitToAdd(ctx, &a)
 	}
 	if err != nil || !a.isAdded {
-		return err
+		return o.awaitWriteIfClosed(ctx, a.joins, err)
 	}
-	if m.number != 0 && !isRecorded {
+	if m.number != 0 && !isRecorded && m.late == nil {
 		err = o.record(ctx, m)
 		o.recorded(m, err)
 	}
@@ -151,7 +151,8 @@ func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 	return fits
 }
 
-// admit appends a new message. If that belongs in the journal, it gets a number and is held back until it is recorded.
+// admit appends a new message. If that belongs in the journal, it gets a number. It is then held back until it is recorded,
+// unless it may be sent first.
 func (o *Outbox) admit(m *Message) {
 	if o.belongsInJournal(m) && !m.ready {
 		m.number = o.journal.Next()
@@ -159,6 +160,9 @@ func (o *Outbox) admit(m *Message) {
 		m.ready = true
 	}
 	o.append(m)
+	if !m.ready && o.maySendFirst(m) {
+		o.postponeWrite(m)
+	}
 }
 
 func (o *Outbox) append(m *Message) {

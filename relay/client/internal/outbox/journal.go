@@ -104,6 +104,8 @@ func (o *Outbox) abandon(messages []*Message) {
 func (o *Outbox) erase(m *Message) {
 	switch {
 	case m.number == 0:
+	case m.isUnwritten():
+		m.dropWrite()
 	case m.mayRepeat():
 		o.journal.EraseSoon(m.number)
 	default:
@@ -114,12 +116,30 @@ func (o *Outbox) erase(m *Message) {
 // CloseJournal waits for the journal's background work. It is called after Close.
 func (o *Outbox) CloseJournal() {
 	if o.journal != nil {
+		o.writers.Wait()
 		o.journal.Close()
 	}
 }
 
-// record writes messages to the journal. It gives up store.Timeout after Close.
+// record writes messages to the journal. The next client must not send them without the earlier letters to their recipients, so
+// those that were sent first are written too.
 func (o *Outbox) record(ctx context.Context, messages ...*Message) error {
+	earlier := o.writeEarlier(messages)
+	if err := o.put(ctx, messages...); err != nil {
+		return err
+	}
+	for _, w := range earlier {
+		select {
+		case <-w.done: // a failure goes to that letter's caller
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// put writes messages as one record. It gives up store.Timeout after Close.
+func (o *Outbox) put(ctx context.Context, messages ...*Message) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(o.life, func() {
@@ -130,15 +150,17 @@ func (o *Outbox) record(ctx context.Context, messages ...*Message) error {
 	defer stop()
 	entries := make([]*store.Entry, len(messages))
 	for i, m := range messages {
-		entries[i] = &store.Entry{
-			Number: m.number, To: m.To, Made: m.Made, Deadline: m.Deadline, Until: uint8(m.Until), Frame: m.Frame,
-		}
+		entries[i] = m.entry()
 	}
 	err := o.journal.Put(ctx, entries...)
 	if closed := context.Cause(o.life); err != nil && closed != nil && context.Cause(ctx) == closed {
 		return closed
 	}
 	return err
+}
+
+func (m *Message) entry() *store.Entry {
+	return &store.Entry{Number: m.number, To: m.To, Made: m.Made, Deadline: m.Deadline, Until: uint8(m.Until), Frame: m.Frame}
 }
 
 // recorded lets a message be sent, or removes it if recording failed.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
@@ -19,6 +20,8 @@ func TestErasureIsBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id := testenv.Identity(t)
 		state, o := inbox.NewMemoryState(nil), newOutbox(small)
+		o.cfg.Settled = func(crypto.PublicKey, Receipt, error) {}
+		o.cfg.Revoked = o.cfg.Settled
 		require.NoError(t, o.Restore(t.Context(), &store.Store{State: state, Identity: id}))
 		o.Rewind(true)
 		recorded := func() (n int) {
@@ -31,6 +34,7 @@ func TestErasureIsBatched(t *testing.T) {
 		send := func(typ frame.Type, s Status) [16]byte {
 			m := message(1, 0)
 			m.Frame.Type = typ
+			m.Awaited = false
 			require.NoError(t, o.Enqueue(t.Context(), m))
 			o.Confirm(o.pop().Frame.ID, s)
 			return m.Frame.ID

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"cmp"
+	"container/list"
 	"slices"
 	"time"
 
@@ -46,6 +47,8 @@ type lane struct {
 	// The messages up to this place have waited through a whole outage, and get only one attempt of their own. A policy may be
 	// refusing some of them on purpose.
 	lastChance uint64
+
+	unwritten list.List // of *Message, oldest first; see latewrite.go
 
 	setback setback
 	block   drain.Block // tells Flush and Close of the setback

@@ -61,8 +61,9 @@ func newOutcome() outcome { return outcome{item: new(drain.Item), settled: make(
 
 // progress is how far a message has come. It is guarded by Outbox.mu.
 type progress struct {
-	number uint64 // in the journal, or zero
-	ready  bool   // the journal has it, or does not need it
+	number uint64     // in the journal, or zero
+	ready  bool       // it may be sent: the journal has it, or does not need it first
+	late   *lateWrite // nil unless it is sent first; it does not change once the message is added
 
 	// A message is on trial if the lanes were too full to hold it. Enqueue then waits for its first receipt.
 	onTrial bool

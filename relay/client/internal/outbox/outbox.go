@@ -9,6 +9,8 @@
 // handler therefore never stands behind thousands of others, and can use room that they may not (spec
 // native.md, "Flow control"). A handler's wait is limited, because it delays the letters of other senders.
 //
+// A letter is in the journal before it is sent, unless its caller waits for a durable relay to store it (latewrite.go).
+//
 // A batch of letters is one record of the Store, so it needs one write with any inbox.State. The flag that makes the relay
 // store a letter is set at each transmission, because in the journal it marks a resealed letter.
 package outbox
@@ -78,6 +80,8 @@ type Outbox struct {
 	work    chan struct{}  // with a capacity of one; signaled when Next may have something
 	turn    chan struct{}  // see waiter
 
+	writers sync.WaitGroup // the late writes that are running
+
 	life context.Context // cancelled by Close, with its error as the cause
 	end  context.CancelCauseFunc
 
@@ -94,10 +98,11 @@ type Outbox struct {
 	sweepAt int     // the number of lanes at which idle ones are forgotten
 
 	// These are about the current connection.
-	durable bool // the relay's inbox survives a restart
-	quota   Load
-	share   share
-	budget  waitBudget
+	isConnected bool
+	durable     bool // the relay's inbox survives a restart
+	quota       Load
+	share       share
+	budget      waitBudget
 
 	unread   originals
 	outcomes *ttlcache.Cache[letterID, error] // see join.go
@@ -184,6 +189,7 @@ func (o *Outbox) Recipient(id [16]byte) (to crypto.PublicKey, ok bool) {
 func (o *Outbox) Close(err error, revoke bool) {
 	o.update(func() {
 		o.end(err)
+		o.startAllWrites()
 		if o.timer != nil {
 			o.timer.Stop()
 		}

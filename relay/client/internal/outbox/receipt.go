@@ -55,6 +55,9 @@ func (o *Outbox) confirm(m *Message, s Status) {
 // hasReached reports whether m has had the receipt that a sender wants. If a relay hands a letter over although it was asked to
 // store it, it has no durable inbox for it, and that is the result.
 func (o *Outbox) hasReached(m *Message, wanted Status) bool {
+	if m.isUnwritten() && !m.safe { // a crash could still lose it
+		return false
+	}
 	if wanted == Stored && m.isLetter() && m.AsksToStore(o.durable) {
 		wanted = Handed
 	}

@@ -101,6 +101,7 @@ func (o *Outbox) MayBeDuplicate(m *Message) bool {
 func (o *Outbox) Rewind(durable bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.isConnected = true
 	o.durable = durable
 	for e := o.all.Front(); e != nil; e = e.Next() {
 		m := e.Value.(*Message)

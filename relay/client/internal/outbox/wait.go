@@ -161,7 +161,7 @@ func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
 		<-m.settled
 	}
 	if m.err != nil {
-		return Receipt{}, m.err
+		return Receipt{}, o.awaitWriteIfClosed(ctx, m, m.err)
 	}
 	return Receipt{m.Frame.ID, m.status}, nil
 }

@@ -1,0 +1,161 @@
+package outbox
+
+import (
+	"container/list"
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+// A letter whose caller waits for Stored from a durable relay is sent before it is in the journal, and usually never gets there.
+// It has its number from the start, so it keeps its place if it is written after all: after writeDelay, when the connection or
+// the Outbox ends, or together with a later letter to its recipient. Until then, only a receipt that makes it safe is a success.
+
+// writeDelay is how long a letter waits for Stored before it is written to the journal.
+const writeDelay = 100 * time.Millisecond
+
+// A lateWrite is the write of a letter that is sent first. It is guarded by Outbox.mu.
+type lateWrite struct {
+	timer     *time.Timer
+	element   *list.Element // in lane.unwritten; nil once the write has ended or is no longer needed
+	isRunning bool
+	isErased  bool // the letter has ended, so its record must not stay
+
+	done chan struct{} // closed once err is set, or the write is no longer needed
+	err  error
+}
+
+// wait returns the error of the write, or that of ctx. It does not require the lock.
+func (w *lateWrite) wait(ctx context.Context) error {
+	select {
+	case <-w.done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-w.done:
+		return w.err
+	default:
+		return ctx.Err()
+	}
+}
+
+// isUnwritten reports whether m was sent first, and is not in the journal yet.
+func (m *Message) isUnwritten() bool { return m.late != nil && m.late.element != nil }
+
+// maySendFirst reports whether a new letter need not wait for the journal.
+func (o *Outbox) maySendFirst(m *Message) bool {
+	return o.isConnected && o.durable && m.Awaited && m.Until <= Stored && !m.isResealed()
+}
+
+// postponeWrite lets a letter that is in its lane be sent, and schedules its write.
+func (o *Outbox) postponeWrite(m *Message) {
+	m.ready = true
+	m.late = &lateWrite{element: m.lane.unwritten.PushBack(m), done: make(chan struct{})}
+	m.late.timer = time.AfterFunc(writeDelay, func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.startWrites(m.late.element)
+	})
+}
+
+// startWrites begins to write a lane's unwritten letters up to last, which may be nil. Each gets its own record, since a shared
+// one would have the place of its first letter. The writes are concurrent, so that they can share a sync.
+func (o *Outbox) startWrites(last *list.Element) {
+	for e := last; e != nil; e = e.Prev() {
+		m := e.Value.(*Message)
+		if m.late.isRunning { // and so are all before it
+			return
+		}
+		m.late.isRunning = true
+		m.late.timer.Stop()
+		o.writers.Go(func() { o.writeLate(m) })
+	}
+}
+
+func (o *Outbox) startAllWrites() {
+	for _, l := range o.lanes {
+		o.startWrites(l.unwritten.Back())
+	}
+}
+
+// writeLate runs without the lock. If the Store fails, so does the letter, as if it had been written first.
+func (o *Outbox) writeLate(m *Message) {
+	ctx, cancel := context.WithTimeout(context.Background(), store.Timeout)
+	defer cancel()
+	err := o.journal.Put(ctx, m.entry())
+	o.update(func() {
+		w := m.late
+		w.isRunning = false
+		w.err = err
+		m.leaveUnwritten()
+		close(w.done)
+		switch {
+		case w.isErased:
+			o.erase(m)
+		case m.stage == absent: // Close has left it to the next client
+		case err != nil:
+			o.fail(m, err)
+		case o.hasReached(m, m.Until):
+			o.report(m, nil)
+		}
+		m.changed.fire()
+		o.room.fire() // with its result, it can be released
+	})
+}
+
+func (m *Message) leaveUnwritten() {
+	if m.late.element != nil {
+		m.lane.unwritten.Remove(m.late.element)
+		m.late.element = nil
+	}
+}
+
+// dropWrite is called when an unwritten letter ends. A write that has begun is erased afterwards, so that it is not overtaken.
+func (m *Message) dropWrite() {
+	m.leaveUnwritten()
+	m.late.isErased = true
+	if !m.late.isRunning {
+		m.late.timer.Stop()
+		close(m.late.done)
+	}
+}
+
+// writeEarlier begins to write the unwritten letters to the recipients of messages, and returns those writes. It takes the lock.
+func (o *Outbox) writeEarlier(messages []*Message) (writes []*lateWrite) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	seen := make(map[*lane]bool)
+	for _, m := range messages {
+		l := o.lanes[laneKey{to: m.To, class: letters}]
+		if l == nil || l.unwritten.Len() == 0 || seen[l] {
+			continue
+		}
+		seen[l] = true
+		o.startWrites(l.unwritten.Back())
+		for e := l.unwritten.Front(); e != nil; e = e.Next() {
+			writes = append(writes, e.Value.(*Message).late)
+		}
+	}
+	return writes
+}
+
+// awaitWriteIfClosed returns err, the result of a call about m, which may be nil. The error of Close tells the caller that the
+// next client sends the letter, so it waits for the write, and gives way to its failure. It does not require the lock.
+func (o *Outbox) awaitWriteIfClosed(ctx context.Context, m *Message, err error) error {
+	if err == nil || err != context.Cause(o.life) || m == nil || m.late == nil {
+		return err
+	}
+	if writeErr := m.late.wait(ctx); writeErr != nil {
+		return writeErr
+	}
+	return err
+}
+
+// Disconnect is called when the connection has ended. Until Rewind, letters are written before they are sent.
+func (o *Outbox) Disconnect() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.isConnected = false
+	o.startAllWrites()
+}
