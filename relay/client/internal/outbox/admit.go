@@ -118,8 +118,8 @@ func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
 }
 
 func (l *lane) heldAboutGroups() (count int) {
-	for _, m := range l.held {
-		if m.AboutGroup {
+	for e := l.held.Front(); e != nil; e = e.Next() {
+		if e.Value.(*Message).AboutGroup {
 			count++
 		}
 	}
@@ -129,13 +129,17 @@ func (l *lane) heldAboutGroups() (count int) {
 // makeRoomToKeep reports whether m fits within MaxKept, after releasing the oldest messages that have their result and that the
 // relay has stored or is quiet about. A handler cannot wait for the others, so for its sake those with a result go too.
 func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
-	awaitsRead := false
-	for e := o.all.Front(); e != nil && !o.kept.fits(m, o.cfg.MaxKept); {
+	awaitsRead, now := false, time.Now()
+	unseen := o.kept.Messages // they are mostly the oldest, and a long queue may follow them
+	for e := o.all.Front(); unseen > 0 && !o.kept.fits(m, o.cfg.MaxKept); {
 		old := e.Value.(*Message)
 		e = e.Next()
+		if old.stage != kept {
+			continue
+		}
+		unseen--
 		switch {
-		case old.stage != kept:
-		case old.reported && (old.best == Stored || inHandler), old.isQuiet(time.Now()):
+		case old.reported && (old.best == Stored || inHandler), old.isQuiet(now):
 			if old.best == Stored && !old.safe {
 				o.notes = append(o.notes, o.cfg.Forgets)
 			}

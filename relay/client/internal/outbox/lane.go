@@ -1,9 +1,7 @@
 package outbox
 
 import (
-	"cmp"
 	"container/list"
-	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -38,11 +36,11 @@ type lane struct {
 	users  int    // the messages and the waiting senders that refer to it
 	places uint64 // given out so far
 
-	open     Load       // the messages that have no receipt on this connection
-	inFlight int        // those of them that were passed to the connection
-	window   int        // the limit of inFlight: one after a refusal, and one more with each receipt
-	held     []*Message // oldest first
-	isDue    bool       // it is in Outbox.due
+	open     Load      // the messages that have no receipt on this connection
+	inFlight int       // those of them that were passed to the connection
+	window   int       // the limit of inFlight: one after a refusal, and one more with each receipt
+	held     list.List // of *Message, oldest first
+	isDue    bool      // it is in Outbox.due
 
 	// The messages up to this place have waited through a whole outage, and get only one attempt of their own. A policy may be
 	// refusing some of them on purpose.
@@ -59,7 +57,7 @@ type lane struct {
 }
 
 // mustHold reports whether a queued message has to wait in the lane.
-func (l *lane) mustHold(m *Message) bool { return len(l.held) > 0 || !l.maySend(m) }
+func (l *lane) mustHold(m *Message) bool { return l.held.Len() > 0 || !l.maySend(m) }
 
 // maySend reports whether the lane's oldest unsent message may be sent. One that was refused before goes alone, since a relay
 // keeps a message from overtaking only once. So do those to a crowded inbox, since not every store and mesh does that at all.
@@ -70,23 +68,26 @@ func (l *lane) maySend(m *Message) bool {
 	return l.inFlight == 0 || l.inFlight < l.window && m.refusal == notRefused && !l.backlog.isCrowded()
 }
 
-func (l *lane) mayResend() bool { return len(l.held) > 0 && l.maySend(l.held[0]) }
+func (l *lane) mayResend() bool { return l.held.Len() > 0 && l.maySend(l.firstHeld()) }
 
-func (l *lane) searchHeld(m *Message) int {
-	i, _ := slices.BinarySearchFunc(l.held, m, func(a, b *Message) int { return cmp.Compare(a.place, b.place) })
-	return i
-}
+func (l *lane) firstHeld() *Message { return l.held.Front().Value.(*Message) }
 
-func (l *lane) addHeld(m *Message) { l.held = slices.Insert(l.held, l.searchHeld(m), m) }
-
-// removeHeld does not move a long list to remove its first message.
-func (l *lane) removeHeld(m *Message) {
-	if i := l.searchHeld(m); i > 0 {
-		l.held = slices.Delete(l.held, i, i+1)
+// addHeld passes only the messages that were in flight together with m: a queued one goes last, and a refused one near the front.
+func (l *lane) addHeld(m *Message) {
+	if last := l.held.Back(); last == nil || last.Value.(*Message).place < m.place {
+		m.heldAt = l.held.PushBack(m)
 		return
 	}
-	l.held[0] = nil
-	l.held = l.held[1:]
+	next := l.held.Front()
+	for next.Value.(*Message).place < m.place {
+		next = next.Next()
+	}
+	m.heldAt = l.held.InsertBefore(m, next)
+}
+
+func (l *lane) removeHeld(m *Message) {
+	l.held.Remove(m.heldAt)
+	m.heldAt = nil
 }
 
 // useLane returns a lane that lasts until leaveLane is called.
@@ -127,7 +128,7 @@ func (o *Outbox) nextHeld() *Message {
 	for len(o.due) > 0 {
 		l := o.due[0]
 		if l.mayResend() {
-			return l.held[0]
+			return l.firstHeld()
 		}
 		l.isDue = false
 		o.due = o.due[1:]

@@ -9,8 +9,9 @@ import (
 )
 
 // A letter whose caller waits for Stored from a durable relay is sent before it is in the journal, and usually never gets there.
-// It has its number from the start, so it keeps its place if it is written after all: after writeDelay, when the connection or
-// the Outbox ends, or together with a later letter to its recipient. Until then, only a receipt that makes it safe is a success.
+// It has its number from the start, so it keeps its place if it is written after all: after writeDelay, after a receipt that does
+// not make it safe, when the connection or the Outbox ends, or together with a later letter to its recipient. Unless it is safe,
+// its caller is told of neither a success nor the end of the Outbox before that write.
 
 // writeDelay is how long a letter waits for Stored before it is written to the journal.
 const writeDelay = 100 * time.Millisecond

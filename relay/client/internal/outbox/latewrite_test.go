@@ -232,7 +232,7 @@ func TestSuccessWithoutStoredWaitsForTheWrite(t *testing.T) {
 			r.pop()
 			status := confirm(r, c.id)
 			repeats := []*lateCall{r.send(1, keyed), r.send(1, keyed, noWait)}
-			time.Sleep(time.Second)
+			require.Equal(t, 1, r.puts(), "without waiting for writeDelay")
 			require.False(t, c.hasEnded() || repeats[0].hasEnded() || repeats[1].hasEnded())
 			r.endPuts(nil)
 			r.requireResult(c, status, nil)
@@ -296,7 +296,6 @@ func TestLateWriteFails(t *testing.T) {
 		c := r.send(1)
 		r.pop()
 		r.Confirm(c.id, Handed)
-		time.Sleep(writeDelay)
 		r.endPuts(errDisk)
 		r.requireResult(c, Queued, errDisk)
 		require.Empty(t, r.left())

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"container/list"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -71,6 +72,7 @@ type progress struct {
 	lane          *lane
 	place         uint64 // in the order of its lane
 	stage         stage
+	heldAt        *list.Element // in lane.held
 	refusal       refusal
 	sentAt        time.Time // when it was last passed to a connection
 	transmissions int       // how often it may have arrived, also from an earlier client

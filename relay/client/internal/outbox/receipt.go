@@ -42,6 +42,9 @@ func (o *Outbox) confirm(m *Message, s Status) {
 		o.release(m)
 		return
 	}
+	if m.isUnwritten() { // its result waits only for the write now
+		o.startWrites(m.late.element)
+	}
 	if o.hasReached(m, m.Until) {
 		o.report(m, nil)
 	}

@@ -3,7 +3,6 @@ package outbox
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/retry"
@@ -190,7 +189,9 @@ func (o *Outbox) watchStall(l *lane) {
 	s.stalled = true
 	err := s.err
 	o.cfg.Queue.SetBlock(&l.block, err, true)
-	for _, m := range slices.Clone(l.held) {
+	for e := l.held.Front(); e != nil; {
+		m := e.Value.(*Message)
+		e = e.Next()
 		if m.isAwaited() && m.best == Queued {
 			o.fail(m, err)
 		}

@@ -76,7 +76,7 @@ func (o *Outbox) MaySend(m *Message) (ok bool) {
 		case m.isLate(time.Now()):
 			m.transmissions--
 			o.fail(m, ErrDeadline)
-		case len(l.held) > 0 && l.held[0].place < m.place: // that one was refused in the meantime
+		case l.held.Len() > 0 && l.firstHeld().place < m.place: // that one was refused in the meantime
 			m.transmissions--
 			o.setStage(m, held)
 		default:
