@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,7 @@ import { inspect } from 'node:util';
 import { build } from 'esbuild';
 import { loadOrCreateIdentity, SottoError } from '../src/index.js';
 import { FileStorage } from '../src/node/index.js';
-import { decodeRecord, encodeRecord, fileNameOf } from '../src/node/recordfile.js';
+import { decodeRecord, encodeRecord, fileNameOf, logName } from '../src/node/recordfile.js';
 import { collect } from './helpers.js';
 import { closeClients, idleClient, newClient, scratch, startRelay, until } from './relay.js';
 import { seeded } from './seeded.js';
@@ -87,7 +87,7 @@ test('a directory has one user at a time, however long its path is', async () =>
     const storage = await FileStorage.open(dir);
     await assert.rejects(FileStorage.open(dir), { code: 'denied' });
     await storage.close();
-    assert.deepEqual(readdirSync(dir), []);
+    assert.deepEqual(readdirSync(dir), [logName]);
     const results = await Promise.allSettled([1, 2, 3, 4].map(() => FileStorage.open(dir)));
     assert.ok(results.filter((r) => r.status === 'fulfilled').length <= 1);
   }
@@ -103,23 +103,11 @@ test('only the owner has access', async () => {
   await assert.rejects(FileStorage.open(dir), { code: 'denied', message: /chmod 700/ });
 });
 
-test('a failed or interrupted write leaves the old value', async () => {
-  const dir = scratch();
-  const storage = await FileStorage.open(dir);
-  await storage.set('a', 'old');
-  mkdirSync(join(dir, 'record.tmp'));
-  await assert.rejects(storage.set('a', 'new'), { code: 'EISDIR' });
-  assert.equal(await storage.get('a'), 'old');
-  await storage.close();
-  rmdirSync(join(dir, 'record.tmp'));
-  writeFileSync(join(dir, 'record.tmp'), encodeRecord('a', '"new"').slice(0, -3));
-  assert.equal(await (await FileStorage.open(dir)).get('a'), 'old');
-});
-
-test('a damaged or newer file is reported and left unchanged', async () => {
+test('a damaged or newer record file is reported and kept, and nothing is migrated', async () => {
   const dir = scratch();
   const path = join(dir, fileNameOf('identity'));
   const good = encodeRecord('identity', '"secret"');
+  writeFileSync(join(dir, fileNameOf('intact')), encodeRecord('intact', '1'));
   for (const [content, code] of [
     ['', 'malformed'], [good.slice(0, -2), 'malformed'], [good.replace('secret', 'secreT'), 'malformed'],
     [encodeRecord('other', '1'), 'malformed'], [good.replace('v1', 'v2'), 'unsupported-version'],
@@ -127,10 +115,11 @@ test('a damaged or newer file is reported and left unchanged', async () => {
     writeFileSync(path, content);
     await assert.rejects(FileStorage.open(dir), (err: SottoError) => err.code === code && err.message.includes(path) && !/secre/.test(err.message));
     assert.equal(readFileSync(path, 'utf8'), content);
+    assert.deepEqual(new Set(readdirSync(dir)), new Set(['identity', 'intact'].map(fileNameOf)));
   }
 });
 
-test('no change to a file goes unnoticed', (t) => {
+test('no change to a record file goes unnoticed', (t) => {
   const below = seeded(t);
   const good = encodeRecord('name', '{"a":[1,"é"]}');
   for (let at = 0; at <= good.length; at++) {

@@ -1,14 +1,24 @@
-// The file of one record. It is named after the SHA-256 of the record's name, and has three lines:
+// Format v1, which is only read, has a file for each record. That is named after the SHA-256 of the record's name,
+// and has three lines:
 //
 //   sotto storage v1 <SHA-256 of the rest of the file, in hex>
 //   <the name, as JSON>
 //   <the value, as JSON in which bytes are {"$bytes": base64}>
 
 import { createHash } from 'node:crypto';
-import { basename } from 'node:path';
+import { readFileSync, unlinkSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { malformed, SottoError } from '../errors.js';
+import { syncDirectory } from './directory.js';
 
-export const recordFile = /^[0-9a-f]{64}\.record$/;
+const recordFile = /^[0-9a-f]{64}\.record$/;
+
+/**
+ * The log has the name of a record file, so the releases that know only v1 read its version, and refuse the directory.
+ * One rename thus both completes a migration and shuts them out.
+ */
+export const logName = `${'0'.repeat(64)}.record`;
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
@@ -25,9 +35,7 @@ export function encodeRecord(name: string, json: string): string {
 /** Decodes the content of the file at a path. Its errors quote nothing of it, because it may be secret. */
 export function decodeRecord(path: string, content: string): [name: string, json: string] {
   const version = /^sotto storage v(\d+)\s/.exec(content)?.[1];
-  if (version !== undefined && version !== '1') {
-    throw new SottoError('unsupported-version', `${path} is from a newer version, and was left unchanged; upgrade the client`);
-  }
+  if (version !== undefined && version !== '1') throw newerVersion(path);
   const [, quoted = '', json = ''] = content.split('\n', 3);
   const name = parseName(quoted);
   if (name === undefined || content !== encodeRecord(name, json) || basename(path) !== fileNameOf(name)) {
@@ -36,7 +44,31 @@ export function decodeRecord(path: string, content: string): [name: string, json
   return [name, json];
 }
 
-function parseName(quoted: string): string | undefined {
+/** Returns the records that a directory has in files of their own. */
+export async function readRecordFiles(dir: string): Promise<[name: string, json: string][]> {
+  const paths = (await readdir(dir)).filter((name) => recordFile.test(name) && name !== logName).map((name) => join(dir, name));
+  // There may be tens of thousands of small files, which are read much faster synchronously.
+  return paths.map((path) => decodeRecord(path, readFileSync(path, 'utf8')));
+}
+
+/** Removes the files of records, provided that the log has them all. Otherwise they were put there after the migration. */
+export async function removeRecordFiles(
+  dir: string, records: [name: string, json: string][], log: { get(name: string): string | undefined },
+): Promise<void> {
+  if (records.length === 0) return;
+  if (records.some(([name, json]) => log.get(name) !== json)) {
+    throw malformed(`${dir} has record files of an earlier version that differ from its log, and both were kept; ` +
+      `move ${logName} away to use those files, or the other files to use the log`);
+  }
+  for (const [name] of records) unlinkSync(join(dir, fileNameOf(name)));
+  await syncDirectory(dir);
+}
+
+export function newerVersion(path: string): SottoError {
+  return new SottoError('unsupported-version', `${path} is from a newer version, and was left unchanged; upgrade the client`);
+}
+
+export function parseName(quoted: string): string | undefined {
   try {
     const name: unknown = JSON.parse(quoted);
     return typeof name === 'string' ? name : undefined;
