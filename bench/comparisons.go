@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv/netns"
+	"github.com/sotto-relay/sotto/relay/client"
 )
 
 // A table groups the rows that have the same columns.
@@ -123,13 +124,25 @@ var comparisons = []comparison{
 	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAsync)), []row{
 		{"jobs, batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
 		{"jobs, one by one", singleJobs.through(sottoJobs{submit: sendNoWait, recordEach: true}.open)},
-		{"jobs, one by one with keys", singleJobs.through(sottoJobs{submit: sendWithKeys, recordEach: true}.open)},
+		{"letters, relay with a disk", singleJobs.through(sottoJobs{submit: sendNoWait, recordEach: true, noStores: true}.open)},
+	}},
+	{jobTable, "jobs/s", singleJobs.through(natsJobs(publishAsyncWithIDs)), []row{
+		{"jobs, one by one with keys", singleJobs.through(sottoJobs{submit: sendWithKeys(client.NoWait()), recordEach: true}.open)},
 	}},
 	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAtomic)), []row{
 		{"jobs, against atomic batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},
 	}},
+	{jobTable, "jobs/s", singleJobs.through(natsJobs(publishEach)), []row{
+		{"jobs, each awaited", singleJobs.through(sottoJobs{submit: sendEach()}.open)},
+	}},
+	{jobTable, "jobs/s", singleJobs.through(natsJobs(publishEachWithID)), []row{
+		{"jobs, each awaited with keys", singleJobs.through(sottoJobs{submit: sendWithKeys()}.open)},
+	}},
 	{jobTable, "jobs/s", manyGoroutines.through(natsJobs(publishEach)), []row{
 		{"jobs, 64 goroutines", manyGoroutines.through(sottoJobs{submit: sendEach()}.open)},
+	}},
+	{jobTable, "jobs/s", manyGoroutines.through(natsJobs(publishEachWithID)), []row{
+		{"jobs, 64 goroutines with keys", manyGoroutines.through(sottoJobs{submit: sendWithKeys()}.open)},
 	}},
 	{jobTable, "jobs/s", manyProducers.through(natsJobs(publishEach)), []row{
 		{"jobs, 64 producers", manyProducers.through(sottoJobs{submit: sendEach()}.open)},

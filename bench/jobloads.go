@@ -1,6 +1,9 @@
 package main
 
-import "errors"
+import (
+	"encoding/hex"
+	"errors"
+)
 
 // A workQueue is a server that carries jobs from producers to one worker.
 type workQueue interface {
@@ -32,6 +35,11 @@ func newJob(producer int) message {
 	m := newMessage(messageSize, 0)
 	m[messageSize-1] = byte(producer)
 	return m
+}
+
+// jobID returns what tells a job from all others: its number and its producer.
+func jobID(job message) string {
+	return hex.EncodeToString(job[:8]) + hex.EncodeToString(job[messageSize-1:])
 }
 
 // through measures the jobs that the worker of a queue handles.

@@ -91,6 +91,27 @@ func publishAsync(p *natsProducer, jobs []message) error {
 	return nil
 }
 
+// publishEachWithID has JetStream drop repeats, as sotto does with an idempotency key.
+func publishEachWithID(p *natsProducer, jobs []message) error {
+	for _, job := range jobs {
+		_, err := p.js.Publish(p.t.ctx, subject, p.seal(job), jetstream.WithMsgID(jobID(job)))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func publishAsyncWithIDs(p *natsProducer, jobs []message) error {
+	for _, job := range jobs {
+		_, err := p.js.PublishAsync(subject, p.seal(job), jetstream.WithMsgID(jobID(job)))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // publishAtomic sends an atomic batch, for which nats.go has no call. It does not wait for the commit.
 func publishAtomic(p *natsProducer, jobs []message) error {
 	id := rand.Text()

@@ -62,17 +62,18 @@ type sottoProducer struct {
 	worker crypto.PublicKey
 }
 
-// keyOf returns the idempotency key of a job, which begins with its number.
-func keyOf(job message) client.SendOption { return client.IdempotencyKey(string(job[:8])) }
+func keyOf(job message) client.SendOption { return client.IdempotencyKey(jobID(job)) }
 
-func sendWithKeys(p *sottoProducer, jobs []message) error {
-	for _, job := range jobs {
-		_, err := p.client.Send(p.ctx, p.worker, client.Raw(job), client.NoWait(), keyOf(job))
-		if err != nil {
-			return err
+func sendWithKeys(options ...client.SendOption) func(*sottoProducer, []message) error {
+	return func(p *sottoProducer, jobs []message) error {
+		for _, job := range jobs {
+			_, err := p.client.Send(p.ctx, p.worker, client.Raw(job), append([]client.SendOption{keyOf(job)}, options...)...)
+			if err != nil {
+				return err
+			}
 		}
+		return nil
 	}
-	return nil
 }
 
 func sendAll(p *sottoProducer, jobs []message) error {
