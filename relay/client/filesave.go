@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"os"
+	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
@@ -25,10 +27,13 @@ type SaveLimits struct {
 
 // SaveTo returns a function for [FilePolicy].Accept that accepts files within the limits into
 // dir. It creates dir with mode 0700 if necessary.
+//
+// If dir has 100 files or more, what others add to it may go unnoticed for 10 seconds, in which at most 16 MiB are accepted.
 func SaveTo(dir string, l SaveLimits) func(context.Context, FileOffer) (string, error) {
 	orDefault(&l.Size, 1<<30)
 	orDefault(&l.Total, 8<<30)
 	orDefault(&l.Files, defaultFilesInDir)
+	room := &folderRoom{dir: dir, limits: l}
 	return func(_ context.Context, o FileOffer) (string, error) {
 		switch {
 		case l.From != nil && !l.From(o.From):
@@ -39,15 +44,62 @@ func SaveTo(dir string, l SaveLimits) func(context.Context, FileOffer) (string, 
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return "", err
 		}
-		files, used, err := usedIn(dir, transfer.PartialName(o.From, o.Transfer))
-		if err != nil {
+		if err := room.take(o); err != nil {
 			return "", err
-		}
-		if free := l.Total - used; o.Size > free || o.Underway > free-o.Size || files >= l.Files {
-			return "", ErrFileLimit
 		}
 		return dir, nil
 	}
+}
+
+// A scan of a directory with at least manyFiles serves later offers too, up to a time and a number of accepted bytes.
+const (
+	manyFiles   = 100
+	rescanAfter = 10 * time.Second
+	rescanBytes = 16 << 20
+)
+
+// A folderRoom decides whether a directory has room for a file. It is safe for concurrent use.
+type folderRoom struct {
+	dir    string
+	limits SaveLimits
+
+	mu      sync.Mutex
+	scanned time.Time // zero if the scan is not to be reused
+	files   int       // found by the scan, or accepted since
+	used    int64     // bytes that the scan has found, or that were under way then
+	added   int64     // bytes accepted since
+}
+
+// take counts an offer, or returns ErrFileLimit. It refuses only after a scan, since files may have been removed.
+func (r *folderRoom) take(o FileOffer) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isRecent := time.Since(r.scanned) < rescanAfter && o.Size <= rescanBytes-r.added
+	if !isRecent || !r.limits.allow(o, r.files, r.used+r.added) {
+		files, used, err := usedIn(r.dir, transfer.PartialName(o.From, o.Transfer))
+		r.scanned = time.Time{}
+		if err != nil {
+			return err
+		}
+		if !r.limits.allow(o, files, used) {
+			return ErrFileLimit
+		}
+		r.files = files
+		r.used = used + o.Underway
+		r.added = 0
+		if files >= manyFiles {
+			r.scanned = time.Now()
+		}
+	}
+	r.files++
+	r.added += o.Size
+	return nil
+}
+
+// allow reports whether an offer fits into a directory that has so many files and bytes.
+func (l SaveLimits) allow(o FileOffer, files int, used int64) bool {
+	free := l.Total - used
+	return o.Size <= free && o.Underway <= free-o.Size && files < l.Files
 }
 
 // usedIn returns how many files are in a directory, and their bytes, but for one.

@@ -4,7 +4,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -54,4 +57,37 @@ func TestSaveTo(t *testing.T) {
 	require.NoError(t, err)
 	_, err = everybody(t.Context(), FileOffer{From: eve, Size: 1<<30 + 1})
 	require.Equal(t, ErrFileLimit, err)
+}
+
+// Whether a scan has happened shows in whether a file of another program is noticed.
+func TestSaveToScansALargeDirectoryRarely(t *testing.T) {
+	dir := t.TempDir()
+	for i := range manyFiles {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600))
+	}
+	synctest.Test(t, func(t *testing.T) {
+		const total = 2 * rescanBytes
+		accept := SaveTo(dir, SaveLimits{Total: total, Files: manyFiles + 3})
+		offer := func(size int64) error {
+			_, err := accept(t.Context(), FileOffer{Size: size})
+			return err
+		}
+		resize := func(size int64) { require.NoError(t, os.Truncate(filepath.Join(dir, "0"), size)) }
+		for name, nextOffer := range map[string]func() error{
+			"time":  func() error { time.Sleep(rescanAfter); return offer(1) },
+			"bytes": func() error { return offer(rescanBytes) },
+			"files": func() error { require.NoError(t, offer(1)); return offer(1) },
+		} {
+			resize(0)
+			require.NoError(t, offer(1), name)
+			resize(total)
+			require.NoError(t, offer(1), "the scan is reused")
+			require.Equal(t, ErrFileLimit, nextOffer(), name)
+		}
+
+		resize(total - 10)
+		require.NoError(t, offer(6))
+		resize(total - 4)
+		require.Equal(t, ErrFileLimit, offer(6), "accepted files count without a scan")
+	})
 }

@@ -42,7 +42,7 @@ type ReadOptions struct {
 
 type reader struct {
 	*session
-	folder   mail.Folder
+	folder   *mail.Folder
 	position history.Cursor
 	after    *Position // what the user has called the position, until that moves
 	keeps    bool      // the position is remembered
@@ -81,7 +81,7 @@ func Read(ctx context.Context, o *ReadOptions) error {
 		return err
 	}
 	s.isAboutChat, s.isEndless, s.mayLackState = true, o.Follow, o.Last >= 0 || o.After != nil
-	r := &reader{session: s, home: s, folder: o.Files}
+	r := &reader{session: s, home: s, folder: &o.Files}
 	hasStarted := false // if the group moves, the function below runs again, and goes on from the position
 	err = s.run(ctx, func(ctx context.Context, s *session) error {
 		err := s.open(ctx)

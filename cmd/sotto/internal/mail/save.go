@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/internal/files"
@@ -21,6 +22,9 @@ type Folder struct {
 	MaxFile, MaxDir int64 // in bytes
 
 	dirErr error // why there is no default directory
+
+	once   sync.Once
+	saveTo func(context.Context, client.FileOffer) (string, error) // kept, since it remembers what Dir holds
 }
 
 // findDir sets the default directory for files. If there is none, that is an error only once a file
@@ -63,7 +67,10 @@ func (r *Folder) checkRoom(ctx context.Context, o client.FileOffer) error {
 	if err := files.MakeDir(r.Dir); err != nil {
 		return err
 	}
-	_, err := client.SaveTo(r.Dir, client.SaveLimits{Size: r.MaxFile, Total: r.MaxDir, Files: maxDirFiles})(ctx, o)
+	r.once.Do(func() {
+		r.saveTo = client.SaveTo(r.Dir, client.SaveLimits{Size: r.MaxFile, Total: r.MaxDir, Files: maxDirFiles})
+	})
+	_, err := r.saveTo(ctx, o)
 	if !errors.Is(err, client.ErrFileLimit) {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -28,6 +29,9 @@ const (
 
 	// abandonAfter is how long a partial file is kept after its last write. It only saves sending those bytes again.
 	abandonAfter = 14 * 24 * time.Hour
+
+	// sweepEvery is the least time between two searches of one directory for abandoned files.
+	sweepEvery = time.Hour
 )
 
 // PartialName returns the name of the hidden file in which a transfer is assembled. A later client
@@ -58,7 +62,6 @@ func openPartial(ctx context.Context, dir string, k key, l layout) (*partial, er
 		return nil, err
 	}
 	p := &partial{root: root, name: PartialName(k.peer, k.id), hash: sha256.New()}
-	removeAbandoned(root, p.name)
 	if info, err := root.Lstat(p.name); err == nil && !info.Mode().IsRegular() {
 		p.close()
 		return nil, fmt.Errorf("client: %s is not a regular file", filepath.Join(dir, p.name))
@@ -86,6 +89,28 @@ func (p *partial) resume(ctx context.Context, l layout) error {
 		return err
 	}
 	return copyBytes(ctx, p.hash, p.file, p.size)
+}
+
+// A sweeper removes abandoned files without reading their directory for each offer. It is safe for concurrent use.
+type sweeper struct {
+	mu    sync.Mutex
+	since time.Time
+	swept map[string]bool // the directories that were searched since then
+}
+
+// sweep searches the directory of p, unless it has done so recently.
+func (s *sweeper) sweep(p *partial) {
+	const remembered = 1024
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.since) >= sweepEvery || len(s.swept) == remembered {
+		s.since = time.Now()
+		s.swept = make(map[string]bool)
+	}
+	if dir := p.root.Name(); !s.swept[dir] {
+		s.swept[dir] = true
+		removeAbandoned(p.root, p.name)
+	}
 }
 
 // removeAbandoned removes the hidden files that are too old to be resumed, except for one.

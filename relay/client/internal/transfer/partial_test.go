@@ -55,11 +55,23 @@ func TestPartialNames(t *testing.T) {
 	for _, name := range []string{PartialName(crypto.PublicKey{}, k(3).id), PartialName(crypto.PublicKey{}, k(4).id), "twice"} {
 		require.NoError(t, os.Chtimes(filepath.Join(dir, name), old, old))
 	}
-	open(4).close()
+	var sweeps sweeper
+	p = open(4)
+	defer p.close()
+	sweeps.sweep(p)
 	require.NoFileExists(t, filepath.Join(dir, PartialName(crypto.PublicKey{}, k(3).id)))
 	require.FileExists(t, filepath.Join(dir, PartialName(crypto.PublicKey{}, k(4).id)))
 	require.FileExists(t, filepath.Join(dir, PartialName(crypto.PublicKey{}, k(5).id)))
 	require.FileExists(t, filepath.Join(dir, "twice"))
+
+	// The directory is read again only after a while.
+	fifth := filepath.Join(dir, PartialName(crypto.PublicKey{}, k(5).id))
+	require.NoError(t, os.Chtimes(fifth, old, old))
+	sweeps.sweep(p)
+	require.FileExists(t, fifth)
+	sweeps.since = sweeps.since.Add(-sweepEvery)
+	sweeps.sweep(p)
+	require.NoFileExists(t, fifth)
 }
 
 // TestLayout: the sums of parts.

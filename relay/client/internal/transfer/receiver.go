@@ -23,6 +23,7 @@ type receiver struct {
 	decisions      chan decision
 	waitingReplies chan struct{}  // holds a token for each reply that waits for a retry
 	background     sync.WaitGroup // goroutines that run has started
+	sweeper        sweeper
 
 	// Owned by the goroutine in run.
 	active    map[key]*download
@@ -213,6 +214,9 @@ func (r *receiver) askPolicy(d *download) {
 		}
 		if v.err == nil {
 			v.file, v.err = openPartial(ctx, dir, d.key, d.layout)
+		}
+		if v.err == nil {
+			r.sweeper.sweep(v.file)
 		}
 		select {
 		case r.decisions <- v:
