@@ -21,8 +21,9 @@ func recvCommand() *cli.Command {
 			{Comment: "Keep receiving, and save files in the folder received.", Line: "sotto recv --follow --dir received"},
 			{Comment: "Run a program for each message, and again if it fails.", Line: "sotto recv --follow --exec -- tee -a messages.json"},
 		},
-		Description: "Prints your waiting messages, and exits once none has arrived for the --idle time and\n" +
-			"none is on its way. The relay keeps each message until it has been printed or saved.\n" +
+		Description: "Prints your waiting messages, and exits when none is left. With --idle, in a mesh, or after\n" +
+			"a large file or unreadable mail, it waits until nothing has arrived for the --idle time.\n" +
+			"The relay keeps each message until it has been printed or saved.\n" +
 			"Writing to a pipe counts as printing, even if the other program never reads it.\n\n" +
 			"Scripts should use --exec, which runs PROGRAM without a shell. If that fails, the message stays, and\n" +
 			"so do that sender's later ones. recv then exits with 1 at the end, or with --follow tries again later.\n" +
@@ -48,7 +49,8 @@ func recvCommand() *cli.Command {
 			cli.String("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),
 			cli.String("max-dir", "8G", "refuse files if --dir would exceed this `SIZE`").Rare(),
-			cli.Duration("idle", 2*time.Second, "exit after this `TIME` without a message; ignored with --follow").IgnoreEnvWith("follow"),
+			cli.Duration("idle", 2*time.Second, "wait for more messages until none has arrived for this `TIME`; ignored with --follow").
+				IgnoreEnvWith("follow"),
 			cli.Duration("timeout", 30*time.Second, "give up after this `TIME` without progress; ignored with --follow").Rare().IgnoreEnvWith("follow"),
 		),
 		Action: cli.Do(parseRecv, mail.Recv),
@@ -76,7 +78,8 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 		Timeout: cmd.Duration("timeout"),
 		JSON:    cmd.Bool("json"),
 
-		Unsealed: cmd.Bool("unsealed"),
+		AlwaysIdle: cmd.IsSet("idle"),
+		Unsealed:   cmd.Bool("unsealed"),
 	}
 	if o.Exec, err = parseProgram(cmd, a); err != nil {
 		return nil, err

@@ -108,7 +108,7 @@ func TestReceiveFails(t *testing.T) {
 func TestIdle(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {
-		recv, start := bob.start("", "recv", "--timeout=1s"), time.Now()
+		recv, start := bob.start("", "recv", "--idle=2s", "--timeout=1s"), time.Now()
 		for range 3 {
 			time.Sleep(1500 * time.Millisecond)
 			ann.succeeds("send", bob.address, "-m", "x")

@@ -167,7 +167,7 @@ func TestOthersLeaveFiles(t *testing.T) {
 func sendSlowly(t *testing.T, from, to *user, args ...string) (path string, send, recv *running) {
 	from.net.Set(relaytest.Faults{Bandwidth: 1 << 20}, relaytest.Faults{Bandwidth: 1 << 20})
 	path, _ = large(t, 6<<20)
-	recv, send = to.start("", "recv"), from.start("", append([]string{"send", to.address, path}, args...)...)
+	recv, send = to.start("", "recv", "--idle=2s"), from.start("", append([]string{"send", to.address, path}, args...)...)
 	time.Sleep(time.Second)
 	return path, send, recv
 }
@@ -209,7 +209,7 @@ func TestUnwritableDirectory(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {
 		path, _ := large(t, console.MaxMessage+1)
-		recv := bob.start("", "recv", "--dir", filepath.Join(path, "below a file"))
+		recv := bob.start("", "recv", "--idle=2s", "--dir", filepath.Join(path, "below a file"))
 		assert.Contains(t, ann.fails("send", bob.address, path).errOut, "the recipient cannot write to their directory")
 		got := recv.exits(cli.ExitFailed).errOut
 		assert.Contains(t, got, "choose another --dir")

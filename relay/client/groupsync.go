@@ -28,10 +28,8 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 	if err := c.syncLetters(ctx); err != nil {
 		return err
 	}
-	for pause := syncPoll / 64; !c.groups.links.IsIdle() || !c.groups.driver.IsIdle(); pause = min(2*pause, syncPoll) {
-		if err := c.pause(ctx, pause); err != nil {
-			return err
-		}
+	if err := c.pollUntil(ctx, c.groupsAreIdle); err != nil {
+		return err
 	}
 	c.groups.driver.Accepted.Settle(ctx)
 	c.groups.driver.Report(c.groups.links.SyncPasses(ctx))
@@ -39,6 +37,53 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 		if !slices.ContainsFunc(c.Pending(), func(p Pending) bool { return p.Status == Queued }) {
 			break
 		} else if err := c.pause(ctx, syncPoll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SyncInbox waits until all that was waiting in the relay's inbox has arrived, and the Client has finished with the files, the
+// notices and the letters about groups among it. Stats().Letters then includes the other letters. Those must be
+// consumed meanwhile, since the relay sends only so many at once. Mail may still be on its way from other relays of a mesh.
+//
+// It works by sending a message to this identity, so it is for the primary Client, and fails if the relay refuses that message.
+func (c *Client) SyncInbox(ctx context.Context) error {
+	receipt, err := c.sender.passInbox(ctx)
+	if err != nil {
+		return err
+	}
+	if receipt.Status != Read {
+		return errInboxNotPassed
+	}
+	return c.pollUntil(ctx, func() bool { return c.files.IsIdle(ctx) && c.passNotices(ctx) && c.groupsAreIdle() })
+}
+
+var errInboxNotPassed = errors.New("client: the relay has not delivered the whole inbox yet; try again")
+
+// passNotices reports whether the notices that have arrived so far are handled. Each may take two turns in the worker's queue.
+func (c *Client) passNotices(ctx context.Context) bool {
+	for range 2 {
+		passed := make(chan struct{})
+		if !c.receiver.notices.post(func(context.Context) { close(passed) }) {
+			return false
+		}
+		select {
+		case <-passed:
+		case <-ctx.Done():
+			return false
+		case <-c.life.Done():
+			return false
+		}
+	}
+	return true
+}
+
+func (c *Client) groupsAreIdle() bool { return c.groups.links.IsIdle() && c.groups.driver.IsIdle() }
+
+func (c *Client) pollUntil(ctx context.Context, isDone func() bool) error {
+	for pause := syncPoll / 64; !isDone(); pause = min(2*pause, syncPoll) {
+		if err := c.pause(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -79,7 +124,7 @@ func (c *Client) syncLetters(ctx context.Context) error {
 // awaitLetters is passInbox, repeated while the inbox is full.
 func (c *Client) awaitLetters(ctx context.Context) error {
 	for {
-		err := c.sender.passInbox(ctx)
+		_, err := c.sender.passInbox(ctx)
 		switch {
 		case err == nil || isRefused(err, frame.CodeDenied): // a policy may forbid the signal
 			return nil
@@ -105,13 +150,12 @@ func (c *Client) pause(ctx context.Context, d time.Duration) error {
 
 // passInbox returns when all earlier letters have arrived. It sends this identity a signal of no known kind, which
 // comes after them, and which every client acknowledges.
-func (s *sender) passInbox(ctx context.Context) error {
+func (s *sender) passInbox(ctx context.Context) (Receipt, error) {
 	self := s.cfg.Identity.Public()
 	prefix, content := roster.Signal{}.Encode()
 	f := frame.Brep{Flags: frame.FlagReceipt, ID: newMessageID(string(prefix), true), Sender: self}
 	if err := s.sealer.SealToIdentity(&f, self, content); err != nil {
-		return err
+		return Receipt{}, err
 	}
-	_, err := s.post(ctx, &outbox.Message{To: self, Frame: f, Made: time.Now(), Until: outbox.Read, Awaited: true, Transient: true})
-	return err
+	return s.post(ctx, &outbox.Message{To: self, Frame: f, Made: time.Now(), Until: outbox.Read, Awaited: true, Transient: true})
 }

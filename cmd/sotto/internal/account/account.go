@@ -5,6 +5,7 @@ package account
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -60,6 +61,9 @@ type Account struct {
 
 	triesOwnIdentity bool  // see PreferTemporary
 	firstRefusal     error // why this account is used as a Fallback
+
+	keeping sync.Once // see closeKeeping
+	kept    []client.Pending
 
 	conns    connTracker
 	suite    atomic.Uint32                    // see Suite

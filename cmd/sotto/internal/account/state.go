@@ -97,22 +97,18 @@ func (e *KeptError) Error() string {
 var ErrHeldUp = errors.New("nothing was sent, because an earlier message to this recipient is still waiting for room")
 
 // SendOrKeep calls send. If there is a state directory and ctx ends first, it closes the client
-// instead of cancelling the message, so that the message is kept, and returns a KeptError.
+// instead of cancelling the message, so that the message is kept, and returns a KeptError. Calls may overlap.
 func (a *Account) SendOrKeep(ctx context.Context, c *client.Client, send func(context.Context) (client.Receipt, error)) (client.Receipt, error) {
 	if a.StateDir == "" {
 		return send(ctx)
 	}
 	start := time.Now()
-	atClose := make(chan []client.Pending, 1)
-	defer context.AfterFunc(ctx, func() {
-		atClose <- c.Pending()
-		_ = c.Close()
-	})()
+	defer context.AfterFunc(ctx, func() { a.closeKeeping(c) })()
 	r, err := send(context.WithoutCancel(ctx))
 	if !errors.Is(err, client.ErrClosed) || ctx.Err() == nil {
 		return r, err
 	}
-	pending := <-atClose
+	pending := a.closeKeeping(c)
 	if slices.ContainsFunc(pending, func(p client.Pending) bool { return !p.Made.Before(start) }) {
 		return r, &KeptError{Dir: a.StateDir}
 	}
@@ -122,4 +118,11 @@ func (a *Account) SendOrKeep(ctx context.Context, c *client.Client, send func(co
 		}
 	}
 	return r, ctx.Err()
+}
+
+// closeKeeping closes the client, and returns the messages that were pending before its first call.
+func (a *Account) closeKeeping(c *client.Client) []client.Pending {
+	a.keeping.Do(func() { a.kept = c.Pending() })
+	_ = c.Close()
+	return a.kept
 }

@@ -33,6 +33,7 @@ type RecvOptions struct {
 	Follow, Discard bool
 	Folder          // its Dir is empty for the default
 	Idle, Timeout   time.Duration
+	AlwaysIdle      bool // wait for Idle also when the inbox is known to be empty
 	JSON            bool
 	Unsealed        bool     // JSON and Exec also get the letters that are not sealed
 	Exec            *Program // nil to print the letters
@@ -47,6 +48,8 @@ type receiver struct {
 	left      leftovers
 	handled   atomic.Uint64 // letters, including those discarded as late
 	handling  atomic.Bool
+
+	hasAllMail atomic.Bool // what was waiting has arrived, and no more is to be awaited
 
 	// Only a signal ends interrupt. A program must not be cut short because recv logs in again.
 	interrupt context.Context
@@ -160,7 +163,7 @@ func (r *receiver) drain(ctx context.Context, c *client.Client) error {
 	err := r.claim(ctx, c)
 	if err == nil {
 		watching.Go(func() { r.reportLoss(ctx, c) })
-		err = r.awaitIdle(ctx, c)
+		err = r.awaitEnd(ctx, c)
 	}
 	if err == nil && r.Discard && r.downloads.cancelOpen(c) { // their senders have fallen silent
 		err = r.awaitIdle(ctx, c)

@@ -2,10 +2,13 @@ package mail
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -22,7 +25,36 @@ func (r *receiver) activity(c *client.Client) activity {
 	return activity{c.Stats(), r.handled.Load(), r.downloads.events.Load(), r.Status().Logins, unconfirmed}
 }
 
-// awaitIdle returns nil once nothing has arrived for --idle and nothing is on its way.
+// isSettled reports whether all that has arrived were ordinary letters, which have been handled, and the relay has all
+// outgoing ones. Otherwise more may follow: a sender's next file, or a letter that it seals again.
+func (a activity) isSettled() bool {
+	return a.handled >= a.stats.Letters && a.stats.Dropped == 0 && a.parts == 0 && a.unconfirmed == 0
+}
+
+// awaitEnd is awaitIdle, but needs no silence once the client has passed the inbox. That says too little in a mesh, where
+// mail may wait at other relays, and cannot be done if the relay refuses the client's message to itself.
+func (r *receiver) awaitEnd(ctx context.Context, c *client.Client) error {
+	var passing sync.WaitGroup
+	defer passing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	passing.Go(func() {
+		capabilities, err := c.Capabilities(ctx)
+		if err == nil && c.SyncInbox(ctx) == nil {
+			r.hasAllMail.Store(!r.AlwaysIdle && !slices.Contains(capabilities.Features, "mesh"))
+		}
+	})
+	return r.awaitIdle(ctx, c)
+}
+
+// isPassing reports whether the message of SyncInbox is still on its way, behind any mail that waits.
+func isPassing(c *client.Client) bool {
+	return slices.ContainsFunc(c.Pending(), func(p client.Pending) bool {
+		return p.To == c.Key() && wire.IsQuiet(p.ID) && p.Refusal == nil
+	})
+}
+
+// awaitIdle returns nil once all mail is handled or nothing has arrived for --idle, and nothing is on its way.
 func (r *receiver) awaitIdle(ctx context.Context, c *client.Client) error {
 	// New mail and the notices about unreadable mail both depend on the card. A relay that
 	// refuses it still delivers.
@@ -34,10 +66,16 @@ func (r *receiver) awaitIdle(ctx context.Context, c *client.Client) error {
 	for account.NextPoll(ctx) {
 		r.Watchdog.Reset() // --timeout applies only while the relay owes an answer
 		quiet += account.PollInterval
+		hasAllMail := r.hasAllMail.Load() // before the activity, which then includes that mail
 		if now := r.activity(c); now != last || r.handling.Load() {
 			last, quiet = now, 0
 		}
-		if quiet < r.Idle {
+		isFinished := hasAllMail && last.isSettled()
+		if isFinished && last.handled == 0 { // no acknowledgement has to reach the relay
+			publishCard()
+			return ctx.Err()
+		}
+		if quiet < r.Idle && !isFinished {
 			continue
 		}
 		// Letters that the relay has taken back for another device are never handled, so this wait has a limit.
@@ -47,6 +85,12 @@ func (r *receiver) awaitIdle(ctx context.Context, c *client.Client) error {
 		if r.downloads.expectsParts() && quiet/partTimeouts < r.Timeout {
 			if quiet >= 2*storeDelay {
 				sayWaiting()
+			}
+			continue
+		}
+		if isPassing(c) {
+			if quiet >= r.Timeout {
+				return errors.New("the relay has not delivered the whole inbox within --timeout, so mail may still be waiting")
 			}
 			continue
 		}

@@ -89,15 +89,7 @@ func (s *sender) sendAll(interrupt context.Context, items []item) error {
 		if s.Unsealed {
 			s.limit = cmp.Or(limits.MessageBytes, console.MaxMessage)
 		}
-		for i, it := range items {
-			s.Watchdog.Reset()
-			warnIfChanged := s.watchFile(it)
-			if err := s.sendOrForget(ctx, c, it); err != nil {
-				return fmt.Errorf("%w%s", err, rest(items[i+1:]))
-			}
-			warnIfChanged()
-		}
-		return nil
+		return s.sendInOrder(ctx, c, items)
 	})
 }
 
@@ -166,35 +158,36 @@ func (s *sender) prepare(ctx context.Context, c *client.Client) error {
 	return c.Pair(ctx, *s.Pairing)
 }
 
-// sendOrForget is send, but lets --forget-card also apply to the card in a pairing string if that has expired.
-func (s *sender) sendOrForget(ctx context.Context, c *client.Client, it item) error {
-	err := s.send(ctx, c, it)
+// postOrForget is post, but lets --forget-card also apply to the card in a pairing string if that has expired.
+func (s *sender) postOrForget(ctx context.Context, c *client.Client, it item) (client.Receipt, error) {
+	receipt, err := s.post(ctx, c, it)
 	if !s.ForgetCard || !errors.Is(err, client.ErrCardExpired) {
-		return err
+		return receipt, err
 	}
 	err = c.Forget(ctx, s.To)
 	if err != nil {
-		return err
+		return client.Receipt{}, err
 	}
-	return s.send(ctx, c, it)
+	return s.post(ctx, c, it)
 }
 
-// send sends an item, and prints its receipt.
-func (s *sender) send(ctx context.Context, c *client.Client, it item) error {
-	post := func(ctx context.Context) (client.Receipt, error) {
+// post sends an item as one message, and waits for its receipt.
+func (s *sender) post(ctx context.Context, c *client.Client, it item) (client.Receipt, error) {
+	send := func(ctx context.Context) (client.Receipt, error) {
 		content, err := it.content(s.limit)
 		if err != nil {
 			return client.Receipt{}, err
 		}
-		return c.Send(ctx, s.To, content, append(s.Protection, client.Until(s.Until))...)
+		return c.Send(ctx, s.To, content, append(slices.Clip(s.Protection), client.Until(s.Until))...)
 	}
-	var receipt client.Receipt
-	var err error
 	if s.Unsealed && it.isLarge() { // the state cannot keep it
-		receipt, err = post(ctx)
-	} else {
-		receipt, err = s.SendOrKeep(ctx, c, post)
+		return send(ctx)
 	}
+	return s.SendOrKeep(ctx, c, send)
+}
+
+// conclude takes the result of post. It prints the receipt, sends a large file in parts, or explains the failure.
+func (s *sender) conclude(ctx context.Context, c *client.Client, it item, receipt client.Receipt, err error) error {
 	switch {
 	case err == nil:
 		return s.print(it, receipt)

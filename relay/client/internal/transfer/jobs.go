@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"context"
 	"sync"
 )
 
@@ -64,4 +65,17 @@ func (q *jobQueue) runNext() bool {
 	defer q.mu.Unlock()
 	q.bytes -= next.bytes
 	return true
+}
+
+// IsIdle reports whether no file is being received, once the messages that were taken so far are handled.
+func (m *Manager) IsIdle(ctx context.Context) bool {
+	idle := make(chan bool, 1)
+	m.in.jobs.post(0, func() { idle <- len(m.in.active) == 0 })
+	select {
+	case isIdle := <-idle:
+		return isIdle
+	case <-ctx.Done():
+	case <-m.in.life.Done():
+	}
+	return false
 }

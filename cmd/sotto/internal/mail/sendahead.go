@@ -1,0 +1,122 @@
+package mail
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// At most so many items and bytes wait for their receipts together. A larger item goes alone.
+const (
+	itemsInFlight = 64
+	bytesInFlight = 1 << 20
+)
+
+// A posting is an item that is being sent on a goroutine of its own.
+type posting struct {
+	item
+	warnIfChanged func()
+
+	done    chan struct{} // closed when receipt and err are set
+	receipt client.Receipt
+	err     error
+}
+
+func (p *posting) isDone() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// mustConclude reports whether the oldest of the postings is to be concluded before the next item is sent.
+func mustConclude(open []*posting, next item) bool {
+	bytes := next.size
+	for _, p := range open {
+		if p.isDone() {
+			return true
+		}
+		bytes += p.size
+	}
+	return len(open) == itemsInFlight || len(open) > 0 && bytes > bytesInFlight
+}
+
+// sendInOrder sends the items and prints their receipts, both in order, and begins none after a failure. The first item goes
+// alone, since most failures would be the same for all. The others do not wait for the receipts of those before them.
+func (s *sender) sendInOrder(ctx context.Context, c *client.Client, items []item) error {
+	var open []*posting // oldest first
+	var failure error
+	begun := 0
+	s.Watchdog.Reset()
+	for len(open) > 0 || failure == nil && begun < len(items) {
+		awaitsFirst := begun == 1 && len(open) == 1
+		if failure == nil && begun < len(items) && !awaitsFirst && !mustConclude(open, items[begun]) {
+			open = append(open, s.begin(ctx, c, items[begun]))
+			begun++
+			continue
+		}
+		p := open[0]
+		open = open[1:]
+		<-p.done
+		if failure != nil && errors.Is(p.err, client.ErrTooLarge) { // it would be sent in parts
+			s.Console.Warnf("%s was not sent", p.name)
+			continue
+		}
+		switch err := s.conclude(ctx, c, p.item, p.receipt, p.err); {
+		case err == nil:
+			s.Watchdog.Reset()
+			p.warnIfChanged()
+		case failure == nil && len(items) == 1:
+			failure = err
+		case failure == nil:
+			failure = naming(p.item, err)
+		default:
+			s.Console.Warnf("%v", naming(p.item, err))
+		}
+	}
+	if failure == nil {
+		return nil
+	}
+	return fmt.Errorf("%w%s", failure, rest(items[begun:]))
+}
+
+// naming returns an error that says which item has failed.
+func naming(it item, err error) error {
+	if strings.HasPrefix(err.Error(), it.name) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", it.name, err)
+}
+
+// begin starts to send an item. It returns when that has ended or the item is in the outbox, so that no later one overtakes it.
+func (s *sender) begin(ctx context.Context, c *client.Client, it item) *posting {
+	start := time.Now()
+	earlier := make(map[[16]byte]bool) // those that the clock does not tell from the new one
+	for _, m := range c.Pending() {
+		if !m.Made.Before(start) {
+			earlier[m.ID] = true
+		}
+	}
+	isNew := func(m client.Pending) bool { return !m.Made.Before(start) && m.To == s.To && !earlier[m.ID] }
+	p := &posting{item: it, warnIfChanged: s.watchFile(it), done: make(chan struct{})}
+	go func() {
+		defer close(p.done)
+		p.receipt, p.err = s.postOrForget(ctx, c, it)
+	}()
+	for pause := 100 * time.Microsecond; !slices.ContainsFunc(c.Pending(), isNew); pause = min(2*pause, account.PollInterval) {
+		select {
+		case <-p.done:
+			return p
+		case <-time.After(pause):
+		}
+	}
+	return p
+}
