@@ -34,6 +34,7 @@ type Card struct {
 	serial              uint64
 	notBefore, notAfter time.Time
 	x25519, xwing       *SealKey
+	letterKeyID         KeyID
 	encoded             []byte
 }
 
@@ -67,10 +68,11 @@ func ParseCard(b []byte) (*Card, error) {
 	if err != nil {
 		return nil, err
 	}
+	letterKeySum := sha256.Sum256(append([]byte(label.LetterKeyID), encoded...))
 	return &Card{
 		identity: id, serial: binary.BigEndian.Uint64(encoded[33:]),
 		notBefore: time.UnixMilli(int64(from)), notAfter: time.UnixMilli(int64(to)),
-		x25519: x25519, xwing: xwing, encoded: encoded,
+		x25519: x25519, xwing: xwing, letterKeyID: KeyID(letterKeySum[:8]), encoded: encoded,
 	}, nil
 }
 
@@ -98,6 +100,9 @@ func (c *Card) ValidAt(t time.Time) bool {
 
 // KeyID returns the id by which what is sealed to the card names it.
 func (c *Card) KeyID() KeyID { return c.xwing.id }
+
+// LetterKeyID returns the id by which the letters that [LetterKeys] has sealed name the card.
+func (c *Card) LetterKeyID() KeyID { return c.letterKeyID }
 
 // SealKey returns the card's key of a suite; nil if there is none.
 func (c *Card) SealKey(s Suite) *SealKey {
@@ -162,6 +167,7 @@ func (k *CardKeys) OpenKeys(c *Card) ([]*OpenKey, error) {
 		if err != nil {
 			return nil, err
 		}
+		key.letterKeyID = c.letterKeyID
 		keys = append(keys, key)
 	}
 	return keys, nil

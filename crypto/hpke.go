@@ -10,27 +10,25 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync"
-
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 )
 
 // This file has HPKE's base mode (RFC 9180) with the exchange of package curve and the secrets of xwing.go, which cannot be
-// plugged into crypto/hpke. That seals to the keys that package curve declines, and opens what is not sealed to a card's X-Wing
-// key. In FIPS 140 mode it does everything.
+// plugged into crypto/hpke. That seals to the keys that package curve declines, and opens every message.
+// In FIPS 140 mode it does everything.
 
 const tagSize = 16
 
 // encapsulatedSize returns the length of HPKE's encapsulated key.
 func (s Suite) encapsulatedSize() int {
 	if s == SuiteXWing {
-		return 1120
+		return xwingEncapsulationSize
 	}
 	return 32
 }
 
 // sealInPlace turns b into the result of hpke.Seal. b consists of room for the encapsulated key,
 // the plaintext, and room for the tag.
-func (k *SealKey) sealInPlace(b, info []byte, id [16]byte) error {
+func (k *SealKey) sealInPlace(b, info []byte) error {
 	plaintext := b[k.suite.encapsulatedSize() : len(b)-tagSize]
 	if k.peer == nil {
 		encapsulated, sender, err := hpke.NewSender(k.key, hpke.HKDFSHA256(), hpke.AES256GCM(), info)
@@ -41,12 +39,13 @@ func (k *SealKey) sealInPlace(b, info []byte, id [16]byte) error {
 		copy(b[copy(b, encapsulated):], ciphertext)
 		return err
 	}
-	e, schedule := k.encapsulate(id), x25519Schedule
+	encapsulate, schedule := k.encapsulateX25519, x25519Schedule
 	if k.suite == SuiteXWing {
-		schedule = xwingSchedule
+		encapsulate, schedule = k.encapsulateXWing, xwingSchedule
 	}
-	copy(b, e.Bytes)
-	aead, nonce, err := schedule().derive(e.Secret[:], info)
+	secret, encapsulation := encapsulate()
+	copy(b, encapsulation)
+	aead, nonce, err := schedule().derive(secret[:], info)
 	if err != nil {
 		return err
 	}
@@ -54,18 +53,12 @@ func (k *SealKey) sealInPlace(b, info []byte, id [16]byte) error {
 	return nil
 }
 
-// encapsulate is Encap of DHKEM (section 4.1) or of X-Wing, for the letter with an id.
-func (k *SealKey) encapsulate(id [16]byte) encapsulation.Encapsulation {
-	switch {
-	case k.suite == SuiteXWing && k.shared != nil:
-		return k.shared.For(encapsulation.Key{Owner: k.owner, ID: k.id}, id, k.encapsulateXWing)
-	case k.suite == SuiteXWing:
-		return k.encapsulateXWing()
-	}
+// encapsulateX25519 is Encap of DHKEM (section 4.1).
+func (k *SealKey) encapsulateX25519() (secret [32]byte, encapsulation []byte) {
 	ephemeral, shared := k.peer.Exchange()
 	kem := suiteID("KEM", k.key.KEM().ID())
-	secret := kem.expand(kem.extract(nil, "eae_prk", shared), "shared_secret", slices.Concat(ephemeral, k.x25519[:]), 32)
-	return encapsulation.Encapsulation{Secret: [32]byte(secret), Bytes: ephemeral}
+	prk := kem.extract(nil, "eae_prk", shared)
+	return [32]byte(kem.expand(prk, "shared_secret", slices.Concat(ephemeral, k.x25519[:]), 32)), ephemeral
 }
 
 // A keySchedule is that of section 5.1 for one suite, without a pre-shared key.

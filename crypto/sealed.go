@@ -1,8 +1,10 @@
 package crypto
 
 import (
+	"crypto/hpke"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
@@ -35,7 +37,7 @@ func Seal(from *Identity, to *SealKey, id [16]byte, c Content) (payload []byte, 
 	head = append(head, to.owner[:]...)
 	head = append(head, byte(to.suite))
 	copy(b[len(head):], to.id[:])
-	if to.sealInPlace(b[start:], sealInfo(to.suite, from.public, to.owner, id), id) != nil {
+	if to.sealInPlace(b[start:], sealInfo(to.suite, from.public, to.owner, id)) != nil {
 		return nil, sig, ErrWeakKey // only the exchange with a low-order key can fail
 	}
 	return b[framePrefixSize:], from.Sign(b), nil
@@ -48,37 +50,53 @@ func Seal(from *Identity, to *SealKey, id [16]byte, c Content) (payload []byte, 
 // unknown suite or a key that is not among keys [ErrUnknownKey], a weak sender
 // [ErrWeakKey], a wrong signature [ErrSignature], and everything else [ErrOpen].
 func OpenSealed(sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, keys ...*OpenKey) (Content, error) {
-	if len(payload) < sealedHead {
-		return Content{}, ErrMalformed
-	}
-	if err := VerifyFrame(sender, typeSealed, id, payload, sig); err != nil {
-		return Content{}, err
-	}
-	key := keyFor(payload, keys)
-	if key == nil {
-		return Content{}, ErrUnknownKey
-	}
-	info := sealInfo(key.suite, sender, key.owner, id)
-	plaintext, err := key.open(sender, info, payload[sealedHead:])
-	if err != nil {
-		return Content{}, ErrOpen
-	}
-	return unpad(plaintext)
+	c, _, err := OpenWithToken(sender, id, sig, payload, keys...)
+	return c, err
 }
 
-// keyFor finds the key that the head of a payload names, or nil.
-func keyFor(payload []byte, keys []*OpenKey) *OpenKey {
-	want := keyName{
+// OpenWithToken is like [OpenSealed], but also returns the token of a letter that [LetterKeys] has sealed.
+func OpenWithToken(sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, keys ...*OpenKey) (Content, ReceiptToken, error) {
+	if len(payload) < sealedHead {
+		return Content{}, ReceiptToken{}, ErrMalformed
+	}
+	if err := VerifyFrame(sender, typeSealed, id, payload, sig); err != nil {
+		return Content{}, ReceiptToken{}, err
+	}
+	padded, token, err := decrypt(sender, id, payload, keys)
+	if err != nil {
+		return Content{}, ReceiptToken{}, err
+	}
+	c, err := unpad(padded)
+	if err != nil {
+		return Content{}, ReceiptToken{}, err
+	}
+	return c, token, nil
+}
+
+// decrypt uses the key that the head of a payload names. A key from NewOpenKey has one id for both forms, so it tries both.
+func decrypt(sender PublicKey, id [16]byte, payload []byte, keys []*OpenKey) (padded []byte, token ReceiptToken, err error) {
+	name := keyName{
 		owner: PublicKey(payload[:targetSize]),
 		suite: Suite(payload[targetSize]),
 		id:    KeyID(payload[targetSize+1 : sealedHead]),
 	}
-	for _, k := range keys {
-		if k.keyName == want {
-			return k
+	i := slices.IndexFunc(keys, func(k *OpenKey) bool { return k.keyName == name || k.takesLetterKey(name) })
+	if i < 0 {
+		return nil, token, ErrUnknownKey
+	}
+	key := keys[i]
+	if key.takesLetterKey(name) {
+		if padded, token, err := key.xwing().openWithLetterKey(sender, id, payload); err == nil {
+			return padded, token, nil
 		}
 	}
-	return nil
+	if key.keyName == name {
+		info := sealInfo(key.suite, sender, key.owner, id)
+		if padded, err := hpke.Open(key.hpke(), hpke.HKDFSHA256(), hpke.AES256GCM(), info, payload[sealedHead:]); err == nil {
+			return padded, token, nil
+		}
+	}
+	return nil, token, ErrOpen
 }
 
 func sealInfo(s Suite, sender, recipient PublicKey, id [16]byte) []byte {

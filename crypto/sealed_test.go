@@ -176,14 +176,14 @@ func TestSealedBindsItsContext(t *testing.T) {
 		}
 		assert.ErrorIs(t, try(stranger, id, payload, open), ErrOpen, "sender")
 		assert.ErrorIs(t, try(from, [16]byte{8}, payload, open), ErrOpen, "id")
-		stolen := &OpenKey{keyName{stranger.Public(), suite, KeyID{1}}, open.open}
+		stolen := newOpenKey(keyName{stranger.Public(), suite, KeyID{1}}, open.hpke())
 		assert.ErrorIs(t, try(from, id, with(0, stranger.Public().bytes()...), stolen), ErrOpen, "recipient")
 		assert.ErrorIs(t, try(from, id, with(0, stranger.Public().bytes()...), open), ErrUnknownKey, "recipient")
 		assert.ErrorIs(t, try(from, id, with(targetSize+1, 2), open, second), ErrOpen, "key id")
 		assert.ErrorIs(t, try(from, id, with(targetSize, byte(suite^1)), open), ErrUnknownKey, "suite")
 		_, wrongSuite := sealPair(t, self.Public(), suite^1, KeyID{1})
 		assert.ErrorIs(t, try(from, id, with(targetSize, byte(suite^1)), open, wrongSuite), ErrOpen, "suite")
-		relabelled := &OpenKey{keyName{self.Public(), suite ^ 1, KeyID{1}}, open.open}
+		relabelled := newOpenKey(keyName{self.Public(), suite ^ 1, KeyID{1}}, open.hpke())
 		assert.ErrorIs(t, try(from, id, with(targetSize, byte(suite^1)), relabelled), ErrOpen, "suite")
 		assert.ErrorIs(t, try(from, id, with(targetSize, 0), open), ErrUnknownKey, "unknown suite")
 		assert.ErrorIs(t, try(from, id, with(sealedHead, other[sealedHead:sealedHead+32]...), open), ErrOpen, "enc")

@@ -7,7 +7,6 @@ import (
 	"crypto/mlkem"
 
 	"github.com/sotto-relay/sotto/crypto/internal/curve"
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 )
 
 // A Suite says with which key encapsulation a message is sealed. Both suites go
@@ -61,8 +60,6 @@ type SealKey struct {
 	x25519 [32]byte
 	peer   *curve.Peer                // x25519 again, or nil
 	mlkem  *mlkem.EncapsulationKey768 // nil with SuiteX25519
-
-	shared *encapsulation.Cache // nil, except in the result of encapsulation.Bind
 }
 
 // NewSealKey returns the public key of that suite in a card of owner: 32 bytes
@@ -134,35 +131,51 @@ func (k *SealKey) setXWing(mlkemKey, x25519Key []byte) (err error) {
 // An OpenKey is the private half of a [SealKey]. Printing one shows no secret. It is safe for concurrent use.
 type OpenKey struct {
 	keyName
-	open func(sender PublicKey, info, sealed []byte) ([]byte, error) // hides the key like a hidden value
+	hpke hidden[hpke.PrivateKey]
+
+	letterKeyID KeyID             // by which letters with a letter key name it
+	xwing       hidden[*xwingKey] // opens those; nil if the key opens none
 }
 
 func newOpenKey(name keyName, key hpke.PrivateKey) *OpenKey {
-	return &OpenKey{name, func(_ PublicKey, info, sealed []byte) ([]byte, error) {
-		return hpke.Open(key, hpke.HKDFSHA256(), hpke.AES256GCM(), info, sealed)
-	}}
+	return &OpenKey{keyName: name, hpke: hide(key)}
+}
+
+// takesLetterKey reports whether a payload with that name may have a letter key for k.
+func (k *OpenKey) takesLetterKey(name keyName) bool {
+	return k.xwing != nil && name == keyName{k.owner, k.suite, k.letterKeyID}
 }
 
 // NewOpenKey returns the private key that belongs to a key in a card of owner:
 // the 32 bytes of an X25519 key, or the 32-byte seed of an X-Wing key. Zeros are
 // [ErrWeakKey]; an unknown suite, a zero id and a wrong length are [ErrMalformed].
+//
+// id is the card's [Card.KeyID]. An X-Wing key with the card's [Card.LetterKeyID] opens what [LetterKeys] has sealed instead.
 func NewOpenKey(owner PublicKey, suite Suite, id KeyID, private []byte) (*OpenKey, error) {
 	if id == (KeyID{}) {
 		return nil, ErrMalformed
 	}
 	name := keyName{owner, suite, id}
 	if suite == SuiteXWing && !fips140.Enabled() {
-		key, err := newXWingKey(private)
-		if err != nil {
-			return nil, err
-		}
-		return &OpenKey{name, key.open}, nil
+		return newXWingOpenKey(name, private)
 	}
 	key, err := suite.privateKey(private)
 	if err != nil {
 		return nil, err
 	}
 	return newOpenKey(name, key), nil
+}
+
+func newXWingOpenKey(name keyName, seed []byte) (*OpenKey, error) {
+	xwing, err := newXWingKey(seed)
+	if err != nil {
+		return nil, err
+	}
+	key, err := xwing.forHPKE()
+	if err != nil {
+		return nil, err
+	}
+	return &OpenKey{keyName: name, hpke: hide(key), letterKeyID: name.id, xwing: hide(xwing)}, nil
 }
 
 // OpenKey returns the private half of [PublicKey.SealKey].

@@ -1,57 +1,47 @@
 package crypto
 
 import (
+	"crypto/cipher"
 	"crypto/ecdh"
+	"crypto/hpke"
 	"crypto/mlkem"
-	"crypto/sha256"
 	"crypto/sha3"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
 // This file composes X-Wing (draft-connolly-cfrg-xwing-kem) from its two halves, because crypto/hpke hides the shared secret,
-// and several letters can have the same one (spec native.md, "Shared encapsulations").
+// from which letter keys are derived.
 
 const (
-	xwingLabel = `\.//^\`
+	xwingLabel             = `\.//^\`
+	xwingEncapsulationSize = mlkem.CiphertextSize768 + 32
 
-	// maxSecrets is how many shared secrets a private key remembers.
-	maxSecrets = 1024
+	// maxKeysOfARecipient is how many letter keys a private key remembers.
+	maxKeysOfARecipient = 1024
 )
-
-func init() {
-	encapsulation.Bind = func(sealKey any, c *encapsulation.Cache) any {
-		bound := *sealKey.(*SealKey)
-		bound.shared = c
-		return &bound
-	}
-}
 
 func combineXWing(mlkemSecret, x25519Secret, ephemeral, recipient []byte) [32]byte {
 	return sha3.Sum256(slices.Concat(mlkemSecret, x25519Secret, ephemeral, recipient, []byte(xwingLabel)))
 }
 
-func (k *SealKey) encapsulateXWing() encapsulation.Encapsulation {
+func (k *SealKey) encapsulateXWing() (secret [32]byte, encapsulation []byte) {
 	ephemeral, x25519Secret := k.peer.Exchange()
 	mlkemSecret, ciphertext := k.mlkem.Encapsulate()
-	return encapsulation.Encapsulation{
-		Secret: combineXWing(mlkemSecret, x25519Secret, ephemeral, k.x25519[:]),
-		Bytes:  append(ciphertext, ephemeral...),
-	}
+	return combineXWing(mlkemSecret, x25519Secret, ephemeral, k.x25519[:]), append(ciphertext, ephemeral...)
 }
 
-// An xwingKey is a private key with the secrets that it has decapsulated. Those reveal no more than the key does, and go with it.
+// An xwingKey is a private key with the letter keys that it has derived. Those reveal no more than the key does, and go with it.
 // It is safe for concurrent use.
 type xwingKey struct {
 	mlkem  *mlkem.DecapsulationKey768
 	x25519 *ecdh.PrivateKey
 
-	mu      sync.Mutex
-	secrets *ttlcache.Cache[[32]byte, [32]byte] // by the hash of the sender and the whole encapsulation
+	mu         sync.Mutex
+	letterKeys *ttlcache.Cache[[32]byte, cipher.AEAD] // by the hash of the sender and the payload before the nonce
 }
 
 func newXWingKey(seed []byte) (k *xwingKey, err error) {
@@ -62,7 +52,7 @@ func newXWingKey(seed []byte) (k *xwingKey, err error) {
 		return nil, ErrWeakKey
 	}
 	expanded := sha3.SumSHAKE256(seed, mlkem.SeedSize+32)
-	k = &xwingKey{secrets: ttlcache.New[[32]byte, [32]byte](maxSecrets)}
+	k = &xwingKey{letterKeys: ttlcache.New[[32]byte, cipher.AEAD](maxKeysOfARecipient)}
 	k.mlkem, err = mlkem.NewDecapsulationKey768(expanded[:mlkem.SeedSize])
 	if err != nil {
 		return nil, err
@@ -71,35 +61,9 @@ func newXWingKey(seed []byte) (k *xwingKey, err error) {
 	return k, err
 }
 
-// open has the result of hpke.Open, whatever the key remembers.
-func (k *xwingKey) open(sender PublicKey, info, sealed []byte) ([]byte, error) {
-	size := SuiteXWing.encapsulatedSize()
-	if len(sealed) < size {
-		return nil, ErrOpen
-	}
-	h := sha256.New()
-	h.Write(sender[:])
-	h.Write(sealed[:size])
-	var name [32]byte
-	h.Sum(name[:0])
-
-	secret, known := k.recall(name)
-	if !known {
-		var err error
-		secret, err = k.decapsulate(sealed[:size])
-		if err != nil {
-			return nil, err
-		}
-	}
-	aead, nonce, err := xwingSchedule().derive(secret[:], info)
-	if err != nil {
-		return nil, err
-	}
-	plaintext, err := aead.Open(nil, nonce, sealed[size:], nil)
-	if err == nil && !known { // a wrong key decapsulates too
-		k.remember(name, secret)
-	}
-	return plaintext, err
+// forHPKE returns the same key for crypto/hpke.
+func (k *xwingKey) forHPKE() (hpke.PrivateKey, error) {
+	return hpke.NewHybridPrivateKey(k.mlkem, k.x25519)
 }
 
 func (k *xwingKey) decapsulate(encapsulated []byte) (secret [32]byte, err error) {
@@ -119,14 +83,14 @@ func (k *xwingKey) decapsulate(encapsulated []byte) (secret [32]byte, err error)
 	return combineXWing(mlkemSecret, x25519Secret, ephemeral, k.x25519.PublicKey().Bytes()), nil
 }
 
-func (k *xwingKey) recall(name [32]byte) (secret [32]byte, ok bool) {
+func (k *xwingKey) recall(name [32]byte) (aead cipher.AEAD, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.secrets.Use(name, time.Time{})
+	return k.letterKeys.Use(name, time.Time{})
 }
 
-func (k *xwingKey) remember(name, secret [32]byte) {
+func (k *xwingKey) remember(name [32]byte, aead cipher.AEAD) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.secrets.Put(name, secret, time.Time{})
+	k.letterKeys.Put(name, aead, time.Time{})
 }

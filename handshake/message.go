@@ -64,6 +64,10 @@ const FeatureStandby uint32 = 1 << 4
 // other relays (spec mesh.md, "The time of moved mail").
 const FeatureMeshTimes uint32 = 1 << 5
 
+// FeatureReceiptTokens is a feature bit of the confirmation: the client may acknowledge a letter with its token instead of
+// a signature (spec native.md, "Letter keys").
+const FeatureReceiptTokens uint32 = 1 << 6
+
 // A challenge is the 32 random bytes that start an exchange. It is public once
 // it has been sent.
 type challenge [challengeSize]byte

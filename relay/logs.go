@@ -29,7 +29,7 @@ type LogStats struct {
 func (s *Server) buildLogs() {
 	l := &s.host // LogStats may be reading its counters
 	l.Context, l.Inbox, l.State, l.Tasks = s.ctx, s.Inbox, s.State, s.tasks
-	l.Clustered, l.LimitSources = s.Cluster != nil, s.Authenticate == nil && !s.limits.Unmetered
+	l.Clustered, l.HasMesh, l.LimitSources = s.Cluster != nil, s.Mesh != nil, s.Authenticate == nil && !s.limits.Unmetered
 	l.Entries, l.Bytes, l.TTL = s.limits.LogEntries, s.limits.LogBytes, s.limits.LogTTL
 	l.Space, l.Appending, l.Filling = s.logSpace, s.notifyWhenAppended, s.filling
 	l.Loads = s.transit.NewPool(budget.PoolOptions{Limit: s.limits.TransitBytes / 4, LimitSources: l.LimitSources})

@@ -1,6 +1,8 @@
 package brepclient
 
 import (
+	"crypto/subtle"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire"
@@ -14,4 +16,11 @@ func VerifyAck(r *frame.Receipt, sender, recipient crypto.PublicKey) error {
 		return crypto.ErrSignature
 	}
 	return crypto.Verify(recipient, wire.AckProof(sender, r.ID), &r.Signature)
+}
+
+// HasToken reports whether such a receipt names recipient, and has a letter's token in place of the signature.
+func HasToken(r *frame.Receipt, recipient crypto.PublicKey, token crypto.ReceiptToken) bool {
+	var want [64]byte
+	copy(want[:], token[:])
+	return r.Recipient == recipient && subtle.ConstantTimeCompare(r.Signature[:], want[:]) == 1
 }

@@ -263,7 +263,7 @@ func (c *Client) Send(ctx context.Context, frames ...*frame.Brep) error {
 // [*brepconn.RelayError] if the relay gave a reason: a close code, or a final GOAWAY or ERROR frame
 // without a message ID, which Receive has also returned. After Close it is net.ErrClosed.
 func (c *Client) Receive() (frame.Brep, error) {
-	c.ack(&c.returned, !c.isBatcher)
+	c.ack(&c.returned, crypto.ReceiptToken{}, !c.isBatcher)
 	c.returned = frame.Brep{}
 	for {
 		f, err := c.next()
@@ -301,7 +301,10 @@ func (c *Client) Receive() (frame.Brep, error) {
 //
 // Ack never blocks or fails. If the connection has ended, the message is delivered again in
 // the next session. Acknowledgements are written in batches.
-func (c *Client) Ack(m *frame.Brep) { c.ack(m, true) }
+func (c *Client) Ack(m *frame.Brep) { c.ack(m, crypto.ReceiptToken{}, true) }
+
+// AckWithToken is like Ack, but returns the token that was in the message instead of a signature, if the relay allows that.
+func (c *Client) AckWithToken(m *frame.Brep, token crypto.ReceiptToken) { c.ack(m, token, true) }
 
 // Skip is like Ack, but the relay keeps the message for the next session and only frees its
 // place in the window. Use it with ManualAck.
@@ -311,14 +314,19 @@ func (c *Client) Skip(m *frame.Brep) {
 	}
 }
 
-// ack is Ack. If now is false the acknowledgement may wait for others.
-func (c *Client) ack(m *frame.Brep, now bool) {
+// ack is AckWithToken. If now is false the acknowledgement may wait for others.
+func (c *Client) ack(m *frame.Brep, token crypto.ReceiptToken, now bool) {
 	if c.legacy() || !isKept(m) {
 		return
 	}
 	a := frame.Ack{Sender: m.Sender, ID: m.ID}
-	// A relay can forge an unsealed message under the id of a sealed one that it withholds.
-	if m.Flags&frame.FlagReceipt != 0 && (m.Type == frame.TypeSealed || !wire.IsMarkedSealed(m.ID)) {
+	switch {
+	case m.Flags&frame.FlagReceipt == 0:
+	case m.Type != frame.TypeSealed && wire.IsMarkedSealed(m.ID):
+		// A relay can forge an unsealed message under the id of a sealed one that it withholds.
+	case token != crypto.ReceiptToken{} && c.relay.Features&handshake.FeatureReceiptTokens != 0:
+		copy(a.Signature[:], token[:])
+	default:
 		a.Signature = c.identity.Sign(wire.AckProof(a.Sender, a.ID))
 	}
 	c.out.ack(&a, now)

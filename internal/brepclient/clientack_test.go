@@ -86,7 +86,7 @@ func TestReceiveAcknowledges(t *testing.T) {
 func TestSkipDoesNotOvertakeAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, r := fakeSession(t, formExtended, ClientOptions{ManualAck: true}, pipe.Options{})
-		c.ack(message(1, 0), false) // it waits, as it would behind a slow write
+		c.ack(message(1, 0), crypto.ReceiptToken{}, false) // it waits, as it would behind a slow write
 		c.Skip(message(1, 0))
 		for _, want := range []frame.Type{frame.TypeAck, frame.TypeSkip} {
 			require.Equal(t, want, r.read().Type)

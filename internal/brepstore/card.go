@@ -3,7 +3,9 @@
 package brepstore
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"time"
 
@@ -36,7 +38,12 @@ func LoadCard(ctx context.Context, state inbox.State, client crypto.PublicKey) (
 	}
 	if len(value) > expirySize && !time.Unix(int64(binary.BigEndian.Uint64(value)), 0).Before(time.Now()) {
 		r.Card = value[expirySize:]
-		_, r.StoredFiles, err = state.Get(ctx, StoredFilesBucket, key)
+		var mark []byte
+		mark, r.StoredFiles, err = state.Get(ctx, StoredFilesBucket, key)
+		if len(mark) > expirySize {
+			sum := sha256.Sum256(r.Card)
+			r.LetterKeys = bytes.Equal(mark[expirySize:], sum[:len(crypto.KeyID{})])
+		}
 		return r, err
 	}
 	if _, legacy, err := state.Get(ctx, LegacyBucket, key); !legacy || err != nil {

@@ -6,5 +6,6 @@ package cardstore
 type Record struct {
 	Card        []byte // encoded; nil if there is none
 	StoredFiles bool   // the client that published Card can receive stored files
+	LetterKeys  bool   // the client that published Card opens letters with letter keys
 	Legacy      bool   // there is no card, and the key has logged in only with handshake v1
 }

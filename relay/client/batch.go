@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
@@ -35,11 +34,8 @@ func (c *Client) SendBatch(ctx context.Context, letters []Outgoing) ([]Receipt, 
 	}
 	defer c.work.Sends.Leave()
 	receipts := make([]Receipt, 0, len(letters))
-	keyed := encapsulation.NewCache(c.cfg.Now)
-	defer keyed.Close()
-	options := c.sender.batchOptions(letters, keyed)
 	for len(receipts) < len(letters) {
-		part, prepareErr := c.sender.preparePart(ctx, letters[len(receipts):], options[len(receipts):])
+		part, prepareErr := c.sender.preparePart(ctx, letters[len(receipts):])
 		queued, err := c.out.EnqueueBatch(ctx, part)
 		for _, m := range part[:queued] {
 			receipts = append(receipts, Receipt{ID: m.Frame.ID, Status: Queued})
@@ -54,42 +50,18 @@ func (c *Client) SendBatch(ctx context.Context, letters []Outgoing) ([]Receipt, 
 	return receipts, nil
 }
 
-// batchOptions returns the options of each letter. One with an idempotency key may share an encapsulation only within its batch,
-// through keyed, and only if no other has that key. Every copy of this process then seals the same content under its ID.
-func (s *sender) batchOptions(letters []Outgoing, keyed *encapsulation.Cache) []sendOptions {
-	options := make([]sendOptions, len(letters))
-	type name struct {
-		to  crypto.PublicKey
-		key string
-	}
-	uses := make(map[name]int)
-	for i, l := range letters {
-		options[i] = sendOptionsOf(l.Options)
-		uses[name{l.To, options[i].key}]++
-	}
-	for i := range options {
-		o := &options[i]
-		o.noWait = true
-		switch {
-		case o.key == "":
-			o.shared = s.shared
-		case uses[name{letters[i].To, o.key}] == 1:
-			o.shared = keyed
-		}
-	}
-	return options
-}
-
 // preparePart prepares as many letters as share a write. With an error, it returns those before the one that has failed.
-func (s *sender) preparePart(ctx context.Context, letters []Outgoing, options []sendOptions) (part []*outbox.Message, err error) {
+func (s *sender) preparePart(ctx context.Context, letters []Outgoing) (part []*outbox.Message, err error) {
 	bytes := 0
-	for i, l := range letters[:min(len(letters), batchLetters)] {
+	for _, l := range letters[:min(len(letters), batchLetters)] {
 		bytes += len(l.Content.Data)
 		if bytes > batchBytes && len(part) > 0 {
 			break
 		}
+		o := sendOptionsOf(l.Options)
+		o.noWait = true
 		err = s.retrying(ctx, func() error {
-			m, err := s.prepare(ctx, l.To, l.Content, options[i])
+			m, err := s.prepare(ctx, l.To, l.Content, o)
 			if err == nil {
 				part = append(part, m)
 			}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/fips140"
 	"encoding/base64"
 	"errors"
 	"sync"
@@ -75,7 +76,7 @@ func (p *cardPublisher) publish(ctx context.Context) error {
 		case !isRefused(err, frame.CodeDenied):
 			return err
 		}
-		encoded, err := p.directory.GetCard(ctx, card.Identity())
+		encoded, _, err := p.directory.GetCard(ctx, card.Identity())
 		if err != nil {
 			return err
 		}
@@ -116,7 +117,7 @@ func (p *cardPublisher) keepValid(ctx context.Context) {
 // renewDerived publishes a derived card if one is due, and returns when to check again.
 func (p *cardPublisher) renewDerived(ctx context.Context) (wait time.Duration, _ error) {
 	var theirs *crypto.Card
-	encoded, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
+	encoded, _, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
 	if err == nil {
 		theirs, err = crypto.ParseCard(encoded)
 	}
@@ -136,7 +137,7 @@ func (p *cardPublisher) renewDerived(ctx context.Context) (wait time.Duration, _
 // makeReadable replaces the card at the relay with a derived one, if its keys are on another device. A session that does
 // not read letters does that only when it needs a group's key from another member.
 func (p *cardPublisher) makeReadable(ctx context.Context) error {
-	encoded, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
+	encoded, _, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
 	if err != nil {
 		return err
 	}
@@ -187,9 +188,13 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 	}
 }
 
-// put stores a card at the relay.
+// put stores a card at the relay. The relay ignores letter_keys while a standby session lacks the primary role.
 func (p *cardPublisher) put(ctx context.Context, card *crypto.Card) error {
-	_, err := p.requests.Do(ctx, withText(`{"t":"put_card","stored_files":true,"card":`, base64.StdEncoding.EncodeToString(card.Bytes())))
+	begin := `{"t":"put_card","stored_files":true,`
+	if p.cfg.readsLetters() && !fips140.Enabled() {
+		begin += `"letter_keys":true,`
+	}
+	_, err := p.requests.Do(ctx, withText(begin+`"card":`, base64.StdEncoding.EncodeToString(card.Bytes())))
 	return err
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -176,7 +175,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
-		directory: directory, requests: c.requests, attempted: c.link.attempted, shared: encapsulation.NewCache(cfg.Now),
+		directory: directory, requests: c.requests, attempted: c.link.attempted,
 	}
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
 	c.records, err = openRecords(ctx, c, s)
@@ -223,7 +222,7 @@ func (c *Client) run() {
 	defer func() {
 		c.life.cancel()              // already done, unless run panics
 		c.receiver.in.Close(c.Err()) // after everything that was read is in it
-		c.sender.shared.Close()
+		c.sender.sealer.LetterKeys.Close()
 		background.Wait()
 		c.seen.Flush()
 		c.out.CloseJournal()
@@ -233,7 +232,8 @@ func (c *Client) run() {
 	c.end(c.link.run(c.life, session{
 		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
 		device:  extension.PartsOf(c).Device,
-		records: c.records, receiver: c.receiver, receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs},
+		records: c.records, receiver: c.receiver,
+		receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs, keys: c.sender.sealer.LetterKeys},
 		warnOfMemory: sync.OnceFunc(func() {
 			c.cfg.Logger.Warn("client: Config.Durable is set, but the relay's inbox is in memory, so letters stay in the Store " +
 				"until they are read; start the relay without --memory, or give it a durable store")

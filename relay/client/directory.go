@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"time"
@@ -51,21 +50,35 @@ func (d *cardDirectory) UntilStalled(ctx context.Context) (context.Context, cont
 }
 
 // GetCard implements e2ee.Directory.
-func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
-	answer, err := d.lookUp(ctx, who)
+func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) (card []byte, letterKeys bool, err error) {
+	r, err := d.lookUp(ctx, who)
 	switch {
 	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound):
-		return nil, e2ee.ErrNoCard
+		return nil, false, e2ee.ErrNoCard
 	case err != nil:
-		return nil, err
-	case saysLegacy(answer):
-		return nil, ErrLegacyRecipient
+		return nil, false, err
 	}
-	card, err := base64.StdEncoding.DecodeString(answer.Text("card"))
-	if err != nil {
-		return nil, nil // the caller rejects it as malformed
+	answer := parseCardAnswer(r)
+	if answer.Legacy {
+		return nil, false, ErrLegacyRecipient
 	}
-	return card, nil
+	return answer.Card, answer.LetterKeys, nil
+}
+
+// A cardAnswer is the relay's answer to get_card.
+type cardAnswer struct {
+	Card        []byte `json:"card"`
+	StoredFiles bool   `json:"stored_files"`
+	LetterKeys  bool   `json:"letter_keys"`
+	Legacy      bool   `json:"legacy"`
+}
+
+// parseCardAnswer returns the zero value for a malformed answer. Callers reject its missing card.
+func parseCardAnswer(r *frame.Response) (answer cardAnswer) {
+	if json.Unmarshal(r.Payload, &answer) != nil {
+		return cardAnswer{}
+	}
+	return answer
 }
 
 // takesStoredFiles reports whether a receiver can assemble a file that was left at the relay. One
@@ -75,10 +88,7 @@ func (d *cardDirectory) takesStoredFiles(ctx context.Context, to crypto.PublicKe
 	if err != nil {
 		return isRefused(err, frame.CodeNotFound)
 	}
-	var answer struct {
-		StoredFiles bool `json:"stored_files"`
-	}
-	return json.Unmarshal(r.Payload, &answer) == nil && answer.StoredFiles
+	return parseCardAnswer(r).StoredFiles
 }
 
 // isLegacy implements Client.IsLegacy.
@@ -90,17 +100,12 @@ func (d *cardDirectory) isLegacy(ctx context.Context, contact crypto.PublicKey) 
 	case err != nil:
 		return false, err
 	}
-	return saysLegacy(r), nil
+	return parseCardAnswer(r).Legacy, nil
 }
 
 // lookUp asks for a contact's card or, if it has none, whether it uses only handshake v1.
 func (d *cardDirectory) lookUp(ctx context.Context, contact crypto.PublicKey) (*frame.Response, error) {
 	return d.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
-}
-
-func saysLegacy(r *frame.Response) bool {
-	var answer struct{ Legacy bool }
-	return json.Unmarshal(r.Payload, &answer) == nil && answer.Legacy
 }
 
 // isKnownLegacy is isLegacy, but returns false if the relay does not say.

@@ -68,7 +68,7 @@
 // durable, or until it is [Read]. With Until(Read), only the latter counts. Pending messages
 // are resent after every reconnect, in order and before newer ones, until their lifetime ends
 // (see the table of lifetimes in docs/reference/limits.md). The recipient's Client drops duplicates.
-// A Read receipt carries the recipient's signature, which
+// A Read receipt carries a token from the letter or the recipient's signature, which
 // is verified; all other receipts are unverified claims of the relay.
 //
 // The relay stores each letter before it delivers it. If it is not durable, [Client.Send] returns while the message is still

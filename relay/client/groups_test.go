@@ -317,7 +317,7 @@ func TestSealedSizes(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, frame.TypeSealed, p.Frame.Type)
 				require.Equal(t, byte(3), p.Frame.Payload[32])
-				sizes[len(p.Frame.Payload)-(32+1+8)-1120-16]++
+				sizes[len(p.Frame.Payload)-(32+1+8)-1120-12-16-16]++
 			}
 		}
 		for size := range sizes {

@@ -60,15 +60,20 @@ func TestKeysErasedOnceTaken(t *testing.T) {
 		}
 		require.Equal(t, 1, stored())
 		card, _ := b.cards.keys.Current()
-		letter := sealTo(t, testenv.NumberedIdentity(3), card)
-		_, _, err := b.cards.keys.Open(letter) // so that its secret is remembered
+		from := testenv.NumberedIdentity(3)
+		letterKeys := crypto.NewLetterKeys(from, time.Now)
+		defer letterKeys.Close()
+		payload, signature, err := letterKeys.Seal(card, [16]byte{}, crypto.Content{})
+		require.NoError(t, err)
+		letter := &frame.Brep{Type: frame.TypeSealed, Sender: from.Public(), Signature: signature, Payload: payload}
+		_, err = b.cards.keys.Open(letter, time.Time{}) // so that its letter key is remembered
 		require.NoError(t, err)
 		r.stopFor(cardLife + e2ee.KeyRetention + day)
 		require.Equal(t, 3, stored())
 		r.start()
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, 2, stored())
-		_, _, err = b.cards.keys.Open(letter)
+		_, err = b.cards.keys.Open(letter, time.Time{})
 		require.ErrorIs(t, err, crypto.ErrUnknownKey)
 	})
 }

@@ -114,21 +114,22 @@ func isLetter(t frame.Type) bool {
 	return false
 }
 
-// openLetter returns the letter in a frame for which isLetter holds. It shares no memory with the
+// openLetter returns the letter in a frame for which isLetter holds, and its token if it has one. It shares no memory with the
 // frame.
-func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, error) {
-	c, protection, err := keys.OpenSent(f, sent)
+func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, crypto.ReceiptToken, error) {
+	opened, err := keys.Open(f, sent)
+	c := opened.Content
 	var deadline time.Time
 	if err == nil && c.Type == deadlineType {
 		c, deadline, err = unwrapDeadline(c.Data)
 	}
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, crypto.ReceiptToken{}, err
 	case c.Type > invite.ContentType: // only SEALED can carry the types above File
-		return nil, errContentType
+		return nil, crypto.ReceiptToken{}, errContentType
 	}
-	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(protection), Time: sent}
+	l := &Letter{From: f.Sender, ID: f.ID, Type: c.Type, Data: c.Data, Protection: Protection(opened.Protection), Time: sent}
 	l.Deadline = deadline
 	if f.Type == frame.TypeSealed {
 		head, _ := frame.DecodeSealed(f.Payload) // Open has checked it
@@ -137,7 +138,7 @@ func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, err
 	if c.Type == crypto.File {
 		l.Name = files.LocalName(c.Name)
 	}
-	return l, nil
+	return l, opened.Token, nil
 }
 
 // admits reports whether a letter that has been opened is protected well enough to be acted on.
@@ -161,7 +162,7 @@ func openPushed(cfg *Config, keys *e2ee.Keyring, f *frame.Brep) *Letter {
 	if !isLetter(f.Type) {
 		return nil
 	}
-	l, err := openLetter(keys, f, time.Now())
+	l, _, err := openLetter(keys, f, time.Now())
 	if err != nil || l.Type > crypto.File || !cfg.admits(l, false) || inbound.IsLate(l.Deadline, cfg.Now()) {
 		return nil
 	}

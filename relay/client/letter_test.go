@@ -124,7 +124,7 @@ func TestDropped(t *testing.T) {
 	})
 	o := testKeyring(t, self)
 	for name, f := range frames {
-		_, err := openLetter(o, f.f, time.Time{})
+		_, _, err := openLetter(o, f.f, time.Time{})
 		require.ErrorIs(t, err, f.want, name)
 	}
 }
@@ -200,7 +200,7 @@ func TestLetterIsCopied(t *testing.T) {
 		sealed(t, alice, self, 1, text), signed(t, alice, self, text),
 		encrypted(t, alice, self, text), inClear(alice, self, text.Data),
 	} {
-		l, err := openLetter(o, f, time.Time{})
+		l, _, err := openLetter(o, f, time.Time{})
 		require.NoError(t, err)
 		clear(f.Payload)
 		require.Equal(t, "hello", l.Text())
@@ -225,7 +225,7 @@ func TestVectors(t *testing.T) {
 		o := testKeyring(t, self)
 		f, err := frame.DecodeBrep(unhex(t, v.Frame))
 		require.NoError(t, err)
-		l, err := openLetter(o, &f, time.Time{})
+		l, _, err := openLetter(o, &f, time.Time{})
 		if v.KeyID != "0000000000000000" {
 			require.ErrorIs(t, err, crypto.ErrUnknownKey)
 			continue
@@ -267,7 +267,7 @@ func FuzzOpen(f *testing.F) {
 		}
 		inbound.KeyOf(&fr)
 		before := bytes.Clone(b)
-		l, err := openLetter(o, &fr, time.Time{})
+		l, _, err := openLetter(o, &fr, time.Time{})
 		require.Equal(t, before, b)
 		if err != nil {
 			require.Nil(t, l)

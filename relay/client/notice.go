@@ -277,7 +277,7 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 			if card != nil && w.out.IsResealedTo(from, n.id, card) {
 				return true // by an earlier Client with this Store, or after an earlier copy of this notice
 			}
-		case card != nil && card.Serial() > o.Serial:
+		case card != nil && (card.Serial() > o.Serial || o.KeyID == n.card.LetterKeyID()): // the device knows no letter keys
 			if w.sender.reseal(ctx, o, card) == nil {
 				return true
 			}

@@ -110,6 +110,7 @@ type receiptHandler struct {
 	cfg    *Config
 	out    *outbox.Outbox
 	subs   *subscription.Set
+	keys   *crypto.LetterKeys
 	warned bool // about a forged receipt; only once, or a relay could fill the log
 }
 
@@ -142,17 +143,17 @@ func (h *receiptHandler) handleRefusal(id [16]byte, flags uint8, err *RefusedErr
 	}
 }
 
-// handleRead handles a receipt that the recipient must have signed.
+// handleRead handles a receipt that must have the letter's token or the recipient's signature.
 func (h *receiptHandler) handleRead(r *frame.Receipt) {
 	h.out.NoteConsumed(r.Recipient, r.ID) // unverified, since it only sets the pace
 	to, ok := h.out.Recipient(r.ID)
 	switch {
 	case !ok:
 		h.out.ForgetOriginal(r.Recipient, r.ID)
-	case brepclient.VerifyAck(r, h.cfg.Identity.Public(), to) != nil:
+	case !brepclient.HasToken(r, to, h.keys.Token(to, r.ID)) && brepclient.VerifyAck(r, h.cfg.Identity.Public(), to) != nil:
 		if !h.warned {
 			h.warned = true
-			h.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's signature", "to", to)
+			h.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's proof", "to", to)
 		}
 		h.cfg.Trace.BadReceipt(to, r.ID)
 		h.out.Confirm(r.ID, outbox.Handed) // or one recipient could hold up messages to others

@@ -45,7 +45,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		r.receiveRepeat(s, f, verdict)
 		return
 	}
-	l, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
+	l, token, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
 	switch {
 	case !r.takesAll() && (err != nil || !r.takes(l)):
 		s.Skip(f) // it is for a primary session that reads letters
@@ -69,6 +69,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	}
 	a := inbound.NewArrival(s, f, k)
 	a.Letter = l
+	a.Token = token
 	a.Size = len(l.Data)
 	a.Deadline = l.Deadline
 	a.Waited = waited
@@ -121,7 +122,7 @@ func (r *receiver) receiveRepeat(s *brepclient.Client, f *frame.Brep, verdict in
 			return
 		}
 		isLate := verdict == inbound.WasLate // its key may have been erased since
-		if l, err := openLetter(r.keys, f, time.Now()); err == nil {
+		if l, _, err := openLetter(r.keys, f, time.Now()); err == nil {
 			isLate = inbound.IsLate(l.Deadline, r.cfg.Now())
 		}
 		r.notices.discardAgain(inbound.NewArrival(s, f, store.LetterKey{}), isLate)
@@ -168,7 +169,7 @@ func (r *receiver) receiveFile(a *inbound.Arrival) {
 	l := letterOf(a)
 	err := errUnkept
 	if a.Kept || r.cfg.Secondary || r.cfg.Standby {
-		m := &transfer.Message{Session: a.Session, Header: a.Frame, Time: l.Time}
+		m := &transfer.Message{Session: a.Session, Header: a.Frame, Token: a.Token, Time: l.Time}
 		err = r.files.Take(m, crypto.Content{Type: l.Type, Data: l.Data})
 	}
 	if err != nil {

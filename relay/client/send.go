@@ -7,14 +7,13 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// A Receipt reports the delivery status of a message. Read is signed by the recipient; Handed
+// A Receipt reports the delivery status of a message. Read is proven by the recipient; Handed
 // and Stored are unverified claims of the relay.
 //
-// The recipient's signature covers the sender and the ID, but not the content. For a message that
+// The recipient's proof covers the sender and the ID, but not the content. For a message that
 // is not sealed, a malicious relay can obtain it by substituting its own message under the same ID.
 type Receipt struct {
 	ID     [16]byte // the message's ID, which the recipient sees as Letter.ID
@@ -29,7 +28,7 @@ const (
 	Written               // passed to the connection of a legacy session, which has no receipts
 	Handed                // queued by the relay for the recipient's connection
 	Stored                // in the recipient's inbox at the relay
-	Read                  // consumed by the recipient's application, and signed for
+	Read                  // consumed by the recipient's application, and proven by it
 )
 
 // String returns "queued", "written", "handed", "stored" or "read".
@@ -65,7 +64,6 @@ type sendOptions struct {
 
 	aboutGroup bool
 	expendable bool
-	shared     *encapsulation.Cache // nil if the letter has an encapsulation of its own
 }
 
 // needsSealing reports whether there are options that only a sealed letter can have.
@@ -168,9 +166,6 @@ func (c *Client) Send(ctx context.Context, to crypto.PublicKey, content Content,
 	}
 	defer c.work.Sends.Leave()
 	o := sendOptionsOf(options)
-	if o.key == "" { // a copy of this process could send another content with the same key
-		o.shared = c.sender.shared
-	}
 	if !o.noWait {
 		return c.sender.send(ctx, to, content, o)
 	}

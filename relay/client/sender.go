@@ -16,7 +16,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
@@ -35,7 +34,6 @@ type sender struct {
 	out    *outbox.Outbox
 	sealer *e2ee.Sealer
 	skew   *skew
-	shared *encapsulation.Cache // for the application's letters with random IDs
 
 	directory *cardDirectory
 	requests  *request.Table
@@ -80,7 +78,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	if err := s.checkSize(ctx, to, o, len(content.Data)); err != nil {
 		return nil, err
 	}
-	if err := to.Check(); err != nil {
+	if err := s.sealer.Contacts.CheckKey(to); err != nil {
 		return nil, fmt.Errorf("client: recipient: %w", err)
 	}
 	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: newMessageID(o.idPrefix, o.quiet), Sender: s.cfg.Identity.Public()}
@@ -95,7 +93,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	m.Keyed = o.key != ""
 	m.AboutGroup = o.aboutGroup
 	m.Expendable = o.expendable
-	if err := s.protect(ctx, m, content.Content, o.shared); err != nil {
+	if err := s.protect(ctx, m, content.Content); err != nil {
 		return nil, err
 	}
 	if err := s.checkSize(ctx, to, o, len(m.Frame.Payload)); err != nil {
@@ -154,7 +152,7 @@ func (s *sender) awaitFirstLogin(ctx context.Context) {
 
 // protect fills in the frame's payload and signature, and its type if that was left open. It
 // keeps the content of a sealed message, in case it has to be sealed again.
-func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content, shared *encapsulation.Cache) (err error) {
+func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.Content) (err error) {
 	if !m.Deadline.IsZero() {
 		content, err = wrapDeadline(content, m.Deadline)
 		if err != nil {
@@ -164,7 +162,7 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 		ctx, cancel = context.WithDeadlineCause(ctx, m.Deadline, ErrDeadline) // the lookup of a card waits for a connection
 		defer cancel()
 	}
-	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content, shared)
+	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content, !m.AboutGroup)
 	if err != nil && context.Cause(ctx) == ErrDeadline {
 		return ErrDeadline
 	}
@@ -178,14 +176,16 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 			content.Data = bytes.Clone(content.Data)
 		}
 		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Deadline: m.Deadline, Content: content, Serial: serial}
+		head, _ := frame.DecodeSealed(m.Frame.Payload) // it has just been sealed
+		m.Original.KeyID = head.KeyID
 	}
 	return nil
 }
 
-// reseal sends a message again under its ID, sealed to a newer card.
+// reseal sends a message again under its ID, sealed to a newer card or without a letter key.
 func (s *sender) reseal(ctx context.Context, o *outbox.Original, card *crypto.Card) error {
 	again := *o
-	again.Serial, again.Resealed = card.Serial(), true
+	again.Serial, again.KeyID, again.Resealed = card.Serial(), card.KeyID(), true
 	f := frame.Brep{Flags: frame.FlagReceipt | frame.FlagStore, ID: o.ID, Sender: s.cfg.Identity.Public()}
 	if err := s.sealer.SealToCard(&f, card, o.Content); err != nil {
 		return err

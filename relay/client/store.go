@@ -50,6 +50,7 @@ func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.D
 	outdated := func(who crypto.PublicKey, why error) { cfg.Trace.Card(who, &CardError{who, why}) }
 	return keys, &e2ee.Sealer{
 		Identity: cfg.Identity, ManualKey: cfg.Contacts, Sealed: cfg.Trace.Sealed,
-		Contacts: e2ee.NewContacts(contacts, directory, cfg.Now, outdated),
+		LetterKeys: crypto.NewLetterKeys(cfg.Identity, cfg.Now),
+		Contacts:   e2ee.NewContacts(contacts, directory, cfg.Now, outdated),
 	}, nil
 }

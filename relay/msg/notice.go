@@ -12,7 +12,7 @@ type Notice struct {
 	// These fields are set in notices about a message that the session sent.
 	ID    ID
 	Flags uint8
-	Proof []byte // as passed to Port.Acknowledge by the recipient
+	Proof []byte // as passed to Port.Acknowledge by the recipient; in brep, a signature or a token that only the sender can check
 	Code  Code   // the reason, for NoticeDropped
 
 	Roster *Roster // for NoticeRoster

@@ -31,7 +31,7 @@ type history struct {
 	periods  []*period
 
 	transmissions map[[16]byte][]*transmission
-	ciphertexts   map[string]string // by ID and encapsulation
+	ciphertexts   map[string]string // by encapsulation and nonce
 }
 
 // A moment is when something has happened. Its number orders the events of one instant.

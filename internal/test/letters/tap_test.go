@@ -41,23 +41,23 @@ func (c *tap) Write(kind transport.Kind, messages [][]byte) (int, error) {
 		f, err := frame.DecodeBrep(message)
 		if err == nil && (f.Type == frame.TypeSealed || f.Type == frame.TypeSignedData) {
 			h.transmissions[f.ID] = append(h.transmissions[f.ID], &transmission{conn: c, sent: h.now()})
-			h.checkEncapsulation(&f)
+			h.checkNonce(&f)
 		}
 	}
 	h.mu.Unlock()
 	return c.Conn.Write(kind, messages)
 }
 
-// checkEncapsulation fails the test if one encapsulation has sealed two plaintexts under one ID. It requires mu.
-func (h *history) checkEncapsulation(f *frame.Brep) {
+// checkNonce fails the test if two frames have one encapsulation and nonce, but different ciphertexts. It requires mu.
+func (h *history) checkNonce(f *frame.Brep) {
 	sealed, err := frame.DecodeSealed(f.Payload)
 	if f.Type != frame.TypeSealed || err != nil || crypto.Suite(sealed.Suite) != crypto.SuiteXWing {
 		return
 	}
-	const size = 1120
-	key, ciphertext := string(f.ID[:])+string(sealed.Sealed[:size]), string(sealed.Sealed[size:])
+	const size = 1120 + 12 // without a letter key, the encapsulation alone is unique
+	key, ciphertext := string(sealed.Sealed[:size]), string(sealed.Sealed[size:])
 	if earlier, ok := h.ciphertexts[key]; ok && earlier != ciphertext {
-		h.test.Errorf("the letter %x has one encapsulation and two ciphertexts", f.ID[:4])
+		h.test.Errorf("the letter %x repeats a key and a nonce", f.ID[:4])
 	}
 	h.ciphertexts[key] = ciphertext
 }

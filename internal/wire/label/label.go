@@ -48,6 +48,8 @@ const (
 	KeyFrame       = "sotto key frame v1\x00"
 	LastingKey     = "sotto lasting key v1\x00"
 	LetterID       = "sotto letter id v1\x00"
+	LetterKey      = "sotto letter key v1\x00"
+	LetterKeyID    = "sotto letter key id v1\x00"
 	LinkDownload   = "sotto get link v1\x00"
 	Log            = "sotto log v1\x00"
 	LogKey         = "sotto log key v1\x00"
@@ -57,6 +59,7 @@ const (
 	PairingConfirm = "sotto pairing confirm v1\x00"
 	Pass           = "sotto pass v1\x00"
 	PassID         = "sotto pass id v1\x00"
+	ReceiptToken   = "sotto receipt token v1\x00"
 	RecordID       = "sotto record id v1\x00"
 	RecordKey      = "sotto record key v1\x00"
 	RecoveryKey    = "sotto-recovery-v1\x00" // of a checksum; it is also how the key begins

@@ -56,6 +56,7 @@ func Verify(client, source crypto.PublicKey, r brepstore.CardRecord) Verified {
 	}
 	if card, err := crypto.ParseCard(r.Card); err == nil && card.Identity() == client && brepstore.CardIsCurrent(card, time.Now()) {
 		v.Card, v.StoredFiles, v.serial, v.expires = bytes.Clone(r.Card), r.StoredFiles, card.Serial(), card.NotAfter()
+		v.LetterKeys = r.LetterKeys
 	}
 	return v
 }
@@ -68,8 +69,9 @@ func (v *Verified) merge(other Verified) {
 	case v.Card == nil || other.serial > v.serial:
 		*v = other
 	case other.serial == v.serial:
-		// The flag is not signed. A false "yes" could lose a file; a false "no" only delays it.
+		// The flags are not signed. A false "yes" could lose a file or make a letter unreadable; a false "no" only costs time.
 		v.StoredFiles = v.StoredFiles && other.StoredFiles
+		v.LetterKeys = v.LetterKeys && other.LetterKeys
 	}
 }
 
@@ -120,6 +122,7 @@ func (x *Exchange) Find(local Verified, done func(brepstore.CardRecord), now tim
 // It queues a call of done with the newest card that they know.
 func (x *Exchange) Share(local Verified, erased bool, done func(brepstore.CardRecord), now time.Time) {
 	query := linkframe.LinkCard{Client: local.client, Card: local.Card, StoredFiles: local.StoredFiles, Erased: erased}
+	query.LetterKeys = local.LetterKeys
 	x.start(&lookup{best: local, done: done}, query, locate.Owners(local.client, x.members.Keys()), now)
 }
 
@@ -219,7 +222,8 @@ func (r *Receiver) Handle(ctx context.Context, f *frame.Brep, now time.Time) err
 	if err != nil {
 		return err
 	}
-	theirs := Verify(c.Client, r.link.Key, brepstore.CardRecord{Card: c.Card, StoredFiles: c.StoredFiles, Legacy: c.Legacy})
+	record := brepstore.CardRecord{Card: c.Card, StoredFiles: c.StoredFiles, LetterKeys: c.LetterKeys, Legacy: c.Legacy}
+	theirs := Verify(c.Client, r.link.Key, record)
 	if f.Type == frame.TypeCardQuery {
 		r.answer(ctx, &c, theirs, now)
 		return nil
@@ -249,6 +253,7 @@ func (r *Receiver) answer(ctx context.Context, query *linkframe.LinkCard, theirs
 	answer := linkframe.LinkCard{Number: query.Number, Client: query.Client}
 	if theirs.Card == nil || best.serial > theirs.serial {
 		answer.Card, answer.StoredFiles, answer.Legacy = best.Card, best.StoredFiles, best.Legacy
+		answer.LetterKeys = best.LetterKeys
 	}
 	r.link.Send(frame.TypeCardAnswer, answer.Append(nil))
 }

@@ -16,13 +16,14 @@ type LinkCard struct {
 	StoredFiles bool   // flag bit 0: the client can receive stored files
 	Legacy      bool   // flag bit 1: the client has logged in only with handshake v1
 	Erased      bool   // flag bit 2: the client has erased the card that it published
+	LetterKeys  bool   // flag bit 3: the client opens letters with letter keys
 	Card        []byte // not verified
 }
 
 // Append appends the encoded payload to dst.
 func (c *LinkCard) Append(dst []byte) []byte {
 	var flags byte
-	for bit, set := range []bool{c.StoredFiles, c.Legacy, c.Erased} {
+	for bit, set := range []bool{c.StoredFiles, c.Legacy, c.Erased, c.LetterKeys} {
 		if set {
 			flags |= 1 << bit
 		}
@@ -41,6 +42,6 @@ func DecodeLinkCard(b []byte) (LinkCard, error) {
 	flags := b[flagsOffset]
 	return LinkCard{
 		Number: binary.BigEndian.Uint64(b), Client: [32]byte(b[8:]), Card: b[flagsOffset+1:],
-		StoredFiles: flags&1 != 0, Legacy: flags&2 != 0, Erased: flags&4 != 0,
+		StoredFiles: flags&1 != 0, Legacy: flags&2 != 0, Erased: flags&4 != 0, LetterKeys: flags&8 != 0,
 	}, nil
 }

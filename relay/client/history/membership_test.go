@@ -172,7 +172,8 @@ func (s *spy) keys() (groupKeys []*crypto.GroupKey, logKeys []roster.LogKey) {
 	_, lasting, err := s.identity.LastingCard()
 	require.NoError(s.w, err)
 	for _, f := range sealed {
-		content, _, err := s.keyring.Open(&f)
+		opened, err := s.keyring.Open(&f, time.Time{})
+		content := opened.Content
 		if err != nil {
 			content, err = crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, lasting)
 		}

@@ -53,8 +53,8 @@ func (h requestHandler) storeCard(ctx context.Context, q *request, card *crypto.
 	if !known && !h.common.cards.admits(h.peerConn, len(card.Bytes())) {
 		return errTableFull
 	}
-	storedFiles, _ := q.in.Get("stored_files").Bool()
-	if err := h.markStoredFiles(ctx, card, storedFiles); err != nil {
+	record := h.cardRecord(q, card)
+	if err := h.markStoredFiles(ctx, card, record); err != nil {
 		return h.stateRefusal(err)
 	}
 	_, previous := decodeCard(value)
@@ -67,7 +67,7 @@ func (h requestHandler) storeCard(ctx context.Context, q *request, card *crypto.
 		return h.stateRefusal(err)
 	}
 	if unchanged {
-		return h.shareCard(q, card, storedFiles)
+		return h.shareCard(q, record)
 	}
 	err = state.Put(ctx, cardsBucket, key, append(encodeTime(card.NotAfter()), card.Bytes()...))
 	if err == nil && !known {
@@ -76,19 +76,19 @@ func (h requestHandler) storeCard(ctx context.Context, q *request, card *crypto.
 	if err != nil {
 		return h.stateRefusal(err)
 	}
-	return h.shareCard(q, card, storedFiles)
+	return h.shareCard(q, record)
 }
 
 // shareCard passes a stored card to the mesh and answers put_card. If the client has published a
 // newer card at another relay, senders would get that one, so the client has to replace it.
-func (h requestHandler) shareCard(q *request, card *crypto.Card, storedFiles bool) error {
+func (h requestHandler) shareCard(q *request, r brepstore.CardRecord) error {
 	mesh, ok := h.dialect.Mesh.(cardMesh)
 	if !ok {
 		return h.done(q)
 	}
 	q = q.detached()
-	mesh.ShareCard(h.key, brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles}, func(newest brepstore.CardRecord) {
-		if bytes.Equal(newest.Card, card.Bytes()) {
+	mesh.ShareCard(h.key, r, func(newest brepstore.CardRecord) {
+		if bytes.Equal(newest.Card, r.Card) {
 			_ = h.done(q)
 		} else {
 			h.refuse(q, errCardSerial)
@@ -166,6 +166,9 @@ func (h requestHandler) answerCard(q *request, r brepstore.CardRecord, mark []by
 		if r.StoredFiles {
 			answer = append(answer[:len(answer)-1], `,"stored_files":true}`...)
 		}
+		if r.LetterKeys {
+			answer = append(answer[:len(answer)-1], `,"letter_keys":true}`...)
+		}
 		if marksCard(mark, r.Card) {
 			answer = append(answer[:len(answer)-1], `,"fetches_files":true}`...)
 		}
@@ -195,15 +198,23 @@ func (*common) Replaces(ctx context.Context, state relay.State, newer, stored []
 	if old.KeyID == [8]byte{} { // the identity opens it, so it keeps its place and content
 		return false
 	}
-	value, _, err := state.Get(ctx, cardsBucket, string(sealed.Recipient[:]))
+	record, err := brepstore.LoadCard(ctx, state, sealed.Recipient)
 	if err != nil {
 		return false
 	}
-	_, encoded := decodeCard(value)
-	card, err := crypto.ParseCard(encoded)
+	card, err := crypto.ParseCard(record.Card)
 	// The frame may have come from another relay, which must not be able to destroy mail.
-	return err == nil && card.KeyID() == sealed.KeyID &&
+	return err == nil && supersedes(sealed.KeyID, old.KeyID, card, record.LetterKeys) &&
 		crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) == nil
+}
+
+// supersedes reports whether the publisher of a card opens a letter with the key id newer, and may not open one with stored.
+// A stored letter that it opens stays, since the newer one may be a repeat with another content.
+func supersedes(newer, stored crypto.KeyID, card *crypto.Card, opensLetterKeys bool) bool {
+	if stored == card.KeyID() || stored == card.LetterKeyID() && opensLetterKeys {
+		return false
+	}
+	return newer == card.KeyID() || newer == card.LetterKeyID()
 }
 
 func decodeSealedFrame(b []byte) (f frame.Brep, s frame.Sealed, ok bool) {

@@ -53,6 +53,6 @@ func TestPinned(t *testing.T) {
 		pin := r.Identity.Public()
 		c, err := brepclient.Connect(t.Context(), r.dial(), &brepclient.ClientOptions{Identity: testenv.NumberedIdentity(1), Expect: &pin})
 		require.NoError(t, err)
-		require.Equal(t, handshake.Relay{Key: pin, Version: 2}, c.Relay())
+		require.Equal(t, handshake.Relay{Key: pin, Version: 2, Features: handshake.FeatureReceiptTokens}, c.Relay())
 	})
 }

@@ -150,6 +150,9 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	if p.Durable(d.Durable) {
 		cfg.Features |= handshake.FeatureDurable
 	}
+	if server, _ := host.Of(p); d.Mesh == nil && !server.HasMesh { // relays of a mesh verify receipts
+		cfg.Features |= handshake.FeatureReceiptTokens
+	}
 	if d.Mesh != nil {
 		cfg.AdmitRelay = d.Mesh.Admits
 	}

@@ -142,9 +142,9 @@ func TestConfirmation(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		bubble(t, func(r *rig) { r.server.Inbox, r.Durable = silentStore{inbox.NewMemory(nil)}, durable }, func(t *testing.T, r *rig) {
 			got := r.login(testenv.NumberedIdentity(1), formExtended).Relay()
-			want := handshake.Relay{Key: r.Identity.Public(), Version: 2, FirstContact: true}
+			want := handshake.Relay{Key: r.Identity.Public(), Version: 2, Features: handshake.FeatureReceiptTokens, FirstContact: true}
 			if durable {
-				want.Features = handshake.FeatureDurable
+				want.Features |= handshake.FeatureDurable
 			}
 			require.Equal(t, want, got)
 			require.Equal(t, handshake.Relay{Version: 1}, r.login(testenv.NumberedIdentity(2), formLegacy).Relay())

@@ -131,3 +131,18 @@ func TestOnlyAResealedMessageReplaces(t *testing.T) {
 	current[len(current)-1]++
 	require.False(t, c.Replaces(t.Context(), state, current, old), "a forgery")
 }
+
+func TestWhichKeyIDSupersedes(t *testing.T) {
+	keys, err := crypto.GenerateCardKeys()
+	require.NoError(t, err)
+	card, err := crypto.NewCard(testenv.NumberedIdentity(2), 1, time.Now(), time.Now().Add(time.Hour), keys)
+	require.NoError(t, err)
+	plain, letterKey, earlier := card.KeyID(), card.LetterKeyID(), crypto.KeyID{1}
+	for _, opensLetterKeys := range []bool{false, true} {
+		require.True(t, supersedes(plain, earlier, card, opensLetterKeys))
+		require.True(t, supersedes(letterKey, earlier, card, opensLetterKeys))
+		require.False(t, supersedes(letterKey, plain, card, opensLetterKeys))
+		require.False(t, supersedes(earlier, letterKey, card, opensLetterKeys))
+		require.Equal(t, !opensLetterKeys, supersedes(plain, letterKey, card, opensLetterKeys))
+	}
+}

@@ -49,7 +49,7 @@ type outcome struct {
 	proof  *proof // of ReceiptAcknowledged
 }
 
-// A proof is a recipient's signature, which nobody has verified.
+// A proof is a recipient's signature or token, which nobody has verified.
 type proof struct {
 	recipient [32]byte
 	signature [64]byte

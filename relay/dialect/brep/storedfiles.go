@@ -12,13 +12,25 @@ import (
 // (spec native.md, "Files for an absent recipient"). The version is in the name of the bucket.
 //
 //	key     the identity, 32 bytes
-//	value   when the card ends, as in cardsBucket
+//	value   when the card ends, as in cardsBucket ‖ the card's key id, if the client also opens letter keys
+//
+// The two flags share a value because a node of a cluster that knows only the first then clears the second at each put_card.
 const storedFilesBucket = brepstore.StoredFilesBucket
 
-// markStoredFiles sets or clears the mark of a card's identity.
-func (h requestHandler) markStoredFiles(ctx context.Context, card *crypto.Card, on bool) error {
-	state, identity := h.port.State(), card.Identity()
+// cardRecord returns a card with the flags of its put_card. A secondary session cannot speak for the one that reads the letters.
+func (h requestHandler) cardRecord(q *request, card *crypto.Card) brepstore.CardRecord {
+	storedFiles, _ := q.in.Get("stored_files").Bool()
+	letterKeys, _ := q.in.Get("letter_keys").Bool()
+	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles, LetterKeys: letterKeys && storedFiles && !h.secondary}
+}
+
+// markStoredFiles sets or clears the mark of a card's identity, as the flags of r say.
+func (h requestHandler) markStoredFiles(ctx context.Context, card *crypto.Card, r brepstore.CardRecord) error {
+	state, identity, on := h.port.State(), card.Identity(), r.StoredFiles
 	key, value := string(identity[:]), encodeTime(card.NotAfter())
+	if id := card.KeyID(); r.LetterKeys {
+		value = append(value, id[:]...)
+	}
 	old, known, err := state.Get(ctx, storedFilesBucket, key)
 	switch {
 	case err != nil, !on && !known, on && bytes.Equal(old, value):

@@ -79,6 +79,7 @@ type Server struct {
 	IsCleartext func(*msg.Message) bool
 
 	Clustered    bool // other nodes write to the Inbox too
+	HasMesh      bool // relay.Server.Mesh is set
 	LimitSources bool // strangers are admitted
 
 	// Filling returns what is nearly full.

@@ -72,7 +72,8 @@ const (
 // A Directory is an untrusted source of cards.
 type Directory interface {
 	// GetCard returns a contact's encoded card, or an error that matches ErrNoCard. It waits for a connection.
-	GetCard(context.Context, crypto.PublicKey) ([]byte, error)
+	// letterKeys tells whether the contact opens letters with letter keys.
+	GetCard(context.Context, crypto.PublicKey) (card []byte, letterKeys bool, err error)
 
 	// Online reports whether there is a connection.
 	Online() bool
@@ -95,6 +96,9 @@ type Contacts struct {
 type contact struct {
 	users int         // callers that hold or wait for lock; guarded by Contacts.mu
 	heard atomic.Bool // one of its letters has arrived since cardFor last looked
+
+	checkKey       func() error                // of the contact's public key, which it checks only once
+	withLetterKeys atomic.Pointer[crypto.Card] // the card, if the directory has said that letter keys may be used with it
 
 	lock chan struct{} // guards the rest, and is held during lookups
 	store.Contact
@@ -155,7 +159,22 @@ func (cs *Contacts) HeardFrom(who crypto.PublicKey) {
 	}
 }
 
-// Refresh records a card that a contact has sent us, if it is acceptable, and returns the card to
+// CheckKey is like who.Check, but takes no time for a recent contact.
+func (cs *Contacts) CheckKey(who crypto.PublicKey) error {
+	c := cs.pin(who)
+	defer cs.unpin(c)
+	return c.checkKey()
+}
+
+// opensLetterKeys reports whether letter keys may be used with a card that cardFor has returned.
+func (cs *Contacts) opensLetterKeys(card *crypto.Card) bool {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c := cs.cache[card.Identity()]
+	return c != nil && c.withLetterKeys.Load() == card
+}
+
+// Refresh records the card of a contact that could not open a letter, if it is acceptable, and returns the card to
 // seal to, or nil. Strangers' cards are ignored, so that they cannot fill the store.
 func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *crypto.Card) *crypto.Card {
 	c, err := cs.acquire(ctx, who)
@@ -166,6 +185,7 @@ func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *cry
 	if !c.needsCard() {
 		return nil
 	}
+	c.withLetterKeys.Store(nil)
 	now := cs.now()
 	if cs.accept(ctx, who, c, card, now) != nil {
 		c.checked = time.Time{} // the directory may have a better one
@@ -272,7 +292,7 @@ func (cs *Contacts) reportOutdated(ctx context.Context, who crypto.PublicKey, wh
 
 // fetch gets a contact's card from the directory, and records it if it is acceptable.
 func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact) error {
-	encoded, err := cs.directory.GetCard(ctx, who)
+	encoded, letterKeys, err := cs.directory.GetCard(ctx, who)
 	if err != nil {
 		return err
 	}
@@ -280,7 +300,15 @@ func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact)
 	if err != nil {
 		return ErrCardForged
 	}
-	return cs.accept(ctx, who, c, card, cs.now())
+	if err := cs.accept(ctx, who, c, card, cs.now()); err != nil {
+		return err
+	}
+	if letterKeys {
+		c.withLetterKeys.Store(c.Card)
+	} else {
+		c.withLetterKeys.Store(nil)
+	}
+	return nil
 }
 
 // accept checks a card against what is known about a contact, and records it.
@@ -345,7 +373,7 @@ func (cs *Contacts) pin(who crypto.PublicKey) *contact {
 		if len(cs.cache) >= maxContacts {
 			cs.evictOne()
 		}
-		c = &contact{lock: make(chan struct{}, 1)}
+		c = &contact{lock: make(chan struct{}, 1), checkKey: sync.OnceValue(who.Check)}
 		cs.cache[who] = c
 	}
 	c.users++

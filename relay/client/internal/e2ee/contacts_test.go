@@ -17,11 +17,11 @@ import (
 // A fakeDirectory answers every lookup with the same card, or with ErrNoCard.
 type fakeDirectory struct{ card []byte }
 
-func (d *fakeDirectory) GetCard(context.Context, crypto.PublicKey) ([]byte, error) {
+func (d *fakeDirectory) GetCard(context.Context, crypto.PublicKey) ([]byte, bool, error) {
 	if d.card == nil {
-		return nil, ErrNoCard
+		return nil, false, ErrNoCard
 	}
-	return d.card, nil
+	return d.card, false, nil
 }
 
 func (*fakeDirectory) Online() bool { return true }
@@ -77,12 +77,12 @@ func TestProtectAndOpen(t *testing.T) {
 			ManualKey: func(crypto.PublicKey) (crypto.X25519Key, bool) { return bob.X25519().Public(), c.manual },
 		}
 		f := frame.Brep{Type: c.typ, ID: [16]byte{1}, Sender: s.Identity.Public()}
-		serial, err := s.Protect(t.Context(), &f, bob.Public(), crypto.Content{Data: []byte("hello")}, nil)
+		serial, err := s.Protect(t.Context(), &f, bob.Public(), crypto.Content{Data: []byte("hello")}, false)
 		require.NoError(t, err, name)
 		require.Equal(t, c.serial, serial, name)
-		content, protection, err := ring.Open(&f)
+		content, err := ring.Open(&f, time.Time{})
 		require.NoError(t, err, name)
-		require.Equal(t, c.want, protection, name)
+		require.Equal(t, c.want, content.Protection, name)
 		require.Equal(t, "hello", string(content.Data), name)
 	}
 }

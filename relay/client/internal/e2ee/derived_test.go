@@ -46,7 +46,7 @@ func TestDerivedCardOutlastsTheOneItReplaces(t *testing.T) {
 				letter := sealTo(t, testenv.NumberedIdentity(2), card)
 				for _, wait := range []time.Duration{0, time.Until(card.NotAfter()) + KeyRetention} {
 					time.Sleep(wait)
-					_, _, err = testRing(t, id, nil).Open(letter)
+					_, err = testRing(t, id, nil).Open(letter, time.Time{})
 					require.NoError(t, err, "after %v", wait)
 				}
 				renewal, err := other.Renewal(card)

@@ -292,8 +292,10 @@ func (r *Keyring) noteLetter(id crypto.KeyID, sent time.Time) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if slices.ContainsFunc(r.random, func(own ownCard) bool { return own.card.KeyID() == id }) {
-		r.neededAt[id] = r.now()
+	for _, own := range r.random {
+		if own.card.KeyID() == id || own.card.LetterKeyID() == id {
+			r.neededAt[own.card.KeyID()] = r.now()
+		}
 	}
 }
 

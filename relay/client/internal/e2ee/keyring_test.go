@@ -91,7 +91,7 @@ func TestCardLife(t *testing.T) {
 					require.True(t, card.ValidAt(time.Now()))
 					require.GreaterOrEqual(t, time.Until(card.NotAfter()), cardLife/2-day-time.Hour)
 					for id, f := range latest {
-						_, _, err := r.Open(f)
+						_, err := r.Open(f, time.Time{})
 						switch late := time.Since(cards[id].NotAfter()); {
 						case late <= KeyRetention-clockSkew:
 							require.NoError(t, err)
@@ -160,7 +160,7 @@ func TestClockPutForward(t *testing.T) {
 		require.NoError(t, r.maintain(t.Context()))
 		require.Greater(t, now.Serial(), card.Serial())
 		require.True(t, now.ValidAt(time.Now()))
-		_, _, err := r.Open(sealTo(t, from, card))
+		_, err := r.Open(sealTo(t, from, card), time.Time{})
 		require.NoError(t, err)
 	})
 }

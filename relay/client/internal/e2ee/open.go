@@ -35,30 +35,31 @@ var (
 	ErrRecipient = errors.New("client: the message is addressed to another recipient")
 )
 
-// Open verifies and decrypts a frame of type DATA, SIGNED_DATA, ENCRYPTED_DATA or SEALED. The
-// content shares no memory with the frame.
-func (r *Keyring) Open(f *frame.Brep) (crypto.Content, Protection, error) {
-	return r.OpenSent(f, time.Time{})
+// Opened is what a frame holds.
+type Opened struct {
+	crypto.Content
+	Protection Protection
+	Token      crypto.ReceiptToken // zero unless the frame has a letter key
 }
 
-// OpenSent is like Open for a frame that may have waited long. sent is when the relay accepted it, or zero if that is unknown.
-func (r *Keyring) OpenSent(f *frame.Brep, sent time.Time) (crypto.Content, Protection, error) {
+// Open verifies and decrypts a frame of type DATA, SIGNED_DATA, ENCRYPTED_DATA or SEALED. The content shares no memory
+// with the frame. sent is when the relay accepted it, or zero if that is unknown.
+func (r *Keyring) Open(f *frame.Brep, sent time.Time) (Opened, error) {
 	switch f.Type {
 	case frame.TypeSealed:
-		c, err := r.openSealed(f, sent)
-		return c, Sealed, err
+		return r.openSealed(f, sent)
 	case frame.TypeEncryptedData:
 		c, err := crypto.OpenEncrypted(r.identity, f.Sender, &f.Signature, f.Payload)
 		if errors.Is(err, crypto.ErrOpen) && r.isRecipient(f) {
 			err = fmt.Errorf("%w: it was encrypted to another X25519 key: %w", ErrUnreadable, err)
 		}
-		return c, Encrypted, err
+		return Opened{Content: c, Protection: Encrypted}, err
 	case frame.TypeSignedData:
 		c, trust, err := crypto.OpenSigned(r.identity.Public(), f.Sender, &f.Signature, bytes.Clone(f.Payload))
-		return c, signedProtection(trust), err
+		return Opened{Content: c, Protection: signedProtection(trust)}, err
 	}
 	c, err := r.openClear(f)
-	return c, Clear, err
+	return Opened{Content: c, Protection: Clear}, err
 }
 
 func (r *Keyring) isRecipient(f *frame.Brep) bool {
@@ -66,9 +67,10 @@ func (r *Keyring) isRecipient(f *frame.Brep) bool {
 	return bytes.HasPrefix(f.Payload, self[:])
 }
 
-func (r *Keyring) openSealed(f *frame.Brep, sent time.Time) (crypto.Content, error) {
-	open := func(keys ...*crypto.OpenKey) (crypto.Content, error) {
-		return crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, keys...)
+func (r *Keyring) openSealed(f *frame.Brep, sent time.Time) (Opened, error) {
+	open := func(keys ...*crypto.OpenKey) (Opened, error) {
+		c, token, err := crypto.OpenWithToken(f.Sender, f.ID, &f.Signature, f.Payload, keys...)
+		return Opened{Content: c, Protection: Sealed, Token: token}, err
 	}
 	c, err := open(r.openKeys()...)
 	head, malformed := frame.DecodeSealed(f.Payload)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/encapsulation"
 )
 
 // ErrClearFile is returned for a file in a DATA frame, which has no room for its name.
@@ -15,8 +14,9 @@ var ErrClearFile = errors.New("the option Clear cannot carry a file name; send t
 
 // A Sealer fills in the payload and signature of outgoing frames. Their ID must be set before.
 type Sealer struct {
-	Identity *crypto.Identity
-	Contacts *Contacts
+	Identity   *crypto.Identity
+	Contacts   *Contacts
+	LetterKeys *crypto.LetterKeys
 
 	// ManualKey returns the X25519 key of a contact who gets ENCRYPTED_DATA instead of SEALED.
 	ManualKey func(crypto.PublicKey) (crypto.X25519Key, bool)
@@ -29,10 +29,9 @@ type Sealer struct {
 // the strongest encryption that the recipient supports and sets the type, which may need a lookup
 // in the Directory. It returns the serial of the card that it sealed to, or zero.
 //
-// Unless shared is nil, the frame may have the encapsulation of others. The caller must be sure that no copy of the process seals
-// another content under the frame's ID with that cache.
+// With useLetterKey, the frame has a letter key if the recipient opens that.
 func (s *Sealer) Protect(
-	ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content, shared *encapsulation.Cache,
+	ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content, useLetterKey bool,
 ) (serial uint64, err error) {
 	switch f.Type {
 	case frame.TypeData:
@@ -58,9 +57,12 @@ func (s *Sealer) Protect(
 		return 0, err
 	case card == nil:
 		return 0, s.report(f, to, crypto.SuiteX25519, s.SealToIdentity(f, to, content))
+	case useLetterKey && s.Contacts.opensLetterKeys(card):
+		f.Type = frame.TypeSealed
+		f.Payload, f.Signature, err = s.LetterKeys.Seal(card, f.ID, content)
+		return card.Serial(), s.report(f, to, crypto.SuiteXWing, badContent(err))
 	default:
-		key := encapsulation.Bind(card.SealKey(crypto.SuiteXWing), shared).(*crypto.SealKey)
-		return card.Serial(), s.report(f, to, crypto.SuiteXWing, s.seal(f, key, content))
+		return card.Serial(), s.SealToCard(f, card, content)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -219,7 +220,9 @@ func (s *RosterService) openFrame(encoded []byte) *crypto.GroupKey {
 	if roster.IsLasting(encoded) {
 		content, err = crypto.OpenSealed(f.Sender, f.ID, &f.Signature, f.Payload, s.cards.key)
 	} else {
-		content, _, err = s.cfg.Keys.Open(&f)
+		var opened e2ee.Opened
+		opened, err = s.cfg.Keys.Open(&f, time.Time{})
+		content = opened.Content
 	}
 	if err != nil || content.Type != roster.ContentType {
 		return nil
@@ -294,7 +297,7 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 		if cards[to] != nil {
 			err = s.cfg.Sealer.SealToLastingCard(&f, cards[to], roster.Content(key, nil))
 		} else {
-			_, err = s.cfg.Sealer.Protect(e2ee.Quietly(ctx), &f, to, roster.Content(key, nil), nil)
+			_, err = s.cfg.Sealer.Protect(e2ee.Quietly(ctx), &f, to, roster.Content(key, nil), false)
 		}
 		if err != nil {
 			s.cfg.Client.NotTold(to, err)

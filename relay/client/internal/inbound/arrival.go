@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/brepstore"
@@ -13,7 +14,8 @@ import (
 
 // An Arrival is a letter that the relay has delivered. Once it has been added to a Queue, only that may answer it.
 type Arrival struct {
-	Letter   any // what the application gets
+	Letter   any                 // what the application gets
+	Token    crypto.ReceiptToken // zero if the letter has none
 	Size     int
 	Deadline time.Time // may be zero
 	Waited   int64     // since when it has waited at the relay, in ms by the relay's clock, or zero
@@ -55,7 +57,9 @@ func isKept(s *brepclient.Client, f *frame.Brep) bool {
 }
 
 // Acknowledge tells the relay that a letter has been read.
-func (a *Arrival) Acknowledge() { a.answer((*brepclient.Client).Ack) }
+func (a *Arrival) Acknowledge() {
+	a.answer(func(s *brepclient.Client, f *frame.Brep) { s.AckWithToken(f, a.Token) })
+}
 
 // Discard deletes a letter at the relay without confirming that it was read.
 func (a *Arrival) Discard() { a.answer(AckUnread) }

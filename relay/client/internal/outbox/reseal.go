@@ -18,7 +18,8 @@ type Original struct {
 	Made     time.Time
 	Deadline time.Time
 	Content  crypto.Content
-	Serial   uint64 // of the card that it was last sealed to; zero for the derived key
+	Serial   uint64       // of the card that it was last sealed to; zero for the derived key
+	KeyID    crypto.KeyID // by which the last frame names that card
 	Resealed bool
 }
 

@@ -115,12 +115,12 @@ type delivery struct {
 	once    sync.Once
 }
 
-func (d *delivery) settle()                  { d.once.Do(func() { close(d.settled) }) }
-func (d *delivery) Settled() <-chan struct{} { return d.settled }
-func (d *delivery) Flush()                   {}
-func (d *delivery) Ack(*frame.Brep)          { d.settle() }
-func (d *delivery) Skip(*frame.Brep)         {}
-func (d *delivery) Close() error             { return nil }
+func (d *delivery) settle()                                       { d.once.Do(func() { close(d.settled) }) }
+func (d *delivery) Settled() <-chan struct{}                      { return d.settled }
+func (d *delivery) Flush()                                        {}
+func (d *delivery) AckWithToken(*frame.Brep, crypto.ReceiptToken) { d.settle() }
+func (d *delivery) Skip(*frame.Brep)                              {}
+func (d *delivery) Close() error                                  { return nil }
 
 func (d *delivery) Wait(ctx context.Context) (frame.Code, error) {
 	select {

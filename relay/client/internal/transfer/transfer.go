@@ -105,20 +105,21 @@ type Peer struct {
 
 // A Session is the connection on which a message has arrived.
 type Session interface {
-	Ack(*frame.Brep)  // deletes a message at the relay
-	Skip(*frame.Brep) // leaves it there until the next login
-	Close() error     // causes a new login
+	AckWithToken(*frame.Brep, crypto.ReceiptToken) // deletes a message at the relay
+	Skip(*frame.Brep)                              // leaves it there until the next login
+	Close() error                                  // causes a new login
 }
 
 // A Message is an incoming message. The relay keeps it until it is acknowledged.
 type Message struct {
 	Session Session
-	Header  frame.Brep // its frame, without the payload
-	Time    time.Time  // see client.Letter
+	Header  frame.Brep          // its frame, without the payload
+	Token   crypto.ReceiptToken // zero if it has none
+	Time    time.Time           // see client.Letter
 }
 
 func (m *Message) sender() Peer { return Peer{m.Header.Sender, m.Header.FromSecondary()} }
-func (m *Message) ack()         { m.Session.Ack(&m.Header) }
+func (m *Message) ack()         { m.Session.AckWithToken(&m.Header, m.Token) }
 func (m *Message) skip()        { m.Session.Skip(&m.Header) }
 
 // isStored reports whether the sender had the relay store the message, and so may have left.
@@ -128,7 +129,7 @@ func (m *Message) isStored() bool { return m.Header.Flags&frame.FlagStore != 0 }
 func (m *Message) discard() {
 	unsigned := m.Header
 	unsigned.Flags &^= frame.FlagReceipt
-	m.Session.Ack(&unsigned)
+	m.Session.AckWithToken(&unsigned, crypto.ReceiptToken{})
 }
 
 // A key identifies a transfer. It includes the peer, so that nobody else can affect it.

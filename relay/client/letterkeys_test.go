@@ -1,0 +1,268 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A keyLog names the key exchanges of the letters that a client gets with a, b, c and so on.
+type keyLog struct {
+	distinct []string
+	names    strings.Builder
+}
+
+func (l *keyLog) watch(c *Config) {
+	filterIncoming(func(f *frame.Brep) bool {
+		if f.Type != frame.TypeSealed || crypto.Suite(f.Payload[32]) != crypto.SuiteXWing {
+			return true
+		}
+		encapsulation := string(f.Payload[41:][:1120])
+		if !slices.Contains(l.distinct, encapsulation) {
+			l.distinct = append(l.distinct, encapsulation)
+		}
+		l.names.WriteByte(byte('a' + slices.Index(l.distinct, encapsulation)))
+		return true
+	})(c)
+}
+
+// take returns the names since the last call.
+func (l *keyLog) take() string {
+	synctest.Wait()
+	defer l.names.Reset()
+	return l.names.String()
+}
+
+// watchProofs calls see with the signature or token of each read receipt that a client gets. see may change it.
+func watchProofs(see func(proof *[64]byte)) func(*Config) {
+	return filterIncoming(func(f *frame.Brep) bool {
+		if r, err := frame.DecodeReceipt(f.Payload); f.Type == frame.TypeReceipt && err == nil && r.Status == frame.ReceiptAcknowledged {
+			see(&r.Signature)
+			f.Payload = r.Append(nil)
+		}
+		return true
+	})
+}
+
+func isToken(proof *[64]byte) bool { return [48]byte(proof[16:]) == [48]byte{} }
+
+// withoutLetterKeys makes a client without a Store act like one of release 0536fc56 towards a sender: it publishes its card
+// without the flag, and has no key for the id in a letter with a letter key.
+func withoutLetterKeys(t *testing.T, sender *crypto.Identity) func(*Config) {
+	return func(c *Config) {
+		card, _ := testKeyring(t, c.Identity).Current()
+		filterIncoming(func(f *frame.Brep) bool {
+			if f.Type == frame.TypeSealed && crypto.KeyID(f.Payload[33:]) == card.LetterKeyID() {
+				f.Payload[33] ^= 1
+				f.Signature = crypto.SignFrame(sender, uint8(f.Type), f.ID, f.Payload)
+			}
+			return true
+		})(c)
+		dial := c.Dial
+		c.Dial = func(ctx context.Context) (transport.Conn, error) {
+			conn, err := dial(ctx)
+			return flaglessConn{conn}, err
+		}
+	}
+}
+
+type flaglessConn struct{ transport.Conn }
+
+func (c flaglessConn) Write(kind transport.Kind, messages [][]byte) (int, error) {
+	messages = slices.Clone(messages)
+	for i, m := range messages {
+		messages[i] = bytes.Replace(m, []byte(`"letter_keys"`), []byte(`"unknown_key"`), 1)
+	}
+	return c.Conn.Write(kind, messages)
+}
+
+func TestWhichLettersHaveALetterKey(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		var log keyLog
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		a, b := r.client(alice, nil), r.client(bob, allOf(log.watch, takeFrom(alice)))
+		handleWith(t, b, nil)
+
+		send(t, a, bob, "plain")
+		send(t, a, bob, "quiet", Quiet())
+		send(t, a, bob, "ephemeral", Ephemeral())
+		send(t, a, bob, "keyed", IdempotencyKey("1"))
+		_, err := a.SendBatch(t.Context(), batchTo(bob, 2))
+		require.NoError(t, err)
+		require.Equal(t, "aaaaaa", log.take())
+
+		g, err := a.NewGroup(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, g.Add(t.Context(), bob.Public()))
+		require.Equal(t, "bc", log.take(), "letters about groups")
+
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		send(t, a, bob, "later")
+		require.NoError(t, a.Close())
+		send(t, r.client(alice, nil), bob, "restarted")
+		require.Equal(t, "de", log.take())
+	})
+}
+
+func TestLettersOpenWithoutTheFirstOfTheirKey(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		r.visit(bob, nil)
+		_, err := a.Send(t.Context(), bob.Public(), Text("lost"), Ephemeral())
+		require.Error(t, err)
+		send(t, a, bob, "first")
+		send(t, a, bob, "second")
+
+		var log keyLog
+		b := r.client(bob, log.watch)
+		require.Equal(t, "first", next(t, b).Text())
+		require.Equal(t, crypto.SuiteXWing, next(t, b).Suite)
+		require.Equal(t, "aa", log.take())
+	})
+}
+
+func TestResealedLettersHaveNoLetterKey(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		a, bob := r.client(testenv.NumberedIdentity(1), nil), testenv.NumberedIdentity(2)
+		r.visit(bob, emptyStore)
+		send(t, a, bob, "first")
+		send(t, a, bob, "second")
+
+		var log keyLog
+		b := r.client(bob, allOf(emptyStore, log.watch)) // without the keys of its card
+		require.Equal(t, "first", next(t, b).Text())
+		require.Equal(t, "second", next(t, b).Text())
+		require.Equal(t, "aabc", log.take())
+	})
+}
+
+func TestTokenConfirmsOnlyItsOwnLetter(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		var first *[64]byte
+		a := r.client(alice, watchProofs(func(proof *[64]byte) {
+			if first == nil {
+				first = new(*proof)
+			}
+			*proof = *first
+		}))
+		handleWith(t, r.client(bob, nil), nil)
+		require.Equal(t, Read, send(t, a, bob, "first", Until(Read)).Status)
+		require.True(t, isToken(first))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := a.Send(ctx, bob.Public(), Text("second"), Until(Read))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+func TestRepeatAfterARestartIsRead(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		r.visit(bob, nil)
+		a := r.client(alice, nil)
+		send(t, a, bob, "first", IdempotencyKey("job"))
+		require.NoError(t, a.Close())
+
+		var tokens []bool
+		restarted := func() *Client {
+			return r.client(alice, watchProofs(func(proof *[64]byte) { tokens = append(tokens, isToken(proof)) }))
+		}
+		time.AfterFunc(time.Second, func() { handleWith(t, r.client(bob, nil), nil) })
+		require.Equal(t, Read, send(t, restarted(), bob, "waiting", IdempotencyKey("job"), Until(Read)).Status)
+		time.Sleep(time.Minute)
+		require.Equal(t, Read, send(t, restarted(), bob, "handled", IdempotencyKey("job"), Until(Read)).Status)
+		require.Equal(t, []bool{true, false}, tokens, "the recipient signs for a repeat that it does not open")
+	})
+}
+
+// A sender that starts offline does not know that the recipient opens letter keys.
+func TestRepeatWithoutALetterKeyKeepsTheFirstContent(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		r.visit(bob, nil)
+		send(t, r.client(alice, nil), bob, "first", IdempotencyKey("job"))
+		send(t, knowCard(t, r.client(alice, nil), bob), bob, "repeat", IdempotencyKey("job"))
+		b := r.client(bob, nil)
+		require.Equal(t, "first", next(t, b).Text())
+		none(t, b)
+	})
+}
+
+func TestDeviceWithoutLetterKeysTakesOver(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		a := r.client(alice, nil)
+		r.visit(bob, nil)
+		send(t, a, bob, "first")
+
+		var log keyLog
+		older := r.client(bob, allOf(withoutLetterKeys(t, alice), log.watch))
+		require.Equal(t, "first", next(t, older).Text())
+		send(t, a, bob, "second")
+		require.Equal(t, "second", next(t, older).Text())
+		send(t, r.client(alice, nil), bob, "third")
+		require.Equal(t, "third", next(t, older).Text())
+		require.Equal(t, "abcd", log.take(), "only the first is sealed twice")
+
+		require.NoError(t, older.Close())
+		none(t, r.client(bob, nil))
+	})
+}
+
+func TestLetterThatCannotBeResealedWaitsForANewerDevice(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		r.visit(bob, nil)
+		send(t, r.client(alice, nil), bob, "first")
+		var revoked error
+		r.client(alice, func(c *Config) {
+			c.Trace = &Trace{Revoked: func(_ crypto.PublicKey, _ Receipt, err error) { revoked = err }}
+		})
+
+		older := r.client(bob, withoutLetterKeys(t, alice))
+		none(t, older)
+		require.ErrorIs(t, revoked, ErrUnreadable)
+		require.NoError(t, older.Close())
+		require.Equal(t, "first", next(t, r.client(bob, nil)).Text())
+	})
+}
+
+func TestOnlyTheReaderOfLettersOffersLetterKeys(t *testing.T) {
+	for name, set := range map[string]func(*Config){
+		"secondary":   func(c *Config) { c.Secondary = true },
+		"groups only": func(c *Config) { c.GroupsOnly, c.Standby = true, true },
+		"standby":     func(c *Config) { c.Standby = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, r *rig) {
+				bob := testenv.NumberedIdentity(2)
+				reader := r.client(bob, nil)
+				offers := func() bool {
+					_, letterKeys, err := reader.cards.directory.GetCard(t.Context(), bob.Public())
+					require.NoError(t, err)
+					return letterKeys
+				}
+				other := r.client(bob, set)
+				synctest.Wait()
+				require.True(t, offers())
+				card, _ := reader.cards.keys.Current()
+				require.NoError(t, other.cards.put(t.Context(), card))
+				require.False(t, offers())
+			})
+		})
+	}
+}
