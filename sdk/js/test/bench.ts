@@ -1,23 +1,25 @@
-// Measures letters in Node and in Chromium, and channels in Node, through `sotto serve --limits off`
+// Measures letters in Node and in Chromium, and jobs, files and channels in Node, through `sotto serve --limits off`
 // over a loopback WebSocket, and prints a Markdown table. It needs `npm ci` in the directory demo.
 //
-//   npm run bench -- [--against COMMIT] [--rounds 3] [--batch 100] [--backlog 1000] [SECONDS]
+//   npm run bench -- [--against COMMIT] [--node] [--rounds 3] [--batch 100] [--backlog 1000] [SECONDS]
 //
 // `npm run bench:firefox` takes the same arguments, and measures Firefox too.
-// With --against, the letters of that commit's SDK are measured too, in alternation. SECONDS is
+// With --node, no browser is measured, and demo needs no packages.
+// With --against, the letters, jobs and files of that commit's SDK are measured too, in alternation. SECONDS is
 // the duration of each measurement of a rate, and of the warm-up before that of letters.
 
 import { parseArgs } from 'node:util';
 import { allowAll, Channels } from '../src/channel/index.js';
 import { browserNames, withBrowser } from './benchbrowsers.js';
 import { type Figures, Version } from './benchletters.js';
-import { closeClients, newClient, startRelay } from './relay.js';
+import { closeClients, newClient, scratch, startRelay } from './relay.js';
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     against: { type: 'string' },
     firefox: { type: 'boolean', default: false },
+    node: { type: 'boolean', default: false },
     rounds: { type: 'string', default: '3' },
     batch: { type: 'string', default: '100' },
     backlog: { type: 'string', default: '1000' },
@@ -92,7 +94,11 @@ async function measureLetters(): Promise<Map<string, number[][]>> {
     }
   };
   await measure((v) => v.lettersInNode(batch, seconds));
-  for (const name of browserNames(flags.firefox)) {
+  const roomForJobs = ['messages=1000000', 'per-sender=1000000'].flatMap((limit) => ['--limit', `brep-inbox-${limit}`]);
+  const onDisk = await startRelay(['--data', scratch(), '--limits', 'off', ...roomForJobs, '--log-level', 'error']);
+  await measure((v) => v.jobsInNode(onDisk.url, seconds), (v) => v.filesInNode(onDisk.url, seconds));
+  await onDisk.stop();
+  for (const name of flags.node ? [] : browserNames(flags.firefox)) {
     await withBrowser(name, (browser) => measure(
       (v) => v.lettersIn(browser, batch, seconds),
       (v) => v.backlog(browser, backlog, 'MemoryStorage'),

@@ -1,9 +1,9 @@
-// The benchmarks of letters, in Node and in browsers, for any version of the SDK.
+// The benchmarks of letters in Node and in browsers, and of jobs and files in Node, for any version of the SDK.
 
 import type * as sdk from '../src/index.js';
 import type { Browser } from './benchbrowsers.js';
-import { bundleSDK, loadSDK } from './bundle.js';
-import { newClient, type Relay, WebSocket } from './relay.js';
+import { bundleSDK, type FullSDK, loadFullSDK } from './bundle.js';
+import { newClient, type Relay, scratch, WebSocket } from './relay.js';
 
 /** The results of one round, by the names of the table's rows. Null stands for what cannot be measured. */
 export type Figures = Record<string, number | null>;
@@ -65,12 +65,26 @@ async function timed<T>(f: () => Promise<T>): Promise<Timing<T>> {
   return { result, ms, longest: PerformanceObserver.supportedEntryTypes.includes('longtask') ? longest : null };
 }
 
+/** Repeats a step for so many seconds, after as long a warm-up, and returns the CPU time of one in ms. */
+async function cpuTimeOf(seconds: number, step: () => Promise<unknown>): Promise<number> {
+  const repeat = async () => {
+    let count = 0;
+    for (const start = performance.now(); performance.now() - start < 1000 * seconds; count++) await step();
+    return count;
+  };
+  await repeat();
+  const before = process.cpuUsage();
+  const count = await repeat();
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1000 / count;
+}
+
 /** The SDK of a commit, or of the working tree. */
 export class Version {
-  private constructor(private readonly relay: Relay, private readonly module: typeof sdk, private readonly script: string) {}
+  private constructor(private readonly relay: Relay, private readonly module: FullSDK, private readonly script: string) {}
 
   static async build(relay: Relay, commit?: string): Promise<Version> {
-    return new Version(relay, await loadSDK(commit), await bundleSDK('iife', commit));
+    return new Version(relay, await loadFullSDK(commit, 'node'), await bundleSDK(commit));
   }
 
   async lettersInNode(batch: number, seconds: number): Promise<Figures> {
@@ -80,6 +94,45 @@ export class Version {
     const [ms, { user, system }] = [performance.now() - start, process.cpuUsage(before)];
     await pair.close();
     return { 'Node, letters per second': (1000 * count) / ms, 'Node, CPU ms per letter': (user + system) / 1000 / count };
+  }
+
+  /** Connects a client that has a FileStorage. */
+  private async clientOnDisk(url: string, options: Partial<sdk.ClientOptions> = {}) {
+    const storage = await this.module.FileStorage.open(scratch());
+    const identity = await this.module.loadOrCreateIdentity(storage);
+    const client = new this.module.Client({ url, WebSocket, storage, identity, ...options });
+    await client.connect();
+    await client.cardSerial();
+    await client.capabilities(); // is answered after the card is published
+    return { client, close: () => client.close().then(() => storage.close()) };
+  }
+
+  /** Measures jobs with idempotency keys, each awaited until the relay has stored it, with their worker and without. */
+  async jobsInNode(url: string, seconds: number): Promise<Figures> {
+    const [producer, worker] = [await this.clientOnDisk(url), await this.clientOnDisk(url)];
+    worker.client.on('message', () => undefined);
+    let count = 0;
+    const send = () =>
+      producer.client.send(worker.client.key, new Uint8Array(128), { idempotencyKey: `job ${count++}`, until: 'stored' });
+    const handled = await cpuTimeOf(seconds, send);
+    await worker.close();
+    const stored = await cpuTimeOf(seconds, send);
+    await producer.close();
+    return { 'Node, CPU ms per awaited job': stored, 'Node, CPU ms per awaited job, with its worker': handled };
+  }
+
+  /** Measures both ends of a file of 4 MiB. */
+  async filesInNode(url: string, seconds: number): Promise<Figures> {
+    const [ann, ben] = [await this.clientOnDisk(url), await this.clientOnDisk(url, { acceptFile: () => true })];
+    const file = new Blob([new Uint8Array(4 << 20)]);
+    const sent = await cpuTimeOf(seconds, () => ann.client.sendFile(ben.client.key, file, { name: 'file' }));
+    const stored = await cpuTimeOf(seconds, async () => {
+      const ref = await this.module.putFile(ann.client, file);
+      await (await this.module.openFile(ben.client, String(ref))).blob();
+      await this.module.eraseFile(ann.client, ref);
+    });
+    await Promise.all([ann.close(), ben.close()]);
+    return { 'Node, CPU ms per sent file of 4 MiB': sent, 'Node, CPU ms per stored file of 4 MiB': stored };
   }
 
   async lettersIn(browser: Browser, batch: number, seconds: number): Promise<Figures> {

@@ -1,7 +1,7 @@
 // The SDK as one file, from the working tree or from the Git history.
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
@@ -28,33 +28,26 @@ function sources(commit?: string): string {
   return join(dir, 'sdk/js/src');
 }
 
-/** Returns the SDK as a module, or as a script that defines the global `sotto`. Without a commit, it is that of the working tree. */
-export async function bundleSDK(format: 'esm' | 'iife', commit?: string): Promise<string> {
+/** Returns the SDK as a script that defines the global `sotto`. Without a commit, it is that of the working tree. */
+export async function bundleSDK(commit?: string): Promise<string> {
   const { outputFiles } = await build({
-    entryPoints: [join(sources(commit), 'index.ts')], bundle: true, format, globalName: 'sotto', write: false, nodePaths,
+    entryPoints: [join(sources(commit), 'index.ts')], bundle: true, format: 'iife', globalName: 'sotto', write: false, nodePaths,
   });
   return outputFiles[0]!.text;
-}
-
-/** Imports that module. */
-export async function loadSDK(commit?: string): Promise<typeof sdk> {
-  const file = join(scratch(), 'sdk.mjs');
-  writeFileSync(file, await bundleSDK('esm', commit));
-  return import(pathToFileURL(file).href);
 }
 
 export type FullSDK =
   typeof sdk & typeof chat & typeof devices & typeof files & typeof history & typeof links & typeof node & typeof push;
 
-/** Imports the SDK with those of these entry points that it has. b8e068f6 lacks only chat and devices. */
-export async function loadFullSDK(commit?: string): Promise<FullSDK> {
+/** Imports a bundle of the SDK for a platform, with those of these entry points that it has. b8e068f6 lacks chat and devices. */
+export async function loadFullSDK(commit?: string, platform: 'browser' | 'node' = 'browser'): Promise<FullSDK> {
   const outfile = join(scratch(), 'sdk.mjs');
   const resolveDir = sources(commit);
   const dirs = ['.', './chat', './devices', './files', './history', './links', './node', './push'];
   const contents = dirs.filter((dir) => existsSync(join(resolveDir, dir))).map((dir) => `export * from '${dir}/index.ts';`);
   await build({
     stdin: { contents: contents.join('\n'), resolveDir },
-    bundle: true, format: 'esm', external: ['node:*'], outfile, nodePaths,
+    bundle: true, format: 'esm', platform, external: ['node:*'], outfile, nodePaths,
   });
   return import(pathToFileURL(outfile).href);
 }
