@@ -65,7 +65,8 @@ test('a message that cannot be kept is not sent', async () => {
     throw new Error('QuotaExceededError');
   };
   const o = new Outbox(storage, 'out/', 3, 1000);
-  await assert.rejects(o.add(frame(1), true), /Quota/);
+  const p = await o.add(frame(1), true);
+  await assert.rejects(p.saved!, /Quota/);
   await o.add(frame(2), false);
   assert.deepEqual(await take(o, 1), [2]);
 });

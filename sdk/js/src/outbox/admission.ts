@@ -62,7 +62,8 @@ export class Admission {
   /** Throws if too many letters about groups are held. They do not wait in `admit`, which would hold up the other members. */
   admitAboutGroup(to: string): void {
     const lane = this.outbox.schedule.lanes.get(to);
-    if (lane?.noRoom !== undefined && lane.held.filter((p) => !p.reported).length >= maxHeldAboutGroups) throw lane.noRoom;
+    if (lane?.noRoom === undefined) return;
+    if ([...lane.held].filter((p) => !p.reported).length >= maxHeldAboutGroups) throw lane.noRoom;
   }
 
   /**

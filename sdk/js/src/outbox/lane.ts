@@ -2,6 +2,7 @@
 
 import { Backlog, type Load } from './backlog.js';
 import type { SottoError } from '../errors.js';
+import { Line } from '../util/line.js';
 
 /** Those who wait for a lane look again after so many ms, since a recipient's silence is no event. */
 const checkInterval = 1000;
@@ -26,7 +27,7 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
   /** The limit of `inFlight`: one after a refusal, and one more with each receipt. */
   window = Infinity;
   /** Oldest first. */
-  readonly held: Message[] = [];
+  readonly held = new Line<Message>();
   /** The messages up to this place have waited through a whole outage, and get only one attempt of their own. */
   lastChance = 0;
   setback: Setback | undefined;
@@ -59,13 +60,13 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
   }
 
   get mayResend(): boolean {
-    return this.held.length > 0 && this.maySend(this.held[0]!);
+    return this.held.size > 0 && this.maySend(this.held.first!);
   }
 
+  /** A queued message goes last, and a refused one passes only those that were in flight with it. */
   hold(message: Message): void {
-    let index = this.held.length;
-    while (index > 0 && this.held[index - 1]!.place > message.place) index--;
-    this.held.splice(index, 0, message);
+    const isLast = message.place > (this.held.last?.place ?? 0);
+    this.held.add(message, isLast ? undefined : this.held.find(({ place }) => place > message.place));
   }
 
   endPause(): void {
@@ -91,6 +92,6 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
   }
 
   wake(): void {
-    while (this.waiters.length > 0) this.waiters.shift()!();
+    for (const wake of this.waiters.splice(0)) wake();
   }
 }

@@ -67,6 +67,8 @@ export interface Pending extends Traits {
   id: string; // that of the frame, in hex
   made: number; // ms since 1970
   number?: number; // its place in the storage, if it is to be kept there
+  isPostponed?: boolean; // its write has not begun; see Writes
+  saved?: Promise<void>; // its write, once that has begun
 
   lane?: Lane<Pending>; // once it has been in the outbox
   place: number; // in the order of sending

@@ -3,9 +3,11 @@
 
 import { untilAborted } from '../util/abort.js';
 import { fits } from './backlog.js';
+import { builtinModule } from '../util/builtin.js';
 import { hex } from '../util/bytes.js';
 import { atDeadline } from '../util/deadline.js';
 import { asError, SottoError } from '../errors.js';
+import { Line } from '../util/line.js';
 import { newPending, type Pending, recipientOf, type Sealing, type Status, statuses, type Traits } from './message.js';
 import { Outcomes } from './outcomes.js';
 import { OutboxStore, type StoredMessage } from '../store/outboxstore.js';
@@ -13,9 +15,16 @@ import { retryTime } from '../util/patience.js';
 import { Schedule } from './schedule.js';
 import type { Storage } from '../store/storage.js';
 import { decodeFrame, encodeFrame, type Frame } from '../wire/frame.js';
+import { Writes } from './writes.js';
 
 /** Of how many messages that have come far enough later receipts are understood. */
 const rememberDone = 10_000;
+
+/** What the call that adds a message waits for. */
+interface Waits {
+  awaitsStored?: boolean;
+  awaitsRead?: boolean;
+}
 
 /** A call of `add` that waits for room. */
 interface Waiter {
@@ -33,11 +42,15 @@ export class Outbox {
   readonly outcomes = new Outcomes();
   readonly schedule = new Schedule(() => this.wakeNext());
   private readonly store: OutboxStore<Pending>;
+  private readonly writes: Writes;
+  private readonly isNode = builtinModule('node:fs') !== undefined; // a page may be closed at any moment, so it always writes
+  private isAtDurableRelay = false; // and connected
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
-  private readonly resealable = new Set<Sealing>(); // of messages in done, oldest first
+  private readonly doneOrder = new Line<Pending>(); // oldest first
+  private readonly resealable = new Line<Sealing>(); // of messages in done, oldest first
   private resealableBytes = 0;
-  private readonly waiters = new Set<Waiter>(); // oldest first
+  private readonly waiters = new Line<Waiter>(); // oldest first
   private loaded: Promise<void> | undefined;
   private error: SottoError | undefined; // nothing is taken any more
 
@@ -50,6 +63,10 @@ export class Outbox {
     private readonly onReport: (p: Pending) => void = () => undefined,
   ) {
     this.store = new OutboxStore(storage, prefix, encode);
+    this.writes = new Writes(this.store, (p, err) => {
+      if (this.isSecure(p)) delete p.saved; // so that a repeat does not get the error
+      else this.fail(p, asError(err));
+    });
   }
 
   /** Reads what an earlier client left, once: it goes out before anything newer. */
@@ -91,12 +108,13 @@ export class Outbox {
   }
 
   /**
-   * Takes a message, and waits for room if there is none. One of any size passes when it is alone. If keep is `later`, the
-   * caller passes the result to `save`. With `awaitsRead`, it passes it to `endReadWait` when it stops waiting.
+   * Takes a message, and waits for room if there is none. One of any size passes when it is alone. It does not wait for the
+   * storage: the caller awaits the result's `saved`, or passes it to `save` if keep is `later`. With `awaitsStored`, the write may
+   * be postponed, so the caller also uses `awaitWrite`. With `awaitsRead`, it calls `endReadWait` when it stops waiting.
    */
   async add(
     frame: Frame, keep: boolean | 'later', signal?: AbortSignal,
-    { awaitsRead, ...traits }: Traits & { awaitsRead?: boolean } = { kind: 'letter' },
+    { awaitsStored, awaitsRead, ...traits }: Traits & Waits = { kind: 'letter' },
     waitForRoom = (room: Promise<void>) => untilAborted(room, signal),
   ): Promise<Pending> {
     await this.load();
@@ -117,9 +135,13 @@ export class Outbox {
     const outcome = knownOutcome();
     if (outcome !== undefined) return this.answer(frame, traits, outcome);
     this.expireIfLate(this.all.get(id));
-    const p = this.join(id, traits) ?? this.create(frame, keep !== false, traits);
+    const joined = this.join(id, traits);
+    const p = joined ?? this.create(frame, keep !== false, traits);
     if (awaitsRead) p.readWaits = (p.readWaits ?? 0) + 1;
-    if (keep === true) await this.save([p]);
+    if (keep !== true || !this.needsRecord(p)) return p;
+    const mayPostpone = awaitsStored && this.isNode && this.isAtDurableRelay;
+    if (!mayPostpone) void this.writes.write([p]);
+    else if (joined === undefined) this.writes.postpone(p);
     return p;
   }
 
@@ -129,7 +151,7 @@ export class Outbox {
 
   /** Wakes the oldest waiter if it can go on. That wakes the next one when it leaves. */
   private wakeNext(): void {
-    const [first] = this.waiters;
+    const { first } = this.waiters;
     if (first !== undefined && (this.closed || this.hasRoom(first.frame))) first.wake!();
   }
 
@@ -172,6 +194,7 @@ export class Outbox {
       // The relay may have dropped the first letter since, so the repeat is sent. Calls that wait for the first get its receipts.
       const sealing = settled.sealing?.content && { ...settled.sealing, resealed: false }; // the first content wins
       this.forget(settled);
+      delete settled.saved;
       this.enqueue(Object.assign(settled, p, { number: p.number, watchers: settled.watchers, sealing, isShared: true }));
       return settled;
     }
@@ -180,15 +203,31 @@ export class Outbox {
   }
 
   /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do they. */
-  async save(messages: Pending[]): Promise<void> {
-    const kept = messages.filter((p) => p.number !== undefined && this.has(p) && !p.isParked);
-    const fresh = kept.filter((p) => !this.store.has(p)); // the others were written by the calls that they repeat
-    try {
-      await this.store.save(kept);
-    } catch (err) {
-      for (const p of fresh) this.fail(p, asError(err));
-      throw err;
-    }
+  save(messages: Pending[]): Promise<void> {
+    return this.writes.write(messages.filter((p) => this.needsRecord(p)));
+  }
+
+  /**
+   * Must be awaited before a call reports a message's receipt, or that the outbox is closed. It rejects if the storage has failed
+   * to write a message that only this client has for certain.
+   */
+  awaitWrite(p: Pending): Promise<void> | undefined {
+    this.writes.hasten(p);
+    return this.isSecure(p) ? undefined : p.saved;
+  }
+
+  /** Says whether a message has failed only because the outbox was closed. */
+  isLeftBehind(p: Pending): boolean {
+    return this.closed && p.error === this.error;
+  }
+
+  private needsRecord(p: Pending): boolean {
+    return p.number !== undefined && this.has(p) && !p.isParked;
+  }
+
+  /** Says whether a message has come so far that it needs no record. */
+  private isSecure(p: Pending): boolean {
+    return p.error === undefined && !this.needsRecord(p);
   }
 
   /**
@@ -205,6 +244,7 @@ export class Outbox {
     this.enqueue(p);
     if (p.number === undefined) return;
     p.number = this.store.nextNumber();
+    this.writes.hastenEarlier(p);
     // The message has been accepted, so it goes out even if the storage fails.
     await this.store.save([p]).catch((err: unknown) => this.onError(asError(err)));
   }
@@ -221,9 +261,16 @@ export class Outbox {
   }
 
   /** Begins a new connection: everything is to be sent, again or for the first time. */
-  rewind(): void {
+  rewind(isDurable = false): void {
+    this.isAtDurableRelay = isDurable;
     const all = [...this.all.values()];
     this.schedule.rewind([...all.filter((p) => !p.isParked), ...all.filter((p) => p.isParked)]);
+  }
+
+  /** Notes that the connection has ended. */
+  disconnect(): void {
+    this.isAtDurableRelay = false;
+    void this.writes.hastenAll();
   }
 
   get closed(): boolean {
@@ -262,7 +309,7 @@ export class Outbox {
   park(p: Pending): void {
     if (!p.readWaits) return this.settle(p);
     if (!this.has(p) || p.isParked) return;
-    this.store.remove(p);
+    this.erase(p);
     this.schedule.setStage(p, p.stage, true);
   }
 
@@ -279,16 +326,18 @@ export class Outbox {
     // Its recipient is needed, to check an acknowledgement, and its suite for later receipts.
     p.frame = { ...p.frame, payload: p.frame.payload.slice(0, 33) };
     this.done.set(p.id, p);
-    if (this.done.size > rememberDone) this.forget(this.done.values().next().value!);
+    this.doneOrder.add(p);
+    if (this.doneOrder.size > rememberDone) this.forget(this.doneOrder.first!);
     if (p.sealing?.content === undefined) return;
     this.resealable.add(p.sealing);
     this.resealableBytes += p.sealing.content.data.length;
-    while (this.resealableBytes > this.maxBytes) this.dropContent(this.resealable.values().next().value!);
+    while (this.resealableBytes > this.maxBytes) this.dropContent(this.resealable.first!);
   }
 
   /** Removes a settled message, and returns whether it was one. */
   private forget(p: Pending): boolean {
     if (p.sealing !== undefined) this.dropContent(p.sealing);
+    this.doneOrder.delete(p);
     return this.done.get(p.id) === p && this.done.delete(p.id);
   }
 
@@ -309,9 +358,14 @@ export class Outbox {
     if (!this.has(p)) return false;
     this.all.delete(p.id);
     p.cancelDeadline?.();
-    this.store.remove(p);
+    this.erase(p);
     this.schedule.setStage(p, 'absent', false);
     return true;
+  }
+
+  private erase(p: Pending): void {
+    this.writes.cancel(p);
+    this.store.remove(p);
   }
 
   /** Ends a pending message that has been tried for too long, or whose deadline has passed before its timer has fired. */
@@ -326,11 +380,11 @@ export class Outbox {
   }
 
   /** Takes nothing more. What is kept in the storage is left to the next client. */
-  close(err: SottoError): Promise<void> {
+  async close(err: SottoError): Promise<void> {
     this.error = err;
-    const stored = this.store.close();
+    const stored = [this.writes.hastenAll(), this.store.close()];
     for (const p of [...this.all.values(), ...this.done.values()]) this.fail(p, err);
-    return stored;
+    await Promise.all(stored);
   }
 }
 

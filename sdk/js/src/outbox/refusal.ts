@@ -78,7 +78,7 @@ export class Refusals {
     const giveUp = this.giveUpAt(p, refusal, known?.since ?? Date.now());
     if (Date.now() >= giveUp) {
       // A policy may be refusing only some of the held messages, on purpose.
-      if (known !== undefined && giveUp !== atOnce && !lacksRoom) lane.lastChance = lane.held.at(-1)?.place ?? 0;
+      if (known !== undefined && giveUp !== atOnce && !lacksRoom) lane.lastChance = lane.held.last?.place ?? 0;
       return this.options.outbox.fail(p, qualify(p, refusal));
     }
     if (p.stage === 'queued' || p.stage === 'held') return; // the refusal is about an earlier attempt
@@ -120,7 +120,7 @@ export class Refusals {
   private watchStall(lane: Lane<Pending>, setback: Setback): void {
     if (this.options.durable || !setback.lacksRoom || Date.now() - setback.since < stallTime) return;
     setback.isStalled = true;
-    const awaited = lane.held.filter((p) => (p.isAwaited || p.isOnTrial) && p.status === 'queued');
+    const awaited = [...lane.held].filter((p) => (p.isAwaited || p.isOnTrial) && p.status === 'queued');
     for (const p of awaited) this.options.outbox.fail(p, qualify(p, setback.refusal));
   }
 

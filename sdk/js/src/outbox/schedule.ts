@@ -4,6 +4,7 @@ import { untilAborted } from '../util/abort.js';
 import type { Load } from './backlog.js';
 import { isDispensable } from '../groups/letters.js';
 import { Lane } from './lane.js';
+import { Line } from '../util/line.js';
 import { laneName, type Pending, sizeOf, type Stage } from './message.js';
 
 const minSweep = 1024; // lanes
@@ -14,8 +15,8 @@ export class Schedule {
   /** The held messages, which have a limit of their own. */
   readonly held: Load = { messages: 0, bytes: 0 };
   readonly lanes = new Map<string, Lane<Pending>>();
-  private readonly queued = new Set<Pending>(); // in the order of sending
-  private readonly due = new Set<Lane<Pending>>(); // whose first held message may be sent
+  private readonly queued = new Line<Pending>(); // in the order of sending
+  private readonly due = new Line<Lane<Pending>>(); // whose first held message may be sent
   private places = 0;
   private sweepAt = minSweep;
   private wake: (() => void) | undefined; // called when there is something to send
@@ -52,7 +53,7 @@ export class Schedule {
     const before = this.pending.messages;
     this.count(p, -1);
     if (p.stage === 'queued') this.queued.delete(p);
-    if (p.stage === 'held') lane.held.splice(lane.held.indexOf(p), 1);
+    if (p.stage === 'held') lane.held.delete(p);
     p.stage = stage;
     p.isParked = isParked;
     this.count(p, 1);
@@ -116,22 +117,22 @@ export class Schedule {
 
   /** Reports whether a message from `take` is still to be sent. It is held if an earlier one was refused in the meantime. */
   confirmTurn(p: Pending): boolean {
-    const [first] = p.lane!.held;
+    const { first } = p.lane!.held;
     if (p.stage === 'inFlight' && first !== undefined && first.place < p.place) this.setStage(p, 'held');
     return p.stage === 'inFlight';
   }
 
   private nextHeld(): Pending | undefined {
-    for (const lane of this.due) {
-      if (lane.mayResend) return lane.held[0];
+    for (let lane = this.due.first; lane !== undefined; lane = this.due.first) {
+      if (lane.mayResend) return lane.held.first;
       this.due.delete(lane);
     }
     return undefined;
   }
 
   private nextQueued(): Pending | undefined {
-    for (const p of this.queued) {
-      if (p.lane!.held.length === 0 && p.lane!.maySend(p)) return p;
+    for (let p = this.queued.first; p !== undefined; p = this.queued.first) {
+      if (p.lane!.held.size === 0 && p.lane!.maySend(p)) return p;
       this.setStage(p, 'held');
     }
     return this.nextHeld();

@@ -239,7 +239,7 @@ export class Sender {
     const added = await outbox.add(frame, keep, o.signal, {
       kind, sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
       isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
-      isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read',
+      isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read', awaitsStored: isAwaited && o.until !== 'read',
     }, (room) => admission.waitForRoom(room, turn, o.signal));
     if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
     if (o.until === 'queued' && added.isOnTrial) await this.awaitTrial(added, turn, o.signal);
@@ -271,11 +271,15 @@ export class Sender {
     else outbox.settle(p);
   }
 
-  /** Calls add in its turn. The message that it puts into the outbox counts as queued from now on. */
+  /**
+   * Calls add in its turn, and then waits for the storage, so that the next sends can share that write. The message counts as
+   * queued from now on.
+   */
   private async enqueue(queue: string, add: (turn: Turn) => Promise<Pending>, how: Handling = {}): Promise<Pending> {
     const item = this.options.work.queue.add();
     try {
       const p = await this.queues.run(queue, add, how.isInBatch);
+      await p.saved;
       this.track(p, item);
       return p;
     } catch (err) {
@@ -384,7 +388,7 @@ export class Sender {
       if (deadline !== undefined) cancelDeadline = atDeadline(deadline, () => reject(unconfirmed()));
     });
     try {
-      await untilAborted(reached, signal);
+      await untilAborted(this.afterWrite(p, reached), signal);
     } catch (err) {
       if (signal?.aborted) this.giveUp(p);
       throw err;
@@ -392,6 +396,18 @@ export class Sender {
       cancelDeadline?.();
       p.watchers.delete(watch);
     }
+  }
+
+  /** Holds back a success, and the error of a closed client, until a crash can no longer lose the message. */
+  private async afterWrite(p: Pending, reached: Promise<void>): Promise<void> {
+    const { outbox } = this.options;
+    try {
+      await reached;
+    } catch (err) {
+      if (outbox.isLeftBehind(p)) await outbox.awaitWrite(p);
+      throw err;
+    }
+    await outbox.awaitWrite(p);
   }
 }
 

@@ -64,8 +64,11 @@ export class Transmitter {
     const { outbox, channels, pacer } = this.options;
     channels.letters.reset();
     this.options.admission.reconnected(signal);
-    outbox.rewind();
-    signal.addEventListener('abort', () => this.stopWatchingQuiet());
+    outbox.rewind(session.relay.durable);
+    signal.addEventListener('abort', () => {
+      outbox.disconnect();
+      this.stopWatchingQuiet();
+    });
     void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
     const capabilities = new Promise<Answer>((resolve) => (this.setCapabilities = resolve));
     const legacyRecipients = new Map<string, boolean>();

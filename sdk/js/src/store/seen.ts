@@ -32,6 +32,7 @@ export interface SeenOptions {
 
 export class Seen {
   private readonly entries = new Map<string, Entry>(); // oldest first
+  private readonly oldest = this.entries.entries(); // a new iterator would first pass all deleted entries
   private batch: string[] = [];
   private timer: ReturnType<typeof setTimeout> | undefined;
   private writing: Promise<unknown> | undefined; // ends when all the writes of batches so far have
@@ -135,8 +136,8 @@ export class Seen {
   }
 
   private forget(): void {
-    for (const [key, { record }] of this.entries) {
-      if (this.entries.size <= rememberMost) return;
+    while (this.entries.size > rememberMost) {
+      const [key, { record }] = this.oldest.next().value!;
       this.entries.delete(key);
       if (record !== undefined) this.options.storage.delete(record).catch(() => undefined); // the next client tries again
     }
