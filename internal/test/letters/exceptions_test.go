@@ -37,8 +37,17 @@ var exceptions = []struct {
 		},
 	},
 	{
+		"a sender has crashed just after it sent a letter, while Send was waiting for Stored",
+		[]rule{notLost}, func(w *world, b breach) bool {
+			return b.call != nil && w.mayBeUnwritten(b.call)
+		},
+	},
+	{
 		"a relay in memory has restarted, and the sender has ended without a Store",
 		[]rule{notLost}, func(w *world, b breach) bool {
+			if b.call != nil {
+				return false
+			}
 			run := b.job.lastAccepted().run
 			return w.layout == inMemory && w.since(b.job, b.job.relays(), relayDown) && !run.program.hasStore && run.ending != ""
 		},

@@ -27,7 +27,7 @@ type fault struct {
 func (w *world) causeFaults() {
 	kinds := []func(*program) fault{
 		w.cutLink, w.cutLink, w.stallLink, w.failRelayStore, w.failRelayStore, w.failClientStore,
-		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore,
+		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore, w.interruptSend,
 	}
 	kinds = slices.DeleteFunc(kinds, func(func(*program) fault) bool { return w.dice.oneIn(2) })
 	pause := pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)
@@ -123,6 +123,27 @@ func (w *world) restartProgram(p *program) fault {
 	return fault{&p.faulting, func() {
 		p.stop(how)
 		time.Sleep(d)
+		p.start()
+	}}
+}
+
+// interruptSend stalls a producer's link just before a Send that waits, and ends the producer soon afterwards.
+func (w *world) interruptSend(*program) fault {
+	p := pick(w.dice, w.producers...)
+	how, delay := pick(w.dice, crash, closed), pick(w.dice, writeDelay/2, 3*writeDelay/2)
+	return fault{&p.faulting, func() {
+		stalled := make(chan func(), 1)
+		select {
+		case p.beforeSend <- func() { stalled <- p.network.Suspend() }:
+		case <-time.After(20 * time.Second):
+			return
+		}
+		resume := <-stalled
+		w.note("the link of %s stalls", p.name)
+		time.Sleep(delay)
+		p.stop(how)
+		p.network.Cut()
+		resume()
 		p.start()
 	}}
 }

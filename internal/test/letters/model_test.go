@@ -15,7 +15,7 @@ import (
 type rule string
 
 const (
-	notLost    rule = "an accepted letter is handled, or its sender is told why not"
+	notLost    rule = "a letter that was accepted, or left in a Store, is handled, or its sender is told why not"
 	inOrder    rule = "each sender's order holds"
 	onlyOnce   rule = "a letter is handled to its end only once"
 	trueResult rule = "every result is true, or says that the outcome is unknown"
@@ -30,6 +30,7 @@ type breach struct {
 	job     *job
 	earlier *handling // for onlyOnce; for inOrder, that of a later job, which has overtaken this one
 	err     error     // for trueResult, and notDropped, if the result is an error
+	call    *call     // for notLost, if the letter was not accepted: the call that the end of its run has interrupted
 }
 
 // breaches applies the rules to a stream. It requires mu.
@@ -40,11 +41,18 @@ func (h *history) breaches(s *stream) (all []breach) {
 		if accepted := j.lastAccepted(); accepted != nil {
 			isTold := slices.ContainsFunc(results, func(r report) bool { return r.err != nil && accepted.began.before(r.at) })
 			isTold = isTold || accepted.run.dropped[j]
-			if !isTold && !j.ended(done) && !(j.unsealed && j.ended(discarded)) {
+			if !isTold && !j.isHandled() {
 				all = append(all, breach{rule: notLost, job: j})
 			}
 			if j.noWait && len(h.reports[j.id]) == 0 {
 				all = append(all, breach{rule: callsEnd, job: j})
+			}
+		} else if left := j.lastInterrupted(); left != nil {
+			isTold := slices.ContainsFunc(results, func(r report) bool {
+				return r.err != nil && !isInterruption(r.err) && left.began.before(r.at)
+			})
+			if !isTold && !j.isHandled() {
+				all = append(all, breach{rule: notLost, job: j, call: left})
 			}
 		}
 		if len(finals) > 0 && overtaker != nil && overtaker.began.before(finals[0].began) {
@@ -139,5 +147,7 @@ func (j *job) wasDoneBefore(at moment) bool {
 func (j *job) ended(with result) bool {
 	return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == with })
 }
+
+func (j *job) isHandled() bool { return j.ended(done) || j.unsealed && j.ended(discarded) }
 
 func (j *job) isLate(now time.Time) bool { return j.lifetime > 0 && !now.Before(j.deadline) }

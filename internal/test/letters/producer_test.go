@@ -160,6 +160,13 @@ func (s *stream) send(j *job) {
 
 func (r *run) send(ctx context.Context, j *job) {
 	w, letter := r.program.world, j.outgoing()
+	if !j.noWait {
+		select {
+		case fault := <-r.program.beforeSend:
+			fault()
+		default:
+		}
+	}
 	c := w.beginCall(r, j, letter)
 	receipt, err := r.client.Send(ctx, letter.To, letter.Content, letter.Options...)
 	w.endCall(c, receipt, err)

@@ -27,6 +27,8 @@ type program struct {
 	outage   *outage // of the store
 	faulting sync.Mutex
 
+	beforeSend chan func() // passes a fault to the next Send that waits
+
 	work func(*run) // is called for each run, on a goroutine of its own; may be nil
 
 	mu      sync.Mutex
@@ -45,6 +47,8 @@ type run struct {
 	ended   moment
 	dropped map[*job]bool // the jobs that an error of Shutdown or Close has counted
 
+	interrupted map[*call]bool // the calls that were waiting for the result of a queued letter when it ended
+
 	leftHandlers bool // Shutdown has given up waiting for a handler
 }
 
@@ -59,6 +63,7 @@ const (
 func newProgram(w *world, name string, identity *crypto.Identity, home *host) *program {
 	p := &program{world: w, name: name, home: home, network: w.newNetwork(), hasStore: !w.dice.oneIn(3), outage: new(outage)}
 	p.hasStore = p.hasStore || w.durable
+	p.beforeSend = make(chan func())
 	p.store = faulty.NewState(p.outage, name)
 	p.config = client.Config{
 		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(home))), StartOffline: true, Logger: w.logger(name),
@@ -77,7 +82,7 @@ func (p *program) current() *run {
 func (p *program) start() {
 	w := p.world
 	w.note("%s starts", p.name)
-	r := &run{program: p, dropped: make(map[*job]bool)}
+	r := &run{program: p, dropped: make(map[*job]bool), interrupted: make(map[*call]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	config := p.config
 	if p.hasStore {
@@ -120,6 +125,9 @@ func (p *program) stop(how ending) {
 		w.t.Errorf("the client of %s has ended by itself: %v", p.name, err)
 	}
 	defer w.during(stops, p.name)()
+	if p.hasStore {
+		w.noteInterrupted(r)
+	}
 	w.endRun(r, how)
 	switch how {
 	case crash:
