@@ -178,7 +178,7 @@ test('a letter that has failed leaves the storage when that works again', async 
   mockTime();
   const stored = async () => (await storage.list('')).length;
   const stop = new AbortController();
-  const sent = assert.rejects(client.send(worker.key, 'unlock', { signal: stop.signal }));
+  const sent = assert.rejects(client.send(worker.key, 'unlock', { until: 'read', signal: stop.signal }));
   await (await relay.conn()).frame(Type.sealed);
   const before = await stored();
   const failing = mock.method(storage, 'delete', () => Promise.reject(new Error('the disk is busy')));
