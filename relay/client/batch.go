@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
+	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
 // A batch is sealed and written in parts of this size, so that a long one takes little memory.
@@ -52,12 +53,13 @@ func (c *Client) SendBatch(ctx context.Context, letters []Outgoing) ([]Receipt, 
 
 // preparePart prepares as many letters as share a write. With an error, it returns those before the one that has failed.
 func (s *sender) preparePart(ctx context.Context, letters []Outgoing) (part []*outbox.Message, err error) {
-	bytes := 0
-	for _, l := range letters[:min(len(letters), batchLetters)] {
-		bytes += len(l.Content.Data)
-		if bytes > batchBytes && len(part) > 0 {
-			break
-		}
+	letters = nextPart(letters)
+	if recipients := s.cardHolders(letters); len(recipients) > 1 {
+		s.awaitFirstLogin(ctx)
+		stop := s.sealer.Contacts.Prefetch(ctx, recipients, request.MaxOpen)
+		defer stop()
+	}
+	for _, l := range letters {
 		o := sendOptionsOf(l.Options)
 		o.noWait = true
 		err = s.retrying(ctx, func() error {
@@ -72,4 +74,31 @@ func (s *sender) preparePart(ctx context.Context, letters []Outgoing) (part []*o
 		}
 	}
 	return part, err
+}
+
+// nextPart returns the letters that share the next write.
+func nextPart(letters []Outgoing) []Outgoing {
+	bytes := 0
+	for i, l := range letters {
+		bytes += len(l.Content.Data)
+		if i == batchLetters || i > 0 && bytes > batchBytes {
+			return letters[:i]
+		}
+	}
+	return letters
+}
+
+// cardHolders returns the distinct recipients whose cards are needed to seal letters.
+func (s *sender) cardHolders(letters []Outgoing) (recipients []crypto.PublicKey) {
+	seen := make(map[crypto.PublicKey]bool)
+	for _, l := range letters {
+		if seen[l.To] || sendOptionsOf(l.Options).frameType != 0 {
+			continue
+		}
+		seen[l.To] = true
+		if _, manual := s.sealer.ManualKey(l.To); !manual {
+			recipients = append(recipients, l.To)
+		}
+	}
+	return recipients
 }

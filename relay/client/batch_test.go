@@ -3,13 +3,16 @@ package client
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -126,5 +129,40 @@ func TestRepeatOfAPostponedLetterIsStored(t *testing.T) {
 			require.NoError(t, a.Flush(ctx))
 			require.Equal(t, 1, r.inboxLen(bob))
 		}
+	})
+}
+
+// Each lookup takes a second, and request.MaxOpen of them run at a time.
+func TestBatchLooksUpCardsTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lookups atomic.Int32
+		r := &fakeRelay{t: t, seed: relaySeed, script: func(c *fakeConn) {
+			for f, err := c.readAny(); err == nil; f, err = c.readAny() {
+				switch {
+				case f.Type != frame.TypeRequest:
+					c.receipt(&frame.Receipt{ID: f.ID, Status: frame.ReceiptStored})
+				case readRequest(t, f.Payload).Verb == "get_card":
+					lookups.Add(1)
+					time.AfterFunc(time.Second, func() { c.answerOwn(f.Payload) })
+				default:
+					c.answerOwn(f.Payload)
+				}
+			}
+		}}
+		c, err := r.client(nil)
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		lookups.Store(0)
+
+		batch := batchTo(testenv.NumberedIdentity(2), 1, Signed())
+		for i := range byte(30) {
+			batch = append(batch, batchTo(testenv.NumberedIdentity(10+i), 2)...)
+		}
+		start := time.Now()
+		receipts, err := c.SendBatch(t.Context(), batch)
+		require.NoError(t, err)
+		require.Len(t, receipts, len(batch))
+		require.Equal(t, 3*time.Second, time.Since(start))
+		require.EqualValues(t, 30, lookups.Load())
 	})
 }
