@@ -89,9 +89,11 @@
 //
 // As long as both Clients run, nothing is lost and nothing reaches the application twice, even
 // if connections are cut and relays are killed. With [Config].Store this also holds for a
-// program that is killed and restarted with the same Store, except that letters whose handlers
-// were running are delivered again. That is one letter, or several with [Concurrently] or
-// concurrent loops. To achieve this, Send writes each message to the Store, and a consumed
+// program that is killed and restarted with the same Store, with two exceptions. A letter whose Send had not returned may
+// be lost. Letters whose handlers were running are delivered again, which is one letter, or several with [Concurrently] or
+// concurrent loops.
+//
+// To achieve this, Send writes a message to the Store unless a durable relay confirms it first, and a consumed
 // letter is recorded there before it is acknowledged and before the next is handled. That
 // costs one write each; letters that are handled concurrently can share one, and so can those of
 // [Client.SendBatch] and [MayRepeat]. Settled messages leave the Store within 0.1 s, or a second for

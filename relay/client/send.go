@@ -148,6 +148,10 @@ const maxPayload = store.MaxPayload
 // so sending the same content again can create a duplicate. If the Client ends, Send returns
 // the reason; with a Store, the message remains there and the next Client sends it.
 //
+// While connected to a durable relay, a Send that waits for Stored writes its letter to the Store only if that takes 100 ms,
+// the connection ends, or a later letter to the recipient is written. Without Stored or Read, it returns nil or ErrClosed only
+// after that write. A crash during Send may therefore lose the letter; repeat it with an [IdempotencyKey].
+//
 // Messages to one recipient are sent in the order in which Send queued them. While that recipient
 // is connected but falling behind, Send waits before it queues more, which delays no other
 // recipient. The relay's quota is an error only if the recipient is absent, or has acknowledged

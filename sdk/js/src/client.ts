@@ -487,6 +487,10 @@ export class Client extends Emitter<ClientEvents> {
    * A listener that awaits them is held up for about 2 s in all by one recipient; after that, a message
    * that the relay has no room for rejects with `quota` or `inbox-full`.
    *
+   * In Node.js, at a durable relay, it writes the message to the storage only if `stored` takes 100 ms, the connection ends, or a
+   * later message to the recipient is written. With `until` set to `queued` or `read`, it always does. A crash before it has
+   * settled may lose the message, so repeat it with an `idempotencyKey`.
+   *
    * It rejects with `too-large` if the message exceeds 4 MiB once padded and sealed, with `card`
    * if the recipient's card cannot be trusted or it uses MERK-BREP (with the detail `legacy-recipient`), and with the relay's
    * code if the relay refuses it.
