@@ -8,6 +8,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +16,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -122,5 +125,48 @@ func TestRecvWaitsForASlowInbox(t *testing.T) {
 		ann.relay.skip(0)
 		bob.succeeds("recv")
 		assert.Len(t, bob.files(), 300)
+	})
+}
+
+func TestPostUploadsSmallFilesTogether(t *testing.T) {
+	t.Parallel()
+	simulateLimited(t, relay.Limits{FileBytes: 100_000}, func(t *testing.T, ann, _ *user) {
+		dir := t.TempDir()
+		ann.relay.configure = func(s *relay.Server) { s.Files = blob.NewDir(dir) }
+		ann.relay.skip(0)
+		ann.makeTeam()
+		paths := numberedFiles(t, slices.Repeat([]int{100}, 16)...)
+		assert.Less(t, ann.roundTrips(func() { ann.succeeds(append([]string{"post", "team"}, paths...)...) }), 4*len(paths))
+		lines := strings.Split(ann.succeeds("read", "team").out, "\n")
+		for i := range paths {
+			assert.Contains(t, lines[i], fmt.Sprintf(`the file "%d" `, i))
+		}
+
+		failed := ann.fails(append([]string{"post", "team"}, numberedFiles(t, 1, 200_000, 1)...)...)
+		assert.Contains(t, failed.errOut, "after 1 stored messages")
+		time.Sleep(5 * time.Second) // for the relay's deletions
+		segments, err := filepath.Glob(filepath.Join(dir, "*", "*", "*"))
+		require.NoError(t, err)
+		assert.Len(t, segments, len(paths)+1, "the file after the failure is erased")
+	})
+}
+
+func TestGroupCommandsDoNotAwaitEachArgument(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, _ *user) {
+		const count = 16
+		ann.relay.configure = func(s *relay.Server) { s.Inbox = ann.relay.inbox } // which can delete
+		ann.relay.skip(0)
+		ann.makeTeam()
+		invite, remove := []string{"group", "invite", "team"}, []string{"group", "delete", "team"}
+		for range count {
+			invite = append(invite, testenv.Identity(t).Public().String())
+			remove = append(remove, ann.succeeds("post", "team", "-m", "x", "--json").field(t, "id"))
+		}
+		var got result
+		assert.Less(t, ann.roundTrips(func() { got = ann.succeeds(remove...) }), 2*count)
+		assert.Equal(t, count, strings.Count(got.out, "deleted"))
+		assert.Less(t, ann.roundTrips(func() { got = ann.succeeds(invite...) }), 2*count)
+		assert.Equal(t, count, strings.Count(got.out, "invited"))
 	})
 }

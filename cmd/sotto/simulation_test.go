@@ -82,11 +82,16 @@ type simulatedRelay struct {
 	state   inbox.State
 	server  *relay.Server
 	handler atomic.Value
+
+	configure func(*relay.Server) // may be nil
 }
 
 func (r *simulatedRelay) start() {
 	r.server = &relay.Server{Inbox: struct{ inbox.Store }{r.inbox}, State: r.state, Logger: slog.New(slog.DiscardHandler)}
 	r.server.Limits = r.limits
+	if r.configure != nil {
+		r.configure(r.server)
+	}
 	r.handler.Store(ws.Handler(r.server.Speak(brep.Dialect{Identity: r.id, Durable: true, Logs: true}), nil))
 }
 

@@ -1,10 +1,12 @@
 package chat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -58,16 +60,17 @@ func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Dele
 	if err := c.checkWriter(ctx); err != nil {
 		return nil, err
 	}
-	var entries [][]Message
-	for _, target := range targets {
-		entry, err := c.entryOf(ctx, target)
-		if err != nil {
-			return nil, err
-		}
+	entries, err := c.entriesOf(ctx, targets)
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range entries {
 		if err := c.checkDeleter(ctx, entry[0]); err != nil {
 			return nil, err
 		}
-		entries = append(entries, entry)
+	}
+	if !slices.ContainsFunc(slices.Concat(entries...), func(m Message) bool { return m.File != nil }) {
+		return c.deleteTexts(ctx, entries)
 	}
 	for _, entry := range entries {
 		d, err := c.deleteEntry(ctx, entry)
@@ -77,6 +80,40 @@ func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Dele
 		deleted = append(deleted, d)
 	}
 	return deleted, nil
+}
+
+// deleteTexts deletes entries that have no files, all in one call.
+func (c *Chat) deleteTexts(ctx context.Context, entries [][]Message) (deleted []Deletion, _ error) {
+	var ids []string
+	for _, entry := range entries {
+		ids = append(ids, entry[0].ID)
+		deleted = append(deleted, Deletion{ID: entry[0].ID})
+	}
+	if err := c.log.Delete(ctx, ids...); err != nil {
+		return nil, err
+	}
+	return deleted, nil
+}
+
+// lookupsAtOnce is how many entries are looked up together, so that their round trips overlap.
+const lookupsAtOnce = 8
+
+// entriesOf is entryOf for each message.
+func (c *Chat) entriesOf(ctx context.Context, targets []Message) (all [][]Message, _ error) {
+	for some := range slices.Chunk(targets, lookupsAtOnce) {
+		entries := make([][]Message, len(some))
+		errs := make([]error, len(some))
+		var lookups sync.WaitGroup
+		for i, target := range some {
+			lookups.Go(func() { entries[i], errs[i] = c.entryOf(ctx, target) })
+		}
+		lookups.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return nil, err
+		}
+		all = append(all, entries...)
+	}
+	return all, nil
 }
 
 // entryOf returns all messages of a message's entry, or only that message if the relay no longer has the entry.

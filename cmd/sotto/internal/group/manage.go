@@ -292,10 +292,15 @@ func Add(ctx context.Context, o *Options, contacts []account.Contact) error {
 		if err == nil {
 			err = s.chat.Introduce(ctx) // from which they learn the title
 		}
+		var keys []crypto.PublicKey
 		for _, c := range contacts {
-			if s.account.Watchdog.Reset(); err == nil {
-				err = s.group.Add(ctx, c.Key)
-			}
+			keys = append(keys, c.Key)
+		}
+		if err == nil {
+			s.account.Watchdog.Reset()
+			err = s.group.Add(ctx, keys...)
+		}
+		for _, c := range contacts {
 			if err == nil {
 				err = s.printMember(c.Key, "", "invited")
 			}

@@ -201,10 +201,15 @@ func (o *PostOptions) postTextAndFiles(ctx context.Context, p *poster) (err erro
 	}
 	err = p.run(ctx, func(ctx context.Context) error {
 		err := p.postText(ctx, message)
-		for _, path := range o.Files {
-			if err == nil {
-				err = o.postFile(ctx, p, path, piped)
+		for paths := o.Files; err == nil && len(paths) > 0; {
+			n := countSmallFiles(paths)
+			if n > 1 {
+				err = p.postSmallFiles(ctx, paths[:n])
+			} else {
+				n = 1
+				err = o.postFile(ctx, p, paths[0], piped)
 			}
+			paths = paths[n:]
 		}
 		return err
 	})

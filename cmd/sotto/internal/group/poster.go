@@ -224,9 +224,13 @@ func cutText(text string, size int) (before, after string) {
 }
 
 func (p *poster) postFile(ctx context.Context, name string, content io.Reader) error {
+	return p.attach(ctx, "", fileOptions(name), content)
+}
+
+func fileOptions(name string) *files.Options {
 	name = strings.ToValidUTF8(name, "_")
 	mediaType, _, _ := strings.Cut(mime.TypeByExtension(filepath.Ext(name)), ";")
-	return p.attach(ctx, "", &files.Options{Name: name, Type: mediaType}, content)
+	return &files.Options{Name: name, Type: mediaType}
 }
 
 // A fileRefusal is the reason for which the relay has not stored a file.
@@ -240,16 +244,23 @@ func (p *poster) attach(ctx context.Context, text string, o *files.Options, cont
 	if err != nil {
 		return err
 	}
-	file, err := p.chat.Upload(ctx, content, o)
-	switch {
-	case hasMoved(err):
-		return errMovedFile
-	case errors.Is(err, client.ErrReadOnly): // posting the text in parts would not help
-		return err
-	case errors.Is(err, files.ErrUnsupported), errors.As(err, new(*client.RefusedError)):
-		return &fileRefusal{err}
-	case err != nil:
+	file, err := p.upload(ctx, o, content)
+	if err != nil {
 		return err
 	}
 	return p.post(ctx, text, file)
+}
+
+// upload stores a file. It is safe for concurrent use.
+func (p *poster) upload(ctx context.Context, o *files.Options, content io.Reader) (*chat.File, error) {
+	file, err := p.chat.Upload(ctx, content, o)
+	switch {
+	case hasMoved(err):
+		return nil, errMovedFile
+	case errors.Is(err, client.ErrReadOnly): // posting the text in parts would not help
+		return nil, err
+	case errors.Is(err, files.ErrUnsupported), errors.As(err, new(*client.RefusedError)):
+		return nil, &fileRefusal{err}
+	}
+	return file, err
 }

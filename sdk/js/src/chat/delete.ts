@@ -24,6 +24,9 @@ export interface Deletion {
 /** What is known about a message that is to be deleted. */
 type Target = Pick<Message, 'id'> & Partial<Pick<Message, 'from' | 'file'>>;
 
+/** How many entries are looked up together, so that their round trips overlap. */
+const lookupsAtOnce = 8;
+
 /** The state of one call that deletes messages. */
 export class Deleter {
   constructor(
@@ -36,11 +39,22 @@ export class Deleter {
   async deleteAll(targets: Target[]): Promise<Deletion[]> {
     await this.log.checkWriter(this.signal, deleterView); // a demoted author could still erase its files
     const entries: Target[][] = [];
-    for (const target of targets) entries.push(await this.entryOf(target));
+    for (let i = 0; i < targets.length; i += lookupsAtOnce) {
+      const lookups = targets.slice(i, i + lookupsAtOnce).map((target) => this.entryOf(target));
+      entries.push(...await Promise.all(lookups));
+    }
     if (entries.some((entry) => this.needsAdmin(entry[0]!.from))) await this.log.checkAdmin(this.signal);
+    if (entries.length > 0 && entries.flat().every(({ file }) => file === undefined)) return this.deleteTexts(entries);
     const deleted: Deletion[] = [];
     for (const entry of entries) deleted.push(await this.deleteEntry(entry));
     return deleted;
+  }
+
+  /** Deletes entries that have no files, all in one call. */
+  private async deleteTexts(entries: Target[][]): Promise<Deletion[]> {
+    const ids = entries.map((entry) => entry[0]!.id);
+    await this.log.delete(ids, this.signal);
+    return ids.map((id) => ({ id, erased: 0, kept: [] }));
   }
 
   /** Returns all messages of a target's entry, or only the target if the relay does not have the entry. */
