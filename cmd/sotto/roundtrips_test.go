@@ -170,3 +170,16 @@ func TestGroupCommandsDoNotAwaitEachArgument(t *testing.T) {
 		assert.Equal(t, count, strings.Count(got.out, "invited"))
 	})
 }
+
+func TestSendFailsIfAFileIsRewrittenBeforeItsReceipt(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		path := fileWith(t, "new old")
+		send := ann.start("", "send", "--until=read", bob.address, path)
+		time.Sleep(time.Second)
+		require.NoError(t, os.WriteFile(path, []byte("new new"), 0o600))
+		require.NoError(t, os.Chtimes(path, time.Time{}, time.Now())) // the file system's clock may not have moved
+		bob.succeeds("recv")
+		assert.Contains(t, send.exits(1).errOut, "partly rewritten")
+	})
+}

@@ -21,7 +21,7 @@ const (
 // A posting is an item that is being sent on a goroutine of its own.
 type posting struct {
 	item
-	warnIfChanged func()
+	checkUnchanged func() error
 
 	done    chan struct{} // closed when receipt and err are set
 	receipt client.Receipt
@@ -70,10 +70,13 @@ func (s *sender) sendInOrder(ctx context.Context, c *client.Client, items []item
 			s.Console.Warnf("%s was not sent", p.name)
 			continue
 		}
-		switch err := s.conclude(ctx, c, p.item, p.receipt, p.err); {
-		case err == nil:
+		err := s.conclude(ctx, c, p.item, p.receipt, p.err)
+		if err == nil {
 			s.Watchdog.Reset()
-			p.warnIfChanged()
+			err = p.checkUnchanged()
+		}
+		switch {
+		case err == nil:
 		case failure == nil && len(items) == 1:
 			failure = err
 		case failure == nil:
@@ -106,7 +109,7 @@ func (s *sender) begin(ctx context.Context, c *client.Client, it item) *posting 
 		}
 	}
 	isNew := func(m client.Pending) bool { return !m.Made.Before(start) && m.To == s.To && !earlier[m.ID] }
-	p := &posting{item: it, warnIfChanged: s.watchFile(it), done: make(chan struct{})}
+	p := &posting{item: it, checkUnchanged: s.watchFile(it), done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.receipt, p.err = s.postOrForget(ctx, c, it)

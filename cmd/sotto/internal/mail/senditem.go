@@ -152,15 +152,24 @@ func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	return item{name: filepath.Base(path), path: path, size: info.Size()}, nil
 }
 
-// watchFile returns a function that warns if the item's file has changed since this call.
-func (s *sender) watchFile(it item) (warnIfChanged func()) {
+// watchFile returns a function to call once the item is sent. It fails if the file has been rewritten since this call, because
+// the writer may have been halfway through when the file was read. It only warns if the file has grown or been replaced.
+func (s *sender) watchFile(it item) (checkUnchanged func() error) {
 	before, err := os.Stat(it.path)
 	if err != nil { // it is no file, or sending it fails
-		return func() {}
+		return func() error { return nil }
 	}
-	return func() {
-		if now, err := os.Stat(it.path); err == nil && (now.Size() != before.Size() || !now.ModTime().Equal(before.ModTime())) {
-			s.Console.Warnf("warning: %s changed while it was being sent, so the recipient gets an earlier state of it; send it again when nothing writes to it", it.name)
+	const remedy = "send it again when nothing writes to it"
+	return func() error {
+		now, err := os.Stat(it.path)
+		switch {
+		case err != nil, now.Size() == before.Size() && now.ModTime().Equal(before.ModTime()):
+		case os.SameFile(before, now) && now.Size() <= before.Size():
+			return fmt.Errorf("%s changed while it was being sent, so the recipient may get it partly rewritten; %s", it.name, remedy)
+		default:
+			s.Console.Warnf("warning: %s changed while it was being sent, so the recipient gets an earlier state of it; %s",
+				it.name, remedy)
 		}
+		return nil
 	}
 }
