@@ -56,6 +56,15 @@ func (c *Chat) DeleteByID(ctx context.Context, ids ...string) ([]Deletion, error
 	return c.deleteAll(ctx, targets)
 }
 
+// EraseUpload erases a file from [Chat.Upload] that is not going to be posted.
+func (c *Chat) EraseUpload(ctx context.Context, file *File) error {
+	whyKept, err := eraseFile(ctx, c.client, c.client.Key(), file)
+	if whyKept != nil {
+		return fmt.Errorf("chat: the file is not erased: %w", whyKept)
+	}
+	return err
+}
+
 func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Deletion, _ error) {
 	if err := c.checkWriter(ctx); err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/client/chat"
-	"github.com/sotto-relay/sotto/relay/client/files"
 )
 
 // Small files are uploaded together, since their time goes to round trips.
@@ -68,11 +67,8 @@ func (p *poster) eraseUnposted(ctx context.Context, uploaded []*chat.File) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	inParallel(len(uploaded), func(i int) {
-		if uploaded[i] == nil {
-			return
-		}
-		if token, found := chat.FindToken(p.client, p.client.Key(), uploaded[i]); found {
-			_ = files.Erase(ctx, p.client, token)
+		if uploaded[i] != nil {
+			_ = p.chat.EraseUpload(ctx, uploaded[i])
 		}
 	})
 }
