@@ -11,19 +11,19 @@ const contents = `
   export { compareXWing } from './test/xwingchecks.ts';
   export { fromHex, hex } from './src/util/bytes.ts';
   export { encodeContent } from './src/crypto/content.ts';
-  export { Identity } from './src/crypto/identity.ts';
   export { inJavaScript, inWebCrypto, mlkem } from './src/crypto/mlkem.ts';
   export { openSealed } from './src/crypto/seal.ts';
   export { decodeFrame } from './src/wire/frame.ts';`;
 
-const letters = JSON.parse(readFileSync(new URL('../../crypto/testdata/sealed.json', import.meta.url))).cases.filter((c) => c.suite === 3);
+const casesOf = (name) => JSON.parse(readFileSync(new URL(`../../crypto/testdata/${name}`, import.meta.url))).cases;
+const letters = [...casesOf('sealed.json'), ...casesOf('letter_keys.json')].filter((c) => c.suite === 3);
 
 /** Runs in the page, and returns the content of a letter in hex. */
 async function open(c) {
   const bytes = (name) => sotto.fromHex(c[name], c[name].length / 2);
-  const [f, self] = [sotto.decodeFrame(bytes('frame')), await sotto.Identity.fromSeed(bytes('recipient_seed'))];
-  const key = { suite: 3, id: bytes('key_id'), seed: bytes('recipient_private') };
-  return sotto.hex(sotto.encodeContent(await sotto.openSealed(self.public, f.sender, f.id, f.signature, f.payload, [key])));
+  const f = sotto.decodeFrame(bytes('frame'));
+  const key = { suite: 3, id: bytes('key_id'), letterKeyID: bytes('key_id'), seed: bytes('recipient_private') };
+  return sotto.hex(sotto.encodeContent(await sotto.openSealed(bytes('recipient'), f.sender, f.id, f.signature, f.payload, [key])));
 }
 
 test('X-Wing in Chromium', { skip: !existsSync(browser) }, async (t) => {

@@ -13,6 +13,7 @@ import { Credentials } from './session/credentials.js';
 import { Contacts } from './e2ee/contacts.js';
 import type { Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
+import { LetterKeys } from './crypto/letterkeys.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './util/events.js';
 import { type FileProgress, FileReceiver } from './transfer/filereceive.js';
@@ -91,6 +92,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly contacts: Contacts;
   private readonly inbox: Inbox;
   private readonly outbox: Outbox;
+  private readonly letterKeys: LetterKeys;
   private readonly sender: Sender;
   private readonly transmitter: Transmitter;
   private readonly publications: Publications;
@@ -178,8 +180,9 @@ export class Client extends Emitter<ClientEvents> {
       this.advise(new SottoError('overloaded', message));
     };
     const admission = new Admission(this.outbox);
+    this.letterKeys = new LetterKeys(identity);
     this.sender = new Sender({
-      identity, contacts: this.contacts, outbox: this.outbox, admission, patience, work: this.work,
+      identity, letterKeys: this.letterKeys, contacts: this.contacts, outbox: this.outbox, admission, patience, work: this.work,
       x25519: (contact) => options.x25519?.(contact),
     });
     const refusals = new Refusals({
@@ -192,7 +195,7 @@ export class Client extends Emitter<ClientEvents> {
     });
     this.transmitter = new Transmitter({
       identity, contacts: this.contacts, outbox: this.outbox, admission, refusals, requests: this.requests, pacer: this.pacer,
-      channels: this.channelPort,
+      channels: this.channelPort, letterKeys: this.letterKeys,
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
@@ -386,7 +389,7 @@ export class Client extends Emitter<ClientEvents> {
     this.publications.close();
     this.matches.close(why);
     const stored = this.outbox.close(why);
-    this.sender.encapsulations.close();
+    this.letterKeys.close();
     this.inbox.close();
     for (const wake of this.listening.splice(0)) wake();
     this.filesOut.close(why);
@@ -497,7 +500,7 @@ export class Client extends Emitter<ClientEvents> {
    */
   async send(to: Key, body: Body, options: SendOptions = {}): Promise<Receipt> {
     checkSend(options);
-    return this.work.sends.enter(() => this.sender.send(readKey(to), contentOf(body), options, { shares: true }));
+    return this.work.sends.enter(() => this.sender.send(readKey(to), contentOf(body), options));
   }
 
   /**

@@ -136,6 +136,7 @@ export interface Opened {
   protection: Protection;
   suite?: Suite;
   deadline?: number; // in ms since 1970
+  token?: Bytes; // see Unsealed
 }
 
 /** Opens and verifies a frame for which isLetter holds. The result shares nothing with it. */
@@ -143,9 +144,9 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
   const f = { ...frame, payload: frame.payload.slice() };
   switch (f.type) {
     case Type.sealed: {
-      const content = await openSealed(self.public, f.sender, f.id, f.signature, f.payload, keys);
+      const { token, ...content } = await openSealed(self.public, f.sender, f.id, f.signature, f.payload, keys);
       const unwrapped = content.type === ContentType.deadline ? decodeDeadline(content.data) : undefined;
-      return { content, protection: 'sealed', suite: decodeSealed(f.payload).suite as Suite, ...unwrapped };
+      return { content, token, protection: 'sealed', suite: decodeSealed(f.payload).suite as Suite, ...unwrapped };
     }
     case Type.encryptedData:
       return { content: await decrypt(self, f.sender, f.signature, f.payload), protection: 'encrypted' };

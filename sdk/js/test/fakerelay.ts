@@ -90,6 +90,8 @@ export interface Behaviour {
   durable?: boolean;
   /** Grants every login a standby session that has the primary role. */
   standby?: boolean;
+  /** Lets clients acknowledge with tokens. */
+  receiptTokens?: boolean;
   /** Has a say in each frame after the handshake; true: it is done with. */
   onFrame?(f: Frame, conn: FakeConn): boolean | void;
   /** Changes what the handshake says. */
@@ -102,6 +104,7 @@ export class FakeRelay {
   readonly url = 'ws://fake.example/';
   readonly conns: FakeConn[] = [];
   cards = new Map<string, Bytes>();
+  readonly opensLetterKeys = new Set<string>();
   /** How much of what clients send has not left. */
   buffered = 0;
   private waiting: (() => void)[] = [];
@@ -147,7 +150,7 @@ export class FakeRelay {
       const f = decodeFrame(data);
       if (done) return this.take(f, conn);
       done = true;
-      const features = u32((durable ? 1 : 0) | (this.behave.standby ? standbyFeatures : 0));
+      const features = u32((durable ? 1 : 0) | (this.behave.standby ? standbyFeatures : 0) | (this.behave.receiptTokens ? 64 : 0));
       const last = version === 1
         ? newFrame(Type.handshake, { payload: Uint8Array.of(1) })
         : newFrame(Type.handshake, {
@@ -167,14 +170,15 @@ export class FakeRelay {
   private async take(f: Frame, conn: FakeConn): Promise<void> {
     conn.take(f);
     if (this.behave.onFrame?.(f, conn) === true || f.type !== Type.request) return;
-    const { t, req, key, card } = JSON.parse(new TextDecoder().decode(f.payload)) as Record<string, string>;
+    const { t, req, key, card, letter_keys } = JSON.parse(new TextDecoder().decode(f.payload)) as Record<string, string>;
     if (t === 'put_card') {
       this.cards.set(hex(f.sender), Uint8Array.from(atob(card!), (x) => x.charCodeAt(0)));
+      if (letter_keys) this.opensLetterKeys.add(hex(f.sender));
       conn.respond(f, {});
     } else if (t === 'put_lasting_card') {
       conn.respond(f, {});
     } else if (t === 'get_card' && this.cards.has(key!)) {
-      conn.respond(f, { card: base64(this.cards.get(key!)!) });
+      conn.respond(f, { card: base64(this.cards.get(key!)!), letter_keys: this.opensLetterKeys.has(key!) });
     } else if (t === 'get_card') {
       conn.send(Type.response, { payload: utf8(JSON.stringify({ req, ok: false, code: 'not-found', msg: 'not-found' })) });
     }

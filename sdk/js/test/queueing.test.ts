@@ -343,29 +343,6 @@ test('send waits near the quota for a recipient that is reading', async (t) => {
   await received;
 });
 
-test('a batch looks up the cards of its recipients together', async (t) => {
-  const keys = new Map<string, string>(); // one lookup is open for each first byte
-  while (keys.size < 30) {
-    const { key } = await Identity.generate();
-    keys.set(key.slice(0, 2), key);
-  }
-  const asked = new Set<string>();
-  const { client } = await withFakeRelay(t, {
-    onFrame(f) {
-      const { t: verb, key } = requestIn(f);
-      if (verb !== 'get_card' || keys.get(key!.slice(0, 2)) !== key) return false;
-      asked.add(key!);
-      return true; // and it is never answered
-    },
-  });
-  await client.connect();
-  const stop = new AbortController();
-  const batch = client.sendBatch([...keys.values()].map((to) => ({ to, body: 'news' })), stop.signal);
-  await settled(() => asked.size === keys.size);
-  stop.abort();
-  await assert.rejects(batch, { name: 'AbortError' });
-});
-
 test('a batch to 1,500 new recipients is queued', async (t) => {
   const sender = await newClient(await realRelay(t, ['--data', scratch()]));
   const recipients = await Promise.all(numbers(1500).map(() => Identity.generate()));

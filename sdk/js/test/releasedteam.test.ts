@@ -60,3 +60,26 @@ for (const { name, program } of relays) {
     }
   });
 }
+
+test(`a device of ${latest} that takes over gets the letter that waits, sealed again`, async (t) => {
+  const relay = await startRelay();
+  t.after(() => relay.stop('SIGKILL'));
+  const sender = await connect(t, current, relay);
+  const seed = crypto.getRandomValues(new Uint8Array(32));
+  const device = async (sdk: FullSDK) => {
+    const client = new sdk.Client({ url: relay.url, WebSocket, identity: await sdk.Identity.fromSeed(seed) });
+    t.after(() => client.close());
+    const [letters, unreadable] = [collect(client, 'message'), collect(client, 'unreadable')];
+    await client.connect();
+    return { client, letters, unreadable };
+  };
+  const newer = await device(current);
+  await newer.client.close();
+  await sender.client.send(newer.client.key, 'waiting');
+
+  const older = await device(released);
+  await until(() => older.letters.length === 1);
+  await sender.client.send(older.client.key, 'later', { until: 'read' });
+  assert.deepEqual(older.letters.map((letter) => letter.text), ['waiting', 'later']);
+  assert.equal(older.unreadable.length, 1);
+});

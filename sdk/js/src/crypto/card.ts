@@ -26,6 +26,7 @@ export interface Card {
   notBefore: number; // ms since 1970
   notAfter: number;
   id: Bytes; // 8: the key id
+  letterKeyID: Bytes; // 8: the key id in letters with a letter key
   x25519: Bytes;
   xwing: Bytes;
   encoded: Bytes;
@@ -50,6 +51,7 @@ export async function decodeCard(bytes: Bytes): Promise<Card> {
     notBefore: Number(from),
     notAfter: Number(to),
     id: (await sha256(encoded)).slice(0, 8),
+    letterKeyID: (await sha256(concat(utf8('sotto letter key id v1\x00'), encoded))).slice(0, 8),
     x25519,
     xwing: encoded.subarray(89, signedSize),
     encoded,
@@ -92,9 +94,9 @@ export async function newCard(
 }
 
 /** Returns the keys to open what is sealed to a card. */
-export async function openKeysOf(card: Pick<Card, 'id'>, secret: CardSecret): Promise<OpenKey[]> {
+export async function openKeysOf(card: Pick<Card, 'id' | 'letterKeyID'>, secret: CardSecret): Promise<OpenKey[]> {
   return [
-    { suite: 3, id: card.id, seed: secret.slice(32) },
+    { suite: 3, id: card.id, letterKeyID: card.letterKeyID, seed: secret.slice(32) },
     { suite: 2, id: card.id, pair: await importPair('X25519', secret.slice(0, 32), false) },
   ];
 }

@@ -100,6 +100,6 @@ export async function openGCM(key: CryptoKey, nonce: Bytes, ciphertext: Bytes, a
   }
 }
 
-function unopened(): never {
+export function unopened(): never {
   throw new SottoError('unopened', 'cannot decrypt the message: it was altered, or is for another key');
 }

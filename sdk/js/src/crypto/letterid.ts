@@ -1,24 +1,23 @@
-// The ids of letters that have an idempotency key.
+// The ids of letters that have an idempotency key, and the tokens of letters.
 
 import { type Bytes, concat, utf8 } from '../util/bytes.js';
 import type { Identity } from './identity.js';
+import { symmetric } from './symmetric.js';
 
-/** Derives ids with a secret of the identity, so that a relay cannot guess the keys from them. */
-export class LetterIDs {
-  #secret: Promise<CryptoKey> | undefined;
+/** Derives 16 bytes for a letter with a secret of the identity, so that a relay can neither guess nor check them. */
+export class LetterMAC {
+  #secret: Promise<Bytes> | undefined;
 
-  constructor(private readonly identity: Identity) {}
+  /** The label chooses the secret. */
+  constructor(private readonly identity: Identity, private readonly label: string) {}
 
-  /** Returns the id without its markers. */
-  async derive(recipient: Bytes, key: string): Promise<Bytes> {
+  async derive(recipient: Bytes, data: Bytes): Promise<Bytes> {
     this.#secret ??= this.deriveSecret();
-    const mac = await crypto.subtle.sign('HMAC', await this.#secret, concat(recipient, utf8(key)));
-    return new Uint8Array(mac, 0, 16);
+    return symmetric.hmac(await this.#secret, concat(recipient, data)).slice(0, 16);
   }
 
-  private async deriveSecret(): Promise<CryptoKey> {
-    const how = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(0), info: utf8('sotto letter id v1\x00') };
-    const secret = await crypto.subtle.deriveBits(how, this.identity.toKeys().seed, 256);
-    return crypto.subtle.importKey('raw', secret, { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
+  private async deriveSecret(): Promise<Bytes> {
+    const how = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(0), info: utf8(this.label) };
+    return new Uint8Array(await crypto.subtle.deriveBits(how, this.identity.toKeys().seed, 256));
   }
 }

@@ -6,11 +6,11 @@ import { Recent } from '../util/recent.js';
 import { frameToSign, decodeSealed } from '../wire/payload.js';
 import { Type } from '../wire/frame.js';
 import { type Content, decodeContent, encodeContent } from './content.js';
-import type { Encapsulations } from './encapsulations.js';
-import { decapsulateX25519, encapsulateX25519, kemX25519, kemXWing, openWith, sealWith } from './hpke.js';
+import { decapsulateX25519, encapsulateX25519, kemX25519, kemXWing, openWith, sealWith, unopened } from './hpke.js';
 import { toMontgomery } from './curve.js';
 import type { Identity } from './identity.js';
 import { padme } from './padme.js';
+import { symmetric } from './symmetric.js';
 import { verify } from './verify.js';
 import type { X25519Pair } from './x25519.js';
 import * as xwing from './xwing.js';
@@ -33,8 +33,10 @@ export interface OpenKey {
   pair?: X25519Pair; // suite 2
   seed?: Bytes; // suite 3
   expanded?: xwing.PrivateKey; // from the seed, at its first use
-  /** The secrets that it has decapsulated last, in suite 3. They reveal no more than the key does, and go with it. */
-  secrets?: Recent<string, { enc: Bytes; secret: Bytes }>;
+  /** The id by which letters with a letter key name it, in suite 3. */
+  letterKeyID?: Bytes;
+  /** The letter keys that it has derived last. They reveal no more than the key does, and go with it. */
+  letterKeys?: Recent<string, { head: Bytes; key: Bytes }>;
   /** Whether the key may also be in cards with other ids, and so is tried on an unknown id. */
   reused?: boolean;
 }
@@ -51,20 +53,20 @@ export function derivedOpenKey(self: Identity): OpenKey {
   return { suite: 2, id: new Uint8Array(8), pair: self.derived };
 }
 
-/**
- * Returns the payload of a SEALED frame with that message id, and the signature for its header. With `shared`, the caller must be
- * sure that no copy of the process seals another content under that id with that cache.
- */
+/** Returns the payload of a SEALED frame with that message id, and the signature for its header. */
 export async function seal(
-  from: Identity, to: SealKey, id: Bytes, content: Content, shared?: Encapsulations,
+  from: Identity, to: SealKey, id: Bytes, content: Content,
 ): Promise<{ payload: Bytes; signature: Bytes }> {
   const info = sealInfo(to.suite, from.public, to.owner, id);
   const plaintext = pad(content);
-  const { secret, enc } = await (shared !== undefined && to.suite === 3 ? shared.get(to, id, () => encapsulate(to)) : encapsulate(to));
+  const { secret, enc } = await encapsulate(to);
   const ciphertext = await sealWith(kemOf(to.suite), secret, info, plaintext);
   const payload = concat(to.owner, Uint8Array.of(to.suite), to.id, enc, ciphertext);
   return { payload, signature: await from.sign(frameToSign(Type.sealed, id, payload)) };
 }
+
+/** The content of a SEALED frame. One with a letter key also has a token, which confirms to its sender that it was read. */
+export type Unsealed = Content & { token?: Bytes };
 
 /**
  * Opens the payload of a SEALED frame from sender to self with the one of the keys that
@@ -72,39 +74,72 @@ export async function seal(
  */
 export async function openSealed(
   self: Bytes, sender: Bytes, id: Bytes, signature: Bytes, payload: Bytes, keys: OpenKey[],
-): Promise<Content> {
-  const sealed = decodeSealed(payload);
+): Promise<Unsealed> {
+  const { recipient, suite, keyID, enc, ciphertext } = decodeSealed(payload);
   await verify(sender, frameToSign(Type.sealed, id, payload), signature);
-  const open = (key: OpenKey) => openWithKey(key, sender, sealInfo(key.suite, sender, self, id), sealed);
-  const candidates = equal(self, sealed.recipient) ? keys.filter((k) => k.suite === sealed.suite) : [];
-  const named = candidates.find((k) => equal(k.id, sealed.keyID));
-  if (named !== undefined) return unpad(await open(named));
-  for (const key of candidates.filter((k) => k.reused)) {
+  const withHPKE = (key: OpenKey) => async (): Promise<Unsealed> =>
+    unpad(await openWith(kemOf(key.suite), await decapsulate(key, enc), sealInfo(key.suite, sender, self, id), ciphertext));
+  const withLetterKey = (key: OpenKey) => () => openWithLetterKey(key, sender, id, payload);
+
+  const candidates = equal(self, recipient) ? keys.filter((k) => k.suite === suite) : [];
+  const named = [
+    ...candidates.filter((k) => k.letterKeyID !== undefined && equal(k.letterKeyID, keyID)).map(withLetterKey),
+    ...candidates.filter((k) => equal(k.id, keyID)).map(withHPKE),
+  ];
+  if (named.length > 0) return (await firstOpened(named)) ?? unopened();
+
+  const reused = candidates.filter((k) => k.reused);
+  const opened = await firstOpened([...(suite === 3 ? reused.map(withLetterKey) : []), ...reused.map(withHPKE)]);
+  if (opened !== undefined) return opened;
+  throw new SottoError('unknown-key', 'the message is sealed to a key that this client does not have; ask the sender to send it again');
+}
+
+async function firstOpened(attempts: (() => Promise<Unsealed>)[]): Promise<Unsealed | undefined> {
+  for (const attempt of attempts) {
     try {
-      return unpad(await open(key));
+      return await attempt();
     } catch (err) {
       if (asError(err).code !== 'unopened') throw err;
     }
   }
-  throw new SottoError('unknown-key', 'the message is sealed to a key that this client does not have; ask the sender to send it again');
+  return undefined;
 }
 
-/** How many secrets a private key remembers. */
-const maxSecrets = 1024;
+// A payload with a letter key is recipient 32 ‖ 03 ‖ key id 8 ‖ enc 1120 ‖ nonce ‖ AES-256-GCM(padded content ‖ token).
+const nameSize = 32 + 1 + 8;
+const headSize = nameSize + 1120;
+export const nonceSize = 12;
+const tokenSize = 16;
 
-async function openWithKey(
-  key: OpenKey, sender: Bytes, info: Bytes, { enc, ciphertext }: { enc: Bytes; ciphertext: Bytes },
-): Promise<Bytes> {
-  const name = hex(sender) + hex(enc.subarray(-16));
-  const similar = key.secrets?.peek(name);
-  const known = similar !== undefined && equal(similar.enc, enc) ? similar : undefined;
-  const secret = known?.secret ?? (await decapsulate(key, enc));
-  const plaintext = await openWith(kemOf(key.suite), secret, info, ciphertext);
-  if (key.suite === 3) { // only now, since a wrong key decapsulates too
-    key.secrets ??= new Recent(maxSecrets);
-    key.secrets.set(name, known ?? { enc: enc.slice(), secret });
-  }
-  return plaintext;
+/** How many letter keys a private key remembers. */
+const maxLetterKeys = 1024;
+
+export interface LetterKey {
+  key: Bytes;
+  nonceKey: Bytes;
+}
+
+/** Returns the keys of the payloads that begin with head: two blocks of HKDF without a salt. */
+export function deriveLetterKey(secret: Bytes, sender: Bytes, head: Bytes): LetterKey {
+  const prk = symmetric.hmac(new Uint8Array(32), secret);
+  const info = concat(utf8('sotto letter key v1\x00'), sender, head.subarray(0, nameSize));
+  const key = symmetric.hmac(prk, concat(info, Uint8Array.of(1)));
+  return { key, nonceKey: symmetric.hmac(prk, concat(key, info, Uint8Array.of(2))) };
+}
+
+/** The result does not depend on the letter keys that are remembered. */
+async function openWithLetterKey(own: OpenKey, sender: Bytes, id: Bytes, payload: Bytes): Promise<Unsealed> {
+  if (payload.length < headSize + nonceSize + tokenSize) unopened();
+  const head = payload.subarray(0, headSize);
+  const name = hex(sender) + hex(head.subarray(-16));
+  const similar = own.letterKeys?.peek(name);
+  const known = similar !== undefined && equal(similar.head, head) ? similar : undefined;
+  const { key } = known ?? deriveLetterKey(await decapsulate(own, head.subarray(nameSize)), sender, head);
+  const nonce = payload.subarray(headSize, headSize + nonceSize);
+  const plaintext = await symmetric.decrypt(key, nonce, payload.subarray(headSize + nonceSize), id).catch(unopened);
+  own.letterKeys ??= new Recent(maxLetterKeys);
+  own.letterKeys.set(name, known ?? { head: head.slice(), key }); // only now, since a wrong key decapsulates too
+  return { ...unpad(plaintext.subarray(0, -tokenSize)), token: plaintext.slice(-tokenSize) };
 }
 
 const kemOf = (suite: Suite) => (suite === 3 ? kemXWing : kemX25519);

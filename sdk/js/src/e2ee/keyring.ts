@@ -15,7 +15,7 @@ import type { Identity } from '../crypto/identity.js';
 import { derivedOpenKey, type OpenKey } from '../crypto/seal.js';
 import { clockSkew, isValid } from './contacts.js';
 import { asError, type SottoError } from '../errors.js';
-import type { FormerCards } from './formercards.js';
+import type { FormerCard, FormerCards } from './formercards.js';
 import { sleep } from '../session/pacer.js';
 import { pauseIfBusy } from '../util/pause.js';
 import { type Backoff, mayPass } from '../util/patience.js';
@@ -88,12 +88,13 @@ export class Keyring {
   async openKeys(id: Bytes, sent = Date.now()): Promise<OpenKey[]> {
     if (id.every((x) => x === 0)) return [this.derivedKey];
     const all = () => [...this.stored, ...this.derived];
-    const isKnown = () => all().some(({ card }) => equal(card.id, id));
+    const isNamed = ({ card }: OwnCard): boolean => equal(card.id, id) || equal(card.letterKeyID, id);
+    const isKnown = () => all().some(isNamed);
     if (!isKnown()) await this.tendPatiently();
     const secret = isKnown() ? undefined : this.former?.secretOf(id);
-    const isRandom = secret !== undefined || this.stored.some(({ card }) => equal(card.id, id));
-    if (isRandom && Date.now() - sent >= clockSkew) this.neededAt.set(hex(id), Date.now());
-    if (secret !== undefined) return openKeysOf({ id }, secret);
+    const random = secret === undefined ? this.stored.find(isNamed)?.card.id : id;
+    if (random !== undefined && Date.now() - sent >= clockSkew) this.neededAt.set(hex(random), Date.now());
+    if (secret !== undefined) return openKeysOf({ id, letterKeyID: id }, secret); // the record has a row for each of the two
     const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
     return [...all(), ...earlier].flatMap((own) => own.keys);
   }
@@ -184,7 +185,8 @@ export class Keyring {
   /** Contacts look up a card again once it is due for renewal, so the keys of older ones stay on this device. */
   private async shareFormer(): Promise<void> {
     const fresh = this.stored.filter(({ card }) => isFresh(card, Date.now()));
-    await this.former?.share(fresh.map(({ card, secret }) => [hex(card.id), hex(secret), card.notAfter + keyTime]));
+    await this.former?.share(fresh.flatMap(({ card, secret }) =>
+      [card.id, card.letterKeyID].map((id): FormerCard => [hex(id), hex(secret), card.notAfter + keyTime])));
   }
 
   private async publish(): Promise<void> {
@@ -215,7 +217,8 @@ export class Keyring {
   }
 
   private async put(card: Card): Promise<void> {
-    const flags = { stored_files: true, ...(this.fetchesFiles && { fetches_files: true }) };
+    // The relay ignores letter_keys while the session is a secondary one.
+    const flags = { stored_files: true, letter_keys: true, ...(this.fetchesFiles && { fetches_files: true }) };
     await this.requests.ask('put_card', { card: base64(card.encoded), ...flags });
   }
 

@@ -28,11 +28,13 @@ export class Acks {
 
   constructor(private readonly identity: Identity) {}
 
-  /** Acknowledges a frame that a session brought, if the relay keeps it until then. */
-  async add(f: Frame, session: Session): Promise<void> {
+  /** Acknowledges a frame that a session brought, if the relay keeps it until then. `token` is the one in its letter. */
+  async add(f: Frame, session: Session, token?: Bytes): Promise<void> {
     if (session.legacy || !isKept(f)) return;
     const wanted = (f.flags & Flag.receipt) !== 0 && !isSubstitute(f);
-    const signature = wanted ? await this.identity.sign(ackToSign(f.sender, f.id)) : new Uint8Array(64);
+    const signature = new Uint8Array(64);
+    if (wanted && token !== undefined && session.takesReceiptTokens) signature.set(token);
+    else if (wanted) signature.set(await this.identity.sign(ackToSign(f.sender, f.id)));
     if (session !== this.session) this.flush();
     this.session = session;
     this.waiting.push(encodeAck(f.sender, f.id, signature));

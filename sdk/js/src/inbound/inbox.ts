@@ -2,7 +2,7 @@
 // the application has taken it (spec native.md, "Delivery").
 
 import { type Acks, isKept } from './acks.js';
-import { concat, equal, hex, isZero, sha256, utf8 } from '../util/bytes.js';
+import { type Bytes, concat, equal, hex, isZero, sha256, utf8 } from '../util/bytes.js';
 import { ContentType } from '../crypto/content.js';
 import { decodeNotice } from '../crypto/notice.js';
 import type { Key } from '../crypto/identity.js';
@@ -63,6 +63,7 @@ interface Arrival extends Delivery {
   attempt: number;
   copies: number; // how often the session's window holds it
   mayRepeat: boolean; // its key is written in a batch
+  token?: Bytes; // confirms it instead of a signature
   outcome?: Outcome;
   returned?: boolean; // the relay took it back with the primary role while it was being handled
 }
@@ -176,6 +177,7 @@ export class Inbox {
     this.waitingBytes += length;
     const { role, seen } = this.options;
     const lane = laneOf(frame, opened);
+    a.token = opened.token;
     a.mayRepeat = lane === 'application' && seen.writesBatches;
     if (lane === 'application' && isKept(frame)) this.ahead.add(a, length);
     const contested = role.contested && !session.secondary && a.key !== '' && isKept(frame);
@@ -350,7 +352,7 @@ export class Inbox {
   /** Acknowledges each copy in the window, or else the one that was skipped. */
   private async acknowledge(a: Arrival, frame: Frame): Promise<void> {
     const count = Math.max(1, a.copies);
-    for (let i = 0; i < count; i++) await this.options.acks.add(frame, a.session);
+    for (let i = 0; i < count; i++) await this.options.acks.add(frame, a.session, a.token);
   }
 
   /** Whether a letter is being handled, or its key has yet to be written. */

@@ -35,8 +35,9 @@ export function hmac(key: Bytes, data: Bytes): Bytes {
   return new Uint8Array(createHmac('sha256', key).update(data).digest());
 }
 
-export async function encrypt(key: Bytes, nonce: Bytes, plaintext: Bytes): Promise<Bytes> {
+export async function encrypt(key: Bytes, nonce: Bytes, plaintext: Bytes, aad?: Bytes): Promise<Bytes> {
   const cipher = createCipheriv('aes-256-gcm', key, nonce);
+  if (aad !== undefined) cipher.setAAD(aad);
   const ciphertext = new Uint8Array(plaintext.length + tagSize);
   ciphertext.set(cipher.update(plaintext));
   cipher.final(); // GCM holds back no bytes
@@ -44,8 +45,9 @@ export async function encrypt(key: Bytes, nonce: Bytes, plaintext: Bytes): Promi
   return ciphertext;
 }
 
-export async function decrypt(key: Bytes, nonce: Bytes, ciphertext: Bytes): Promise<Bytes> {
+export async function decrypt(key: Bytes, nonce: Bytes, ciphertext: Bytes, aad?: Bytes): Promise<Bytes> {
   const cipher = createDecipheriv('aes-256-gcm', key, nonce, { authTagLength: tagSize });
+  if (aad !== undefined) cipher.setAAD(aad);
   cipher.setAuthTag(ciphertext.subarray(-tagSize));
   const plaintext = cipher.update(ciphertext.subarray(0, -tagSize));
   cipher.final(); // throws unless the tag is right

@@ -8,10 +8,10 @@ import type { Contacts } from '../e2ee/contacts.js';
 import { type Card, sealKeyOf } from '../crypto/card.js';
 import { type Content, ContentType, isControl } from '../crypto/content.js';
 import { encodeDeadline } from '../crypto/deadline.js';
-import { Encapsulations } from '../crypto/encapsulations.js';
 import { encrypt } from '../crypto/encrypted.js';
 import { checkedKeyBytes, type Identity, type Key, newID } from '../crypto/identity.js';
-import { LetterIDs } from '../crypto/letterid.js';
+import { LetterMAC } from '../crypto/letterid.js';
+import type { LetterKeys } from '../crypto/letterkeys.js';
 import { derivedSealKey, seal, type Suite } from '../crypto/seal.js';
 import { signContent } from '../crypto/signed.js';
 import { atDeadline, beforeDeadline, deadlineError } from '../util/deadline.js';
@@ -90,10 +90,6 @@ export interface Handling {
   toIdentity?: boolean;
   /** Trusts even a relay without a disk with it. Default: only for a notice. */
   expendable?: boolean;
-  /** Lets it share an encapsulation with other letters, if its id is random. */
-  shares?: boolean;
-  /** The encapsulations that it may share although it has an idempotency key. See `sendBatch`. */
-  keyed?: Encapsulations;
   /** It belongs to a call of `sendBatch`, which waits where `send` would fail. */
   isInBatch?: boolean;
   /** Default: random. */
@@ -112,6 +108,7 @@ interface Draft {
 
 export interface SenderOptions {
   identity: Identity;
+  letterKeys: LetterKeys;
   contacts: Contacts;
   outbox: Outbox;
   admission: Admission;
@@ -123,16 +120,14 @@ export interface SenderOptions {
 
 export class Sender {
   readonly queues: SendQueues;
-  /** For the application's letters with random ids. */
-  readonly encapsulations = new Encapsulations();
-  private readonly ids: LetterIDs;
+  private readonly ids: LetterMAC;
 
   constructor(private readonly options: SenderOptions) {
     this.queues = new SendQueues(options.admission);
     options.outbox.onRestored = (p) => this.track(p, options.work.queue.add());
     options.outbox.onDeadline = (p) => this.expire(p);
     options.outbox.schedule.onHeld = (p) => this.noteHeld(p);
-    this.ids = new LetterIDs(options.identity);
+    this.ids = new LetterMAC(options.identity, 'sotto letter id v1\x00');
   }
 
   /**
@@ -159,21 +154,11 @@ export class Sender {
   async sendBatch(letters: { to: Key; content: Content; options: SendOptions }[], signal?: AbortSignal): Promise<Receipt[]> {
     for (const { to, options } of letters) this.checkSealed(to, options);
     const orders = new Map<Key, BatchOrder>();
-    // A letter with a key shares only within its batch, and only if no other has that key. Every copy of this process then seals
-    // the same content under its id.
-    const keyed = new Encapsulations();
-    const nameOf = (to: Key, key = ''): string => to + hex(utf8(key));
-    const uses = new Map<string, number>();
-    for (const { to, options } of letters) {
-      const name = nameOf(to, options.idempotencyKey);
-      uses.set(name, (uses.get(name) ?? 0) + 1);
-    }
     const results = await Promise.allSettled(letters.map(async ({ to, content, options }) => {
       const order = orders.get(to) ?? new BatchOrder(signal);
       orders.set(to, order);
       const keep = options.ephemeral ? false : 'later';
-      const hasOwnKey = uses.get(nameOf(to, options.idempotencyKey)) === 1;
-      const how = { keep, shares: true, isInBatch: true, keyed: hasOwnKey ? keyed : undefined } as const;
+      const how = { keep, isInBatch: true } as const;
       try {
         const p = await this.queue(to, content, { ...options, until: 'queued', signal: order.signal }, how);
         order.watch(p);
@@ -183,7 +168,6 @@ export class Sender {
         throw err;
       }
     }));
-    keyed.close();
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     await this.options.outbox.save(queued);
     for (const result of results) {
@@ -224,7 +208,7 @@ export class Sender {
     const { outbox, admission } = this.options;
     await pauseIfBusy();
     o.signal?.throwIfAborted();
-    const chosen = await (o.idempotencyKey ? this.ids.derive(recipient, o.idempotencyKey) : how.id);
+    const chosen = await (o.idempotencyKey ? this.ids.derive(recipient, utf8(o.idempotencyKey)) : how.id);
     const id = markID(markQuiet(chosen ?? newID(), o.quiet ?? isControl(content)), true);
     const wrapped = deadline === undefined ? content : encodeDeadline(deadline, content);
     const { frame, sealing } = await this.prepare(to, recipient, wrapped, id, o, how);
@@ -340,7 +324,7 @@ export class Sender {
     const frame = (type: number, fields: Partial<Frame>) => ({
       frame: checkSize(newFrame(type, { flags: flagsOf(o, how), id: markID(id, type === Type.sealed), ...fields })),
     });
-    const { identity, contacts } = this.options;
+    const { identity, contacts, letterKeys } = this.options;
     if (content.data.length > maxPayload) throw new SottoError('too-large', 'the message exceeds 4 MiB; use sendFile');
     if (isControl(content) || how.toIdentity) return frame(Type.sealed, await seal(identity, derivedSealKey(recipient), id, content));
     switch (o.protection) {
@@ -357,17 +341,22 @@ export class Sender {
     }
     const lookUp = () => contacts.cardOf(to, o.signal, isDispensable(id));
     const card = await (how.isInBatch ? this.options.patience.repeatQueued(lookUp, o.signal) : lookUp());
-    const key = card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3);
-    const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, resealed: false };
-    // A copy of this process could send another content with the same idempotency key.
-    const own = how.shares ? this.encapsulations : undefined;
-    return { ...frame(Type.sealed, await seal(identity, key, id, content, o.idempotencyKey ? how.keyed : own)), sealing };
+    const hasLetterKey = card !== undefined && content.type <= ContentType.filePart && contacts.opensLetterKeys(to, card);
+    const sealed = hasLetterKey
+      ? await letterKeys.seal(card, id, content)
+      : await seal(identity, card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3), id, content);
+    const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, hasLetterKey, resealed: false };
+    return { ...frame(Type.sealed, sealed), sealing };
   }
 
-  /** Seals a message again under the same id, if its content is still here and the card is newer. Returns whether it did. */
-  async reseal(p: Pending, card: Card): Promise<boolean> {
-    const content = p.sealing?.content;
-    if (content === undefined || card.serial <= p.sealing!.serial) return false;
+  /**
+   * Seals a message again under the same id, if its content is still here, and the card is newer or the device that has
+   * offered it knows no letter keys. Returns whether it did.
+   */
+  async reseal(p: Pending, card: Card, offered: bigint): Promise<boolean> {
+    if (p.sealing?.content === undefined) return false;
+    const { content, serial, hasLetterKey } = p.sealing;
+    if (card.serial <= serial && !(hasLetterKey && offered === serial)) return false;
     const sealed = await seal(this.options.identity, sealKeyOf(card, 3), p.frame.id, content);
     const frame = checkSize({ ...p.frame, ...sealed, flags: p.frame.flags | Flag.storeFirst });
     await this.options.outbox.replace(p, frame, { content, serial: card.serial, resealed: true });

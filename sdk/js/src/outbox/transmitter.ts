@@ -2,11 +2,12 @@
 
 import { untilAborted } from '../util/abort.js';
 import type { Admission } from './admission.js';
-import { equal, hex } from '../util/bytes.js';
+import { type Bytes, equal, hex, isZero } from '../util/bytes.js';
 import { limitOf } from '../session/capabilities.js';
 import type { ChannelPort } from '../channelport.js';
 import type { Contacts } from '../e2ee/contacts.js';
 import type { Identity } from '../crypto/identity.js';
+import type { LetterKeys } from '../crypto/letterkeys.js';
 import { isSigned } from '../crypto/verify.js';
 import { deadlineError } from '../util/deadline.js';
 import { SottoError } from '../errors.js';
@@ -31,6 +32,7 @@ const quietTime = 15_000;
 
 export interface TransmitterOptions {
   identity: Identity;
+  letterKeys: LetterKeys;
   contacts: Contacts;
   outbox: Outbox;
   admission: Admission;
@@ -157,12 +159,18 @@ export class Transmitter {
     if (r.status !== ReceiptStatus.acknowledged) {
       return this.confirm(p, r.status === ReceiptStatus.handed ? 'handed' : 'stored', session);
     }
-    const signed = ackToSign(this.options.identity.public, r.id);
-    if (!equal(p.frame.payload.subarray(0, 32), r.recipient!) || !(await isSigned(r.recipient!, signed, r.signature!))) {
-      throw new SottoError('bad-signature', 'the acknowledgement is not signed by the recipient');
+    if (!equal(p.frame.payload.subarray(0, 32), r.recipient!) || !(await this.isProven(r.recipient!, r.id, r.signature!))) {
+      throw new SottoError('bad-signature', "the acknowledgement has neither the letter's token nor the recipient's signature");
     }
     outbox.advance(p, 'read');
     outbox.settle(p);
+  }
+
+  private async isProven(recipient: Bytes, id: Bytes, proof: Bytes): Promise<boolean> {
+    const { identity, letterKeys } = this.options;
+    const token = await letterKeys.tokens.derive(recipient, id);
+    const isToken = isZero(proof.map((byte, i) => byte ^ (token[i] ?? 0))); // in constant time
+    return isToken || isSigned(recipient, ackToSign(identity.public, id), proof);
   }
 
   /** Takes an ERROR. */

@@ -50,6 +50,8 @@ export class Handshake {
   secondary = false;
   /** Whether it has confirmed a standby session, which is a kind of secondary one. */
   standby = false;
+  /** Whether it accepts a letter's token in place of the signature of an ACK. */
+  receiptTokens = false;
 
   private step: 'challenge' | 'v1' | { relay: Bytes; challenge: Bytes; nonce: Bytes } = 'challenge';
 
@@ -106,6 +108,7 @@ export class Handshake {
     }
     this.secondary = (view(features).getUint32(0) & 2) !== 0;
     this.standby = (view(features).getUint32(0) & 16) !== 0;
+    this.receiptTokens = (view(features).getUint32(0) & 64) !== 0;
     return {
       key: hex(x.relay),
       version: 2,

@@ -139,6 +139,11 @@ export class Session {
     return this.options.getsTokens ?? false;
   }
 
+  /** Whether a letter may be acknowledged with its token instead of a signature. */
+  get takesReceiptTokens(): boolean {
+    return this.handshake.receiptTokens;
+  }
+
   get legacy(): boolean {
     return this.relay.version === 1;
   }

@@ -53,16 +53,16 @@ export function hmac(key: Bytes, data: Bytes): Bytes {
 }
 
 /** Returns the ciphertext, which ends with the tag. */
-export function encrypt(key: Bytes, nonce: Bytes, plaintext: Bytes): Promise<Bytes> {
-  return gcm('encrypt', key, nonce, plaintext);
+export function encrypt(key: Bytes, nonce: Bytes, plaintext: Bytes, aad: Bytes = new Uint8Array(0)): Promise<Bytes> {
+  return gcm('encrypt', key, nonce, plaintext, aad);
 }
 
 /** Rejects unless the ciphertext is authentic. */
-export function decrypt(key: Bytes, nonce: Bytes, ciphertext: Bytes): Promise<Bytes> {
-  return gcm('decrypt', key, nonce, ciphertext);
+export function decrypt(key: Bytes, nonce: Bytes, ciphertext: Bytes, aad: Bytes = new Uint8Array(0)): Promise<Bytes> {
+  return gcm('decrypt', key, nonce, ciphertext, aad);
 }
 
-async function gcm(operation: 'encrypt' | 'decrypt', key: Bytes, iv: Bytes, text: Bytes): Promise<Bytes> {
+async function gcm(operation: 'encrypt' | 'decrypt', key: Bytes, iv: Bytes, text: Bytes, additionalData: Bytes): Promise<Bytes> {
   const imported = await crypto.subtle.importKey('raw', key, 'AES-GCM', false, [operation]);
-  return new Uint8Array(await crypto.subtle[operation]({ name: 'AES-GCM', iv }, imported, text));
+  return new Uint8Array(await crypto.subtle[operation]({ name: 'AES-GCM', iv, additionalData }, imported, text));
 }

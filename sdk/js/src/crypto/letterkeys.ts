@@ -1,0 +1,87 @@
+// Seals a sender's letters with a key for each card, which saves a key exchange for most (spec native.md, "Letter keys").
+
+import { type Bytes, concat, hex, random } from '../util/bytes.js';
+import { frameToSign } from '../wire/payload.js';
+import { Type } from '../wire/frame.js';
+import type { Card } from './card.js';
+import type { Content } from './content.js';
+import type { Identity } from './identity.js';
+import { LetterMAC } from './letterid.js';
+import { deriveLetterKey, type LetterKey, nonceSize, pad } from './seal.js';
+import { symmetric } from './symmetric.js';
+import { encapsulate } from './xwing.js';
+
+const lifetime = 60_000;
+const maxLetters = 256; // for one key
+const maxEntries = 1024;
+
+interface Exchange extends LetterKey {
+  head: Bytes; // the payload before the nonce
+}
+
+interface Entry {
+  exchange: Promise<Exchange>;
+  created: number; // by the wall clock, which goes on while the machine sleeps
+  letters: number;
+  timer: ReturnType<typeof setTimeout>;
+}
+
+/** A sender's letter keys, in memory only. Whoever makes one must close it. */
+export class LetterKeys {
+  /** Derives the token that is in the letter with an id. */
+  readonly tokens: LetterMAC;
+  readonly #entries = new Map<string, Entry>();
+  #closed = false;
+
+  constructor(private readonly identity: Identity) {
+    this.tokens = new LetterMAC(identity, 'sotto receipt token v1\x00');
+  }
+
+  /** Is like `seal`, for a card whose owner opens letter keys. */
+  async seal(to: Card, id: Bytes, content: Content): Promise<{ payload: Bytes; signature: Bytes }> {
+    const plaintext = concat(pad(content), await this.tokens.derive(to.identity, id));
+    const { head, key, nonceKey } = await this.#use(to);
+    // Two copies of a process repeat a nonce only if their random bytes and the id both repeat.
+    const nonce = symmetric.hmac(nonceKey, concat(random(16), id)).slice(0, nonceSize);
+    const payload = concat(head, nonce, await symmetric.encrypt(key, nonce, plaintext, id));
+    return { payload, signature: await this.identity.sign(frameToSign(Type.sealed, id, payload)) };
+  }
+
+  /** Drops all keys. Each later letter has a key of its own. */
+  close(): void {
+    this.#closed = true;
+    for (const name of this.#entries.keys()) this.#remove(name);
+  }
+
+  /** Counts a letter to a card, and returns its key. */
+  #use(to: Card): Promise<Exchange> {
+    const name = hex(to.identity) + hex(to.id);
+    const known = this.#entries.get(name);
+    if (known !== undefined && known.letters < maxLetters && Math.abs(Date.now() - known.created) < lifetime) {
+      known.letters++;
+      return known.exchange;
+    }
+    this.#remove(name);
+    const exchange = this.#exchange(to);
+    if (this.#closed || this.#entries.size === maxEntries) return exchange;
+    const drop = (): void => {
+      if (this.#entries.get(name)?.exchange === exchange) this.#remove(name);
+    };
+    const timer = setTimeout(drop, lifetime);
+    (timer as { unref?(): void }).unref?.(); // it is no reason for Node to keep running
+    this.#entries.set(name, { exchange, created: Date.now(), letters: 1, timer });
+    exchange.catch(drop);
+    return exchange;
+  }
+
+  async #exchange(to: Card): Promise<Exchange> {
+    const { secret, enc } = await encapsulate(to.xwing);
+    const head = concat(to.identity, Uint8Array.of(3), to.letterKeyID, enc);
+    return { head, ...deriveLetterKey(secret, this.identity.public, head) };
+  }
+
+  #remove(name: string): void {
+    clearTimeout(this.#entries.get(name)?.timer);
+    this.#entries.delete(name);
+  }
+}
