@@ -101,7 +101,7 @@ func TestCardFlagsAndErasure(t *testing.T) {
 		settle()
 		ann, bob := a.login(testenv.NumberedIdentity(1)), b.login(testenv.NumberedIdentity(2))
 		card := base64.StdEncoding.EncodeToString(newCard(t, bob.id, 1, time.Now()))
-		for _, flag := range []string{"", `,"stored_files":true`, ""} {
+		for _, flag := range []string{"", `,"stored_files":true,"letter_keys":true`, `,"stored_files":true`, ""} {
 			bob.request(`"t":"put_card","card":%q%s`, card, flag)
 			require.Contains(t, bob.response(), `"ok":true`)
 			assert.JSONEq(t, fmt.Sprintf(`{"req":1,"ok":true,"t":"get_card","card":%q%s}`, card, flag), ann.getCard(bob.id))
@@ -109,6 +109,14 @@ func TestCardFlagsAndErasure(t *testing.T) {
 		bob.request(`"t":"erase"`)
 		synctest.Wait()
 		assert.Contains(t, ann.getCard(bob.id), "not-found")
+	})
+}
+
+func TestRelayOfAMeshTakesNoTokens(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		offered := w.start("a", "").login(testenv.NumberedIdentity(1)).conn.Relay()
+		require.Equal(t, 2, offered.Version)
+		assert.Zero(t, offered.Features&handshake.FeatureReceiptTokens)
 	})
 }
 
