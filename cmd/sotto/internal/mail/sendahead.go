@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
@@ -91,12 +90,12 @@ func (s *sender) sendInOrder(ctx context.Context, c *client.Client, items []item
 	return fmt.Errorf("%w%s", failure, rest(items[begun:]))
 }
 
-// naming returns an error that says which item has failed.
+// naming adds the item's name to the errors about an unsent message, which conclude leaves without one.
 func naming(it item, err error) error {
-	if strings.HasPrefix(err.Error(), it.name) {
-		return err
+	if errors.As(err, new(*account.KeptError)) || errors.Is(err, account.ErrHeldUp) {
+		return fmt.Errorf("%s: %w", it.name, err)
 	}
-	return fmt.Errorf("%s: %w", it.name, err)
+	return err
 }
 
 // begin starts to send an item. It returns when that has ended or the item is in the outbox, so that no later one overtakes it.
