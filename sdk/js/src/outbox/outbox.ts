@@ -109,8 +109,8 @@ export class Outbox {
 
   /**
    * Takes a message, and waits for room if there is none. One of any size passes when it is alone. It does not wait for the
-   * storage: the caller awaits the result's `saved`, or passes it to `save` if keep is `later`. With `awaitsStored`, the write may
-   * be postponed, so the caller also uses `awaitWrite`. With `awaitsRead`, it calls `endReadWait` when it stops waiting.
+   * storage: the caller awaits the result's `saved`, or passes it to `save` if keep is `later`. With `awaitsStored`, the write
+   * may be postponed, so the caller also uses `awaitWrite`. With `awaitsRead`, it calls `endReadWait` when it stops waiting.
    */
   async add(
     frame: Frame, keep: boolean | 'later', signal?: AbortSignal,
