@@ -25,6 +25,7 @@ type Journal struct {
 	ctx    context.Context // of the eraser
 	cancel context.CancelFunc
 	eraser sync.WaitGroup
+	hurry  chan struct{} // with a capacity of one; Erase was called since the eraser took its batch
 
 	open       context.Context // until Close is called
 	markClosed context.CancelFunc
@@ -50,7 +51,7 @@ type sharedRecord struct {
 }
 
 func newJournal(b *bucket) *Journal {
-	j := &Journal{bucket: b, shared: make(map[uint64]*sharedRecord)}
+	j := &Journal{bucket: b, hurry: make(chan struct{}, 1), shared: make(map[uint64]*sharedRecord)}
 	j.ctx, j.cancel = context.WithCancel(context.Background())
 	j.open, j.markClosed = context.WithCancel(context.Background())
 	return j
@@ -133,7 +134,8 @@ func (j *Journal) rewrite(r *sharedRecord) {
 	}
 }
 
-// Erase deletes entries in the background. It does not block.
+// Erase deletes entries in the background. It does not block. It tries at once even after a failure, since the Store
+// may work again.
 func (j *Journal) Erase(numbers ...uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -144,6 +146,10 @@ func (j *Journal) Erase(numbers ...uint64) {
 		} else {
 			j.stale = append(j.stale, key)
 		}
+	}
+	select {
+	case j.hurry <- struct{}{}:
+	default:
 	}
 	j.startErasing()
 }
@@ -210,6 +216,10 @@ func (j *Journal) eraseStale() {
 			j.stale = nil
 			j.outdated = nil
 		}
+		select {
+		case <-j.hurry:
+		default:
+		}
 		keys := takeBatch(&j.stale)
 		outdated := j.outdated
 		j.outdated = nil
@@ -236,12 +246,16 @@ func (j *Journal) eraseStale() {
 }
 
 // retryAfter gives the eraser's failed work back to it, since the next client would send a letter that has failed or was
-// cancelled. Close ends the pause, and allows one more attempt.
+// cancelled. Erase ends the pause. So does Close, which allows one more attempt.
 func (j *Journal) retryAfter(pause time.Duration, keys []string, unwritten []*sharedRecord) {
 	if j.open.Err() != nil {
 		return
 	}
-	retry.Sleep(j.open, pause)
+	select {
+	case <-time.After(pause):
+	case <-j.hurry:
+	case <-j.open.Done():
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.stale = append(j.stale, keys...)
