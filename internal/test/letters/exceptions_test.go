@@ -136,6 +136,7 @@ var exceptions = []struct {
 		[]rule{trueResult}, func(w *world, b breach) bool {
 			producer := b.job.stream.producer
 			hasForgotten := !producer.hasStore && w.since(b.job, b.job.producer(), stops)
+			hasForgotten = hasForgotten || w.since(b.job, b.job.producer(), storeLost)
 			return errors.Is(b.err, client.ErrUnreadable) && w.sealings[b.job.id] > 1 && (producer.config.SharedIdentity || hasForgotten)
 		},
 	},
