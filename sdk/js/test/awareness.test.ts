@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { Hash } from 'node:crypto';
 import { execFile } from 'node:child_process';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTask, setTimeout as wait } from 'node:timers/promises';
@@ -103,7 +104,7 @@ test('only a few publications are under way at a time, and none before the docum
   const w = await World.start(t);
   const publish = t.mock.method(w.ann.client, 'publish', () => new Promise(() => undefined));
   const subscribe = t.mock.method(w.ann.client, 'subscribe');
-  const digest = t.mock.method(crypto.subtle, 'digest');
+  const digest = t.mock.method(Hash.prototype, 'digest');
   shareMany(t, w.ann, 200);
   assert.equal(digest.mock.callCount(), 0);
   digest.mock.restore();

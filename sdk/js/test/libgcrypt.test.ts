@@ -1,7 +1,8 @@
 // The SDK on a WebCrypto that has the faults of WebKit on Linux. demo/test/engines runs it on the real one.
 
 import assert from 'node:assert/strict';
-import { createPublicKey, verify } from 'node:crypto';
+import nodeCrypto, { createPublicKey } from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { mock, test } from 'node:test';
 import { base64url, type Bytes, hex } from '../src/util/bytes.js';
 import { scalarOf } from '../src/crypto/ed25519.js';
@@ -24,6 +25,17 @@ Object.assign(Error.prototype, { line: 1 });
 Object.defineProperty(globalThis, 'navigator', { value: { platform: 'MacIntel' }, configurable: true }); // a disguise
 breakMethod('importKey', ([format, data]) => format === 'pkcs8' && (data as Bytes)[16] === 0);
 for (const name of ['sign', 'verify'] as const) breakMethod(name, (args) => (args.at(-1) as Bytes).length > 65_000);
+
+// In Node.js, the SDK also signs and verifies with Node's own module.
+const { verify } = nodeCrypto;
+for (const name of ['sign', 'verify'] as const) {
+  const original = nodeCrypto[name];
+  mock.method(nodeCrypto, name, (...args: unknown[]) => {
+    assert.ok((args[1] as Bytes).length <= 65_000, `${name} has failed`);
+    return Reflect.apply(original, nodeCrypto, args);
+  });
+}
+syncBuiltinESMExports();
 
 function holdsInOpenSSL({ pub, msg, sig }: Signed): boolean {
   return verify(null, msg, createPublicKey({ format: 'jwk', key: { kty: 'OKP', crv: 'Ed25519', x: base64url(pub) } }), sig);

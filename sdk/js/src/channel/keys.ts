@@ -1,5 +1,6 @@
 // The protection of records and the key updates (docs/spec/channel.md, "Keys"), without I/O or timers.
 
+import { type AESKey, importAES } from '#aes';
 import { type Bytes, concat, utf8, view } from '../util/bytes.js';
 import { symmetric } from '../crypto/symmetric.js';
 import {
@@ -12,7 +13,7 @@ const epochRecords = 2 ** 22;
 /** The keys of one direction in one epoch. */
 class Epoch {
   private constructor(
-    readonly number: number, private readonly key: CryptoKey, private readonly iv: Bytes, private readonly nextSecret: Bytes,
+    readonly number: number, readonly key: AESKey, private readonly iv: Bytes, private readonly nextSecret: Bytes,
   ) {}
 
   /** Derives the keys from a secret, and erases it. */
@@ -20,7 +21,7 @@ class Epoch {
     // One block of HKDF-Expand is enough for each.
     const expand = (name: string) => symmetric.hmac(secret, utf8(`sotto channel ${name}\x01`));
     const [raw, iv, nextSecret] = [expand('key'), expand('iv'), expand('update')];
-    const key = await crypto.subtle.importKey('raw', raw, 'AES-GCM', false, ['encrypt', 'decrypt']);
+    const key = await importAES(raw);
     raw.fill(0);
     secret.fill(0);
     return new Epoch(number, key, iv.slice(0, 12), nextSecret);
@@ -31,10 +32,10 @@ class Epoch {
     return Epoch.derive(this.number + 1, this.nextSecret);
   }
 
-  async crypt(operation: 'encrypt' | 'decrypt', header: Bytes, text: Bytes): Promise<Bytes> {
+  nonceOf(header: Bytes): Bytes {
     const iv = this.iv.slice();
     for (let i = 1; i <= 8; i++) iv[iv.length - i]! ^= header[recordHeaderSize - i]!;
-    return new Uint8Array(await crypto.subtle[operation]({ name: 'AES-GCM', iv, additionalData: header }, this.key, text));
+    return iv;
   }
 
   /** Erases what a script can erase. The AES key itself goes with the last reference to it. */
@@ -63,7 +64,7 @@ export class Sealer {
     const header = encodePayload(this.route, Kind.record, new Uint8Array(recordHeaderSize - headerSize));
     view(header).setUint32(headerSize, this.epoch.number);
     setU64(view(header), headerSize + 4, number);
-    return concat(header, await this.epoch.crypt('encrypt', header, plaintext));
+    return concat(header, ...(await this.epoch.key.encrypt(this.epoch.nonceOf(header), plaintext, header)));
   }
 
   /** No call of `seal` may be running or follow. */
@@ -90,7 +91,8 @@ export class Opener {
     if (header.epoch !== epoch.number) return undefined;
     let plaintext: Bytes;
     try {
-      plaintext = await epoch.crypt('decrypt', f.payload.subarray(0, recordHeaderSize), f.payload.subarray(recordHeaderSize));
+      const aad = f.payload.subarray(0, recordHeaderSize);
+      plaintext = await epoch.key.decrypt(epoch.nonceOf(aad), f.payload.subarray(recordHeaderSize), aad);
     } catch {
       return undefined;
     }

@@ -16,10 +16,15 @@ export interface Content {
 
 /** Returns the type byte and the content. */
 export function encodeContent(c: Content): Bytes {
+  return concat(headOf(c), c.data);
+}
+
+/** Checks a content, and returns what precedes its data. */
+export function headOf(c: Content): Bytes {
   check(c);
-  if (c.type !== ContentType.file) return concat(Uint8Array.of(c.type), c.data);
+  if (c.type !== ContentType.file) return Uint8Array.of(c.type);
   const name = utf8(c.name!);
-  return concat(Uint8Array.of(c.type, name.length), name, c.data);
+  return concat(Uint8Array.of(c.type, name.length), name);
 }
 
 /** Reads what encodeContent wrote, under the same rules. */

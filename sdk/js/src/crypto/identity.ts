@@ -1,3 +1,4 @@
+import { prepareToSign, sign } from '#signatures';
 import { type Bytes, concat, fromHex, hex, isZero, random, u64, utf8 } from '../util/bytes.js';
 import { aFlag, aRawKey, aString, check, checkOptions } from '../util/check.js';
 import { SottoError } from '../errors.js';
@@ -76,6 +77,7 @@ export class Identity {
     checkOptions(options, { extractable: aFlag });
     const extractable = options.extractable ?? false;
     const signing = await importPair('Ed25519', seed, extractable);
+    prepareToSign(signing.private, seed);
     const derived = await importWrappable(await scalarOf(seed), extractable);
     return new Identity({
       public: signing.public,
@@ -112,7 +114,7 @@ export class Identity {
    */
   async sign(msg: Bytes): Promise<Bytes> {
     if (msg.byteLength > longestForLibgcrypt && (await mayBeLibgcrypt())) return this.#signInScript(msg);
-    return new Uint8Array(await crypto.subtle.sign('Ed25519', this.#keys.signing, msg));
+    return sign(this.#keys.signing, msg);
   }
 
   /** The derived X25519 key is the scalar that signs, and WebKit has always stored it in a form that a script can read. */

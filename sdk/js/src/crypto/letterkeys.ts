@@ -1,13 +1,11 @@
 // Seals a sender's letters with a key for each card, which saves a key exchange for most (spec native.md, "Letter keys").
 
 import { type Bytes, concat, hex, random } from '../util/bytes.js';
-import { frameToSign } from '../wire/payload.js';
-import { Type } from '../wire/frame.js';
 import type { Card } from './card.js';
 import type { Content } from './content.js';
 import type { Identity } from './identity.js';
 import { LetterMAC } from './letterid.js';
-import { deriveLetterKey, type LetterKey, nonceSize, pad } from './seal.js';
+import { deriveLetterKey, type LetterKey, nonceSize, pad, signSealed } from './seal.js';
 import { symmetric } from './symmetric.js';
 import { encapsulate } from './xwing.js';
 
@@ -39,12 +37,11 @@ export class LetterKeys {
 
   /** Is like `seal`, for a card whose owner opens letter keys. */
   async seal(to: Card, id: Bytes, content: Content): Promise<{ payload: Bytes; signature: Bytes }> {
-    const plaintext = concat(pad(content), await this.tokens.derive(to.identity, id));
+    const plaintext = pad(content, await this.tokens.derive(to.identity, id));
     const { head, key, nonceKey } = await this.#use(to);
     // Two copies of a process repeat a nonce only if their random bytes and the id both repeat.
     const nonce = symmetric.hmac(nonceKey, concat(random(16), id)).slice(0, nonceSize);
-    const payload = concat(head, nonce, await symmetric.encrypt(key, nonce, plaintext, id));
-    return { payload, signature: await this.identity.sign(frameToSign(Type.sealed, id, payload)) };
+    return signSealed(this.identity, id, [head, nonce, ...(await key.encrypt(nonce, plaintext, id))]);
   }
 
   /** Drops all keys. Each later letter has a key of its own. */
@@ -77,7 +74,7 @@ export class LetterKeys {
   async #exchange(to: Card): Promise<Exchange> {
     const { secret, enc } = await encapsulate(to.xwing);
     const head = concat(to.identity, Uint8Array.of(3), to.letterKeyID, enc);
-    return { head, ...deriveLetterKey(secret, this.identity.public, head) };
+    return { head, ...(await deriveLetterKey(secret, this.identity.public, head)) };
   }
 
   #remove(name: string): void {

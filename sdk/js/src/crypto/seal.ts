@@ -1,11 +1,12 @@
 // SEALED payloads (spec native.md, "Sealing").
 
+import { type AESKey, importAES } from '#aes';
 import { type Bytes, concat, equal, hex, isZero, u32, utf8, view } from '../util/bytes.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Recent } from '../util/recent.js';
 import { frameToSign, decodeSealed } from '../wire/payload.js';
 import { Type } from '../wire/frame.js';
-import { type Content, decodeContent, encodeContent } from './content.js';
+import { type Content, decodeContent, headOf } from './content.js';
 import { decapsulateX25519, encapsulateX25519, kemX25519, kemXWing, openWith, sealWith, unopened } from './hpke.js';
 import { toMontgomery } from './curve.js';
 import type { Identity } from './identity.js';
@@ -36,7 +37,7 @@ export interface OpenKey {
   /** The id by which letters with a letter key name it, in suite 3. */
   letterKeyID?: Bytes;
   /** The letter keys that it has derived last. They reveal no more than the key does, and go with it. */
-  letterKeys?: Recent<string, { head: Bytes; key: Bytes }>;
+  letterKeys?: Recent<string, { head: Bytes; key: AESKey }>;
   /** Whether the key may also be in cards with other ids, and so is tried on an unknown id. */
   reused?: boolean;
 }
@@ -61,8 +62,7 @@ export async function seal(
   const plaintext = pad(content);
   const { secret, enc } = await encapsulate(to);
   const ciphertext = await sealWith(kemOf(to.suite), secret, info, plaintext);
-  const payload = concat(to.owner, Uint8Array.of(to.suite), to.id, enc, ciphertext);
-  return { payload, signature: await from.sign(frameToSign(Type.sealed, id, payload)) };
+  return signSealed(from, id, [to.owner, Uint8Array.of(to.suite), to.id, enc, ciphertext]);
 }
 
 /** The content of a SEALED frame. One with a letter key also has a token, which confirms to its sender that it was read. */
@@ -115,16 +115,16 @@ const tokenSize = 16;
 const maxLetterKeys = 1024;
 
 export interface LetterKey {
-  key: Bytes;
+  key: AESKey;
   nonceKey: Bytes;
 }
 
 /** Returns the keys of the payloads that begin with head: two blocks of HKDF without a salt. */
-export function deriveLetterKey(secret: Bytes, sender: Bytes, head: Bytes): LetterKey {
+export async function deriveLetterKey(secret: Bytes, sender: Bytes, head: Bytes): Promise<LetterKey> {
   const prk = symmetric.hmac(new Uint8Array(32), secret);
   const info = concat(utf8('sotto letter key v1\x00'), sender, head.subarray(0, nameSize));
   const key = symmetric.hmac(prk, concat(info, Uint8Array.of(1)));
-  return { key, nonceKey: symmetric.hmac(prk, concat(key, info, Uint8Array.of(2))) };
+  return { key: await importAES(key), nonceKey: symmetric.hmac(prk, concat(key, info, Uint8Array.of(2))) };
 }
 
 /** The result does not depend on the letter keys that are remembered. */
@@ -134,9 +134,9 @@ async function openWithLetterKey(own: OpenKey, sender: Bytes, id: Bytes, payload
   const name = hex(sender) + hex(head.subarray(-16));
   const similar = own.letterKeys?.peek(name);
   const known = similar !== undefined && equal(similar.head, head) ? similar : undefined;
-  const { key } = known ?? deriveLetterKey(await decapsulate(own, head.subarray(nameSize)), sender, head);
+  const { key } = known ?? (await deriveLetterKey(await decapsulate(own, head.subarray(nameSize)), sender, head));
   const nonce = payload.subarray(headSize, headSize + nonceSize);
-  const plaintext = await symmetric.decrypt(key, nonce, payload.subarray(headSize + nonceSize), id).catch(unopened);
+  const plaintext = await key.decrypt(nonce, payload.subarray(headSize + nonceSize), id).catch(unopened);
   own.letterKeys ??= new Recent(maxLetterKeys);
   own.letterKeys.set(name, known ?? { head: head.slice(), key }); // only now, since a wrong key decapsulates too
   return { ...unpad(plaintext.subarray(0, -tokenSize)), token: plaintext.slice(-tokenSize) };
@@ -162,13 +162,24 @@ function sealInfo(suite: Suite, sender: Bytes, recipient: Bytes, id: Bytes): Byt
   return concat(utf8('sotto seal v1\x00'), Uint8Array.of(suite), sender, recipient, id);
 }
 
-/** Returns u32 n ‖ content ‖ zeros, up to a Padmé length. */
-export function pad(c: Content): Bytes {
-  const content = encodeContent(c);
-  const b = new Uint8Array(padme(4 + content.length));
-  b.set(u32(content.length));
-  b.set(content, 4);
+/** Returns u32 n ‖ content ‖ zeros, up to a Padmé length, and then the trailer. */
+export function pad(c: Content, trailer: Bytes = new Uint8Array(0)): Bytes {
+  const head = headOf(c);
+  const size = head.length + c.data.length;
+  const end = padme(4 + size);
+  const b = new Uint8Array(end + trailer.length);
+  b.set(u32(size));
+  b.set(head, 4);
+  b.set(c.data, 4 + head.length);
+  b.set(trailer, end);
   return b;
+}
+
+/** Joins the parts of a SEALED payload, and signs it. The payload is the end of what is signed, which saves a copy. */
+export async function signSealed(from: Identity, id: Bytes, parts: Bytes[]): Promise<{ payload: Bytes; signature: Bytes }> {
+  const signed = frameToSign(Type.sealed, id, ...parts);
+  const size = parts.reduce((sum, part) => sum + part.length, 0);
+  return { payload: signed.subarray(signed.length - size), signature: await from.sign(signed) };
 }
 
 /** Returns the content in what pad made. */

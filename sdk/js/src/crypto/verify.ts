@@ -2,6 +2,7 @@
 // make of small-order and non-canonical keys and points, with which anybody can make
 // signatures that hold (spec brep.md, "Keys"). So those are refused here first.
 
+import { importVerifier, type Verifier } from '#signatures';
 import { type Bytes, hex } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import { Recent } from '../util/recent.js';
@@ -11,7 +12,7 @@ import { longestForLibgcrypt, mayBeLibgcrypt } from './libgcrypt.js';
 
 /** A key that has passed the check. It is imported when it first verifies a signature. */
 interface CheckedKey {
-  imported?: CryptoKey;
+  imported?: Verifier;
   hasPrimeOrder?: boolean;
 }
 
@@ -45,8 +46,8 @@ async function holds(pub: Bytes, msg: Bytes, sig: Bytes): Promise<boolean> {
     key.hasPrimeOrder ??= hasPrimeOrder(pub);
     if (msg.length > longestForLibgcrypt || !key.hasPrimeOrder) return verifyInScript(pub, msg, sig);
   }
-  key.imported ??= await crypto.subtle.importKey('raw', pub, 'Ed25519', false, ['verify']);
-  return crypto.subtle.verify('Ed25519', key.imported, sig, msg);
+  key.imported ??= await importVerifier(pub);
+  return key.imported(msg, sig);
 }
 
 /** Reports whether verify would return. */

@@ -1,5 +1,6 @@
 // The sizes, the header and the cryptography of a stored file (spec files.md, "Format").
 
+import type { AESKey } from '#aes';
 import { sha256Sync } from '#primitives';
 import { type Bytes, concat, sha256, u16, u64, utf8, view } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
@@ -51,27 +52,29 @@ export const idOf = (token: Bytes): Bytes => sha256Sync(concat(utf8('sotto file 
 
 export const initialHash = (): Bytes => sha256Sync(utf8('sotto file hash v1\0'));
 
-export const extendHash = (hash: Bytes, chunk: Chunk): Bytes => sha256Sync(concat(hash, chunk.digest));
+export const extendHash = (hash: Bytes, digest: Bytes): Bytes => sha256Sync(concat(hash, digest));
 
-/** A chunk that has been sealed or opened, with the hash of its plaintext. */
+/** A chunk that has been opened, with the hash of its plaintext. */
 export interface Chunk {
   bytes: Bytes;
   digest: Bytes;
 }
 
-export const importKey = (key: Bytes): Promise<CryptoKey> => crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt']);
+const nonceOf = (index: number, last: boolean): Bytes => concat(new Uint8Array(3), u64(BigInt(index)), Uint8Array.of(Number(last)));
 
-const gcm = (index: number, last: boolean): AesGcmParams =>
-  ({ name: 'AES-GCM', iv: concat(new Uint8Array(3), u64(BigInt(index)), Uint8Array.of(Number(last))) });
-
-export async function sealChunk(key: CryptoKey, index: number, last: boolean, text: Bytes): Promise<Chunk> {
-  const [sealed, digest] = await Promise.all([crypto.subtle.encrypt(gcm(index, last), key, text), sha256(text)]);
-  return { bytes: new Uint8Array(sealed), digest };
+/** Writes the sealed chunk to the start of `into`, and returns the hash of its plaintext. The caller may reuse `text` at once. */
+export async function sealChunk(key: AESKey, index: number, last: boolean, text: Bytes, into: Bytes): Promise<Bytes> {
+  const [parts, digest] = await Promise.all([key.encrypt(nonceOf(index, last), text), sha256(text)]);
+  let at = 0;
+  for (const part of parts) {
+    into.set(part, at);
+    at += part.length;
+  }
+  return digest;
 }
 
-export async function openChunk(key: CryptoKey, index: number, last: boolean, sealed: Bytes): Promise<Chunk> {
-  const text = await crypto.subtle.decrypt(gcm(index, last), key, sealed).catch(() => undefined);
-  if (text === undefined) throw damaged();
-  const bytes = new Uint8Array(text);
+export async function openChunk(key: AESKey, index: number, last: boolean, sealed: Bytes): Promise<Chunk> {
+  const bytes = await key.decrypt(nonceOf(index, last), sealed).catch(() => undefined);
+  if (bytes === undefined) throw damaged();
   return { bytes, digest: await sha256(bytes) };
 }

@@ -1,3 +1,4 @@
+import { type AESKey, importAES } from '#aes';
 import { onAbort } from '../util/abort.js';
 import { type Bytes, equal, hex } from '../util/bytes.js';
 import { aFunction, aSignal, checkOptions } from '../util/check.js';
@@ -7,7 +8,7 @@ import { fit, localName } from '../transfer/filename.js';
 import { pauseIfBusy } from '../util/pause.js';
 import { Spool } from '../spool/spool.js';
 import {
-  type Chunk, chunkCount, chunkSize, damaged, decodeHeader, extendHash, headerSize, importKey, initialHash, openChunk, sealedChunkSize,
+  type Chunk, chunkCount, chunkSize, damaged, decodeHeader, extendHash, headerSize, initialHash, openChunk, sealedChunkSize,
   sealedSize, segmentChunks,
 } from './format.js';
 import { decodeRef, type FileRef, type RefFields } from './ref.js';
@@ -89,7 +90,7 @@ async function blobOf(stream: ReadableStream<Bytes>, size: number, type: string)
 }
 
 class Download {
-  private readonly key: Promise<CryptoKey>;
+  private readonly key: Promise<AESKey>;
   private readonly count: number; // of all chunks
   private readonly pending: Promise<Chunk[]>[] = [];
   private fetched: Chunk[] = [];
@@ -98,7 +99,7 @@ class Download {
   private hash = initialHash(); // of the chunks that were taken
 
   constructor(private readonly reader: SealedReader, private readonly ref: RefFields, private readonly life: AbortController) {
-    this.key = importKey(ref.key);
+    this.key = importAES(ref.key);
     this.count = chunkCount(ref.size);
   }
 
@@ -153,7 +154,7 @@ class Download {
     }
     await pauseIfBusy();
     const chunk = this.fetched.shift()!;
-    this.hash = extendHash(this.hash, chunk);
+    this.hash = extendHash(this.hash, chunk.digest);
     this.taken++;
     return chunk.bytes;
   }

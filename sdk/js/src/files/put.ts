@@ -1,3 +1,4 @@
+import { type AESKey, importAES } from '#aes';
 import { type Bytes, fromHex, hex, random, u64, view } from '../util/bytes.js';
 import { aBoolean, aFunction, anAmount, aSignal, aString, checkOptions, type Rule } from '../util/check.js';
 import type { Client } from '../client.js';
@@ -5,7 +6,7 @@ import { untilAborted } from '../util/abort.js';
 import { pauseIfBusy } from '../util/pause.js';
 import { encodeRequest, invalidReply, Op } from './conn.js';
 import {
-  chunkSize, encodeHeader, extendHash, headerSize, idOf, importKey, initialHash, maxNumber, sealChunk, sealedSize, segmentSize, tagSize,
+  chunkSize, encodeHeader, extendHash, headerSize, idOf, initialHash, maxNumber, sealChunk, sealedSize, segmentSize, tagSize,
 } from './format.js';
 import { type FileContent, Plaintext } from './plaintext.js';
 import { FileRef } from './ref.js';
@@ -95,7 +96,7 @@ class Upload {
   /** Stores all segments, several at a time. Each is kept until it is stored, so that the same bytes can be sent again. */
   private async send(): Promise<void> {
     await this.options.onStart?.(hex(this.token));
-    const key = importKey(this.key);
+    const key = importAES(this.key);
     const pending: Promise<Bytes>[] = [];
     let spare: Bytes | undefined;
     for (let index = 0; !this.plaintext.done; index++) {
@@ -111,7 +112,7 @@ class Upload {
   }
 
   /** Reads and seals the next segment, into a buffer that is no longer needed if there is one. */
-  private async seal(key: Promise<CryptoKey>, spare: Bytes | undefined): Promise<Bytes> {
+  private async seal(key: Promise<AESKey>, spare: Bytes | undefined): Promise<Bytes> {
     const { plaintext } = this;
     const segment = spare ?? new Uint8Array(Math.min(segmentSize, plaintext.total === undefined ? Infinity : sealedSize(plaintext.total)));
     const sealing = [];
@@ -121,14 +122,9 @@ class Upload {
       await pauseIfBusy();
       this.life.signal.throwIfAborted();
       size += text.length + tagSize;
-      // WebCrypto copies its input at once, so the chunk's buffer can be filled again.
-      sealing.push({ at, sealed: sealChunk(await key, this.chunks++, plaintext.done, text) });
+      sealing.push(sealChunk(await key, this.chunks++, plaintext.done, text, segment.subarray(at)));
     }
-    for (const { at, sealed } of sealing) {
-      const chunk = await sealed;
-      segment.set(chunk.bytes, at);
-      this.hash = extendHash(this.hash, chunk);
-    }
+    for (const digest of await Promise.all(sealing)) this.hash = extendHash(this.hash, digest);
     return segment.subarray(0, size);
   }
 

@@ -27,13 +27,17 @@ export function own(b: Uint8Array): Bytes {
 
 /** Reports whether two public values are the same. The time it takes tells where they differ. */
 export function equal(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((x, i) => x === b[i]);
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) {
+    if (a[i] !== b[i]) return false;
+  }
+  return true;
 }
 
 /** Reports whether all bytes are zero, in time that depends on the length only. */
 export function isZero(b: Uint8Array): boolean {
   let or = 0;
-  for (const x of b) or |= x;
+  for (let i = 0; i < b.length; i++) or |= b[i]!;
   return or === 0;
 }
 
@@ -70,7 +74,9 @@ export function hex(b: Uint8Array): string {
 /** Returns size bytes from exactly their lower-case hexadecimal digits; undefined for all else. */
 export function fromHex(s: string, size: number): Bytes | undefined {
   if (s.length !== 2 * size || !/^[0-9a-f]*$/.test(s)) return undefined;
-  return Uint8Array.from({ length: size }, (_, i) => parseInt(s.slice(2 * i, 2 * i + 2), 16));
+  const b = new Uint8Array(size);
+  for (let i = 0; i < size; i++) b[i] = parseInt(s.slice(2 * i, 2 * i + 2), 16);
+  return b;
 }
 
 /** Returns base64url, without padding. */

@@ -1,4 +1,4 @@
-// Base64, SHA-256 and AES-256-GCM for every platform but Node.js, which gets node/primitives.ts instead.
+// Base64 and SHA-256 for every platform but Node.js, which gets node/primitives.ts instead.
 // Import them as '#primitives'. The conditions in src/package.json choose the file, and tsc copies that to its output.
 
 import { hmac as hmacWith } from '@noble/hashes/hmac.js';
@@ -50,19 +50,4 @@ export function createSHA256(): Hash {
 /** Returns the HMAC-SHA256. */
 export function hmac(key: Bytes, data: Bytes): Bytes {
   return hmacWith(inScript, key, data) as Bytes;
-}
-
-/** Returns the ciphertext, which ends with the tag. */
-export function encrypt(key: Bytes, nonce: Bytes, plaintext: Bytes, aad: Bytes = new Uint8Array(0)): Promise<Bytes> {
-  return gcm('encrypt', key, nonce, plaintext, aad);
-}
-
-/** Rejects unless the ciphertext is authentic. */
-export function decrypt(key: Bytes, nonce: Bytes, ciphertext: Bytes, aad: Bytes = new Uint8Array(0)): Promise<Bytes> {
-  return gcm('decrypt', key, nonce, ciphertext, aad);
-}
-
-async function gcm(operation: 'encrypt' | 'decrypt', key: Bytes, iv: Bytes, text: Bytes, additionalData: Bytes): Promise<Bytes> {
-  const imported = await crypto.subtle.importKey('raw', key, 'AES-GCM', false, [operation]);
-  return new Uint8Array(await crypto.subtle[operation]({ name: 'AES-GCM', iv, additionalData }, imported, text));
 }

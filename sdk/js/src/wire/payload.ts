@@ -103,8 +103,8 @@ export function ackToSign(sender: Uint8Array, id: Uint8Array): Bytes {
 }
 
 /** What the signature of a frame covers that is passed on to others: the type is the one it was sent with. */
-export function frameToSign(type: number, id: Uint8Array, payload: Uint8Array): Bytes {
-  return concat(utf8('sotto frame v1\x00'), Uint8Array.of(type), id, payload);
+export function frameToSign(type: number, id: Uint8Array, ...payload: Uint8Array[]): Bytes {
+  return concat(utf8('sotto frame v1\x00'), Uint8Array.of(type), id, ...payload);
 }
 
 /** A SEALED payload: recipient 32 ‖ suite u8 ‖ key id 8 ‖ enc ‖ ciphertext. */
