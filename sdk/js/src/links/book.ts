@@ -107,7 +107,7 @@ export class Book {
     }
     // If the record cannot have the link, only the device that made it may change it.
     return exclusively(this.nameOf(offer), async () => {
-      const before = (await this.find(offer.terms)) ?? { ...offer, revoked: true };
+      const before = (await this.find(offer.terms)) ?? this.vanished(offer);
       const after = decide(before);
       if (after === before) return after;
       if (after.copied) throw notShared();
@@ -161,6 +161,11 @@ export class Book {
     });
   }
 
+  /** Returns what stands for a link that is no longer kept, and admits nobody. One that was dropped for its age has expired. */
+  private vanished(offer: Offer): Offer {
+    return isForgotten(offer, this.now()) ? { ...offer, applicants: [] } : { ...offer, revoked: true };
+  }
+
   /** Returns undefined if the record has no room for the link. */
   private async changeInRecord(offer: Offer, decide: (o: Offer) => Offer): Promise<Offer | undefined> {
     let before = offer;
@@ -168,7 +173,7 @@ export class Book {
     const included = await this.update(async (offers) => {
       const stored = await findOffer(this.storage, this.client.key, offer.terms);
       const [current] = await this.combine(stored === undefined ? [] : [stored], offers.filter((o) => isSameLink(o, offer)));
-      before = current ?? { ...offer, revoked: true };
+      before = current ?? this.vanished(offer);
       after = decide(before);
       return [...offers.filter((o) => !isSameLink(o, offer)), after];
     });
