@@ -246,7 +246,7 @@ func ExplainDelivery(err error) error {
 	switch {
 	case errors.Is(err, client.ErrUnreadable):
 		return errors.New("it could not be read, because the recipient lacks the key; send it again. " +
-			"A recipient with several devices should run sotto device shared on, on each of them")
+			"A recipient with several devices should upgrade them all, and run sotto device shared on, on each")
 	case errors.Is(err, client.ErrDiscarded):
 		return errors.New("it was discarded unread by the recipient; send it again if it is still wanted")
 	case code == frame.CodeQuota:
