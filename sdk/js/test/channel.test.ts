@@ -61,6 +61,15 @@ async function texts(channel: Channel): Promise<string[]> {
 const numbers = (n: number) => Array.from({ length: n }, (_, i) => String(i));
 const aborted = (signal: AbortSignal) => new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
 
+test('a run of awaited sends shares few records', async () => {
+  const { ann, a, b } = await connected();
+  const earlier = ann.tap.sent.length;
+  for (const n of numbers(1000)) await a.send(n);
+  await a.closeWrite();
+  assert.ok(ann.tap.sent.length - earlier <= 10, `${ann.tap.sent.length - earlier} records`);
+  assert.deepEqual(await texts(b), numbers(1000));
+});
+
 test('sends in one tick share a record, and only FIN is a regular end', async () => {
   const { ann, ben, listener, a, b } = await connected();
   assert.deepEqual([a.peer, b.peer], [ben.key, ann.key]);

@@ -1,5 +1,6 @@
 // Writes the frames of all channels of a client: in turn, at the relay's rates, and beside its letters.
 
+import { yieldAfterEncrypting } from '#aes';
 import type { Bytes } from '../util/bytes.js';
 import type { ChannelPort, Login } from '../channelport.js';
 import type { Session } from '../session/session.js';
@@ -92,6 +93,7 @@ export class Writer {
       await this.pause(this.port.pacer.reserve(0, payload.length), signal);
       session.send(newFrame(Type.sealed, { flags: Flag.ephemeral, payload }));
       unsent.add(payload.length);
+      await yieldAfterEncrypting(); // or each of a run of small messages would get a record of its own
     }
   }
 

@@ -1,6 +1,7 @@
 // What '#aes' is in Node.js. util/aes.ts documents it.
 
 import { createCipheriv, createDecipheriv, createSecretKey } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import type { AESKey } from '../util/aes.js';
 
 const tagSize = 16;
@@ -29,4 +30,8 @@ export async function importAES(raw: Uint8Array<ArrayBuffer>): Promise<AESKey> {
       return plain(plaintext);
     },
   };
+}
+
+export function yieldAfterEncrypting(): Promise<void> {
+  return setImmediate();
 }

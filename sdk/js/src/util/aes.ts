@@ -24,3 +24,6 @@ export async function importAES(raw: Bytes): Promise<AESKey> {
     },
   };
 }
+
+/** Lets other work run, where encrypting has not done so. A caller that batches what arrives meanwhile needs that. */
+export async function yieldAfterEncrypting(): Promise<void> {}
