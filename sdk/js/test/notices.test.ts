@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { type Bytes, concat, utf8 } from '../src/util/bytes.js';
+import { type Bytes, concat, u16, utf8 } from '../src/util/bytes.js';
 import { type Card, newCard, newCardSecret } from '../src/crypto/card.js';
 import type { Content } from '../src/crypto/content.js';
 import { encrypt } from '../src/crypto/encrypted.js';
@@ -12,7 +12,7 @@ import { encodeNotice } from '../src/crypto/notice.js';
 import { derivedSealKey, seal } from '../src/crypto/seal.js';
 import { Identity } from '../src/index.js';
 import { Flag, type Frame, newFrame, Type } from '../src/wire/frame.js';
-import { frameToSign } from '../src/wire/payload.js';
+import { frameToSign, ReceiptStatus } from '../src/wire/payload.js';
 import { collect, Disk, requestIn, withFakeRelay } from './helpers.js';
 import { until } from './relay.js';
 
@@ -74,6 +74,25 @@ test('a message is resealed only on its recipient\'s notice, to a newer card, on
     [[first.id, Flag.receipt | Flag.storeFirst, concat(Uint8Array.of(3), newer.id)]],
   );
   assert.deepEqual(failures.map((f) => f.error.code), ['unknown-key', 'unknown-key', 'unknown-key']);
+});
+
+test('the refusal of a resealed copy is no eviction if the earlier frame had no receipt', async (t) => {
+  const { relay, client } = await withFakeRelay(t);
+  const bob = await Identity.generate();
+  relay.cards.set(bob.key, (await cardOf(bob, 5n)).encoded);
+  await client.connect();
+  const conn = await relay.conn();
+  const failures = collect(client, 'refused');
+  await client.send(bob.key, 'x', { until: 'queued' });
+  const { id } = await conn.frame(Type.sealed);
+  conn.send(Type.sealed, await sealed(bob, client.key, unreadable(id, await cardOf(bob, 6n))));
+  for (const n of [1, 2]) {
+    await until(() => conn.got.filter((f) => f.type === Type.sealed).length > n);
+    conn.receipt(id, ReceiptStatus.stored);
+    conn.receipt(id, ReceiptStatus.refused, u16(10)); // inbox-full
+  }
+  await until(() => failures.length > 0);
+  assert.deepEqual(failures.map((f) => f.error.code), ['inbox-full'], 'the second time, it was evicted');
 });
 
 test('a secondary client that the relay has not confirmed leaves letters alone', async (t) => {

@@ -69,6 +69,9 @@ type progress struct {
 	// A message is on trial if the lanes were too full to hold it. Enqueue then waits for its first receipt.
 	onTrial bool
 
+	// It was sealed again while the earlier frame was in flight, so its first receipt may be about that frame.
+	followsOwnCopy bool
+
 	lane          *lane
 	place         uint64 // in the order of its lane
 	stage         stage

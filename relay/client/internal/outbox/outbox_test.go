@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
@@ -98,6 +99,27 @@ func TestResealedLetterIsRememberedWhenItIsRead(t *testing.T) {
 	o.Confirm(m.Frame.ID, Read)
 	require.True(t, o.IsResealedTo(m.To, m.Frame.ID, nil))
 	require.False(t, o.IsResealedTo(m.To, [16]byte{2}, nil))
+}
+
+// Receipts name only the ID, so the relay's answers to two frames look like a letter that was stored and then evicted.
+func TestRefusalOfAResealedCopyIsNoEviction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var revoked error
+		o := newPatient(t, Config{Revoked: func(_ crypto.PublicKey, _ Receipt, err error) { revoked = err }})
+		first, resealed := message(1, 10), message(1, 10)
+		resealed.Frame.Flags |= frame.FlagStore
+		require.NoError(t, o.Enqueue(t.Context(), first))
+		require.Same(t, first, o.pop())
+		require.NoError(t, o.Replace(t.Context(), resealed))
+		for range 2 {
+			require.NoError(t, revoked)
+			require.Same(t, resealed, o.pop())
+			o.Confirm(first.Frame.ID, Stored)
+			o.Refuse(first.Frame.ID, cause.ErrQuota)
+			time.Sleep(time.Minute)
+		}
+		require.ErrorIs(t, revoked, cause.ErrQuota, "the second time, it was evicted")
+	})
 }
 
 func TestFlushWaitsForTheResealedCopyOfALetterWithoutAReceipt(t *testing.T) {

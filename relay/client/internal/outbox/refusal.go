@@ -53,7 +53,7 @@ func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
 		switch retried := since.Add(o.cfg.LetterRetry); {
 		case class == transient, class == ephemeral:
 			return time.Time{}
-		case m.stage == kept && m.best == Stored: // it was evicted, and sending it again would evict another
+		case m.stage == kept && m.best == Stored && !m.followsOwnCopy: // it was evicted, and sending it again would evict another
 			return time.Time{}
 		case m.hasCaller(), retried.Before(reading):
 			return reading
@@ -131,6 +131,7 @@ func (o *Outbox) Defer(id [16]byte, err error) {
 
 func (o *Outbox) holdRefused(m *Message, how refusal) {
 	m.refusal = how
+	m.followsOwnCopy = false
 	m.quietAt = time.Time{}
 	m.lane.window = 1
 	o.track(m) // it may have been handed to a session that has ended

@@ -132,6 +132,7 @@ func (o *Outbox) swap(m *Message) bool {
 		m.Awaited = old.Awaited
 		m.reported = old.reported
 		m.best = old.best
+		m.followsOwnCopy = old.stage == inFlight || old.followsOwnCopy
 		m.item, old.item = old.item, m.item // so that Flush goes on waiting
 		old.onTrial = false                 // it has arrived
 		o.remove(old)

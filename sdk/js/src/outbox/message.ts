@@ -77,6 +77,7 @@ export interface Pending extends Traits {
   transmissions: number; // how often it may have arrived, also from an earlier client
   wasRefused?: boolean; // and has not been accepted since
   wasDeferred?: boolean; // it was refused out of turn on this connection, which a relay does only once
+  followsOwnCopy?: boolean; // it was sealed again while in flight, so its first receipt may be about the earlier frame
   isParked?: boolean; // see Outbox.park
   isOnTrial?: boolean; // the lanes were too full to hold it when it was added; see Sender.awaitTrial
   cancelDeadline?: () => void;

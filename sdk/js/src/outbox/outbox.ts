@@ -236,6 +236,7 @@ export class Outbox {
    */
   async replace(p: Pending, frame: Frame, sealing: Sealing): Promise<void> {
     if (this.find(p.id) !== p) return; // it has ended meanwhile
+    p.followsOwnCopy ||= p.stage === 'inFlight';
     this.remove(p);
     this.forget(p);
     p.frame = frame;

@@ -44,7 +44,7 @@ export class Refusals {
     const { backlog, lastChance } = p.lane!;
     if (p.kind === 'ephemeral' || p.stage === 'absent') return atOnce;
     if (isLackOfRoom(refusal)) {
-      const wasEvicted = p.stage === 'kept' && p.status === 'stored'; // sending it again would evict another
+      const wasEvicted = p.stage === 'kept' && p.status === 'stored' && !p.followsOwnCopy; // sending it again would evict another
       if (p.kind === 'transient' || wasEvicted) return atOnce;
       return p.isAwaited ? backlog.readingUntil : Math.max(backlog.readingUntil, since + queuedTimeout);
     }
@@ -101,6 +101,7 @@ export class Refusals {
 
   private hold(p: Pending): void {
     p.wasRefused = true;
+    p.followsOwnCopy = false;
     p.lane!.window = 1;
     this.options.outbox.schedule.setStage(p, 'held');
   }

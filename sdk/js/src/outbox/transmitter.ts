@@ -194,8 +194,9 @@ export class Transmitter {
     // Only a recipient that acknowledges is handed such a letter.
     if (status === 'handed' && isSealed) backlog.notePresence(false);
     outbox.advance(p, status);
+    const isSafe = session.relay.durable && !p.followsOwnCopy; // a relay without a disk may lose it
     if (!isLasting(p.frame) || (status === 'stored' && p.expendable)) outbox.settle(p);
-    else if (status === 'stored' && session.relay.durable) outbox.park(p); // a relay without a disk may lose it
+    else if (status === 'stored' && isSafe) outbox.park(p);
     else if (status === 'handed' && !isSealed && !backlog.acknowledges) this.watchQuiet(p);
   }
 
