@@ -62,8 +62,8 @@ var (
 
 // ErrUnreadable means that the recipient of an authentic message cannot open it, usually because
 // it was sealed to a card whose keys are in a Store that was lost or is on another machine, or because
-// a device of release 0536fc56 has taken over from a newer one. The
-// message stays at the relay for a Client that has the keys. The recipient sees the error in
+// a device of release 0536fc56 has taken over from a newer one. The message stays at the relay
+// for a Client that has the keys. The recipient sees the error in
 // Trace.Dropped. The sender's Client seals the message again if it still has the content;
 // otherwise Send, Trace.Settled or Trace.Revoked reports the error.
 var ErrUnreadable = e2ee.ErrUnreadable

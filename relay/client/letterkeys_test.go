@@ -47,7 +47,8 @@ func (l *keyLog) take() string {
 // watchProofs calls see with the signature or token of each read receipt that a client gets. see may change it.
 func watchProofs(see func(proof *[64]byte)) func(*Config) {
 	return filterIncoming(func(f *frame.Brep) bool {
-		if r, err := frame.DecodeReceipt(f.Payload); f.Type == frame.TypeReceipt && err == nil && r.Status == frame.ReceiptAcknowledged {
+		r, err := frame.DecodeReceipt(f.Payload)
+		if f.Type == frame.TypeReceipt && err == nil && r.Status == frame.ReceiptAcknowledged {
 			see(&r.Signature)
 			f.Payload = r.Append(nil)
 		}

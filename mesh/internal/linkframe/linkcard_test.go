@@ -11,7 +11,9 @@ import (
 
 func FuzzDecodeLinkCard(f *testing.F) {
 	f.Add(make([]byte, 40))
-	for _, c := range []LinkCard{{Number: 7, StoredFiles: true, Card: []byte("card")}, {Legacy: true}, {Erased: true}, {LetterKeys: true}} {
+	for _, c := range []LinkCard{
+		{Number: 7, StoredFiles: true, Card: []byte("card")}, {Legacy: true}, {Erased: true}, {LetterKeys: true},
+	} {
 		f.Add(c.Append(nil))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
