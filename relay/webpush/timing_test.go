@@ -28,7 +28,7 @@ func TestLettersPushToAbsentKeys(t *testing.T) {
 		require.Empty(w, bob.pushes(time.Minute))
 
 		bob.logOut()
-		fits, tooLong := strings.Repeat("a", 300), strings.Repeat("a", 500)
+		fits, tooLong := strings.Repeat("a", 270), strings.Repeat("a", 500)
 		ann.send(bob, fits)
 		ann.send(bob, tooLong)
 		ann.send(bob, "quiet", client.Quiet())

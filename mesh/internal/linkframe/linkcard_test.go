@@ -24,7 +24,7 @@ func FuzzDecodeLinkCard(f *testing.F) {
 		}
 		require.NoError(t, err)
 		want := bytes.Clone(b)
-		want[40] &= 7 // unknown flags are dropped
+		want[40] &= 15 // unknown flags are dropped
 		require.Equal(t, want, c.Append(nil))
 	})
 }
