@@ -127,7 +127,8 @@ var comparisons = []comparison{
 		{"letters, relay with a disk", singleJobs.through(sottoJobs{submit: sendNoWait, recordEach: true, noStores: true}.open)},
 	}},
 	{jobTable, "jobs/s", singleJobs.through(natsJobs(publishAsyncWithIDs)), []row{
-		{"jobs, one by one with keys", singleJobs.through(sottoJobs{submit: sendWithKeys(client.NoWait()), recordEach: true}.open)},
+		{"jobs, one by one with keys",
+			singleJobs.through(sottoJobs{submit: sendWithKeys(client.NoWait()), recordEach: true}.open)},
 	}},
 	{jobTable, "jobs/s", batchedJobs.through(natsJobs(publishAtomic)), []row{
 		{"jobs, against atomic batches", batchedJobs.through(sottoJobs{submit: sendAll}.open)},

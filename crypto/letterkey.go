@@ -11,8 +11,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/label"
 )
 
-// A payload with a letter key (spec native.md, "Letter keys") has the head of suite 3, but with the card's letter key id. X-Wing's
-// encapsulation (1120) and a nonce (12) follow, and then the padded content and a receipt token (16) under AES-256-GCM.
+// A payload with a letter key (spec native.md, "Letter keys") has the head of suite 3, but with the card's letter key id.
+// X-Wing's encapsulation (1120) and a nonce (12) follow, and then the padded content and a receipt token (16) under AES-256-GCM.
 const (
 	letterKeyHead   = sealedHead + xwingEncapsulationSize // is the same in all letters with one key
 	letterNonceSize = 12
@@ -77,8 +77,10 @@ func (k *letterKey) newNonce(id [16]byte) []byte {
 	return mac.Sum(nil)[:letterNonceSize]
 }
 
-// openWithLetterKey returns the padded content and the token in a payload. The result does not depend on the keys that k remembers.
-func (k *xwingKey) openWithLetterKey(sender PublicKey, id [16]byte, payload []byte) (padded []byte, token ReceiptToken, err error) {
+// openWithLetterKey returns the padded content and the token in a payload. Remembered keys never change the result.
+func (k *xwingKey) openWithLetterKey(
+	sender PublicKey, id [16]byte, payload []byte,
+) (padded []byte, token ReceiptToken, err error) {
 	if len(payload) < letterKeyHead+letterNonceSize+len(token)+tagSize {
 		return nil, token, ErrOpen
 	}

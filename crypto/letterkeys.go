@@ -71,7 +71,8 @@ func (l *LetterKeys) use(to *Card) func() *letterKey {
 		}
 		l.remove(name)
 	}
-	k := &keptLetterKey{get: sync.OnceValue(func() *letterKey { return newLetterKey(l.from.public, to) }), created: now, letters: 1}
+	exchange := sync.OnceValue(func() *letterKey { return newLetterKey(l.from.public, to) })
+	k := &keptLetterKey{get: exchange, created: now, letters: 1}
 	if l.keys != nil && len(l.keys) < maxKeysOfASender {
 		l.keys[name] = k
 		k.timer = time.AfterFunc(letterKeyLife, func() { l.expire(name, k) })

@@ -55,7 +55,9 @@ func OpenSealed(sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, ke
 }
 
 // OpenWithToken is like [OpenSealed], but also returns the token of a letter that [LetterKeys] has sealed.
-func OpenWithToken(sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, keys ...*OpenKey) (Content, ReceiptToken, error) {
+func OpenWithToken(
+	sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, keys ...*OpenKey,
+) (Content, ReceiptToken, error) {
 	if len(payload) < sealedHead {
 		return Content{}, ReceiptToken{}, ErrMalformed
 	}

@@ -49,8 +49,8 @@ func recvCommand() *cli.Command {
 			cli.String("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),
 			cli.String("max-dir", "8G", "refuse files if --dir would exceed this `SIZE`").Rare(),
-			cli.Duration("idle", 2*time.Second, "wait for more messages until none has arrived for this `TIME`; ignored with --follow").
-				IgnoreEnvWith("follow"),
+			cli.Duration("idle", 2*time.Second,
+				"wait for more messages until none has arrived for this `TIME`; ignored with --follow").IgnoreEnvWith("follow"),
 			cli.Duration("timeout", 30*time.Second, "give up after this `TIME` without progress; ignored with --follow").Rare().IgnoreEnvWith("follow"),
 		),
 		Action: cli.Do(parseRecv, mail.Recv),

@@ -21,7 +21,8 @@ const storedFilesBucket = brepstore.StoredFilesBucket
 func (h requestHandler) cardRecord(q *request, card *crypto.Card) brepstore.CardRecord {
 	storedFiles, _ := q.in.Get("stored_files").Bool()
 	letterKeys, _ := q.in.Get("letter_keys").Bool()
-	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles, LetterKeys: letterKeys && storedFiles && !h.secondary}
+	letterKeys = letterKeys && storedFiles && !h.secondary
+	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles, LetterKeys: letterKeys}
 }
 
 // markStoredFiles sets or clears the mark of a card's identity, as the flags of r say.

@@ -56,7 +56,8 @@ func (rc *recipient) sessions() (consumer *Session, others []*Session) {
 func (rc *recipient) isLive() bool { return rc.consumer != nil && rc.flow.phase == live }
 
 // takesNow reports whether e may go straight to a session. An ephemeral message cannot wait in the inbox, through which other
-// senders' letters may pass all the time, so it overtakes those once the session has read what waited for it. The caller holds mu.
+// senders' letters may pass all the time, so it overtakes those once the session has read what waited for it.
+// The caller holds mu.
 func (rc *recipient) takesNow(e *envelope) bool {
 	return rc.isLive() || e.Ephemeral && rc.consumer != nil && rc.flow.caughtUp
 }

@@ -165,7 +165,8 @@ func (s *sender) watchFile(it item) (checkUnchanged func() error) {
 		switch {
 		case err != nil, now.Size() == before.Size() && now.ModTime().Equal(before.ModTime()):
 		case os.SameFile(before, now) && now.Size() <= before.Size():
-			return fmt.Errorf("%s changed while it was being sent, so the recipient may get it partly rewritten; %s", it.name, remedy)
+			return fmt.Errorf("%s changed while it was being sent, so the recipient may get it partly rewritten; %s",
+				it.name, remedy)
 		default:
 			s.Console.Warnf("warning: %s changed while it was being sent, so the recipient gets an earlier state of it; %s",
 				it.name, remedy)

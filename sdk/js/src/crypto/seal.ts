@@ -91,7 +91,8 @@ export async function openSealed(
   const reused = candidates.filter((k) => k.reused);
   const opened = await firstOpened([...(suite === 3 ? reused.map(withLetterKey) : []), ...reused.map(withHPKE)]);
   if (opened !== undefined) return opened;
-  throw new SottoError('unknown-key', 'the message is sealed to a key that this client does not have; ask the sender to send it again');
+  throw new SottoError('unknown-key',
+    'the message is sealed to a key that this client does not have; ask the sender to send it again');
 }
 
 async function firstOpened(attempts: (() => Promise<Unsealed>)[]): Promise<Unsealed | undefined> {

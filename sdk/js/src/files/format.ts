@@ -60,7 +60,8 @@ export interface Chunk {
   digest: Bytes;
 }
 
-const nonceOf = (index: number, last: boolean): Bytes => concat(new Uint8Array(3), u64(BigInt(index)), Uint8Array.of(Number(last)));
+const nonceOf = (index: number, last: boolean): Bytes =>
+  concat(new Uint8Array(3), u64(BigInt(index)), Uint8Array.of(Number(last)));
 
 /** Writes the sealed chunk to the start of `into`, and returns the hash of its plaintext. The caller may reuse `text` at once. */
 export async function sealChunk(key: AESKey, index: number, last: boolean, text: Bytes, into: Bytes): Promise<Bytes> {
