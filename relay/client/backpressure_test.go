@@ -241,6 +241,38 @@ func TestHandlersAnswerEachOther(t *testing.T) {
 	})
 }
 
+// Each side queues more than the quota before a receipt can tell it that the other is connected.
+func TestHandlersAnswerEachOtherBeforeTheFirstReceipt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const quota, letters = 64, 100
+		r := withQuota(t, relay.DialectLimits{InboxPerSender: quota})
+		r.stop()
+		r.store = slowPutStore{r.store}
+		r.start()
+		ids := []*crypto.Identity{testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)}
+		clients := []*Client{r.client(ids[0], nil), r.client(ids[1], nil)}
+		time.Sleep(time.Second) // they learn the quota
+
+		var answers atomic.Int32
+		for i, c := range clients {
+			go sendJobs(t, c, ids[1-i], 0, letters, 0, Clear())
+			go func() {
+				_ = c.Handle(t.Context(), func(ctx context.Context, l *Letter) error {
+					if string(l.Data) == "answer" {
+						answers.Add(1)
+						return nil
+					}
+					_, err := c.Send(ctx, l.From, Raw([]byte("answer")), Clear())
+					assert.NoError(t, err)
+					return nil
+				})
+			}()
+		}
+		time.Sleep(time.Minute)
+		assert.EqualValues(t, 2*letters, answers.Load())
+	})
+}
+
 func TestUnobservedFailureIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -103,8 +103,10 @@ func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
 
 	// Beyond the limit, letters go one at a time, so that a refused one has none behind it.
 	unread := Load{l.backlog.load.Messages + l.open.Messages, l.backlog.load.Bytes + l.open.Bytes}
-	limit := o.quota
-	if until := l.backlog.readingUntil(); !a.inHandler && time.Now().Before(until) {
+	limit := unreserved(o.quota) // the next receipt may show that the recipient is connected
+	if a.inHandler {
+		limit = o.quota
+	} else if until := l.backlog.readingUntil(); time.Now().Before(until) {
 		together, singly := l.backlog.limits(o.quota)
 		if !unread.fits(m, singly) {
 			return &obstacle{changed: l.changed.wait(), turns: laneOnly, until: until}, nil

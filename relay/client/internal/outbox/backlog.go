@@ -96,15 +96,19 @@ func (b *backlog) readingUntil() time.Time { return b.readAt.Add(readingTime) }
 // isCrowded reports whether room may run out unexpectedly, and also come back at any moment.
 func (b *backlog) isCrowded() bool { return b.uncounted && time.Now().Before(b.readingUntil()) }
 
+// unreserved returns the quota without its end. That is left to handlers, so that two which answer each other never both wait.
+func unreserved(quota Load) Load {
+	return Load{Messages: quota.Messages - 1 - quota.Messages/64, Bytes: quota.Bytes - quota.Bytes/8}
+}
+
 // limits returns up to which load the letters to a reading recipient are sent without waiting for each other, and at all. The
-// first is lower because a relay reports a letter as read before it deletes it. The second leaves the end of the quota to
-// handlers, so that two which answer each other never both wait.
+// first is lower because a relay reports a letter as read before it deletes it.
 func (b *backlog) limits(quota Load) (together, singly Load) {
 	together = Load{
 		Messages: quota.Messages - min(quota.Messages/4, relayWindow.Messages),
 		Bytes:    quota.Bytes - min(quota.Bytes/4, relayWindow.Bytes),
 	}
-	singly = Load{Messages: quota.Messages - 1 - quota.Messages/64, Bytes: quota.Bytes - quota.Bytes/8}
+	singly = unreserved(quota)
 	if b.handed && b.hasRead {
 		singly = Load{Messages: min(singly.Messages, relayWindow.Messages), Bytes: min(singly.Bytes, relayWindow.Bytes)}
 	}

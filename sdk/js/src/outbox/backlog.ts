@@ -80,9 +80,11 @@ export class Backlog {
    */
   admits(size: number, open: Load, quota: Load, isAnswer: boolean): boolean {
     const load = { messages: this.unread.length + open.messages, bytes: this.bytes + open.bytes };
-    if (isAnswer || Date.now() >= this.readingUntil) return open.messages === 0 || fits(load, size, quota);
-    if (this.wasHanded && this.hasRead && !fits(load, size, relayWindow)) return false;
+    if (isAnswer) return open.messages === 0 || fits(load, size, quota);
     const singly = { messages: quota.messages - 1 - Math.floor(quota.messages / 64), bytes: quota.bytes - quota.bytes / 8 };
+    // The next receipt may show that the recipient is connected.
+    if (Date.now() >= this.readingUntil) return open.messages === 0 || fits(load, size, singly);
+    if (this.wasHanded && this.hasRead && !fits(load, size, relayWindow)) return false;
     // This is lower because a relay reports a letter as read before it deletes it.
     const together = {
       messages: quota.messages - Math.min(quota.messages / 4, relayWindow.messages),
