@@ -74,9 +74,34 @@ test('two listeners answer each other while both sides flood', async (t) => {
     });
   }
   await Promise.all(pair.flatMap((client, i) => numbers(200).map(() => client.send(pair[1 - i]!.key, '.', clear))));
-  await until(() => finished + errors.flat().length === 400);
+  await until(() => finished === 400 || errors.flat().length > 0);
   assert.deepEqual(errors.flat(), []);
 });
+
+for (const flood of [70, 100]) {
+  // With 70, the answer has few letters ahead of it, and none of them waits yet.
+  test(`${flood} letters without a receipt leave the end of the quota to a listener's answer`, async (t) => {
+    const sent: string[] = [];
+    const { client, relay: fake } = await withFakeRelay(t, {
+      onFrame: (f) => void (f.type === Type.data && sent.push(textOf({ bytes: f.payload.subarray(32) }))),
+    });
+    await client.connect();
+    const conn = await fake.conn();
+    conn.respond(await conn.request('capabilities'), { limits: { inbox_sender_messages: 64 } });
+    await conn.seen();
+    mockTime(); // or the missing receipts would end the session
+    const { key } = await Identity.generate();
+    const send = (text: string) => client.send(key, text, clear).catch(() => undefined); // it fails when the client closes
+
+    numbers(40).forEach(send);
+    await settled(() => sent.length === 40);
+    numbers(flood - 40, 40).forEach(send);
+    if (flood === 100) await settled(() => client['outbox'].schedule.lane(key).hasWaiters);
+    void client['sender'].queues.listen(key, () => send('answer'));
+    await settled(() => sent.length > 62);
+    assert.deepEqual(sent, [...numbers(62), 'answer']);
+  });
+}
 
 test('a quota that an earlier client has filled delays letters, and keeps their order', async () => {
   const [a, b] = [await Identity.generate(), await Identity.generate()];

@@ -47,14 +47,14 @@ export class Admission {
       if (lane === undefined) return;
       const { noRoom } = lane;
       if (lane.isStalled) throw noRoom;
-      const call = turn.holdsUp();
+      const call = turn.caller;
       if (noRoom === undefined && (!this.isOnline || lane.backlog.admits(size, lane.open, this.quota, isRunning(call)))) return;
       this.hasBlocked = true;
+      turn.giveWay();
       if (noRoom === undefined || !isRunning(call) || !this.isOnline) {
         await untilAborted(lane.nextChange(), signal);
       } else if (!(await this.budget.wait(to, call, () => lane.nextChange(), signal))) {
-        if (isRunning(turn.caller)) throw tooSlow(noRoom);
-        return; // it is only in the way of a listener's letter
+        throw tooSlow(noRoom);
       }
     }
   }

@@ -7,7 +7,7 @@ import type { ListenerCall } from './message.js';
 import { Turns } from '../util/turns.js';
 import type { Turn } from './waitbudget.js';
 
-/** So many letters can wait for their turn without endangering an answer behind them. */
+/** An answer stays behind up to so many letters, unless one of them waits for the recipient. */
 const shortQueue = 32;
 
 interface AsyncLocalStorage {
@@ -18,9 +18,9 @@ interface AsyncLocalStorage {
 /** The sends to one recipient that are not in the outbox yet. */
 interface Queue {
   ordinary: number;
-  answersInLine: number; // among the ordinary ones
-  answersAhead: number;
-  answering?: ListenerCall; // the call that made the last of answersInLine
+  answers: number;
+  /** The first answer, while it waits for earlier ordinary sends. */
+  behind?: { caller: ListenerCall | undefined; pass(): void };
 }
 
 /** Runs the sends to each recipient one after another. */
@@ -65,33 +65,36 @@ export class SendQueues {
    * the recipient to read.
    */
   async run<T>(to: string, f: (turn: Turn) => Promise<T>, isInBatch = false): Promise<T> {
-    const queue = this.queues.get(to) ?? { ordinary: 0, answersInLine: 0, answersAhead: 0 };
+    const queue = this.queues.get(to) ?? { ordinary: 0, answers: 0 };
     this.queues.set(to, queue);
     const isAnswer = this.inListener;
     const caller = this.callerOf(to, isInBatch);
     const isLong = queue.ordinary > shortQueue || this.admission.isBlocked(to);
     if (isLong) this.context ??= newContext();
-    const ahead = isAnswer && queue.answersInLine === 0 && (isLong || queue.answersAhead > 0);
-    const count = (n: number): void => {
-      queue[ahead ? 'answersAhead' : 'ordinary'] += n;
-      if (isAnswer && !ahead) queue.answersInLine += n;
-    };
-    const earlierAnswers = !ahead && queue.answersAhead > 0 ? this.turns.run(`answers ${to}`, async () => undefined) : undefined;
-    count(1);
-    if (isAnswer && !ahead) queue.answering = caller;
+    const [line, otherLine] = isAnswer ? (['answers', 'ordinary'] as const) : (['ordinary', 'answers'] as const);
+    const followsOthers = queue[otherLine] > 0 && !(isAnswer && isLong);
+    const others = followsOthers ? this.turns.run(`${otherLine} ${to}`, async () => undefined) : undefined;
+    queue[line]++;
     try {
-      return await this.turns.run(ahead ? `answers ${to}` : to, async () => {
-        await earlierAnswers;
-        return f({
-          caller,
-          holdsUp: () => (!ahead && queue.answersInLine > 0 ? queue.answering : caller),
-        });
+      return await this.turns.run(`${line} ${to}`, async () => {
+        if (!isAnswer) await others;
+        else if (others !== undefined && !this.admission.isBlocked(to)) await stayBehind(others, queue, caller);
+        return f({ caller, holdsUp: () => queue.behind?.caller ?? caller, giveWay: () => queue.behind?.pass() });
       });
     } finally {
-      count(-1);
-      if (queue.ordinary + queue.answersAhead === 0) this.queues.delete(to);
+      queue[line]--;
+      if (queue.ordinary + queue.answers === 0) this.queues.delete(to);
     }
   }
+}
+
+/** Makes an answer wait until the earlier ordinary sends are done, or one of them gives way. */
+async function stayBehind(earlier: Promise<void>, queue: Queue, caller: ListenerCall | undefined): Promise<void> {
+  await new Promise<void>((pass) => {
+    queue.behind = { caller, pass };
+    void earlier.then(pass);
+  });
+  delete queue.behind;
 }
 
 function newContext(): AsyncLocalStorage | undefined {

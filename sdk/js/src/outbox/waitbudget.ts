@@ -23,6 +23,8 @@ export interface Turn {
   caller: ListenerCall | undefined;
   /** Returns the call that may be waiting for this send, or for one behind it. */
   holdsUp(): ListenerCall | undefined;
+  /** Lets an answer behind this send go first. */
+  giveWay(): void;
 }
 
 export function isRunning(call: ListenerCall | undefined): call is ListenerCall {
