@@ -150,6 +150,12 @@ describe('long absences', { skip }, () => {
     await shows(bob, 'Ask them for a new link');
     await ann.open();
     await bob.unfold('did not answer the request in time');
+    const card = await bob.page.locator('.joins section').elementHandle();
+    await bob.disconnect('relay');
+    await bob.click('Connect'); // each login draws the requests again
+    await bob.go('chats');
+    await bob.page.waitForFunction((drawn) => !drawn.isConnected, card);
+    assert.equal(await bob.page.locator('.joins details[open]').count(), 1);
     await ask();
     await ann.open();
     await bob.page.getByText('Waiting to join').waitFor({ state: 'detached' });

@@ -7,7 +7,7 @@ import { because, plainly, type Problem } from '../problems.js';
 import { cutName, time } from '../text.js';
 import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
 import { offerRelay } from './otherrelay.js';
-import { problemView, showProblem } from './problem.js';
+import { showProblem } from './problem.js';
 
 const place = 'sotto-demo/join';
 
@@ -39,6 +39,7 @@ export class JoinView {
   private shown: string | null = null;
   private pending: PendingJoin[] = [];
   private isApplicant = false; // when those were drawn
+  private readonly refusals = new Map<string, HTMLElement>(); // by group; kept so that opened details stay open
 
   constructor(private readonly app: App) {
     this.element = h('div', { class: 'stack joins' }, this.question, this.list);
@@ -75,8 +76,15 @@ export class JoinView {
     this.pending = pending;
     this.list.replaceChildren(...pending.map((p) => h('section', { class: 'card stack' },
       h('h2', {}, p.error ? `You cannot join ${titleOf(p.link)}` : `Waiting to join ${titleOf(p.link)}`),
-      p.error ? problemView(aboutJoining(p.error)) : waitingNote(this.app, p),
+      p.error ? this.refusalOf(p) : waitingNote(this.app, p),
       button(p.error ? 'Dismiss' : 'Cancel the request', () => p.cancel(), { class: 'quiet' }))));
+  }
+
+  private refusalOf({ link, error }: PendingJoin): HTMLElement {
+    const element = this.refusals.get(link.group) ?? h('div', {});
+    this.refusals.set(link.group, element);
+    showProblem(element, aboutJoining(error));
+    return element;
   }
 
   private ask(text: string): HTMLElement {
