@@ -273,6 +273,36 @@ func TestHandlersAnswerEachOtherBeforeTheFirstReceipt(t *testing.T) {
 	})
 }
 
+// The end of the quota is left to handlers only while the recipient may be connected.
+func TestWholeQuotaIsQueuedForAnAbsentRecipient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const quota = 64
+		r := withQuota(t, relay.DialectLimits{InboxPerSender: quota})
+		r.stop()
+		r.store = slowPutStore{r.store}
+		r.start()
+		alice := r.client(testenv.NumberedIdentity(1), nil)
+		time.Sleep(time.Second) // she learns the quota
+
+		bob := testenv.NumberedIdentity(2)
+		_, err := alice.Send(t.Context(), bob.Public(), Text("first"), Clear())
+		require.NoError(t, err)
+		start := time.Now()
+		sendJobs(t, alice, bob, 1, quota, 0, Clear())
+		assert.Zero(t, time.Since(start), "the last letters have waited for a receipt")
+		require.NoError(t, alice.Flush(t.Context()))
+
+		r.stop()
+		time.Sleep(time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for range quota {
+			_, err := alice.Send(ctx, testenv.NumberedIdentity(3).Public(), Text("offline"), Clear(), NoWait())
+			require.NoError(t, err)
+		}
+	})
+}
+
 func TestUnobservedFailureIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

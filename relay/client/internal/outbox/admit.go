@@ -103,15 +103,17 @@ func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
 
 	// Beyond the limit, letters go one at a time, so that a refused one has none behind it.
 	unread := Load{l.backlog.load.Messages + l.open.Messages, l.backlog.load.Bytes + l.open.Bytes}
-	limit := unreserved(o.quota) // the next receipt may show that the recipient is connected
-	if a.inHandler {
-		limit = o.quota
-	} else if until := l.backlog.readingUntil(); time.Now().Before(until) {
+	limit := o.quota
+	switch until := l.backlog.readingUntil(); {
+	case a.inHandler:
+	case time.Now().Before(until):
 		together, singly := l.backlog.limits(o.quota)
 		if !unread.fits(m, singly) {
 			return &obstacle{changed: l.changed.wait(), turns: laneOnly, until: until}, nil
 		}
 		limit = together
+	case o.isConnected && setback.err == nil && l.backlog.load.Messages == 0:
+		limit = unreserved(o.quota) // the first receipt may show that the recipient is connected
 	}
 	if !unread.fits(m, limit) && l.open.Messages > 0 {
 		return &obstacle{changed: l.changed.wait(), turns: laneOnly}, nil

@@ -48,7 +48,8 @@ export class Admission {
       const { noRoom } = lane;
       if (lane.isStalled) throw noRoom;
       const call = turn.caller;
-      if (noRoom === undefined && (!this.isOnline || lane.backlog.admits(size, lane.open, this.quota, isRunning(call)))) return;
+      const isAdmitted = lane.backlog.admits(size, lane.open, this.quota, isRunning(call), lane.setback !== undefined);
+      if (noRoom === undefined && (!this.isOnline || isAdmitted)) return;
       this.hasBlocked = true;
       turn.giveWay();
       if (noRoom === undefined || !isRunning(call) || !this.isOnline) {

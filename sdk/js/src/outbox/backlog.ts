@@ -78,12 +78,13 @@ export class Backlog {
    * Reports whether a new letter may follow the `open` ones, which have no receipt. Near the quota, letters go one at a time, so
    * that a refused one has none behind it. Only answers may use its end, so two listeners that answer each other never both wait.
    */
-  admits(size: number, open: Load, quota: Load, isAnswer: boolean): boolean {
+  admits(size: number, open: Load, quota: Load, isAnswer: boolean, isRefused: boolean): boolean {
     const load = { messages: this.unread.length + open.messages, bytes: this.bytes + open.bytes };
-    if (isAnswer) return open.messages === 0 || fits(load, size, quota);
     const singly = { messages: quota.messages - 1 - Math.floor(quota.messages / 64), bytes: quota.bytes - quota.bytes / 8 };
-    // The next receipt may show that the recipient is connected.
-    if (Date.now() >= this.readingUntil) return open.messages === 0 || fits(load, size, singly);
+    if (isAnswer || Date.now() >= this.readingUntil) {
+      const mayBeConnected = !isAnswer && !isRefused && this.unread.length === 0; // the first receipt will tell
+      return open.messages === 0 || fits(load, size, mayBeConnected ? singly : quota);
+    }
     if (this.wasHanded && this.hasRead && !fits(load, size, relayWindow)) return false;
     // This is lower because a relay reports a letter as read before it deletes it.
     const together = {
