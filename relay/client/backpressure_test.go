@@ -281,7 +281,8 @@ func TestWholeQuotaIsQueuedForAnAbsentRecipient(t *testing.T) {
 		r.stop()
 		r.store = slowPutStore{r.store}
 		r.start()
-		alice := r.client(testenv.NumberedIdentity(1), nil)
+		dial, losesLetters := r.losing(frame.TypeData)
+		alice := r.client(testenv.NumberedIdentity(1), func(c *Config) { c.Dial = dial })
 		time.Sleep(time.Second) // she learns the quota
 
 		bob := testenv.NumberedIdentity(2)
@@ -292,14 +293,17 @@ func TestWholeQuotaIsQueuedForAnAbsentRecipient(t *testing.T) {
 		assert.Zero(t, time.Since(start), "the last letters have waited for a receipt")
 		require.NoError(t, alice.Flush(t.Context()))
 
+		losesLetters.Store(true)
+		var isQueued atomic.Bool
+		go func() {
+			sendJobs(t, alice, testenv.NumberedIdentity(3), 0, quota, 0, Clear())
+			isQueued.Store(true)
+		}()
+		synctest.Wait()
+		require.False(t, isQueued.Load())
 		r.stop()
-		time.Sleep(time.Minute)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		for range quota {
-			_, err := alice.Send(ctx, testenv.NumberedIdentity(3).Public(), Text("offline"), Clear(), NoWait())
-			require.NoError(t, err)
-		}
+		time.Sleep(time.Second)
+		assert.True(t, isQueued.Load(), "the last letters wait for a receipt although the client is offline")
 	})
 }
 

@@ -7,6 +7,7 @@ import { concat } from '../src/util/bytes.js';
 import { type Client, Identity } from '../src/index.js';
 import { WaitBudget } from '../src/outbox/waitbudget.js';
 import { Flag, Type } from '../src/wire/frame.js';
+import { ReceiptStatus } from '../src/wire/payload.js';
 import { collect, mockTime, pass, settled, withFakeRelay } from './helpers.js';
 import { closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
@@ -102,6 +103,26 @@ for (const flood of [70, 100]) {
     assert.deepEqual(sent, [...numbers(62), 'answer']);
   });
 }
+
+test('the whole quota is sent together once a receipt has shown that the recipient is absent', async (t) => {
+  let sent = 0;
+  const { client, relay: fake } = await withFakeRelay(t, {
+    onFrame: (f, conn) => {
+      if (f.type === Type.data && ++sent === 1) conn.receipt(f.id, ReceiptStatus.stored);
+    },
+  });
+  await client.connect();
+  const conn = await fake.conn();
+  conn.respond(await conn.request('capabilities'), { limits: { inbox_sender_messages: 64 } });
+  await conn.seen();
+  mockTime();
+  const { key } = await Identity.generate();
+  await client.send(key, 'first', clear);
+  for (const job of numbers(70)) client.send(key, job, clear).catch(() => undefined); // it fails when the client closes
+  const lane = client['outbox'].schedule.lane(key);
+  await settled(() => lane.hasWaiters);
+  assert.equal(lane.open.messages, 63);
+});
 
 test('a quota that an earlier client has filled delays letters, and keeps their order', async () => {
   const [a, b] = [await Identity.generate(), await Identity.generate()];

@@ -159,4 +159,7 @@ func (o *Outbox) Disconnect() {
 	defer o.mu.Unlock()
 	o.isConnected = false
 	o.startAllWrites()
+	for _, l := range o.lanes {
+		l.changed.fire() // offline, no letter waits for its lane's first receipt
+	}
 }
