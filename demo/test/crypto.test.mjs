@@ -23,7 +23,8 @@ async function open(c) {
   const bytes = (name) => sotto.fromHex(c[name], c[name].length / 2);
   const f = sotto.decodeFrame(bytes('frame'));
   const key = { suite: 3, id: bytes('key_id'), letterKeyID: bytes('key_id'), seed: bytes('recipient_private') };
-  return sotto.hex(sotto.encodeContent(await sotto.openSealed(bytes('recipient'), f.sender, f.id, f.signature, f.payload, [key])));
+  const content = await sotto.openSealed(bytes('recipient'), f.sender, f.id, f.signature, f.payload, [key]);
+  return sotto.hex(sotto.encodeContent(content));
 }
 
 test('X-Wing in Chromium', { skip: !existsSync(browser) }, async (t) => {

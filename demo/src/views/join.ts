@@ -39,7 +39,7 @@ export class JoinView {
   private shown: string | null = null;
   private pending: PendingJoin[] = [];
   private isApplicant = false; // when those were drawn
-  private readonly refusals = new Map<string, HTMLElement>(); // by group; kept so that opened details stay open
+  private readonly refusalViews = new Map<string, HTMLElement>(); // by group; kept so that opened details stay open
 
   constructor(private readonly app: App) {
     this.element = h('div', { class: 'stack joins' }, this.question, this.list);
@@ -81,8 +81,8 @@ export class JoinView {
   }
 
   private refusalOf({ link, error }: PendingJoin): HTMLElement {
-    const element = this.refusals.get(link.group) ?? h('div', {});
-    this.refusals.set(link.group, element);
+    const element = this.refusalViews.get(link.group) ?? h('div', {});
+    this.refusalViews.set(link.group, element);
     showProblem(element, aboutJoining(error));
     return element;
   }

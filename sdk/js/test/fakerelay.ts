@@ -150,7 +150,8 @@ export class FakeRelay {
       const f = decodeFrame(data);
       if (done) return this.take(f, conn);
       done = true;
-      const features = u32((durable ? 1 : 0) | (this.behave.standby ? standbyFeatures : 0) | (this.behave.receiptTokens ? 64 : 0));
+      const { standby, receiptTokens } = this.behave;
+      const features = u32((durable ? 1 : 0) | (standby ? standbyFeatures : 0) | (receiptTokens ? 64 : 0));
       const last = version === 1
         ? newFrame(Type.handshake, { payload: Uint8Array.of(1) })
         : newFrame(Type.handshake, {

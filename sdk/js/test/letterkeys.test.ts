@@ -76,7 +76,8 @@ test('the letters of letter_keys.json open in any order, with one decapsulation'
     const f = decodeFrame(bytes(c.frame));
     const { data, token } = await openSealed(card.identity, f.sender, f.id, f.signature, f.payload, [key]);
     assert.deepEqual([hex(data), hex(token!)], [c.content, c.token]);
-    assert.deepEqual(await new LetterKeys(await Identity.fromSeed(bytes(c.sender_seed))).tokens.derive(card.identity, f.id), token);
+    const { tokens } = new LetterKeys(await Identity.fromSeed(bytes(c.sender_seed)));
+    assert.deepEqual(await tokens.derive(card.identity, f.id), token);
   }
   assert.equal(decapsulations.mock.callCount(), 1);
 });

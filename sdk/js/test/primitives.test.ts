@@ -105,7 +105,7 @@ test("Node's HMAC and AES-GCM agree with the portable ones, and both reject alte
   }
 });
 
-test("Node signs and verifies on its thread until a turn's time is used up, and then in WebCrypto, with the same results", async (t) => {
+test("Node signs and verifies on its thread until a turn's time is used up, and then alike in WebCrypto", async (t) => {
   const bytes = seededBytes(t);
   const identity = await Identity.fromSeed(bytes(32));
   const msg = bytes(100);

@@ -96,7 +96,8 @@ func (b *backlog) readingUntil() time.Time { return b.readAt.Add(readingTime) }
 // isCrowded reports whether room may run out unexpectedly, and also come back at any moment.
 func (b *backlog) isCrowded() bool { return b.uncounted && time.Now().Before(b.readingUntil()) }
 
-// unreserved returns the quota without its end. That is left to handlers, so that two which answer each other never both wait.
+// unreserved returns the quota less the reserve for handlers' letters. Without a reserve, two handlers that answer each other
+// during a flood would both wait for room.
 func unreserved(quota Load) Load {
 	return Load{Messages: quota.Messages - 1 - quota.Messages/64, Bytes: quota.Bytes - quota.Bytes/8}
 }

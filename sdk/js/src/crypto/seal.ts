@@ -106,7 +106,8 @@ async function firstOpened(attempts: (() => Promise<Unsealed>)[]): Promise<Unsea
   return undefined;
 }
 
-// A payload with a letter key is recipient 32 ‖ 03 ‖ key id 8 ‖ enc 1120 ‖ nonce ‖ AES-256-GCM(padded content ‖ token).
+// A payload with a letter key is:
+// recipient 32 ‖ 03 ‖ key id 8 ‖ enc 1120 ‖ nonce ‖ AES-256-GCM(padded content ‖ token).
 const nameSize = 32 + 1 + 8;
 const headSize = nameSize + 1120;
 export const nonceSize = 12;

@@ -76,7 +76,8 @@ export class Backlog {
 
   /**
    * Reports whether a new letter may follow the `open` ones, which have no receipt. Near the quota, letters go one at a time, so
-   * that a refused one has none behind it. Only answers may use its end, so two listeners that answer each other never both wait.
+   * that a refused one has none behind it. Its end is reserved for answers, or two listeners that answer each other during a
+   * flood would both wait for room.
    */
   admits(size: number, open: Load, quota: Load, isAnswer: boolean, isRefused: boolean): boolean {
     const load = { messages: this.unread.length + open.messages, bytes: this.bytes + open.bytes };
