@@ -47,10 +47,12 @@ const anIdempotencyKey: Rule = {
   test: (value) => typeof value === 'string' && value !== '' && isWellFormed(value) && utf8(value).length <= 1024,
 };
 
-const aRepeatLimit: Rule = {
-  wanted: 'a whole number from 1 to 10,000',
-  test: (value) => typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= 10_000,
-};
+function aCountUpTo(max: number, text = String(max)): Rule {
+  return {
+    wanted: `a whole number from 1 to ${text}`,
+    test: (value) => typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max,
+  };
+}
 
 export const aDelay: Rule = {
   wanted: 'a number of milliseconds from 0 to 7 days',
@@ -64,13 +66,22 @@ export function checkConfiguration(options: ClientOptions): void {
     secondary: aFlag, standby: aFlag, sharedIdentity: aFlag, visible: aFlag, allowLegacy: aFlag, lateReceipts: aFlag,
     fetchesFiles: aFlag, acceptUnsealed: aFlag, discardUnreadable: aFlag, shareToken: aFlag,
     x25519: aFunction, acceptFile: orFalsy(aFunction), acceptGroup: orFalsy(aFunction), retryTimeout: anAmount,
-    sealedOnly: aFlag, durable: aFlag, mayRepeat: aRepeatLimit,
+    sealedOnly: aFlag, durable: aFlag, mayRepeat: aCountUpTo(10_000, '10,000'),
+    pool: aFlag, concurrency: aCountUpTo(256), maxAttempts: aCountUpTo(1_000_000, '1,000,000'),
   });
   checkOptions(options.pending || {}, { messages: anAmount, bytes: anAmount }, 'pending');
   if (options.secondary && options.standby) throw malformed('set either the option secondary or standby, not both');
+  checkPool(options);
   if (options.durable && !options.storage) {
     throw malformed('the option durable requires the option storage, which keeps messages until the relay has them');
   }
+}
+
+function checkPool(options: ClientOptions): void {
+  const excluded = (['secondary', 'acceptFile', 'allowLegacy'] as const).find((name) => options[name]);
+  if (options.pool && excluded) throw malformed(`set either the option pool or ${excluded}, not both`);
+  const dependent = (['concurrency', 'maxAttempts'] as const).find((name) => options[name]);
+  if (!options.pool && dependent) throw malformed(`the option ${dependent} requires the option pool`);
 }
 
 export function checkSend(options: SendOptions): void {

@@ -1,5 +1,5 @@
 import { anySignal, untilAborted } from './util/abort.js';
-import { Acks } from './inbound/acks.js';
+import { Acks, isKept } from './inbound/acks.js';
 import { aDelay, aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
 import { keepAttached } from './session/attach.js';
 import { fromHex, hex } from './util/bytes.js';
@@ -28,6 +28,7 @@ import { IdentityRecords, type RecordOptions } from './identityrecords/applicati
 import { FormerCards } from './e2ee/formercards.js';
 import { RecordTable } from './identityrecords/table.js';
 import { Inbox } from './inbound/inbox.js';
+import { JobRunner } from './inbound/jobrunner.js';
 import { LateReceipts } from './inbound/latereceipts.js';
 import { readKey, readURL } from './util/input.js';
 import { Keyring } from './e2ee/keyring.js';
@@ -63,6 +64,7 @@ import { OfflineWarning, type Warning } from './warnings.js';
 import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
 import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.js';
 import { Work } from './work.js';
+import { Worker } from './inbound/worker.js';
 
 /** For so many ms, a client that has lost its connection takes the primary role back when it has a new one. */
 const reclaimTime = 120_000;
@@ -100,7 +102,9 @@ export class Client extends Emitter<ClientEvents> {
   private readonly visibility: Visibility;
   private readonly watches: Watches;
   private readonly acks: Acks;
-  private readonly receiver: Receiver;
+  /** @internal */
+  readonly receiver: Receiver;
+  private readonly worker: Worker | undefined;
   private readonly role: Role;
   private readonly pacer = new Pacer();
   private readonly work = new Work();
@@ -152,16 +156,19 @@ export class Client extends Emitter<ClientEvents> {
       ? [{ url: options.url, ...(options.relay && { key: options.relay }) }]
       : options.url;
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
-    this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, options.secondary, storage.persistent);
-    this.standby = Boolean(options.standby || options.sharedIdentity);
+    const pool = Boolean(options.pool);
+    const isShared = pool || Boolean(options.sharedIdentity);
+    const secondary = pool ? false : options.secondary; // a worker does not yield to another tab
+    this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, secondary, storage.persistent);
+    this.standby = isShared || Boolean(options.standby);
     this.role.onClaim = () => this.claimPrimary();
     const patience = new Patience(options.retryTimeout ?? undefined, Boolean(options.durable));
     this.requests = new Requests((notice) => this.notice(notice), patience);
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
-    const former = options.sharedIdentity ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
-    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
+    const former = isShared ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
+    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles, !pool);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError, hasStorage: Boolean(options.storage),
       online: () => this.connection.online(),
@@ -280,7 +287,7 @@ export class Client extends Emitter<ClientEvents> {
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
       patience, lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
       relay: this.relay, acceptUnsealed: Boolean(options.acceptUnsealed), sealedOnly: Boolean(options.sealedOnly),
-      discardUnreadable: Boolean(options.discardUnreadable),
+      discardUnreadable: Boolean(options.discardUnreadable), pool,
       isManualContact: (key) => options.x25519?.(key) !== undefined,
       hasSent: (id) => this.outbox.find(hex(id)) !== undefined,
       onLetter: (letter) => this.deliver(letter),
@@ -294,8 +301,9 @@ export class Client extends Emitter<ClientEvents> {
         onError(err);
       },
     });
+    if (pool) this.worker = this.newWorker(notices, onError);
     this.connection = new Connection({
-      identity, storage, credentials, servers: this.known, role: this.role, asksStandby: this.standby,
+      identity, storage, credentials, servers: this.known, role: this.role, asksStandby: this.standby, worker: pool,
       allowLegacy: options.allowLegacy ?? false, shareToken: Boolean(options.shareToken),
       retry: new Retry(options.backoff?.min, options.backoff?.max),
       onFrame: (f, session) => this.receive(f, session),
@@ -307,6 +315,20 @@ export class Client extends Emitter<ClientEvents> {
         this.emit('disconnected', { error, retryIn });
       },
     });
+  }
+
+  private newWorker(notices: Notices, onError: (err: Error) => void): Worker {
+    const { acks, inbox, receiver, relay, work } = this;
+    const { concurrency, mayRepeat, maxAttempts } = this.#options;
+    const runner = new JobRunner({
+      maxAttempts: maxAttempts ?? 10, acks, inbox, notices, receiver, relay, onError, onDead: (err) => this.advise(err),
+    });
+    const worker = new Worker({
+      concurrency: concurrency ?? 1, mayRepeat: mayRepeat ?? 0, acks, runner, unanswered: work.callers, onError,
+      isReady: () => this.connected && relay.hasTime && this.isListening && !inbox.isClosed,
+    });
+    work.handlers.closed.addEventListener('abort', () => worker.update());
+    return worker;
   }
 
   /** The client's public key, which is its address. */
@@ -464,10 +486,11 @@ export class Client extends Emitter<ClientEvents> {
     if (this.logPort.beforeClose.size > 0) await Promise.all([...this.logPort.beforeClose].map((f) => f()));
     if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
     this.inbox.close();
+    this.worker?.update();
     if (sendsUnstored && this.session !== undefined && this.finisher.hasUnstored) {
       await this.finisher.sendUnstored(this.sessionSignal!);
     }
-    if (this.inbox.busy) await this.inbox.finish();
+    if (this.inbox.busy || this.worker?.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
     if (this.channelPort.user !== undefined) await this.channelPort.shutDown(closed);
@@ -479,8 +502,22 @@ export class Client extends Emitter<ClientEvents> {
 
   override on<K extends keyof ClientEvents>(name: K, f: (value: ClientEvents[K]) => unknown): Off {
     const off = super.on(name, f);
-    if (name === 'message') for (const wake of this.listening.splice(0)) wake();
-    return off;
+    if (name !== 'message') return off;
+    this.resumeDelivery();
+    return () => {
+      off();
+      this.worker?.update();
+    };
+  }
+
+  private get isListening(): boolean {
+    return this.listenersOf('message').length > 0 && !this.work.handlers.closed.aborted;
+  }
+
+  /** Must be called when something has come for which messages may be waiting. */
+  private resumeDelivery(): void {
+    for (const wake of this.listening.splice(0)) wake();
+    this.worker?.update();
   }
 
   /**
@@ -523,7 +560,7 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Passes a message to the listeners again after `delay` ms, at most 7 days, with the next `attempt`. Meanwhile it stays at the
    * relay, its sender's later messages wait, and those of others go on. At its deadline it is discarded. Call it from a `message`
-   * listener.
+   * listener. In a pool, it counts as a failed attempt, no other message waits, and any worker may get the next attempt.
    */
   retryAfter(letter: Letter, delay: number): void {
     check('the delay', delay, aDelay);
@@ -532,7 +569,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Leaves a message at the relay, where it does not block others, until the next login. Call it
-   * from a `message` listener.
+   * from a `message` listener. In a pool, the message comes again after a minute, and no attempt is counted.
    */
   skip(letter: Letter): void {
     this.receiver.choose(letter, 'skip');
@@ -541,6 +578,7 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Acknowledges a message only once `work` has resolved, and leaves it at the relay if that rejects. Unlike a listener that
    * awaits the work, it lets up to 31 further messages reach the listeners meanwhile. Call it from a `message` listener.
+   * In a pool, it is the same as awaiting the work.
    */
   acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {
     this.receiver.acknowledgeAfter(letter, work);
@@ -915,6 +953,7 @@ export class Client extends Emitter<ClientEvents> {
     this.session = session;
     this.sessionSignal = signal;
     this.offline.up();
+    this.worker?.connect(session, signal);
     this.groupKeys.connecting(signal);
     signal.addEventListener('abort', () => {
       this.session = undefined;
@@ -954,7 +993,7 @@ export class Client extends Emitter<ClientEvents> {
     if (session.legacy) this.relay.giveUp();
     // The relay may not have noticed that the connection of another tab, or this client's former one, is dead.
     const reclaims = this.role.hasStolenLock || (!this.role.secondary && performance.now() - this.heldRoleAt < reclaimTime);
-    if (this.standby && reclaims && session.secondary) this.requests.tell('claim_primary', {});
+    if (this.standby && !session.worker && reclaims && session.secondary) this.requests.tell('claim_primary', {});
     this.role.hasStolenLock = false;
     this.assumeRole(session, [
       // The answer about the card follows the capabilities, which say whether the relay lists groups.
@@ -992,6 +1031,7 @@ export class Client extends Emitter<ClientEvents> {
       if (signal.aborted) return;
       this.login = undefined;
       this.emit('connected', { ...session.relay, url });
+      this.worker?.update();
     });
     if (loginSteps !== undefined || this.login !== undefined) this.login = ready;
   }
@@ -1009,11 +1049,14 @@ export class Client extends Emitter<ClientEvents> {
       if (isChannelFrame(f)) return await this.channelPort.user?.receive(f);
       if (isLetter(f.type)) {
         this.contacts.heardFrom(hex(f.sender));
+        if (this.worker !== undefined && isKept(f)) return this.worker.receive(f, session);
         return await this.inbox.receive(f, session);
       }
       switch (f.type) {
         case Type.receipt:
           return await this.transmitter.receipt(f, session);
+        case Type.job:
+          return this.worker?.announce(f);
         case Type.error:
           return this.transmitter.error(f);
         case Type.response:
@@ -1038,14 +1081,20 @@ export class Client extends Emitter<ClientEvents> {
     else if (notice.t === 'roster_changed') this.groupKeys.notice(notice);
     else if (notice.t === 'records_changed') this.recordTable.notice();
     else if (notice.t === 'presence') this.watches.apply(notice);
+    else if (notice.t === 'pool_waits') this.reportPoolWaits();
     else this.matches.take(notice);
+  }
+
+  private reportPoolWaits(): void {
+    const message = "the pool gets no jobs while a client outside it receives this identity's messages; stop that client";
+    this.advise(new SottoError('denied', message, true, 'in-use'));
   }
 
   /** Takes the relay's answer to `capabilities`. */
   private adopt(answer: Answer): void {
     this.pacer.adopt(answer);
     this.transmitter.adopt(answer);
-    for (const wake of this.listening.splice(0)) wake();
+    this.resumeDelivery();
     if (this.session !== undefined) this.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
     if (typeof answer.keepalive_ms === 'number') this.session?.expectKeepalive(answer.keepalive_ms);
     const clock = this.relay.wrongClock;
@@ -1087,7 +1136,8 @@ export class Client extends Emitter<ClientEvents> {
     await this.login; // no message precedes the event `connected`
     const { handlers } = this.work;
     const lacksTime = () => letter.deadline !== undefined && !this.relay.hasTime;
-    const mustWait = () => this.listenersOf('message').length === 0 || handlers.closed.aborted || lacksTime();
+    const mustWait = () => !this.isListening || lacksTime();
+    if (this.worker !== undefined && mustWait()) return 'closed'; // another worker can have it
     while (!this.inbox.isClosed && mustWait()) await new Promise<void>((resolve) => this.listening.push(resolve));
     if (this.inbox.isClosed) return 'closed';
     letter.signal.throwIfAborted();

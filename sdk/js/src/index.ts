@@ -35,4 +35,5 @@ export type { ClockSkew } from './session/capabilities.js';
 export type { Unreadable } from './inbound/receiver.js';
 export type { ExtraHeaders, Token } from './session/credentials.js';
 export { ShutdownError } from './shutdown.js';
+export { type DeadLetter, deadLetters, deleteDead, revive } from './deadletters.js';
 export type { Warning } from './warnings.js';

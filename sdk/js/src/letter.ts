@@ -86,7 +86,10 @@ export class Letter {
     time = new Date(),
     /** The sender's deadline, which had not passed when the listeners were called. */
     readonly deadline?: Date,
-    /** Starts at 1, and grows with each `retryAfter` and each failure of a listener. A new Client starts again. */
+    /**
+     * Starts at 1, and grows with each `retryAfter` and each failure of a listener. A new Client starts again, except in a
+     * pool, where the relay counts.
+     */
     readonly attempt = 1,
     signal?: AbortSignal,
   ) {
@@ -98,6 +101,7 @@ export class Letter {
    * With the option `standby` or `sharedIdentity`, it is aborted when the client loses the primary role or its
    * connection, since another client may then get the message. A listener that fails after that leaves the message to the
    * relay, and one that returns has still handled it. A link that goes silent is noticed only by its heartbeat.
+   * With the option `pool`, it is aborted only when the connection ends.
    */
   get signal(): AbortSignal {
     this.#signal ??= new AbortController().signal;

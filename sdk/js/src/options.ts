@@ -56,6 +56,16 @@ export interface ClientOptions {
    * every device. Default: false.
    */
   sharedIdentity?: boolean;
+  /**
+   * Makes the client one of up to 64 workers that share this identity's inbox, and implies `sharedIdentity`. The relay gives
+   * each message to one worker at a time, in no order, and counts its attempts. A worker gets messages only while it has a
+   * `message` listener, and needs no storage. It excludes `secondary`, `acceptFile` and `allowLegacy`. Default: false.
+   */
+  pool?: boolean;
+  /** How many messages a worker of a pool passes to its listeners at a time. From 1 to 256. Default: 1. */
+  concurrency?: number;
+  /** After so many failed attempts, a worker of a pool sets a message aside; see `deadLetters`. Default: 10. */
+  maxAttempts?: number;
   /** Lets others at the relay see that this identity is online, and in which of their rooms. Default: false. */
   visible?: boolean;
   /**
@@ -87,7 +97,8 @@ export interface ClientOptions {
   /**
    * Accepts that up to so many messages, including those being handled, reach the listeners again after a crash or in another
    * tab. The ids of handled messages are then stored in batches, which is much faster. From 1 to 10,000. By default, each
-   * id is stored before its message is acknowledged.
+   * id is stored before its message is acknowledged. A worker of a pool stores no ids, but takes up to so many messages in
+   * advance.
    */
   mayRepeat?: number;
   /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
@@ -165,6 +176,8 @@ export interface ClientEvents {
    * listener. A message is acknowledged once all listeners have returned and their promises have
    * resolved. If one fails, all are called again after a growing pause, while that sender's later messages wait.
    * After ten attempts, which take about two minutes, the message stays at the relay until the next login.
+   *
+   * With the option `pool`, `concurrency` messages are delivered at a time, and one that fails goes back to the relay.
    */
   message: Letter;
   /**
@@ -205,7 +218,8 @@ export interface ClientEvents {
   /**
    * An error that no method call reports. It is ignored if there is no listener, except that the failure of a `message`
    * listener, the first message that is left at the relay because it is not sealed, the first wait because unread messages
-   * fill `pending`, the wait after a refusal, and the warning of the option `durable` then go to `console.warn`.
+   * fill `pending`, the wait after a refusal, the warning of the option `durable`, a job that has used up its attempts, and
+   * a pool's wait for another client then go to `console.warn`.
    */
   error: Error;
   /** The list of servers or the selected server changed. */

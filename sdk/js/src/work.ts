@@ -110,7 +110,7 @@ export class Work {
   readonly handlers = new Gate();
   /** The application's calls that send something. */
   readonly sends = new Gate();
-  /** The channels whose callers may still wait for an answer. */
+  /** The channels whose callers may still wait for an answer, and the jobs of a pool for which the relay does. */
   readonly callers = new Gate();
   readonly queue = new Queue();
   /** Each of these flushes a shared document that has unsaved edits. */

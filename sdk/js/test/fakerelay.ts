@@ -88,8 +88,10 @@ export class FakeConn {
 export interface Behaviour {
   version?: 1 | 2;
   durable?: boolean;
-  /** Grants every login a standby session that has the primary role. */
-  standby?: boolean;
+  /** Grants every login a standby session that has the primary role, or is waiting for it. */
+  standby?: boolean | 'waiting';
+  /** Confirms that it is a worker of a pool. */
+  pool?: boolean;
   /** Lets clients acknowledge with tokens. */
   receiptTokens?: boolean;
   /** Has a say in each frame after the handshake; true: it is done with. */
@@ -150,8 +152,8 @@ export class FakeRelay {
       const f = decodeFrame(data);
       if (done) return this.take(f, conn);
       done = true;
-      const { standby, receiptTokens } = this.behave;
-      const features = u32((durable ? 1 : 0) | (standby ? standbyFeatures : 0) | (receiptTokens ? 64 : 0));
+      const { standby, receiptTokens, pool } = this.behave;
+      const features = u32((durable ? 1 : 0) | (standby ? standbyFeatures : 0) | (receiptTokens ? 64 : 0) | (pool ? 128 : 0));
       const last = version === 1
         ? newFrame(Type.handshake, { payload: Uint8Array.of(1) })
         : newFrame(Type.handshake, {
@@ -162,7 +164,7 @@ export class FakeRelay {
           )),
         });
       conn.raw(encodeFrame(confirm({ ...last, sender: this.identity.public })));
-      if (this.behave.standby) conn.role(true);
+      if (this.behave.standby) conn.role(this.behave.standby === true);
       this.conns.push(conn);
       for (const wake of this.waiting.splice(0)) wake();
     };

@@ -14,6 +14,7 @@ import { decodeNotice, encodeNotice } from '../src/crypto/notice.js';
 import { decodeLogKeys, encodeLogKeys } from '../src/crypto/logkeys.js';
 import { decodeKeyBlock, decodeRoster, decodeRosterPart, encodeEvidence, encodeKeyBlock, signAdmins, signRoster } from '../src/crypto/roster.js';
 import { unpad } from '../src/crypto/seal.js';
+import { decodeDeadPage } from '../src/deadletters.js';
 import { decodePart as decodeMapPart } from '../src/devices/mapformat.js';
 import { SottoError } from '../src/errors.js';
 import { decodeHasLeft } from '../src/groups/leaving.js';
@@ -31,6 +32,7 @@ import { decodeServers } from '../src/wire/nodeinfo.js';
 import {
   decodeError, decodeGoAway, decodePublication, decodeReceipt, decodeSealed, encodePublication,
 } from '../src/wire/payload.js';
+import { decodeJob } from '../src/wire/work.js';
 import { seeded } from './seeded.js';
 
 const id = new Uint8Array(16).fill(7);
@@ -115,6 +117,18 @@ const decoders: Record<string, Decoder> = {
     encode: (b) => {
       const decoded = decodeDeadline(b);
       return decoded && encodeDeadline(decoded.deadline, decoded.content).data;
+    },
+  },
+  job: { seeds: [concat(keyBytes, u32(7), Uint8Array.of(1))], decode: decodeJob },
+  deadPage: {
+    seeds: [new Uint8Array(10)],
+    decode: (b) => {
+      const field = fieldsBy(b, -1, 1.5);
+      const names = { seq: field(0, 1), from: field(1, key), id: field(2, hex(id)) };
+      const row = { ...names, time: field(3, 2e12), reason: field(4, 1), size: field(5, 3), data: field(6, 'YWJj') };
+      for (const { dead } of decodeDeadPage({ total: field(7, 1), jobs: field(8, [field(9, row)]) }).jobs) {
+        assert.ok(dead.from === key && dead.id === hex(id) && dead.cause && dead.seq >= 0 && dead.time.getTime() >= 0);
+      }
     },
   },
   formerCards: { seeds: [utf8('[1,["0a","0b",5]]')], decode: decodeFormerCards },

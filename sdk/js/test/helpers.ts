@@ -45,6 +45,13 @@ export function requestIn(f: Frame): Record<string, string> {
 
 export const turn = () => new Promise((resolve) => setImmediate(resolve));
 
+/** Returns a promise, and the function that resolves it. */
+export function gate(): { opened: Promise<void>; open(): void } {
+  let open!: () => void;
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  return { opened, open };
+}
+
 export function mockTime(): void {
   mock.timers.enable({ apis: ['Date', 'setInterval', 'setTimeout'], now: Date.now() });
 }

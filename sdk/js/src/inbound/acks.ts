@@ -21,6 +21,11 @@ export function isSubstitute(f: Frame): boolean {
   return f.type !== Type.sealed && equal(f.id.subarray(12), sealedMarker);
 }
 
+/** Returns the frame to acknowledge if nothing was read under its id. */
+export function unsigned(f: Frame): Frame {
+  return { ...f, flags: f.flags & ~Flag.receipt };
+}
+
 export class Acks {
   private waiting: Bytes[] = [];
   private session: Session | undefined;
@@ -47,6 +52,11 @@ export class Acks {
     if (session.legacy || !isKept(f)) return;
     this.flush(); // if the ACK of a repeat came after the SKIP, it could delete the skipped message
     session.send(newFrame(Type.skip, { payload: concat(f.sender, f.id) }));
+  }
+
+  /** How many acknowledgements wait. */
+  get unsent(): number {
+    return this.waiting.length;
   }
 
   /** Sends what waits. */

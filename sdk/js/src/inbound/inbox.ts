@@ -1,7 +1,7 @@
 // Letters that came in: each goes to the application once, and is acknowledged when
 // the application has taken it (spec native.md, "Delivery").
 
-import { type Acks, isKept } from './acks.js';
+import { type Acks, isKept, unsigned } from './acks.js';
 import { type Bytes, concat, equal, hex, isZero, sha256, utf8 } from '../util/bytes.js';
 import { ContentType } from '../crypto/content.js';
 import { decodeNotice } from '../crypto/notice.js';
@@ -48,6 +48,8 @@ export interface Delivery {
   stop?: AbortController;
   /** Set this instead of settling the letter, to have it handed over again after so many ms. */
   retryAfter?: number;
+  /** Set with `retryAfter` if no listener has been called. */
+  isUnhandled?: boolean;
   /** Set this before discarding the letter. It is acknowledged when this resolves with true, and otherwise skipped. */
   notice?: Promise<boolean>;
 }
@@ -339,7 +341,7 @@ export class Inbox {
   }
 
   /** Makes `finish` wait for an answer to the relay. */
-  private track(answered: Promise<void>): Promise<void> {
+  track(answered: Promise<void>): Promise<void> {
     const done = answered.finally(() => this.settling.delete(done));
     this.settling.add(done);
     return done;
@@ -382,11 +384,6 @@ export class Inbox {
     this.lanes.close();
     this.ahead.close();
   }
-}
-
-/** Returns the frame to acknowledge if nothing was read under its id. */
-function unsigned(f: Frame): Frame {
-  return { ...f, flags: f.flags & ~Flag.receipt };
 }
 
 /**

@@ -25,8 +25,11 @@ import type { Patience } from '../util/patience.js';
 import type { Session } from '../session/session.js';
 import { type Frame, Type, wantsReply } from '../wire/frame.js';
 import { decodeSealed } from '../wire/payload.js';
+import { Burial } from '../wire/work.js';
 
 const maxReply = 4 << 10;
+
+const upgrade = 'upgrade this client to read it';
 
 /** The most letters that wait for the application's work at a time. */
 const maxUnfinished = 32;
@@ -43,6 +46,9 @@ interface Handling {
   choice: Outcome | { retryAfter: number };
   work: Promise<unknown>[];
 }
+
+/** Makes a job of a pool a dead one. */
+type Bury = (reason: number) => void;
 
 /** An authentic message that this client cannot read. */
 export interface Unreadable {
@@ -66,6 +72,8 @@ export interface ReceiverOptions {
   acceptUnsealed: boolean;
   sealedOnly: boolean;
   discardUnreadable: boolean;
+  /** Whether the client is a worker of a pool. */
+  pool: boolean;
   /** Reports whether the application has configured a contact's X25519 key. */
   isManualContact(key: Key): boolean;
   /** Reports whether this client has sent the message with this id. */
@@ -91,9 +99,9 @@ export class Receiver {
 
   constructor(private readonly options: ReceiverOptions) {}
 
-  /** Opens a frame, and throws for an invalid one. */
-  async open(f: Frame, session: Session): Promise<Opening> {
-    if (session.secondary) return this.openReply(f).catch(() => undefined);
+  /** Opens a frame, and throws for an invalid one. For a job of a pool, it calls `bury` if that is to stay at the relay. */
+  async open(f: Frame, session: Session, bury?: Bury): Promise<Opening> {
+    if (this.options.pool ? !isKept(f) : session.secondary) return this.openReply(f).catch(() => undefined);
     if (this.options.sealedOnly && f.type !== Type.sealed) {
       const message = `a message that claims to be from ${hex(f.sender)} was discarded, because it is not sealed`;
       throw new SottoError('denied', message, false, 'not-sealed');
@@ -104,22 +112,24 @@ export class Receiver {
     } catch (err) {
       if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
       if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
-        return this.unreadable(f, 'was encrypted to another X25519 key', 'read it with the identity file that has that key');
+        const remedy = 'read it with the identity file that has that key';
+        return this.unreadable(f, 'was encrypted to another X25519 key', remedy, bury);
       }
       if (asError(err).code !== 'unknown-key') throw err;
       const { suite, keyID } = decodeSealed(f.payload);
-      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite', 'upgrade this client to read it');
+      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite', upgrade, bury);
       if (isDispensable(f.id)) { // the group's key is in its roster too
         this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
         return 'discard';
       }
       this.countUnreadable(f);
-      const notice = this.lacksKey(f, keyID); // it may wait for an answer of the relay, which comes after this frame
+      const notice = this.lacksKey(f, keyID, bury); // it may wait for an answer of the relay, which comes after this frame
       return this.options.discardUnreadable ? { notice } : undefined;
     }
-    if (!this.admits(f, opened.protection, session)) return this.leaveUnsealed(f);
+    // There is a legacy session only with the option allowLegacy.
+    if (!session.legacy && !this.admits(f, opened.protection)) return this.leaveUnsealed(f, bury);
     if (opened.content.type > ContentType.link) {
-      return this.unreadable(f, 'has an unknown content type', 'upgrade this client to read it');
+      return this.unreadable(f, 'has an unknown content type', upgrade, bury);
     }
     // A copy that was sealed again has replaced the unreadable one.
     if (this.leftUnread.size > 0 && f.type === Type.sealed) this.leftUnread.delete(hex(f.sender) + hex(f.id));
@@ -128,23 +138,37 @@ export class Receiver {
     return opened;
   }
 
-  private admits(f: Frame, protection: Protection, session: Session): boolean {
-    // There is a legacy session only with the option allowLegacy.
-    if (protection === 'sealed' || this.options.acceptUnsealed || session.legacy) return true;
+  /** Opens a frame without any effect, and returns undefined unless it would be passed to the listeners. */
+  async inspect(f: Frame): Promise<Opened | undefined> {
+    if (this.options.sealedOnly && f.type !== Type.sealed) return undefined;
+    const opened = await this.decrypt(f);
+    validators[opened.content.type]?.(opened.content.data);
+    return opened.content.type <= ContentType.file && this.admits(f, opened.protection) ? opened : undefined;
+  }
+
+  private admits(f: Frame, protection: Protection): boolean {
+    if (protection === 'sealed' || this.options.acceptUnsealed) return true;
     return (protection === 'signed' || protection === 'encrypted') && this.options.isManualContact(hex(f.sender));
   }
 
-  private leaveUnsealed(f: Frame): undefined {
-    const fate = isKept(f) ? 'stays at the relay' : 'was dropped';
+  private leaveUnsealed(f: Frame, bury?: Bury): undefined {
+    bury?.(Burial.notSealed);
+    const fate = isKept(f) ? this.stays : 'was dropped';
     const message = `a message that claims to be from ${hex(f.sender)} ${fate}, because it is not sealed; ` +
       'set the option acceptUnsealed to receive such messages, or sealedOnly to delete them';
     this.options.onUnsealed(new SottoError('denied', message, false, 'not-sealed'));
   }
 
+  private get stays(): string {
+    return this.options.pool ? 'stays at the relay as a dead job' : 'stays at the relay';
+  }
+
   /** Asks the sender to seal a letter again, unless another device has shared its key. It reports whether that is queued. */
-  private async lacksKey(f: Frame, keyID: Bytes): Promise<boolean> {
+  private async lacksKey(f: Frame, keyID: Bytes, bury?: Bury): Promise<boolean> {
     const { keyring: { former }, notices } = this.options;
     if (former !== undefined && (await former.find(keyID))) return false;
+    // The notice comes second, or the relay would take the resealed letter for a duplicate of this job.
+    if (!this.options.discardUnreadable) bury?.(Burial.unreadable);
     const isQueued = notices.trySend(hex(f.sender), f.id, 'unreadable', wantsReply(f));
     const remedy = 'read it on the device that used this identity before, or wait for the sender, who is asked to send it again';
     const advice = former === undefined ? '; if several devices use this identity, set the option sharedIdentity on each' : '';
@@ -169,7 +193,8 @@ export class Receiver {
   }
 
   /** Deals with an unreadable message for which its sender gets no notice. */
-  private unreadable(f: Frame, why: string, remedy: string): 'discard' | undefined {
+  private unreadable(f: Frame, why: string, remedy: string, bury?: Bury): 'discard' | undefined {
+    if (!this.options.discardUnreadable) bury?.(Burial.unreadable);
     this.countUnreadable(f);
     this.reportUnreadable(f, why, remedy);
     return this.options.discardUnreadable ? 'discard' : undefined;
@@ -184,7 +209,7 @@ export class Receiver {
     const from = hex(f.sender);
     const fate = this.options.discardUnreadable
       ? 'is deleted because of the option discardUnreadable'
-      : `stays at the relay; ${remedy}; the option discardUnreadable deletes such messages (${this.leftUnread.size} waiting)`;
+      : `${this.stays}; ${remedy}; the option discardUnreadable deletes such messages (${this.leftUnread.size} waiting)`;
     const error = new SottoError('unknown-key', `a message from ${from} ${why}, and ${fate}${advice}`);
     this.options.onUnreadable({ from, id: hex(f.id), error });
   }
@@ -199,6 +224,7 @@ export class Receiver {
     }
     switch (type) {
       case ContentType.filePart:
+        if (this.options.pool) return filesIn.refuse(from, decodePart(data), delivery.frame);
         return filesIn.part(from, decodePart(data), delivery);
       case ContentType.fileControl: {
         const control = decodeControl(data);
@@ -240,6 +266,7 @@ export class Receiver {
       if (result === 'late') return await this.discardLate(delivery, letter);
       if (result === 'closed') {
         delivery.retryAfter = 0; // so that it is not answered, and the next client gets it
+        delivery.isUnhandled = true;
         return;
       }
       if (handling.work.length > 0) {
@@ -275,12 +302,12 @@ export class Receiver {
     }
   }
 
-  /** Turns the failure of a listener into a retry, while there are attempts left. */
+  /** Turns the failure of a listener into a retry, while there are attempts left. In a pool, the relay retries. */
   private async callListeners(letter: Letter, handling: Handling): ReturnType<ReceiverOptions['onLetter']> {
     try {
       return await this.options.onLetter(letter);
     } catch (err) {
-      if (letter.signal.aborted || letter.attempt >= maxAttempts) throw err;
+      if (this.options.pool || letter.signal.aborted || letter.attempt >= maxAttempts) throw err;
       this.options.onListenerFailure(letter, asError(err));
       this.options.onError(asError(err));
       handling.choice = { retryAfter: firstPause * 2 ** (letter.attempt - 1) };

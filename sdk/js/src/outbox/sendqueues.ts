@@ -11,8 +11,8 @@ import type { Turn } from './waitbudget.js';
 const shortQueue = 32;
 
 interface AsyncLocalStorage {
-  run<T>(store: object, f: () => T): T;
-  getStore(): object | undefined;
+  run<T>(store: ListenerCall, f: () => T): T;
+  getStore(): ListenerCall | undefined;
 }
 
 /** The sends to one recipient that are not in the outbox yet. */
@@ -27,9 +27,9 @@ interface Queue {
 export class SendQueues {
   private readonly turns = new Turns();
   private readonly queues = new Map<string, Queue>();
-  private listener: ListenerCall | undefined; // the running call
-  private calling = false; // they have not reached their first await
-  private followed = false; // they run in the context
+  private readonly listeners = new Set<ListenerCall>(); // the running calls, of which a pool's worker can have several
+  private readonly unfollowed = new Set<ListenerCall>(); // those that do not run in the context
+  private calling: ListenerCall | undefined; // the one that has not reached its first await
   // It follows a listener across awaits where the platform can. That slows all promises in older
   // versions of Node, so it is made only once a queue is long or a letter has had to wait.
   private context: AsyncLocalStorage | undefined;
@@ -38,26 +38,29 @@ export class SendQueues {
 
   /** Calls the message listeners through f, for a letter from this sender. */
   async listen(from: string, f: () => Promise<unknown>): Promise<void> {
-    const listener: ListenerCall = (this.listener = { from });
+    const listener: ListenerCall = { from };
+    this.listeners.add(listener);
     if (this.admission.hasBlocked) this.context ??= newContext();
-    this.followed = this.context !== undefined;
-    this.calling = true;
+    if (this.context === undefined) this.unfollowed.add(listener);
+    this.calling = listener;
     const done = this.context === undefined ? f() : this.context.run(listener, f);
-    this.calling = false;
+    this.calling = undefined;
     await done.finally(() => {
       listener.endedAt = Date.now();
-      this.listener = undefined;
+      this.listeners.delete(listener);
+      this.unfollowed.delete(listener);
     });
   }
 
-  private get inListener(): boolean {
-    return this.calling || (this.listener !== undefined && this.context?.getStore() === this.listener);
+  /** The running call that the present code is known to belong to. */
+  private get listener(): ListenerCall | undefined {
+    const followed = this.context?.getStore();
+    return this.calling ?? (followed !== undefined && this.listeners.has(followed) ? followed : undefined);
   }
 
   /** See `Turn.caller`. */
   private callerOf(to: string, isInBatch: boolean): ListenerCall | undefined {
-    const mayBeCaller = !this.followed && !isInBatch && this.listener?.from === to;
-    return this.inListener || mayBeCaller ? this.listener : undefined;
+    return this.listener ?? (isInBatch ? undefined : [...this.unfollowed].find(({ from }) => from === to));
   }
 
   /**
@@ -67,7 +70,7 @@ export class SendQueues {
   async run<T>(to: string, f: (turn: Turn) => Promise<T>, isInBatch = false): Promise<T> {
     const queue = this.queues.get(to) ?? { ordinary: 0, answers: 0 };
     this.queues.set(to, queue);
-    const isAnswer = this.inListener;
+    const isAnswer = this.listener !== undefined;
     const caller = this.callerOf(to, isInBatch);
     const isLong = queue.ordinary > shortQueue || this.admission.isBlocked(to);
     if (isLong) this.context ??= newContext();

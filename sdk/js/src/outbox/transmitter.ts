@@ -246,7 +246,7 @@ function mayBeDuplicate({ frame, kind, status, wasRefused, lane }: Pending): boo
  * of an unsealed letter may be a legacy client, which would never say so.
  */
 function sessionFlags({ frame, kind }: Pending, session: Session): number {
-  const isMarked = session.confirmedSecondary && isLasting(frame);
+  const isMarked = (session.confirmedSecondary || session.worker) && isLasting(frame);
   const asksToStore = kind === 'letter' && (frame.type === Type.sealed || session.relay.durable);
   return (isMarked ? Flag.secondary : 0) | (asksToStore ? Flag.storeFirst : 0);
 }

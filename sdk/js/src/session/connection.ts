@@ -24,6 +24,8 @@ export interface ConnectionOptions {
   role: Role;
   /** Whether the client asks for a standby session, unless `role` makes it secondary. */
   asksStandby: boolean;
+  /** See SessionOptions. */
+  worker?: boolean;
   onFrame(f: Frame, session: Session): Promise<void>;
   onPace(fast: boolean): void;
   onRole(session: Session): void;

@@ -15,7 +15,7 @@ import { type Frame, newFrame, Type } from '../wire/frame.js';
 const roleClient = Uint8Array.of(0);
 
 /** The flags of the answer (spec native.md, "Login options"). */
-export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1, waited: 1 << 4, standby: 1 << 5 } as const;
+export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1, waited: 1 << 4, standby: 1 << 5, worker: 1 << 7 } as const;
 
 /** What the handshake established about the relay. */
 export interface RelayInfo {
@@ -50,6 +50,8 @@ export class Handshake {
   secondary = false;
   /** Whether it has confirmed a standby session, which is a kind of secondary one. */
   standby = false;
+  /** Whether it has confirmed a worker's session, which is a kind of standby one. */
+  worker = false;
   /** Whether it accepts a letter's token in place of the signature of an ACK. */
   receiptTokens = false;
 
@@ -109,6 +111,7 @@ export class Handshake {
     this.secondary = (view(features).getUint32(0) & 2) !== 0;
     this.standby = (view(features).getUint32(0) & 16) !== 0;
     this.receiptTokens = (view(features).getUint32(0) & 64) !== 0;
+    this.worker = (view(features).getUint32(0) & 128) !== 0;
     return {
       key: hex(x.relay),
       version: 2,

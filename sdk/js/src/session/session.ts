@@ -10,6 +10,7 @@ import { pauseIfBusy, resumeIfStarved } from '../util/pause.js';
 import { closeError, watchDial, SessionEnd, sessionEnd } from './sessionend.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, maxPayload, newFrame, Type } from '../wire/frame.js';
+import { Operation, workFrame } from '../wire/work.js';
 
 /** A WebSocket constructor, such as that of a browser, of Node 22 and later, or of the package ws. */
 export type WebSocketClass = new (url: string) => WebSocketLike;
@@ -35,6 +36,8 @@ export interface SessionOptions {
   secondary?: boolean;
   /** Asks for a standby session. */
   standby?: boolean;
+  /** Insists on a worker's session. It needs `standby`. */
+  worker?: boolean;
   /** Shared by the sessions of one client. */
   alarms?: Alarms;
   /** Called for each frame after the handshake but PINGs, one at a time, in order. What it throws ends the session. */
@@ -153,6 +156,11 @@ export class Session {
     return this.options.secondary === true || (this.handshake.secondary && this.hasRole !== true);
   }
 
+  /** Whether it is a worker of a pool, which gets jobs in either role. */
+  get worker(): boolean {
+    return this.options.worker === true;
+  }
+
   /** Whether the relay granted it. A legacy relay makes every session the primary one. */
   get confirmedSecondary(): boolean {
     return this.secondary && this.handshake.secondary;
@@ -188,6 +196,7 @@ export class Session {
 
   /** Ends the session, after what was sent. */
   close(): void {
+    if (this.worker) this.send(workFrame(Operation.leave)); // or else its jobs would count as lost
     this.fail(new SottoError('closed', 'closed'));
   }
 
@@ -293,7 +302,12 @@ export class Session {
     if (handshake.relay === undefined) {
       const answer = await handshake.receive(f);
       if (answer !== undefined) this.write(answer);
-      if (handshake.relay === undefined || handshake.standby) return;
+      if (handshake.relay === undefined) return;
+      if (this.worker && !handshake.worker) {
+        const message = 'the relay has no pools; upgrade the relay, and run it with an inbox';
+        throw new SottoError('unsupported-version', message, false, 'relay-too-old');
+      }
+      if (handshake.standby) return;
     } else {
       this.hasRole = this.roleIn(f);
       if (this.hasRole === undefined) throw malformed('the relay granted a standby session, but did not tell its role');
@@ -341,10 +355,11 @@ export class Session {
   }
 }
 
-function loginOptions({ secondary, standby }: SessionOptions): number {
+function loginOptions({ secondary, standby, worker }: SessionOptions): number {
   let flags = LoginOption.incoming | LoginOption.waited;
   if (secondary || standby) flags |= LoginOption.secondary;
   if (standby) flags |= LoginOption.standby;
+  if (worker) flags |= LoginOption.worker;
   return flags;
 }
 

@@ -14,7 +14,7 @@ import { HeldParts } from './heldparts.js';
 import type { Delivery } from '../inbound/inbox.js';
 import type { SendPart } from './sending.js';
 import { Spool } from '../spool/spool.js';
-import { isStoredFirst, wantsReply } from '../wire/frame.js';
+import { type Frame, isStoredFirst, wantsReply } from '../wire/frame.js';
 
 /** A file that a sender offers. The name and size are as the sender claims. */
 export interface FileOffer {
@@ -143,6 +143,13 @@ export class FileReceiver {
     // A sender that got no further than its offer does not consider the file stored.
     const onlyOffered = p.header !== undefined && !p.last && !transfer.accepted;
     if (needed < ((await this.stored?.room()) ?? 0)) await transfer.held.add(delivery, left && !onlyOffered);
+  }
+
+  /** Refuses a part without keeping any state, since the other parts may go to other workers of a pool. */
+  refuse(from: Key, p: FilePart, frame: Frame): void {
+    const reply = wantsReply(frame);
+    if (p.header !== undefined) this.cancel({ ...this.newTransfer(from, p.transfer), reply }, undefined);
+    if (p.last && isStoredFirst(frame)) this.stored?.dropped(from, p.transfer, reply);
   }
 
   /** Begins a new session, in which the relay delivers all skipped parts again. */

@@ -53,6 +53,8 @@ export const Type = {
   file: 0x37,
   fileReply: 0x38,
   lifetime: 0x39,
+  job: 0x3a,
+  work: 0x3b,
 } as const;
 
 /** Header flags (spec native.md, "Header fields"). */

@@ -1,0 +1,170 @@
+// Opens one job of a pool, hands it over, and gives the relay the outcome (spec pools.md).
+
+import { type Acks, unsigned } from './acks.js';
+import { hex } from '../util/bytes.js';
+import type { Capabilities } from '../session/capabilities.js';
+import { ContentType } from '../crypto/content.js';
+import { asError, SottoError } from '../errors.js';
+import { isDispensable } from '../groups/letters.js';
+import type { Delivery, Inbox, Opening, Outcome } from './inbox.js';
+import type { Opened } from '../letter.js';
+import type { Notices } from '../e2ee/notices.js';
+import type { Receiver } from './receiver.js';
+import { Recent } from '../util/recent.js';
+import type { Session } from '../session/session.js';
+import { within } from '../outbox/waitbudget.js';
+import { type Frame, Type, wantsReply } from '../wire/frame.js';
+import { Burial, type JobInfo, Operation, workFrame } from '../wire/work.js';
+
+const maxBackoff = 3600_000;
+
+/** For so many ms a letter that is not the application's may have a place. It may be waiting for a person, or a full inbox. */
+const controlTime = 5000;
+
+/** So many finished jobs are remembered. A session can end with a window of 256 whose answers are lost. */
+const maxFinished = 4096;
+
+export interface PoolJob extends JobInfo {
+  /** The sender and the id. */
+  name: string;
+  frame: Frame;
+  session: Session;
+  /** Aborted when that session ends. */
+  stop: AbortController;
+}
+
+export interface JobRunnerOptions {
+  maxAttempts: number;
+  acks: Acks;
+  inbox: Pick<Inbox, 'isClosed' | 'track'>;
+  notices: Notices;
+  receiver: Receiver;
+  relay: Capabilities;
+  /** Called when a job has used up its attempts. */
+  onDead(err: SottoError): void;
+  onError(err: SottoError): void;
+}
+
+export class JobRunner {
+  private readonly finished = new Recent<string, 'take' | 'discard'>(maxFinished);
+
+  constructor(private readonly options: JobRunnerOptions) {}
+
+  async run(job: PoolJob): Promise<void> {
+    const { acks, receiver, maxAttempts, onError } = this.options;
+    const { frame, session } = job;
+    let opened: Opening;
+    try {
+      opened = await receiver.open(frame, session, (reason) => answer(job, Operation.bury, reason));
+    } catch (err) {
+      onError(asError(err));
+      // Any other error is that of a storage, so the job itself may be in order.
+      return err instanceof SottoError ? this.remove(job) : this.fail(job);
+    }
+    if (opened === undefined) return; // it is buried, or comes again after a reconnect
+    if (opened === 'discard') return this.remove(job);
+    if ('notice' in opened) return (await opened.notice) ? this.remove(job) : acks.skip(frame, session);
+    if (opened.content.type > ContentType.file) return this.runControl(job, opened);
+    const earlier = job.isDiscarded ? 'discard' : this.finished.peek(keyOf(job));
+    if (earlier === 'take') return acks.add(frame, session, opened.token);
+    if (earlier === 'discard') return this.discard(job, frame.type === Type.sealed ? await receiver.discardAgain(frame) : {});
+    if (job.attempt > maxAttempts) return this.giveUp(job, opened);
+    return this.runLetter(job, opened);
+  }
+
+  private async runLetter(job: PoolJob, opened: Opened): Promise<void> {
+    const { inbox, receiver, onError } = this.options;
+    const delivery = deliveryOf(job);
+    try {
+      await receiver.deliver(delivery, opened);
+    } catch (err) {
+      onError(asError(err));
+    }
+    await inbox.track(this.report(job, opened, delivery));
+  }
+
+  private async report(job: PoolJob, opened: Opened, delivery: JobDelivery): Promise<void> {
+    const { acks, inbox } = this.options;
+    const { outcome } = delivery;
+    if (outcome === 'skip') return acks.skip(job.frame, job.session);
+    if (outcome !== undefined) {
+      this.finished.set(keyOf(job), outcome);
+      return outcome === 'take' ? acks.add(job.frame, job.session, opened.token) : this.discard(job, delivery);
+    }
+    // A client that closes refuses what its listeners send, which is not the job's fault.
+    if (delivery.isUnhandled || inbox.isClosed) return answer(job, Operation.return);
+    return this.fail(job, opened, delivery.retryAfter);
+  }
+
+  /** Handles a notice, or a letter about a file, a group or a link. */
+  private async runControl(job: PoolJob, opened: Opened): Promise<void> {
+    const { inbox, receiver, onError } = this.options;
+    const delivery = deliveryOf(job);
+    const handled = receiver.deliver(delivery, opened).then(() => {
+      delivery.outcome ??= 'take';
+    }, (err: unknown) => onError(asError(err)));
+    await within(controlTime, handled);
+    if (inbox.isClosed) return answer(job, Operation.return);
+    const isHandled = delivery.outcome === 'take' || delivery.outcome === 'discard';
+    if (isHandled || opened.content.type === ContentType.notice || isDispensable(job.frame.id)) return this.remove(job);
+    answer(job, Operation.bury, Burial.unreadable);
+  }
+
+  private async fail(job: PoolJob, opened?: Opened, delay = backoffAfter(job.attempt)): Promise<void> {
+    const { maxAttempts, relay } = this.options;
+    if (job.attempt >= maxAttempts) return this.giveUp(job, opened);
+    const untilLate = opened?.deadline === undefined ? Infinity : relay.timeUntil(new Date(opened.deadline)) + 1;
+    answer(job, Operation.fail, Math.ceil(Math.max(0, Math.min(delay, untilLate))));
+  }
+
+  /** Buries a job that has used up its attempts. Only the sender of a sealed one is told. */
+  private async giveUp(job: PoolJob, opened?: Opened): Promise<void> {
+    const { acks, notices, onDead } = this.options;
+    const { frame, session } = job;
+    if (!session.open) return; // another worker may still do it
+    const from = hex(frame.sender);
+    if (opened?.protection === 'sealed' && !(await notices.sendBeforeAck(from, frame.id, 'discarded', wantsReply(frame)))) {
+      return acks.skip(frame, session);
+    }
+    answer(job, Operation.bury, Burial.attempts);
+    onDead(new SottoError('cancelled', `the job ${hex(frame.id)} from ${from} has used up its attempts; deadLetters lists it`));
+  }
+
+  private async discard(job: PoolJob, { notice }: Pick<Delivery, 'notice'>): Promise<void> {
+    if (notice === undefined || (await notice)) answer(job, Operation.discard);
+    else this.options.acks.skip(job.frame, job.session);
+  }
+
+  /** Deletes a letter without making it a finished job. */
+  private async remove({ frame, session }: PoolJob): Promise<void> {
+    await this.options.acks.add(unsigned(frame), session);
+    this.options.acks.flush(); // at once, since a copy that is sealed again has the same id
+  }
+}
+
+/** A delivery that only notes its outcome. */
+interface JobDelivery extends Delivery {
+  outcome?: Outcome;
+}
+
+function deliveryOf({ name, frame, attempt, stop }: PoolJob): JobDelivery {
+  const settle = async (outcome: Outcome): Promise<void> => {
+    delivery.outcome = outcome;
+  };
+  const delivery: JobDelivery = { key: name, frame, attempt, stop, waited: Boolean(frame.waited), settle };
+  return delivery;
+}
+
+function answer({ frame, session }: PoolJob, operation: number, value = 0): void {
+  session.send(workFrame(operation, value, frame));
+}
+
+/** The signature counts too, because a relay can make up an unsealed letter under the id of a real one. */
+function keyOf({ name, frame }: PoolJob): string {
+  return name + hex(frame.signature);
+}
+
+/** Returns the ms until the attempt after a failed one. */
+function backoffAfter(attempt: number): number {
+  return Math.min(1000 * 4 ** (attempt - 1), maxBackoff);
+}

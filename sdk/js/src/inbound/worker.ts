@@ -1,0 +1,116 @@
+// A worker of a pool asks the relay for jobs, and starts them as its places become free (spec pools.md).
+
+import type { Acks } from './acks.js';
+import { type Bytes, hex } from '../util/bytes.js';
+import { asError, SottoError } from '../errors.js';
+import type { JobRunner, PoolJob } from './jobrunner.js';
+import { Recent } from '../util/recent.js';
+import type { Session } from '../session/session.js';
+import type { Frame } from '../wire/frame.js';
+import { decodeJob, type JobInfo, Operation, workFrame } from '../wire/work.js';
+import type { Gate } from '../work.js';
+
+/** The size of the relay's window. More jobs, or many more bytes, wait only if a relay does not keep to it. */
+const maxJobs = 256;
+const maxWaitingBytes = 32 << 20;
+
+export interface WorkerOptions {
+  concurrency: number;
+  mayRepeat: number;
+  acks: Acks;
+  runner: JobRunner;
+  /** Counts the jobs that have begun, so that `shutdown` waits for their answers. */
+  unanswered: Gate;
+  /** Reports whether a job would reach the listeners at once. Each change must be followed by `update`. */
+  isReady(): boolean;
+  onError(err: SottoError): void;
+}
+
+export class Worker {
+  private session: Session | undefined;
+  private asked = 0; // the number of jobs that this session takes
+  private readonly announced = new Recent<string, JobInfo>(maxJobs);
+  private readonly waiting: PoolJob[] = [];
+  private waitingBytes = 0;
+  private readonly running = new Map<string, PoolJob>(); // by name; some may be from earlier sessions
+
+  constructor(private readonly options: WorkerOptions) {}
+
+  get busy(): boolean {
+    return this.running.size > 0;
+  }
+
+  /** Begins a session, which ends when the signal is aborted. */
+  connect(session: Session, signal: AbortSignal): void {
+    this.session = session;
+    this.asked = 0;
+    signal.addEventListener('abort', () => {
+      this.session = undefined;
+      this.takeWaiting();
+      const reason = new SottoError('disconnected', 'the connection has ended, so another worker may have this job');
+      for (const job of this.running.values()) job.stop.abort(reason);
+    });
+  }
+
+  /** Takes a JOB frame. */
+  announce(f: Frame): void {
+    const { sender, ...info } = decodeJob(f.payload);
+    this.announced.set(nameOf(sender, f.id), info);
+  }
+
+  receive(frame: Frame, session: Session): void {
+    const name = nameOf(frame.sender, frame.id);
+    const info = this.announced.peek(name) ?? { attempt: 1, isDiscarded: false };
+    this.announced.delete(name);
+    const isFull = this.waiting.length >= maxJobs || this.waitingBytes >= maxWaitingBytes;
+    if (session !== this.session || isFull) return session.send(workFrame(Operation.return, 0, frame));
+    this.waiting.push({ ...info, name, frame, session, stop: new AbortController() });
+    this.waitingBytes += frame.payload.length;
+    this.update();
+  }
+
+  /** Tells the relay how many jobs are wanted, and starts or returns the waiting ones. */
+  update(): void {
+    const { session } = this;
+    if (session === undefined) return;
+    const { concurrency, mayRepeat, acks } = this.options;
+    // The relay does not know of the places that the jobs of earlier sessions still have.
+    const stale = [...this.running.values()].filter((job) => job.session !== session).length;
+    const window = Math.min(Math.max(concurrency, mayRepeat), maxJobs);
+    const wanted = this.options.isReady() && stale < concurrency ? window - stale : 0;
+    if (wanted !== this.asked) session.send(workFrame(Operation.take, wanted));
+    this.asked = wanted;
+    // An ACK waits for others only while the window has enough jobs to keep the listeners busy.
+    if (2 * acks.unsent > wanted - concurrency) acks.flush();
+    if (wanted > 0) return this.startWaiting();
+    for (const job of this.takeWaiting()) session.send(workFrame(Operation.return, 0, job.frame));
+  }
+
+  private startWaiting(): void {
+    while (this.running.size < this.options.concurrency) {
+      // A job that has come again waits for the outcome of its earlier run.
+      const next = this.waiting.findIndex(({ name }) => !this.running.has(name));
+      if (next < 0) return;
+      const job = this.waiting.splice(next, 1)[0]!;
+      this.waitingBytes -= job.frame.payload.length;
+      void this.run(job);
+    }
+  }
+
+  private async run(job: PoolJob): Promise<void> {
+    const { runner, unanswered, onError } = this.options;
+    this.running.set(job.name, job);
+    await unanswered.run(() => runner.run(job)).catch((err: unknown) => onError(asError(err)));
+    this.running.delete(job.name);
+    this.update();
+  }
+
+  private takeWaiting(): PoolJob[] {
+    this.waitingBytes = 0;
+    return this.waiting.splice(0);
+  }
+}
+
+function nameOf(sender: Bytes, id: Bytes): string {
+  return hex(sender) + hex(id);
+}
