@@ -86,6 +86,9 @@ const (
 	TypeFileReply Type = 0x38
 
 	TypeLifetime Type = 0x39
+
+	TypeJob  Type = 0x3A
+	TypeWork Type = 0x3B
 )
 
 // FeatureDeadlines is listed in the capabilities of a relay that knows TypeLifetime.
@@ -130,6 +133,7 @@ const (
 	FlagLoginWaited      = 1 << 4
 	FlagLoginStandby     = 1 << 5
 	FlagLoginYielding    = 1 << 6
+	FlagLoginWorker      = 1 << 7
 )
 
 // MaxReply is the size of the largest direct message that a secondary session receives, header

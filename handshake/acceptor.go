@@ -19,6 +19,8 @@ type AcceptorConfig struct {
 	AllowSecondary bool
 	// AllowStandby grants a standby session, which is a kind of secondary one, to v2 clients that ask for one.
 	AllowStandby bool
+	// AllowWorkers makes a standby session a worker of a pool, if its client asks for that.
+	AllowWorkers bool
 	// RequestToken asks v2 clients that offer an access token for it. See [Acceptor.Token].
 	RequestToken bool
 	// RequireV2 refuses v1 clients.
@@ -152,6 +154,9 @@ func (a *Acceptor) admitClient(x *exchange, flags uint8) *frame.Brep {
 	if a.cfg.AllowStandby && flags&frame.FlagLoginStandby != 0 {
 		a.peer.Secondary = true
 		features |= FeatureSecondary | FeatureStandby
+		if a.cfg.AllowWorkers && flags&frame.FlagLoginWorker != 0 {
+			features |= FeatureWorker
+		}
 	}
 	return x.confirm(a.cfg.Identity, features)
 }

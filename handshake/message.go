@@ -68,6 +68,10 @@ const FeatureMeshTimes uint32 = 1 << 5
 // a signature (spec native.md, "Letter keys").
 const FeatureReceiptTokens uint32 = 1 << 6
 
+// FeatureWorker is a feature bit of the confirmation: the client asked for a standby session that is a worker of a pool,
+// and got one.
+const FeatureWorker uint32 = 1 << 7
+
 // A challenge is the 32 random bytes that start an exchange. It is public once
 // it has been sent.
 type challenge [challengeSize]byte

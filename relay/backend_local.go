@@ -24,7 +24,7 @@ func (n localNode) start() {
 	if s.Inbox != nil {
 		if found, _, err := s.Inbox.Totals(s.ctx); err == nil {
 			inLogs, _, _ := s.logTotals(s.ctx)
-			s.ledger.Move(ledger.Found, ledger.Stored, found-inLogs)
+			s.ledger.Move(ledger.Found, ledger.Stored, found-inLogs-s.countFinished(s.ctx))
 		}
 	}
 	s.loadTables()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/host"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -32,6 +33,8 @@ func (c hostConn) HasRoom() bool { return c.queue.HasPageRoom(c.server.limits.Fl
 func (c hostConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx, math.MaxInt) }
 
 func (c hostConn) ClaimRole() error { return c.server.backend.claims.claimRole(c.port()) }
+
+func (c hostConn) Worker() *pool.Worker { return c.recipient.Worker() }
 
 func (c hostConn) MaySendTo(to Address) bool { return c.identity.maySendTo(to) }
 

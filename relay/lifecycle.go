@@ -114,5 +114,8 @@ func (p *Port) closeSession() {
 func (p *Port) awaitAcks(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, sendq.CloseTimeout)
 	defer cancel()
+	if w := p.recipient.Worker(); w != nil {
+		w.Leave()
+	}
 	p.queue.WaitAcknowledged(ctx)
 }

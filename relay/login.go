@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
@@ -93,6 +94,7 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		Standby:   standbyRank,
 		LocalOnly: p.isLocalOnly(),
 	}
+	claim.Peer, _ = p.session.(pool.Peer)
 	if claim.Latest {
 		claim.Rank = p.server.conns.sequence.Add(1)
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -22,6 +23,10 @@ const (
 	RealmNative  Realm = 5 // groups, topics and games of sessions whose addresses are of RealmBrep
 	RealmLog     Realm = 6 // the logs and rosters of groups; names are the 32-byte ids of docs/spec/logs.md
 	RealmFile    Realm = 7 // stored files, only in calls of the Policy; names are the 16-byte ids of docs/spec/files.md
+
+	// The inboxes of these realms belong to the pool of the key that is their name; see docs/spec/pools.md.
+	RealmDead     Realm = pool.RealmDead     // 8: its dead jobs
+	RealmFinished Realm = pool.RealmFinished // 9: what it remembers of finished jobs
 )
 
 // A Message is a message in a dialect's wire format, with its routing metadata. Its fields are

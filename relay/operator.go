@@ -23,7 +23,7 @@ func (s *Server) Erase(ctx context.Context, to Address, seqs ...uint64) (int, er
 	n, err := s.Inbox.Delete(context.WithoutCancel(ctx), canonical(to), seqs...) // or it could go uncounted
 	if to.Realm == RealmLog {
 		s.announceLog(to)
-	} else {
+	} else if s.router.HoldsMessages(to.Realm) {
 		s.ledger.Move(ledger.Stored, ledger.DroppedErased, n)
 		s.router.Removed(canonical(to), seqs...)
 	}

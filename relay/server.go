@@ -201,6 +201,7 @@ func (s *Server) build() {
 		Ledger: &s.ledger, Budget: s.transit, Tasks: s.tasks, Log: s.log, Broadcast: broadcast, LogRealm: RealmLog,
 		Unattended: func(a Address, sender delivery.Sender) { s.waker.Stored(a, fairshare.SourceOf(sender)) },
 		Storing:    s.pushWhenStored, StoreFailed: s.host.StoreFailed,
+		Member: s.poolMember(), WindowMessages: s.limits.WindowMessages, WindowBytes: s.limits.WindowBytes,
 		FlushBytes: s.limits.FlushBytes, AckTimeout: s.limits.AckTimeout,
 		TakeoverBurst: s.limits.TakeoverBurst, TakeoverInterval: s.limits.TakeoverInterval,
 	})
@@ -209,6 +210,7 @@ func (s *Server) build() {
 	s.host.Reload = s.reloader.everywhere
 	s.host.Log = s.log
 	s.host.HasReceiver = s.router.HasReceiver
+	s.host.Pools = s.router.Pools()
 	s.host.Shared = s.sharedValue
 	s.serverHandle = host.NewServerHandle(&s.host)
 	s.buildLogs()
@@ -262,6 +264,7 @@ func (s *Server) begin() error {
 			s.watchFilling()
 			s.tasks.Repeat(time.Minute, s.wakeLogReaders)
 			s.repeatSweep(time.Minute, s.sweepLogSpace)
+			s.repeatSweep(poolSweepInterval, s.host.Pools.Sweep)
 		}
 		if p := s.host.Push; p != nil {
 			s.repeatSweep(s.limits.PurgeInterval, p.Sweep)
@@ -324,6 +327,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.host.Files.Stop()
 	}
 	s.tasks.Wait()
+	s.host.Pools.Stop()
 	s.waker.Stop(ctx)
 	if s.host.Push != nil {
 		s.host.Push.Stop(ctx)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -14,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -55,6 +57,10 @@ type ClientOptions struct {
 	// "Standby sessions"). If the relay grants it, Client.Relay has handshake.FeatureStandby. Set Secondary
 	// too. With Yielding, the session leaves the role to standby sessions without that option.
 	Standby, Yielding bool
+
+	// Worker asks for a standby session that is a worker of a pool (spec pools.md). If the relay grants it,
+	// Client.Relay has handshake.FeatureWorker.
+	Worker bool
 
 	// SmallFrames asks the relay to keep messages with more than 4 MiB of payload in the inbox. A
 	// message over the connection's read limit cannot be acknowledged, and would hold up others.
@@ -205,6 +211,9 @@ func (o *ClientOptions) loginFlags() (flags uint8) {
 	if o.Standby && o.Yielding {
 		flags |= frame.FlagLoginYielding
 	}
+	if o.Standby && o.Worker {
+		flags |= frame.FlagLoginWorker
+	}
 	return flags
 }
 
@@ -310,8 +319,13 @@ func (c *Client) AckWithToken(m *frame.Brep, token crypto.ReceiptToken) { c.ack(
 // place in the window. Use it with ManualAck.
 func (c *Client) Skip(m *frame.Brep) {
 	if !c.legacy() && isKept(m) {
-		c.out.skip(m)
+		c.out.answer(frame.TypeSkip, [16]byte{}, slices.Concat(m.Sender[:], m.ID[:]))
 	}
+}
+
+// Work sends a worker's frame about the job with an id. Like Ack, it never blocks or fails.
+func (c *Client) Work(id [16]byte, work poolwire.Work) {
+	c.out.answer(frame.TypeWork, id, work.Append(nil))
 }
 
 // ack is AckWithToken. If now is false the acknowledgement may wait for others.

@@ -42,7 +42,7 @@ type sendQueue struct {
 	mu      sync.Mutex
 	batch   sendBatch     // what waits
 	acks    []byte        // likewise, of frame.AckSize each
-	hasAcks bool          // batch contains ACK frames
+	hasAcks bool          // batch contains ACK or WORK frames
 	bytes   int           // in batch, and being written
 	total   int64         // bytes of all frames so far
 	writing bool          // somebody writes, and takes the next batch too
@@ -210,14 +210,15 @@ func (q *sendQueue) ack(a *frame.Ack, now bool) {
 	}
 }
 
-// skip adds a SKIP frame for m. Like an acknowledgement, it does not wait for room.
-func (q *sendQueue) skip(m *frame.Brep) {
-	f := frame.Brep{Type: frame.TypeSkip, Sender: q.key, Payload: slices.Concat(m.Sender[:], m.ID[:])}
+// answer adds a SKIP or WORK frame. Like an acknowledgement, it does not wait for room.
+func (q *sendQueue) answer(t frame.Type, id [16]byte, payload []byte) {
+	f := frame.Brep{Type: t, ID: id, Sender: q.key, Payload: payload}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.ended() == nil && len(q.batch.ends) < 2*sendQueueBytes/frame.BrepHeaderSize {
 		q.addAcks() // if the ACK of a repeat came after the SKIP, it could delete the skipped message
 		q.batch.add(&f)
+		q.hasAcks = q.hasAcks || t == frame.TypeWork
 		q.added(f.Size())
 	}
 }

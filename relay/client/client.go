@@ -189,7 +189,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.letterOpener = extension.NewOpener(func(f *frame.Brep) *Letter { return openPushed(cfg, keys, f) })
 	driver := c.groups.driver
 	in := inbound.New(inbound.Config{
-		Seen: c.seen, Handlers: &c.work.Handlers, Now: cfg.Now, Logger: cfg.Logger,
+		Seen: c.seen, Handlers: &c.work.Handlers, Now: cfg.Now, Logger: cfg.Logger, IsWorker: cfg.Pool,
 		ExpectsOthers: func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() },
 	})
 	c.saved = newSavedFiles(cfg.Logger)
@@ -198,9 +198,13 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
 		links: c.links, work: make(chan struct{}, 1),
 	}
-	c.consumer = &consumer{in: in, count: c.count, notices: notices}
+	c.consumer = &consumer{in: in, count: c.count, notices: notices, logger: cfg.Logger, maxAttempts: defaultMaxAttempts}
+	if cfg.Pool {
+		c.consumer.worker = &poolWorker{in: in}
+	}
 	c.receiver = &receiver{
 		cfg: cfg, keys: keys, contacts: sealer.Contacts, in: in, count: c.count, groups: c.groups, files: c.files, notices: notices,
+		worker: c.consumer.worker,
 	}
 	if cfg.Store != nil {
 		if err := c.files.Restore(ctx, s); err != nil {

@@ -27,6 +27,7 @@ const closePatience = 5 * time.Second
 //
 // Close returns after the Client's goroutines have exited. If the Client has already ended, it returns nil.
 func (c *Client) Close() error {
+	c.consumer.worker.stop()
 	failedBefore := c.work.Queue.Failures().Count
 	if c.requests.Online() {
 		c.awaitUnstored()

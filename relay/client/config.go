@@ -142,6 +142,12 @@ type Config struct {
 	// in its Store. Set it on every device.
 	SharedIdentity bool
 
+	// Pool makes the Client one of up to 64 workers that share the Identity's letters, as jobs without an order. The relay gives
+	// each job to one running call of [Client.Handle], counts its attempts, and keeps the jobs that were given up; see
+	// [MaxAttempts]. Senders need no setting, and a worker needs no Store. Pool implies SharedIdentity, and excludes Secondary,
+	// GroupsOnly and Files. While there are workers, an ordinary Client of the Identity cannot log in. docs/services.md is the guide.
+	Pool bool
+
 	// GroupsOnly makes a Client that is not secondary handle only the letters about groups, such as keys and
 	// requests to join. It leaves all others at the relay, for the next login. See also [Client.SyncGroups].
 	// With Standby, it leaves the primary role to any Client that reads letters.
@@ -356,6 +362,11 @@ func (c *Config) check() error {
 		return errors.New("client: Config.Relay pins only the relay of Config.Dial; set Key in each of Config.Relays")
 	case c.Secondary && c.Standby:
 		return errors.New("client: set either Config.Secondary or Config.Standby, not both")
+	case c.Pool && (c.Secondary || c.GroupsOnly):
+		return errors.New("client: a worker handles letters, so Config.Pool excludes Config.Secondary and Config.GroupsOnly")
+	case c.Pool && c.Files != nil:
+		return errors.New("client: Config.Pool excludes Config.Files, since a file's parts would go to different workers; " +
+			"have senders upload it with package files, and send its reference")
 	case c.Durable && c.Store == nil:
 		return errors.New("client: Config.Durable requires Config.Store, which keeps letters until the relay has them; " +
 			"use state.Open")
@@ -396,6 +407,7 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+	c.SharedIdentity = c.SharedIdentity || c.Pool
 	c.Standby = c.Standby || c.SharedIdentity && !c.Secondary
 	orDefault(&c.BackoffMin, 500*time.Millisecond)
 	orDefault(&c.BackoffMax, 30*time.Second)

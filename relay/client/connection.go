@@ -115,7 +115,7 @@ func (r *reconnector) serve(ctx context.Context, conn *brepclient.Client, s sess
 		s.receiver.in.Surrender() // another session may get these letters now
 	}
 	r.heldRole = time.Time{}
-	if last, _ := r.role.get(); last == rolePrimary && r.cfg.Standby && r.cfg.readsLetters() {
+	if last, _ := r.role.get(); last == rolePrimary && r.cfg.Standby && r.cfg.readsLetters() && !r.cfg.Pool {
 		r.heldRole = time.Now()
 	}
 	r.role.set(roleUnknown)

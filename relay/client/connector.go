@@ -116,7 +116,7 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
 		PingInterval: c.cfg.PingInterval, ManualAck: true,
 		Secondary: c.cfg.Secondary || c.cfg.Standby, Standby: c.cfg.Standby, Yielding: !c.cfg.readsLetters(),
-		SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
+		Worker: c.cfg.Pool, SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
 	})
 	if err != nil {
 		return nil, c.explainOtherKey(to, err)
@@ -134,6 +134,10 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 	}
 	c.storeKey(to, session.Relay())
 	features := session.Relay().Features
+	if c.cfg.Pool && features&handshake.FeatureWorker == 0 {
+		_ = session.Close()
+		return nil, errNoPools
+	}
 	c.role = roleOf(features&handshake.FeatureSecondary == 0)
 	if features&handshake.FeatureStandby != 0 {
 		c.role, err = receiveRole(ctx, session)

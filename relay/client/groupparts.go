@@ -8,6 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
@@ -101,10 +103,23 @@ func (p *groupParts) handle(a *inbound.Arrival, failures int) {
 		Acknowledge: a.Acknowledge, Skip: a.Skip, Discard: a.Discard,
 		Retry: func() { p.retry(a, failures) },
 	}
+	if a.IsJob() {
+		in.Skip = func() { p.leave(a) }
+		in.Retry = func() {}
+	}
 	if l.Type == invite.ContentType {
 		p.links.Receive(in)
 	} else {
 		p.driver.Receiver().Receive(in)
+	}
+}
+
+// leave answers a job about a group that another client would skip.
+func (p *groupParts) leave(a *inbound.Arrival) {
+	if roster.IsDispensable(a.Frame.ID) {
+		a.Discard()
+	} else {
+		a.Leave(poolwire.Unreadable)
 	}
 }
 

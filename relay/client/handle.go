@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,7 @@ import (
 // The final pair has a nil letter and either ctx.Err() or the error of [Client.Err].
 func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 	return func(yield func(*Letter, error) bool) {
+		defer c.consumer.worker.want(1)()
 		for more := true; more; {
 			err := c.consumer.next(ctx, nil, func(l *Letter, _ context.Context) error {
 				more = yield(l, nil)
@@ -49,6 +51,10 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 // connection, since another Client may then get the letter. An error of f then leaves the letter to the relay, and Handle goes on.
 // If f returns nil, the letter still counts as consumed. A link that goes silent is noticed only by its heartbeat.
 //
+// With Config.Pool, an error or a panic of f is a failed attempt, and does not end Handle. The job goes to any worker again after
+// 1 s, 4 s, 16 s and so on up to an hour, until it has had [MaxAttempts]. Only the end of the connection or of ctx cancels the
+// context of f, and an error after that does not count.
+//
 // Since Handle often runs on a goroutine of its own, it also logs its error, unless ctx is done or the Client was closed.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
 	err := c.handle(ctx, f, options)
@@ -67,6 +73,15 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 		return fmt.Errorf("client: invalid MayRepeat(%d): it must be at least 1, for the letter that is being handled", o.repeats)
 	}
 	consumer := *c.consumer
+	switch {
+	case o.attempts == nil:
+	case !c.cfg.Pool:
+		return errors.New("client: MaxAttempts requires Config.Pool; otherwise check Letter.Attempt, and return ErrDiscarded")
+	case *o.attempts < 1:
+		return fmt.Errorf("client: invalid MaxAttempts(%d): it must be at least 1", *o.attempts)
+	default:
+		consumer.maxAttempts = *o.attempts
+	}
 	consumer.unwritten = o.repeats - max(o.workers, 1)
 	if consumer.unwritten > 0 {
 		defer c.seen.Flush()
@@ -75,6 +90,10 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel() // which releases the contexts of tenures
+	}
+	if c.cfg.Pool {
+		f = recovering(f)
+		context.AfterFunc(ctx, consumer.worker.want(max(o.workers, o.repeats)))
 	}
 	tenures := &tenureContexts{parent: ctx}
 	handle := func(l *Letter, tenure context.Context) error {
@@ -85,7 +104,9 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 			return f(withHandlers(ctx, &running), l)
 		}
 		err := f(withHandlers(tenures.get(tenure), &running), l)
-		if endsHandle(err) && tenure.Err() != nil {
+		_, isRetry := errors.AsType[retryError](err)
+		isInterrupted := tenure.Err() != nil || c.cfg.Pool && ctx.Err() != nil
+		if isInterrupted && (endsHandle(err) || c.cfg.Pool && isRetry) {
 			return errTakenBack
 		}
 		return err
@@ -99,22 +120,29 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 // A HandleOption changes how letters are handled.
 type HandleOption func(*handleOptions)
 
-type handleOptions struct{ workers, repeats int }
+type handleOptions struct {
+	workers, repeats int
+	attempts         *int
+}
 
 // Concurrently makes Handle call its function for up to n letters at once. Letters from the
 // same sender are still handled one at a time, in order. After an error, Handle starts no more
 // calls, and returns the error when the running ones have finished. A panic in the function
-// terminates the program.
+// terminates the program. With Config.Pool, any n jobs run at once, up to 256 or 8 MiB of them.
 func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.workers = n } }
 
 // MayRepeat accepts that up to n letters are handled again after a crash, including those whose handlers were running.
 // In return, their IDs share a write to the Store, within 100 ms. No letter is acknowledged before it has been handled.
 // By default, and if n is no more than the argument of [Concurrently], only the running ones can repeat.
+//
+// With Config.Pool, the worker holds up to n jobs, which saves a round trip for each. Other workers cannot take those, so use
+// it only for short jobs.
 func MayRepeat(n int) HandleOption { return func(o *handleOptions) { o.repeats = n } }
 
 // RetryAfter returns an error with which the function passed to [Client.Handle] asks to get the same letter again after
 // a delay, with a higher Letter.Attempt. Later letters of that sender wait behind it, and those of others go on. All stay
 // unacknowledged at the relay, so after a restart they come at once. The wait ends early at the letter's deadline.
+// With Config.Pool, the relay keeps the delay, no other job waits, and the attempt counts towards [MaxAttempts].
 //
 // If the delay is negative or exceeds 7 days, RetryAfter returns an ordinary error, which ends Handle.
 func RetryAfter(delay time.Duration) error {
@@ -144,13 +172,19 @@ type consumer struct {
 	in      *inbound.Queue
 	count   *counters
 	notices *noticeWorker
+	worker  *poolWorker // nil without Config.Pool
+	logger  *slog.Logger
 
-	unwritten int // how many consumed letters may be missing from the Store
+	unwritten   int // how many consumed letters may be missing from the Store
+	maxAttempts int // of a job
 }
 
 // runPool calls f from several goroutines until one of them fails.
 func (c *consumer) runPool(ctx context.Context, workers int, f letterFunc) error {
-	pool := new(inbound.Pool)
+	var pool *inbound.Pool
+	if c.worker == nil { // jobs have no order
+		pool = new(inbound.Pool)
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	errs := make(chan error, 2*workers)
@@ -159,7 +193,7 @@ func (c *consumer) runPool(ctx context.Context, workers int, f letterFunc) error
 		running.Go(func() {
 			errs <- c.loop(ctx, pool, func(l *Letter, tenure context.Context) error {
 				err := f(l, tenure)
-				if endsHandle(err) {
+				if endsHandle(err) && c.worker == nil {
 					errs <- err
 					stop() // before the letter is requeued
 				}
@@ -191,6 +225,7 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 	defer func() {
 		finish(a)
 		c.in.Release(pool, a)
+		c.worker.returnUnwanted()
 	}()
 	if a.Late {
 		c.count.drop(a.Frame.Sender, ErrDeadline)
@@ -198,6 +233,10 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 			c.in.Discard(a, inbound.WindowLetters) // after a crash it would be late again
 			c.notices.discard(a, notice{id: a.Frame.ID, late: true})
 		}
+		return nil
+	}
+	if c.worker != nil && a.Attempt > c.maxAttempts {
+		finish = func(a *inbound.Arrival) { c.fail(a, errWorkerLost) }
 		return nil
 	}
 	letter := *letterOf(a) // which the application may keep and modify
@@ -208,6 +247,8 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 	case err == nil:
 		finish = func(a *inbound.Arrival) { c.in.Consume(a, c.unwritten) }
 	case err == errTakenBack: // PutBack leaves it to the relay, unless that has delivered it again
+	case c.worker != nil && (isRetry || endsHandle(err)):
+		finish = func(a *inbound.Arrival) { c.fail(a, err) }
 	case isRetry:
 		finish = func(a *inbound.Arrival) { c.in.Postpone(a, time.Duration(delay)) }
 	case errors.Is(err, ErrLater):

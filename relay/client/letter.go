@@ -36,7 +36,14 @@ type Letter struct {
 
 	// Attempt counts from 1 how often this Client has handed the letter over; see [RetryAfter]. The count is in memory, and
 	// outlasts connections. It begins again after [ErrLater]. Attempts may share the bytes of Data.
+	// In a pool, the relay counts the attempts of all workers.
 	Attempt int
+
+	// Cause says why a letter of [Client.DeadLetters] is dead: [ErrAttempts], [ErrUnreadable], [ErrNotSealed] or
+	// transport.ErrTooLarge. It is nil for other letters.
+	Cause error
+
+	deadSeq uint64 // its number among the dead jobs, or zero
 }
 
 // letterTime returns the Time of a letter that has waited since a time in ms, or zero if it has not.

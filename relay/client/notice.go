@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
@@ -25,6 +26,7 @@ type notice struct {
 	card *crypto.Card // the recipient's current one; nil if the message was discarded
 	late bool         // it was discarded because of its deadline
 
+	buries   bool // the message is a job that is dead, and must not be deleted
 	refusals int  // how often the relay has refused it
 	again    bool // it answers a repeat, so it must not pass for a duplicate of the first notice, which may have been read
 }
@@ -127,7 +129,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	isDispensable := roster.IsDispensable(a.Frame.ID)
 	discards := w.cfg.DiscardUnreadable || isDispensable
 	if !discards {
-		a.Skip()
+		a.Leave(poolwire.Unreadable)
 	}
 	w.post(func(ctx context.Context) {
 		if !w.published {
@@ -154,6 +156,10 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		case errors.Is(err, ErrTemporary):
 			a.Skip()
 			w.discardLater(a, n)
+		case n.buries:
+			a.Answer(poolwire.Bury, uint32(poolwire.Exhausted))
+		case a.IsJob():
+			a.Answer(poolwire.Discard, 0)
 		default: // also if the sender has no room: one that never reads its mail would fill this inbox with skipped letters
 			a.Discard()
 		}
@@ -184,7 +190,7 @@ var noticeBackoff = retry.Backoff{Min: 10 * time.Second, Max: 10 * time.Minute, 
 // discardLater repeats discard after a while, unless the connection ends, since the next one brings the letter again.
 func (w *noticeWorker) discardLater(a *inbound.Arrival, n notice) {
 	link := w.links.Current()
-	if link == nil {
+	if link == nil || a.IsJob() { // a skipped job comes again by itself
 		return
 	}
 	delay := noticeBackoff.Delay(n.refusals)

@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
@@ -26,22 +27,45 @@ type receiver struct {
 	groups  *groupParts
 	files   *transfer.Manager
 	notices *noticeWorker
+	worker  *poolWorker // nil without Config.Pool
 
-	isSecondary bool // the role in which the session gets the next frame
-	warned      bool // about a letter that is not sealed
-	unreadable  unreadableLetters
+	isSecondary  bool // the role in which the session gets the next frame
+	warned       bool // about a letter that is not sealed
+	warnedOfDead bool // about a job that cannot be opened
+	unreadable   unreadableLetters
+	announced    announcedJobs
+}
+
+// connect is called before the first frame of each connection.
+func (r *receiver) connect(s *brepclient.Client) {
+	r.announced = nil
+	r.worker.connect(s)
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
 func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
+	var job poolwire.Job
+	if r.cfg.Pool {
+		r.isSecondary = f.Flags&frame.FlagEphemeral != 0 // a worker gets jobs and replies in either role
+		if !r.isSecondary {
+			job = r.announced.take(f)
+		}
+	}
 	if r.cfg.SealedOnly && f.Type != frame.TypeSealed && r.takesAll() {
 		r.count.drop(f.Sender, ErrNotSealed)
 		inbound.AckUnread(s, f)
 		return
 	}
 	k := inbound.KeyOf(f)
-	if verdict := r.in.Classify(k, f, s); verdict != inbound.IsNew {
+	if r.cfg.Pool && !r.isSecondary {
+		r.in.Renumber(k, int(job.Attempt))
+	}
+	verdict := r.in.Classify(k, f, s)
+	if verdict == inbound.IsNew && job.Discarded {
+		verdict = inbound.IsDiscarded
+	}
+	if verdict != inbound.IsNew {
 		r.receiveRepeat(s, f, verdict)
 		return
 	}
@@ -73,6 +97,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	a.Size = len(l.Data)
 	a.Deadline = l.Deadline
 	a.Waited = waited
+	a.JobAttempt = int(job.Attempt)
 	if l.Type == noticeType {
 		r.notices.receive(a, !r.takesAll())
 		return
@@ -93,11 +118,12 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	r.count.letters.Add(1)
+	r.worker.returnUnwanted()
 }
 
 // skipUnsealed leaves a letter at the relay. It is not remembered, so that a Client that admits it can still get it.
 func (r *receiver) skipUnsealed(s *brepclient.Client, f *frame.Brep) {
-	s.Skip(f)
+	inbound.NewArrival(s, f, store.LetterKey{}).Leave(poolwire.NotSealed)
 	if !r.warned {
 		r.warned = true
 		r.cfg.Logger.Warn("client: skipping letters that are not sealed; Config.AcceptUnsealed admits them, "+
@@ -145,7 +171,7 @@ func (r *receiver) takes(l *Letter) bool {
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
 func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why error) {
 	a := inbound.NewArrival(s, f, store.LetterKey{})
-	waits := a.Kept && !r.cfg.DiscardUnreadable
+	waits := a.Kept && !r.cfg.DiscardUnreadable && !r.cfg.Pool
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
 		r.notices.unreadable(a)
@@ -155,12 +181,18 @@ func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why er
 	case r.cfg.DiscardUnreadable:
 		inbound.AckUnread(s, f)
 	default:
-		s.Skip(f)
+		a.Leave(poolwire.Unreadable)
 	}
 	if waits {
 		r.unreadable.add(inbound.KeyOf(f))
 	}
-	r.unreadable.warnSoon(r.cfg.Logger, f.Sender, why)
+	if !r.cfg.Pool {
+		r.unreadable.warnSoon(r.cfg.Logger, f.Sender, why)
+	} else if !r.warnedOfDead {
+		r.warnedOfDead = true
+		r.cfg.Logger.Warn("client: cannot open some jobs; DeadLetters lists them, unless Config.DiscardUnreadable deletes them",
+			"from", crypto.PublicKey(f.Sender), "err", why)
+	}
 	r.count.drop(f.Sender, &UnreadableError{f.ID, why})
 }
 

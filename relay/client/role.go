@@ -147,7 +147,7 @@ func (s *session) changeRole(payload []byte) {
 	s.receiver.isSecondary = !primary
 	if primary {
 		s.receiver.groups.driver.Login().Promoted()
-	} else {
+	} else if !s.cfg.Pool {
 		s.receiver.in.Surrender()
 	}
 	s.role.set(roleOf(primary))

@@ -22,6 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -68,10 +69,10 @@ type session struct {
 	isTooOld  bool          // the relay is, by its capabilities; owned by the goroutine that reads
 }
 
-// run uses the connection until it ends or ctx is done, and returns why. It calls started as soon
+// run uses the connection until it ends or life is done, and returns why. It calls started as soon
 // as requests can be made.
-func (s *session) run(ctx context.Context, started func()) error {
-	ctx, cancel := context.WithCancel(ctx)
+func (s *session) run(life context.Context, started func()) error {
+	ctx, cancel := context.WithCancel(life)
 	s.conn.WatchAnswers()
 	relay := s.conn.Relay()
 	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
@@ -82,6 +83,7 @@ func (s *session) run(ctx context.Context, started func()) error {
 	s.cfg.Trace.Connected(relay)
 	s.receiver.groups.driver.Login().Connecting()
 	defer s.receiver.groups.driver.Login().Disconnected()
+	s.receiver.connect(s.conn)
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
 	greeting := s.askCapabilities(ctx)
 	s.receiver.groups.driver.Login().PublishCard(ctx, relay.Key)
@@ -90,6 +92,9 @@ func (s *session) run(ctx context.Context, started func()) error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		<-ctx.Done()
+		if s.cfg.Pool && life.Err() != nil {
+			s.conn.Work([16]byte{}, poolwire.Work{Op: poolwire.Leave})
+		}
 		_ = s.conn.Close()
 	})
 	if s.cfg.Credential != nil && !s.isLegacy() {
@@ -287,6 +292,9 @@ func (s *session) writeMessages(ctx context.Context) {
 			continue
 		}
 		current, _ := s.role.get()
+		if s.cfg.Pool { // any worker may get the stored answer to its letter
+			current = roleSecondary
+		}
 		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
 		if s.conn.Send(ctx, frames...) != nil {
 			return
@@ -336,6 +344,8 @@ func (s *session) read(ctx context.Context) error {
 			s.receiver.receive(s.conn, &f, since)
 		case f.Type == frame.TypeWaited && len(f.Payload) == 8:
 			waited = int64(binary.BigEndian.Uint64(f.Payload))
+		case f.Type == frame.TypeJob:
+			s.receiver.announced.add(&f)
 		case f.Type == frame.TypeReceipt:
 			if f.Flags&frame.FlagUncharged != 0 {
 				s.pacer.refund()
@@ -376,6 +386,8 @@ func (s *session) handleResponse(payload []byte) {
 		s.records.Notice()
 	case r.Req == 0 && r.Type == role.NoticeEvent:
 		s.changeRole(r.Payload)
+	case r.Req == 0 && r.Type == poolwire.WaitsEvent:
+		s.cfg.Logger.Warn("client: this worker gets no jobs until another client of its identity, which is no worker, has ended")
 	case r.Req == 0:
 		s.subs.Notify(r)
 	case r.Refused:

@@ -64,6 +64,7 @@ func (e *stalledError) Unwrap() error { return e.refusal }
 //
 //  1. No more letters are passed to [Client.Handle] and [Client.Messages]; they stay at the relay, unless they are
 //     ephemeral. Listeners of package channel refuse new calls as not delivered, so that callers reach another replica.
+//     A worker leaves the jobs that it has not begun to the rest of its pool.
 //  2. The running handlers of letters and calls finish. Everything can still be sent meanwhile.
 //  3. New letters, publications, files, log entries and calls fail with [ErrClosed]. Those in progress finish.
 //  4. The queued messages are flushed, callers get their answers, and the Client is closed.
@@ -119,6 +120,7 @@ func (e *ShutdownError) Unwrap() error { return e.Err }
 
 func (c *Client) drain(ctx context.Context) error {
 	c.work.Handlers.Close()
+	c.consumer.worker.stop()
 	err := c.work.Handlers.Wait(ctx)
 	if err != nil {
 		return err

@@ -145,6 +145,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 
 		AllowSecondary: true,
 		AllowStandby:   true,
+		AllowWorkers:   server.Inbox != nil,
 		RequestToken:   p.Info().Value(transport.TokenKey) == nil,
 	}
 	if p.Durable(d.Durable) {

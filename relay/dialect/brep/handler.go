@@ -9,11 +9,13 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/pushwire"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
 
 // A requestHandler carries out the REQUEST frames of one session. It has a method for each verb, most
@@ -24,7 +26,7 @@ type requestHandler struct {
 	*peerConn
 	state       *requestState
 	secondary   bool // the session does not consume the inbox at present
-	standby     bool
+	standby     standby.Rank
 	restriction restriction
 	reader      *session // nil unless the session can hold back pushes
 }
@@ -119,6 +121,10 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 		return requestHandler.addGuest
 	case passwire.PutDeviceVerb, passwire.DeleteDeviceVerb:
 		return requestHandler.changeDevicePass
+	case poolwire.ListVerb:
+		return requestHandler.listDead
+	case poolwire.ReviveVerb, poolwire.DeleteVerb:
+		return requestHandler.changeDead
 	case "erase":
 		return requestHandler.erase
 	}

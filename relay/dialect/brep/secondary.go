@@ -43,6 +43,9 @@ func (p *peerSet) has(key string) bool {
 // Observes selects the messages that may be file controls or notices for this secondary or yielding session
 // (spec native.md, "Secondary sessions"). It implements relay.Observer.
 func (s *session) Observes(m *relay.Message) bool {
+	if s.isWorker() && !m.SecondaryOnly {
+		return false
+	}
 	m.Flags |= frame.FlagEphemeral
 	return len(m.Data) >= frame.BrepHeaderSize && len(m.Data) <= frame.MaxReply &&
 		typeOf(m.Data) == frame.TypeSealed && s.secondary.peers.has(m.From.Name)

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -100,6 +101,8 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:
 		return s.skip(f.Payload)
+	case frame.TypeWork:
+		return s.receiveWork(f)
 	case frame.TypeLifetime:
 		return s.receiveLifetime(f)
 	case frame.TypeAppend, frame.TypeSnapshot, frame.TypeRoster, frame.TypeRead, frame.TypeErase, frame.TypeDelete:
@@ -136,7 +139,7 @@ func (s *session) receiveFile(f *frame.Brep) {
 
 // handler returns the handler of the session's requests.
 func (s *session) handler() requestHandler {
-	h := requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.isStandby()}
+	h := requestHandler{peerConn: &s.peerConn, state: &s.requests, secondary: !s.isPrimary(), standby: s.StandbyRank()}
 	h.restriction = s.restriction
 	if s.form == formExtended && s.readsLetters() && s.restriction == unrestricted {
 		h.reader = s
@@ -190,16 +193,19 @@ func (s *session) stamp(buf []byte, accepted time.Time) []byte {
 	return f.Append(buf)
 }
 
-// Answers says whether msg is an ACK or a SKIP.
+// Answers says whether msg is an ACK, a SKIP or WORK.
 func (s *session) Answers(msg []byte) bool {
 	return s.form == formExtended && len(msg) >= frame.BrepHeaderSize &&
-		(typeOf(msg) == frame.TypeAck || typeOf(msg) == frame.TypeSkip)
+		(typeOf(msg) == frame.TypeAck || typeOf(msg) == frame.TypeSkip || typeOf(msg) == frame.TypeWork)
 }
 
 // authenticate takes a frame before the peer is known.
 func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	if !s.acceptor.AwaitsToken() {
 		s.options = f.Flags
+		if server, _ := host.Of(s.port); server.Inbox == nil {
+			s.options &^= frame.FlagLoginWorker
+		}
 	}
 	answer, err := s.acceptor.Receive(f)
 	if err != nil {

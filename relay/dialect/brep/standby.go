@@ -22,6 +22,8 @@ func (s *session) StandbyRank() standby.Rank {
 	switch {
 	case s.form != formExtended || s.options&frame.FlagLoginStandby == 0:
 		return standby.None
+	case s.options&frame.FlagLoginWorker != 0:
+		return standby.Working
 	case s.options&frame.FlagLoginYielding != 0:
 		return standby.Yielding
 	}
@@ -58,7 +60,7 @@ func (s *session) RoleChanged(primary bool) (notice []byte) {
 
 func (h requestHandler) claimPrimary(_ context.Context, q *request) error {
 	switch {
-	case h.standby:
+	case h.standby != standby.None:
 		_, conn := host.Of(h.port)
 		err := conn.ClaimRole()
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/brepstore"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
 
 // The state store records which cards were published by a client that can receive stored files
@@ -17,11 +18,12 @@ import (
 // The two flags share a value because a node of a cluster that knows only the first then clears the second at each put_card.
 const storedFilesBucket = brepstore.StoredFilesBucket
 
-// cardRecord returns a card with the flags of its put_card. A secondary session cannot speak for the one that reads the letters.
+// cardRecord returns a card with the flags of its put_card. A secondary session cannot speak for the one that reads the letters,
+// unless both are workers.
 func (h requestHandler) cardRecord(q *request, card *crypto.Card) brepstore.CardRecord {
 	storedFiles, _ := q.in.Get("stored_files").Bool()
 	letterKeys, _ := q.in.Get("letter_keys").Bool()
-	letterKeys = letterKeys && storedFiles && !h.secondary
+	letterKeys = letterKeys && storedFiles && (!h.secondary || h.standby == standby.Working)
 	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles, LetterKeys: letterKeys}
 }
 

@@ -18,12 +18,13 @@ type claim struct {
 	saving  atomic.Bool // a write of Session.unproven is due
 
 	// The flags are only ever set, so it is harmless to apply an outdated list of logins. The exception
-	// is consumes for a standby session; see Claims.reconcile.
+	// is consumes and works for a standby session; see Claims.reconcile.
 	mu       sync.Mutex
 	decided  chan struct{} // closed when waiting ends; nil afterwards
 	attached bool          // the local router has the session
 	consumes bool
 	replaced bool
+	works    bool // a worker may have jobs
 }
 
 // decide ends the wait of a claim, or passes a change on to its session.
@@ -56,6 +57,7 @@ func (cl *claim) attach(c *delivery.Claim, attach func() error) error {
 		return delivery.Replaced()
 	}
 	c.Consumes = cl.consumes
+	c.Works = cl.works
 	err := attach()
 	cl.attached = err == nil
 	return err

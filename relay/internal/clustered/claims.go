@@ -129,7 +129,11 @@ func (cs *Claims) contest(s *Session, c *delivery.Claim, own *login, all logins,
 		return nil, delivery.TooManySecondaries()
 	case c.Standby != standby.None && append(all, own).isNext(own):
 		return all.giveRole(own), nil
-	case c.Secondary || holder == nil:
+	case c.Secondary:
+		return nil, nil
+	case all.hasWorkers() && (holder == nil || holder.standby != standby.None):
+		return nil, delivery.PoolRefuses()
+	case holder == nil:
 		return nil, nil
 	case holder.standby != standby.None:
 		holder.replaced = true

@@ -86,7 +86,7 @@ func (l *Live) copy(m *msg.Message, all logins, f *sendq.Flusher) (taken bool) {
 	if m.SecondaryOnly {
 		u = useSecondaries
 	}
-	for _, node := range all.copyNodes() {
+	for _, node := range all.copyNodes(m) {
 		if node == l.self {
 			taken = l.Router.Copy(m, f) || taken
 		} else {

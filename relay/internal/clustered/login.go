@@ -119,6 +119,15 @@ func (all logins) ofDevice(device [16]byte) *login {
 	return nil
 }
 
+func (all logins) hasWorkers() bool {
+	return slices.ContainsFunc(all, func(l *login) bool { return l.standby == standby.Working })
+}
+
+// hasOtherConsumer reports whether a session that is no worker may be reading the inbox.
+func (all logins) hasOtherConsumer() bool {
+	return slices.ContainsFunc(all, func(l *login) bool { return !l.secondary && l.standby != standby.Working })
+}
+
 // handingOver reports whether a replaced session has not left yet.
 func (all logins) handingOver() bool {
 	return slices.ContainsFunc(all, func(l *login) bool { return l.replaced })
@@ -147,11 +156,14 @@ func (all logins) replaceWeaker(strength uint8) (changed logins) {
 	return changed
 }
 
-// copyNodes returns the nodes with sessions that get copies.
-func (all logins) copyNodes() (nodes []cluster.NodeID) {
+// copyNodes returns the nodes with sessions that get copies of m.
+func (all logins) copyNodes(m *msg.Message) (nodes []cluster.NodeID) {
 	consumer := all.consumer()
 	for _, l := range all {
 		getsCopies := l != consumer || l.standby == standby.Yielding
+		if l.standby == standby.Working {
+			getsCopies = m.SecondaryOnly
+		}
 		if getsCopies && !l.isLeaving() && !slices.Contains(nodes, l.node) {
 			nodes = append(nodes, l.node)
 		}

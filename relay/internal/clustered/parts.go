@@ -41,6 +41,7 @@ type Parts struct {
 	Games      *Games
 	Kicks      *Kicks
 	Pushes     *Pushes
+	Pools      *Pools
 	wakeMarks  *wake.LocalMarks
 }
 
@@ -62,6 +63,7 @@ func newParts(n *Node, member cluster.Member) *Parts {
 	p.Games = newGames(e)
 	p.Kicks = newKicks(e)
 	p.Pushes = newPushes(e, p.Locations)
+	p.Pools = newPools(e)
 	p.wakeMarks = newWakeMarks(e)
 	return p
 }

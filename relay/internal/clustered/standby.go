@@ -55,6 +55,9 @@ func (all logins) giveRole(l *login) (changed logins) {
 // reconcile takes the next step for a local standby session. The caller holds the set's lock, and has read the
 // logins under it. Each change of a login leads to another call.
 func (cs *Claims) reconcile(cl *claim, all logins) {
+	if cl.standby == standby.Working {
+		cl.setWorking(!all.hasOtherConsumer())
+	}
 	switch own := all.find(cs.self, cl.id); {
 	case own == nil:
 	case own.secondary && all.isNext(own):
@@ -153,6 +156,16 @@ func (cl *claim) setRole(primary bool) {
 	}
 	cl.consumes = primary
 	cl.endWait()
+}
+
+// setWorking decides whether a worker gets jobs.
+func (cl *claim) setWorking(works bool) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if cl.attached && works != cl.works {
+		cl.session.Recipient.SetWorking(works)
+	}
+	cl.works = works
 }
 
 // nextDecision returns a channel that the next call of setRole closes.

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/internal/wire/reason"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -55,10 +56,12 @@ type Claim struct {
 
 	Standby   standby.Rank // requires Secondary
 	LocalOnly bool         // requires Standby; see standby.Session
+	Peer      pool.Peer    // for standby.Working
 
 	// Granted means that the servers which share the inbox have decided the claim. It replaces
-	// nobody, and the session only gets copies until it is promoted, unless Consumes is set.
-	Granted, Consumes bool
+	// nobody, and the session only gets copies until it is promoted, unless Consumes is set. A worker
+	// waits for SetWorking, unless Works is set.
+	Granted, Consumes, Works bool
 
 	counted bool // against the limit on takeovers
 }
@@ -98,6 +101,8 @@ func (rc *recipient) contest(s *Session, c *Claim) *msg.Refusal {
 	switch {
 	case holder == nil || c.Secondary || c.Granted:
 		return nil
+	case holder.isWorker():
+		return PoolRefuses()
 	case holder.isStandby():
 		return StandbyRefuses(c)
 	case !c.Latest && c.Rank < holder.standing.rank:
@@ -222,6 +227,12 @@ func (rc *recipient) setConsumer(s *Session, confirm confirmation) (handover boo
 	rc.skipped = nil
 	rc.flow.newGeneration(rc.hasInbox())
 	if s == nil || !rc.hasInbox() {
+		return false
+	}
+	if s.isWorker() {
+		if !rc.router.isShared() {
+			rc.startWorkers()
+		}
 		return false
 	}
 	rc.flow.inFlight++

@@ -47,6 +47,9 @@ func (rc *recipient) ensureReader() {
 // address and of the session, which delete what they have delivered. The caller holds mu.
 func (rc *recipient) startReader(confirm confirmation) {
 	s := rc.consumer
+	if s.isWorker() {
+		return
+	}
 	earlier := [...]*backlogReader{rc.reader, s.formerReader.Swap(nil)}
 	b := &backlogReader{
 		recipient: rc, session: s, entries: s.queue.Entries(), progress: s.queue.Progress(sendq.BacklogWaiter),
@@ -180,10 +183,9 @@ func (b *backlogReader) queueEntries() error {
 		if e.Stored.After(b.confirm.claimed) {
 			b.confirm.send()
 		}
-		if ids, ok := config.Extension(e.To.Realm).(idMapper); ok {
-			e.ID = ids.MessageID(e)
-		}
-		if !b.entries.Skipped(e) && !b.queueEntry(e) {
+		m, meta := b.recipient.router.Open(e)
+		e.ID = m.ID
+		if !b.entries.Skipped(e) && !b.queueEntry(&m, meta) {
 			break
 		}
 		b.next = e.Seq + 1
@@ -191,13 +193,11 @@ func (b *backlogReader) queueEntries() error {
 	return nil
 }
 
-// queueEntry waits for room and queues e, unless it is unfit. It returns false if the session has
+// queueEntry waits for room and queues m, unless it is unfit. It returns false if the session has
 // left.
-func (b *backlogReader) queueEntry(e *inbox.Entry) bool {
-	m := messageOf(e)
-	meta := sendq.Meta{Seq: e.Seq, Received: b.recipient.router.sinceStart(e.Stored)}
+func (b *backlogReader) queueEntry(m *msg.Message, meta sendq.Meta) bool {
 	for {
-		switch b.push(&m, meta) {
+		switch b.push(m, meta) {
 		case sendq.NeedsFlush:
 			go b.session.queue.Flush() // so that the entries that are already at hand join this write
 			fallthrough
@@ -237,6 +237,11 @@ func (b *backlogReader) deleteDelivered() {
 	}
 }
 
-func messageOf(e *inbox.Entry) msg.Message {
-	return msg.Message{To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data}
+// Open returns the message in an entry, with which it shares its memory.
+func (r *Router) Open(e *inbox.Entry) (msg.Message, sendq.Meta) {
+	m := msg.Message{To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data}
+	if ids, ok := r.config.Extension(e.To.Realm).(idMapper); ok {
+		m.ID = ids.MessageID(e)
+	}
+	return m, sendq.Meta{Seq: e.Seq, Received: r.sinceStart(e.Stored)}
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/expiry"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -38,6 +38,7 @@ func (r *Router) Waiting(a msg.Address) bool {
 
 // Rescan starts a new pass over the inbox of a, if a is online.
 func (r *Router) Rescan(a msg.Address) {
+	r.pools.Rescan(a)
 	rc := r.recipients.find(a)
 	if rc == nil || !rc.hasInbox() {
 		return
@@ -118,48 +119,24 @@ func (rc *recipient) deleteDelivered(seqs ...uint64) {
 // logged once, elsewhere.
 func isUnexpected(err error) bool { return err != nil && !errors.Is(err, cluster.ErrUnavailable) }
 
-// Erase deletes all entries for a, and returns their number.
-func (r *Router) Erase(ctx context.Context, a msg.Address) (n int, err error) {
-	n, err = expiry.EraseIfInDoubt(ctx, r.config.Inbox, a)
-	r.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, n)
-	if err != nil {
-		return n, err
-	}
-	for more := r.config.Inbox != nil; more; {
-		var seqs []uint64
-		for e, err := range r.config.Inbox.Entries(ctx, a, 0) {
-			if err != nil {
-				return n, err
-			}
-			if seqs = append(seqs, e.Seq); len(seqs) == deleteBatch {
-				break
-			}
-		}
-		deleted, err := r.config.Inbox.Delete(ctx, a, seqs...)
-		r.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, deleted)
-		r.Removed(a, seqs...)
-		n += deleted
-		if err != nil {
-			return n, err
-		}
-		more = len(seqs) == deleteBatch
-	}
-	return n, nil
+// HoldsMessages reports whether the entries of a realm are messages. Others are not counted, and expire unnoticed.
+func (r *Router) HoldsMessages(realm msg.Realm) bool {
+	return realm != pool.RealmFinished && (realm != r.config.LogRealm || realm == 0)
 }
 
 // Purge deletes the expired entries and notifies their senders.
 func (r *Router) Purge() {
 	for more := r.config.Inbox != nil; more && r.config.Context.Err() == nil; {
 		var expired []*inbox.Entry
-		inLogs := 0
+		others := 0
 		n, err := r.config.Inbox.Purge(r.config.Context, deleteBatch, func(e *inbox.Entry) {
-			if e.To.Realm == r.config.LogRealm && e.To.Realm != 0 {
-				inLogs++
+			if !r.HoldsMessages(e.To.Realm) {
+				others++
 			} else {
 				expired = append(expired, e)
 			}
 		})
-		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n-inLogs)
+		r.config.Ledger.Move(ledger.Stored, ledger.Expired, n-others)
 		r.removedEntries(expired)
 		r.notifySenders(expired, msg.NoticeExpired, msg.CodeNone)
 		if isUnexpected(err) {
@@ -169,9 +146,9 @@ func (r *Router) Purge() {
 	}
 }
 
-// countDisplaced accounts for the entries that a put has removed, and notifies their senders. id is that of the
+// CountDisplaced accounts for the entries that a put has removed, and notifies their senders. id is that of the
 // message that was put. If it has taken the place of an expired one with that ID, a notice would seem to be about itself.
-func (r *Router) countDisplaced(result inbox.Result, id msg.ID) {
+func (r *Router) CountDisplaced(result inbox.Result, id msg.ID) {
 	r.config.Ledger.Move(ledger.Stored, ledger.DroppedEvicted, len(result.Dropped))
 	r.config.Ledger.Move(ledger.Stored, ledger.Expired, len(result.Expired))
 	r.notifySenders(result.Dropped, msg.NoticeDropped, msg.CodeInboxFull)
@@ -198,6 +175,8 @@ func (r *Router) notifySenders(entries []*inbox.Entry, kind msg.NoticeKind, code
 	f.Hold()
 	defer f.Release()
 	for _, e := range entries {
-		r.Notify(e.From, msg.Notice{Kind: kind, Code: code, Peer: e.To, ID: e.ID, Flags: e.Flags}, &f)
+		if e.To.Realm != pool.RealmDead { // the sender of a dead job has had its result
+			r.Notify(e.From, msg.Notice{Kind: kind, Code: code, Peer: e.To, ID: e.ID, Flags: e.Flags}, &f)
+		}
 	}
 }

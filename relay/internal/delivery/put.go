@@ -112,7 +112,7 @@ func (p *put) done(result inbox.Result) {
 // countPut accounts for the put of a new message, and returns its outcome.
 func (r *Router) countPut(result inbox.Result, id msg.ID, sender Sender) msg.Outcome {
 	r.config.StoreFailed(result.Err)
-	r.countDisplaced(result, id)
+	r.CountDisplaced(result, id)
 	sender.Limited(exceededLimit(result))
 	switch counts := r.config.Ledger; {
 	case errors.Is(result.Err, inbox.ErrOutOfTurn): // it will be sent again, and is no fault of the relay

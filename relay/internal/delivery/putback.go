@@ -76,7 +76,7 @@ func (rc *recipient) putBack(s *Session, left []sendq.Leftover) {
 
 func (rc *recipient) putBackDone(s *Session, l *sendq.Leftover, result inbox.Result) {
 	rc.router.config.StoreFailed(result.Err)
-	rc.router.countDisplaced(result, l.ID)
+	rc.router.CountDisplaced(result, l.ID)
 	s.conn.Limited(exceededLimit(result))
 	seq := result.Seq
 	if result.Err != nil {

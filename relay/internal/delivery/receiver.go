@@ -45,11 +45,9 @@ func (r *Router) Wanted(stored *inbox.Entry) bool {
 	if consumer == nil {
 		return false
 	}
+	m, _ := r.Open(stored)
 	e := *stored
-	if ids, ok := r.config.Extension(e.To.Realm).(idMapper); ok {
-		e.ID = ids.MessageID(&e)
-	}
-	m := messageOf(&e)
+	e.ID = m.ID
 	return consumer.queue.Fits(&m) && !consumer.queue.Entries().Skipped(&e)
 }
 

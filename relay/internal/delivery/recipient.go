@@ -112,7 +112,7 @@ func (rc *recipient) offer(e *envelope) offerResult {
 // sessions that want one. It reports whether a secondary session took it.
 //
 // A yielding consumer counts as secondary for a message that it does not select. If it took the message itself and
-// skipped it, later ones could overtake that.
+// skipped it, later ones could overtake that. A worker counts as secondary in either role.
 func (rc *recipient) copyToOthers(e *envelope) (observed bool) {
 	if f := e.origin.Flusher; f.Hold() {
 		defer f.Release()
@@ -128,6 +128,9 @@ func (rc *recipient) copyToOthers(e *envelope) (observed bool) {
 		if s.observe(e) {
 			observed = true
 		}
+	}
+	if s := rc.consumer; s.isWorker() && s.observe(e) {
+		observed = true
 	}
 	if s := rc.consumer; s.isYielding() && !e.SecondaryOnly && !s.queue.Fits(e.Message) {
 		s.observe(e)

@@ -73,7 +73,7 @@ func (s *replacingStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Qu
 		newer.Turn, newer.After = nil, nil // it has had its turn, and must not be refused once the old entry is gone
 		newer.From.Name = string(saved.Next(len(header.From.Name)))
 		newer.Data = bytes.Clone(saved.Bytes())
-		s.recipient.router.countDisplaced(result, newer.ID)
+		s.recipient.router.CountDisplaced(result, newer.ID)
 		s.offer(&newer, result.Seq, quota, done)
 	})
 }

@@ -28,6 +28,7 @@
 //     of the new address waits for that of the old one to end.
 //   - Secondary sessions are outside the rule. They get notices, and copies that may be dropped.
 //   - A standby session that loses the role returns its messages like one that is replaced.
+//   - The workers of a pool are outside the rule too; see workers.go.
 //
 // The chaos, claim and window tests of package relay check the rule over a slow store.
 package delivery
@@ -42,6 +43,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/putretry"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
@@ -69,6 +71,7 @@ type Config struct {
 	// Broadcast is set if the inbox is shared with other servers; see shared.go. It passes a notice
 	// to them, and must not block.
 	Broadcast func(msg.Address, msg.Notice)
+	Member    func() (pool.Member, error) // likewise; see pool.Config
 
 	// Unattended, if not nil, is called when mail has been stored for an address that has no consumer. It
 	// must not block. The sender is nil for mail that has returned from a session.
@@ -81,6 +84,8 @@ type Config struct {
 	LogRealm msg.Realm // if not zero, its entries are no messages, and expire unnoticed
 
 	// See relay.Limits.
+	WindowMessages   int
+	WindowBytes      int
 	FlushBytes       int
 	AckTimeout       time.Duration
 	TakeoverBurst    int
@@ -93,6 +98,7 @@ type Router struct {
 	start      time.Time // message times are relative to this, so that they are monotonic
 	recipients table
 	puts       *putretry.Repeater
+	pools      *pool.Table
 	storeShare fairshare.Guard
 }
 
@@ -100,6 +106,10 @@ type Router struct {
 func New(config Config) *Router {
 	r := &Router{config: config, start: time.Now(), puts: putretry.New(config.StoreFailed)}
 	r.recipients.init(r)
+	r.pools = pool.New(pool.Config{
+		Context: config.Context, Inbox: config.Inbox, State: config.State, Router: r, Ledger: config.Ledger, Tasks: config.Tasks,
+		StoreFailed: config.StoreFailed, Member: config.Member, WindowMessages: config.WindowMessages, WindowBytes: config.WindowBytes,
+	})
 	return r
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -37,7 +38,8 @@ type Session struct {
 	recipient    atomic.Pointer[recipient]
 	formerReader atomic.Pointer[backlogReader] // of the address that the session has left
 	readerDone   atomic.Pointer[chan struct{}] // of its newest reader, if the inbox is shared
-	standing     standing                      // guarded by the recipient's lock
+	worker       atomic.Pointer[pool.Worker]
+	standing     standing // guarded by the recipient's lock
 
 	mu       sync.Mutex
 	ackTimer *time.Timer // runs storeUnacked
@@ -119,6 +121,9 @@ func (s *Session) Close() {
 		s.queue.Halt()
 		return
 	}
+	if w := s.Worker(); w != nil {
+		w.Close()
+	}
 	rc.detach(s)
 	s.router.sessionLeft(rc)
 }
@@ -128,6 +133,10 @@ func (s *Session) Close() {
 func (s *Session) Acknowledge(from msg.Address, id msg.ID, proof []byte) {
 	rc := s.recipient.Load()
 	if rc == nil {
+		return
+	}
+	if w := s.Worker(); w != nil {
+		w.Acknowledge(from, id, proof)
 		return
 	}
 	found, flush := s.queue.Acknowledge(from, id)
@@ -149,6 +158,10 @@ func (s *Session) Acknowledge(from msg.Address, id msg.ID, proof []byte) {
 func (s *Session) Skip(from msg.Address, id msg.ID) {
 	rc := s.recipient.Load()
 	if rc == nil {
+		return
+	}
+	if w := s.Worker(); w != nil {
+		w.Skip(from, id)
 		return
 	}
 	if s.flusher.Hold() {
@@ -174,7 +187,7 @@ func (s *Session) Skip(from msg.Address, id msg.ID) {
 
 // WatchAcks starts the timer after which copies of unacknowledged messages are stored.
 func (s *Session) WatchAcks() {
-	if s.router.config.Inbox != nil {
+	if s.router.config.Inbox != nil && s.Worker() == nil {
 		s.setAckTimer(s.router.config.AckTimeout)
 	}
 }

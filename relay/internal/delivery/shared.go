@@ -52,6 +52,7 @@ func (r *Router) Wake(a msg.Address) {
 
 // WakeAll is Wake and Rescan for every address.
 func (r *Router) WakeAll() {
+	r.pools.RescanAll()
 	for _, rc := range r.recipients.list() {
 		rc.wakeUp(true)
 	}
@@ -93,7 +94,7 @@ func (r *Router) Offer(m *msg.Message, f *sendq.Flusher) msg.Code {
 	}
 	rc.mu.Lock()
 	s, result := rc.consumer, sendq.Stopped
-	if s != nil {
+	if s != nil && !s.isWorker() {
 		result = s.queue.PushDirect(m, sendq.Meta{})
 	}
 	rc.mu.Unlock()

@@ -63,8 +63,9 @@ func (s *skippedEntries) count(from msg.Address, messages int, bytes int64) {
 	}
 }
 
-// Removed must be told of the entries that leave the inbox of a, in case its session has skipped them.
+// Removed must be told of the entries that leave the inbox of a, in case its session has skipped them or it has a pool.
 func (r *Router) Removed(a msg.Address, seqs ...uint64) {
+	r.pools.Removed(a, seqs)
 	rc := r.recipients.find(a)
 	if rc == nil {
 		return

@@ -22,6 +22,8 @@ func RoleRefusal(claimant, consumer standby.Rank) *msg.Refusal {
 	switch {
 	case consumer == standby.None:
 		return &msg.Refusal{Code: msg.CodeDenied, Reason: "this key has a primary session that is not a standby one; close that first"}
+	case claimant < consumer && consumer == standby.Working:
+		return PoolRefuses()
 	case claimant < consumer:
 		return &msg.Refusal{Code: msg.CodeDenied, Reason: "the primary session reads letters, and this session does not"}
 	}
@@ -36,8 +38,11 @@ func (s *Session) isYielding() bool { return s != nil && s.standing.standby == s
 
 // announceRole tells the dialect and the peer. The caller holds the recipient's lock, which puts the notice in
 // order with the messages.
-func (s *Session) announceRole(primary bool) {
-	switch s.queue.PushControl(transport.Binary, s.conn.RoleChanged(primary)) {
+func (s *Session) announceRole(primary bool) { s.tell(s.conn.RoleChanged(primary)) }
+
+// tell queues a notice for the peer. It may be called under the recipient's lock.
+func (s *Session) tell(notice []byte) {
+	switch s.queue.PushControl(transport.Binary, notice) {
 	case sendq.NeedsFlush:
 		go s.queue.Flush()
 	case sendq.Full:
@@ -58,16 +63,22 @@ func (rc *recipient) attachStandby(s *Session, c *Claim) error {
 		return err
 	}
 	s.standing = standing{standby: c.Standby, localOnly: c.LocalOnly}
+	if s.isWorker() {
+		rc.joinPool(s, c)
+	}
 	takesRole := c.Consumes
 	if !c.Granted {
 		takesRole = rc.consumer == nil || rc.consumer.isStandby() && rc.consumer.standing.standby < c.Standby
 	}
-	if !takesRole {
+	finish := func() {}
+	if takesRole {
+		finish = rc.passRole(s)
+	} else {
 		s.announceRole(false)
-		rc.mu.Unlock()
-		return nil
 	}
-	finish := rc.passRole(s)
+	if s.isWorker() {
+		rc.admitWorker(s, c)
+	}
 	rc.mu.Unlock()
 	finish()
 	return nil
@@ -101,9 +112,11 @@ func (rc *recipient) passRole(next *Session) (finish func()) {
 
 // demote makes the consumer a secondary session, and returns the messages that must go back to the inbox. The
 // caller holds order and mu, and calls setConsumer next.
-func (rc *recipient) demote() []sendq.Leftover {
+func (rc *recipient) demote() (left []sendq.Leftover) {
 	s := rc.consumer
-	left := s.queue.Surrender()
+	if !s.isWorker() { // which keeps its jobs
+		left = s.queue.Surrender()
+	}
 	rc.secondaries = append(rc.secondaries, s)
 	s.announceRole(false)
 	return left
@@ -123,7 +136,7 @@ func (rc *recipient) promote(s *Session) (handover bool) {
 func (s *Session) Drain() (end func()) { return s.drain(s.router.config.Context) }
 
 func (s *Session) drain(ctx context.Context) (end func()) {
-	if s.router.config.Inbox == nil {
+	if s.router.config.Inbox == nil || s.Worker() != nil {
 		return func() {}
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTime)

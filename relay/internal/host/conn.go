@@ -7,6 +7,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/budget"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 )
@@ -35,6 +36,9 @@ type Conn interface {
 	// ClaimRole gives the role to a standby session (see package standby), and returns when the peer's notice has been
 	// queued. It may be called only during Receive.
 	ClaimRole() error
+
+	// Worker returns nil unless the session is a worker of a pool.
+	Worker() *pool.Worker
 
 	// Admission returns what a push subscription keeps of the session's permit.
 	Admission() push.Admission

@@ -22,6 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/guests"
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/push"
 	"github.com/sotto-relay/sotto/relay/internal/recordstore"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
@@ -66,6 +67,7 @@ type Server struct {
 	Files *Files          // nil if the server stores no files
 	Push  *push.Scheduler // nil if it sends no pushes
 
+	Pools   *pool.Table // only for a server with an Inbox
 	Records *recordstore.Table
 	Guests  *Guests // nil if it admits none
 

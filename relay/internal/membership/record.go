@@ -45,6 +45,7 @@ const (
 
 	KindLog  Kind = 17 // a log or roster has changed
 	KindPush Kind = 18 // a message needs a push, unless its recipient's session answers
+	KindJobs Kind = 19 // jobs of a pool have been leased or released
 )
 
 // A Record is one message on the bus.

@@ -14,6 +14,7 @@ const (
 	None     Rank = iota // not a standby session
 	Yielding             // it leaves most messages in the inbox
 	Reading
+	Working // a worker of a pool; it must also implement pool.Peer
 )
 
 // A Session is a relay.Session that may be a standby session. It must acknowledge messages.

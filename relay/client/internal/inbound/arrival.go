@@ -7,8 +7,10 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/brepstore"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -25,8 +27,11 @@ type Arrival struct {
 	Key     store.LetterKey    // zero if its repeats cannot be recognized
 	Kept    bool               // the relay has it until it is acknowledged
 
+	// JobAttempt is zero unless it is the job of a pool, and otherwise the attempt that the relay has announced.
+	JobAttempt int
+
 	// These are set by Take.
-	Attempt int  // how often it has been taken
+	Attempt int  // how often it has been taken, or else JobAttempt
 	Late    bool // its deadline has passed
 
 	// Tenure is done once the relay has taken the letter back. It is shared by all letters until then, and nil unless Kept.
@@ -66,6 +71,25 @@ func (a *Arrival) Discard() { a.answer(AckUnread) }
 
 // Skip leaves a letter at the relay until the next login.
 func (a *Arrival) Skip() { a.answer((*brepclient.Client).Skip) }
+
+// Answer tells the relay what has become of a job that is not in a Queue.
+func (a *Arrival) Answer(op poolwire.Op, value uint32) {
+	a.Session.Work(a.Frame.ID, poolwire.Work{Sender: a.Frame.Sender, Op: op, Value: value})
+}
+
+// Leave is Skip for a letter that this client will never take. A worker buries it instead.
+func (a *Arrival) Leave(reason poolwire.Reason) {
+	if a.IsJob() {
+		a.Answer(poolwire.Bury, uint32(reason))
+	} else {
+		a.Skip()
+	}
+}
+
+// IsJob reports whether the relay keeps the letter for a worker.
+func (a *Arrival) IsJob() bool {
+	return a.Kept && a.Session.Relay().Features&handshake.FeatureWorker != 0
+}
 
 func (a *Arrival) answer(send func(*brepclient.Client, *frame.Brep)) {
 	header := &a.Frame

@@ -41,7 +41,7 @@ func (q *Queue) expectsOthers() bool { return q.ahead.uploads > 0 || q.cfg.Expec
 // watchWindow schedules passLetters if half the window is in use.
 func (q *Queue) watchWindow() {
 	used := q.lines.window
-	if q.ahead.watching || used.Messages < WindowLetters/2 && used.Bytes < WindowBytes/2 {
+	if q.cfg.IsWorker || q.ahead.watching || used.Messages < WindowLetters/2 && used.Bytes < WindowBytes/2 {
 		return
 	}
 	if q.ahead.starved || q.expectsOthers() {

@@ -10,6 +10,7 @@
 package inbound
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -29,12 +30,13 @@ const (
 	WindowBytes   = 8 << 20
 )
 
-// A Config holds what a Queue depends on. All fields are required.
+// A Config holds what a Queue depends on. All fields but IsWorker are required.
 type Config struct {
 	Seen     *store.Seen // the consumed and the discarded letters
 	Handlers *drain.Gate // is entered from Take to Release
 	Now      func() time.Time
 	Logger   *slog.Logger
+	IsWorker bool // which turns the lookahead off
 
 	// ExpectsOthers reports whether a file or a group's key may be behind the letters. It is called with the lock.
 	ExpectsOthers func() bool
@@ -186,7 +188,7 @@ func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-cha
 		}
 		return nil, q.more, nil
 	}
-	a.Attempt++
+	a.Attempt = cmp.Or(a.JobAttempt, a.Attempt+1)
 	a.Late = !a.Deadline.IsZero() && IsLate(a.Deadline, q.clock.now())
 	if a.Kept {
 		a.Tenure = q.tenure
@@ -264,6 +266,27 @@ func (q *Queue) Forget(a *Arrival) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.remove(a)
+}
+
+// ForgetWaiting is Forget for all jobs that are not being handled, and returns them.
+func (q *Queue) ForgetWaiting() (jobs []*Arrival) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.lines.due) > 0 {
+		a := q.lines.due[0]
+		q.remove(a)
+		jobs = append(jobs, a)
+	}
+	return jobs
+}
+
+// Renumber sets the JobAttempt of a job that the relay has delivered again.
+func (q *Queue) Renumber(k store.LetterKey, attempt int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if a := q.unread[k]; a != nil {
+		a.JobAttempt = attempt
+	}
 }
 
 func (q *Queue) remove(a *Arrival) {

@@ -1,0 +1,136 @@
+package client
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// ErrAttempts is the Letter.Cause of a job that has used up its attempts; see [MaxAttempts].
+var ErrAttempts = errors.New("client: the job has failed at each of its attempts")
+
+var errNotDeadLetter = errors.New("client: the letter is not one of DeadLetters")
+
+// DeadLetters returns an iterator over the jobs that the identity's pool has given up, oldest first. Any Client of the identity
+// can call it, also a secondary one. It waits for a connection, and an error ends the loop.
+//
+// Letter.Cause says why each job is dead. If this Client cannot open or does not admit a job, the letter has no Data, and
+// ProtectionClear. Its From is then only the relay's word.
+func (c *Client) DeadLetters(ctx context.Context) iter.Seq2[*Letter, error] {
+	return func(yield func(*Letter, error) bool) {
+		page, err := c.listDead(ctx, 0, 0)
+		left := page.Total // a job that is revived in the loop may die again
+		for err == nil && len(page.Jobs) > 0 {
+			for _, dead := range page.Jobs {
+				l, err := c.openDead(ctx, dead)
+				left--
+				if !yield(l, err) || err != nil || left == 0 {
+					return
+				}
+			}
+			page, err = c.listDead(ctx, page.Jobs[len(page.Jobs)-1].Seq+1, 0)
+		}
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// Revive gives a letter of [Client.DeadLetters] to the pool again, with all its attempts. Its sender, time and deadline stay
+// the same. If it is no longer dead, the error is a [*RefusedError] with frame.CodeNotFound.
+func (c *Client) Revive(ctx context.Context, dead *Letter) error {
+	return c.changeDead(ctx, poolwire.ReviveVerb, dead)
+}
+
+// DeleteDead deletes a letter of [Client.DeadLetters]. Its errors are those of [Client.Revive].
+func (c *Client) DeleteDead(ctx context.Context, dead *Letter) error {
+	return c.changeDead(ctx, poolwire.DeleteVerb, dead)
+}
+
+func (c *Client) changeDead(ctx context.Context, verb string, dead *Letter) error {
+	if dead == nil || dead.deadSeq == 0 {
+		return errNotDeadLetter
+	}
+	from, id := hex.EncodeToString(dead.From[:]), hex.EncodeToString(dead.ID[:])
+	_, err := c.askAboutDead(ctx, poolwire.Request{Type: verb, Seq: dead.deadSeq, From: from, ID: id})
+	return err
+}
+
+func (c *Client) listDead(ctx context.Context, seq uint64, offset int) (page poolwire.Page, err error) {
+	r, err := c.askAboutDead(ctx, poolwire.Request{Type: poolwire.ListVerb, Seq: seq, Offset: uint32(offset)})
+	if err != nil {
+		return page, err
+	}
+	if err := json.Unmarshal(r.Payload, &page); err != nil {
+		return page, fmt.Errorf("client: the relay's list of dead jobs is malformed: %w", err)
+	}
+	return page, nil
+}
+
+func (c *Client) askAboutDead(ctx context.Context, request poolwire.Request) (*frame.Response, error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.requests.Do(ctx, body)
+	if isRefused(err, frame.CodeUnknownVerb) {
+		return nil, fmt.Errorf("client: the relay has no pools; upgrade it, or give it an inbox: %w", err)
+	}
+	return r, err
+}
+
+// openDead returns the letter of a dead job, and fetches the rest of a large one.
+func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, error) {
+	from, fromErr := hex.DecodeString(dead.From)
+	id, idErr := hex.DecodeString(dead.ID)
+	if fromErr != nil || idErr != nil || len(from) != len(crypto.PublicKey{}) || len(id) != 16 {
+		return nil, errors.New("client: the relay's list of dead jobs has a malformed sender or ID")
+	}
+	l := &Letter{From: crypto.PublicKey(from), ID: [16]byte(id), Time: letterTime(dead.Time, time.Now())}
+
+	limit := frame.BrepHeaderSize + maxPayload
+	if c.cfg.LargeLetters {
+		limit = maxIncoming
+	}
+	for len(dead.Data) < dead.Size && dead.Size <= limit {
+		page, err := c.listDead(ctx, dead.Seq, len(dead.Data))
+		if err != nil {
+			return nil, err
+		}
+		if len(page.Jobs) == 0 || page.Jobs[0].Seq != dead.Seq || len(page.Jobs[0].Data) == 0 { // it is no longer dead
+			break
+		}
+		dead.Data = append(dead.Data, page.Jobs[0].Data...)
+	}
+	if f, err := frame.DecodeBrep(dead.Data); err == nil && len(dead.Data) == dead.Size && isLetter(f.Type) && f.Sender == l.From {
+		f.ID = l.ID
+		opened, _, err := openLetter(c.receiver.keys, &f, l.Time)
+		if err == nil && opened.Type <= crypto.File && c.cfg.admits(opened, false) {
+			l = opened
+		}
+	}
+	l.Cause = causeOfDeath(dead.Reason)
+	l.deadSeq = dead.Seq
+	return l, nil
+}
+
+func causeOfDeath(reason poolwire.Reason) error {
+	switch reason {
+	case poolwire.Exhausted:
+		return ErrAttempts
+	case poolwire.NotSealed:
+		return ErrNotSealed
+	case poolwire.TooLarge:
+		return transport.ErrTooLarge
+	}
+	return ErrUnreadable
+}

@@ -1,0 +1,97 @@
+package client
+
+import (
+	"errors"
+	"math"
+	"sync"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
+	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
+	"github.com/sotto-relay/sotto/relay/client/internal/store"
+)
+
+var errNoPools = errors.New("client: Config.Pool is set, but the relay has no pools; upgrade it, or give it an inbox")
+
+// A poolWorker asks the relay for as many jobs as the running calls of Handle and Messages want (spec pools.md, "Frames"). It is
+// safe for concurrent use. A Client without Config.Pool has a nil one, whose methods do nothing.
+type poolWorker struct {
+	in *inbound.Queue
+
+	mu      sync.Mutex
+	conn    *brepclient.Client // the latest, or nil
+	wanted  int
+	stopped bool
+}
+
+// connect is called for each new connection.
+func (w *poolWorker) connect(conn *brepclient.Client) { w.update(func() { w.conn = conn }) }
+
+// want asks for n more jobs at a time until end is called, which may be more than once.
+func (w *poolWorker) want(n int) (end func()) {
+	w.update(func() { w.wanted += n })
+	return sync.OnceFunc(func() { w.update(func() { w.wanted -= n }) })
+}
+
+// stop asks for no more jobs, for good.
+func (w *poolWorker) stop() { w.update(func() { w.stopped = true }) }
+
+func (w *poolWorker) update(change func()) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	change()
+	if w.conn != nil {
+		w.conn.Work([16]byte{}, poolwire.Work{Op: poolwire.Take, Value: uint32(w.window())})
+	}
+	w.mu.Unlock()
+	w.returnUnwanted()
+}
+
+// window requires mu.
+func (w *poolWorker) window() int {
+	if w.stopped {
+		return 0
+	}
+	return min(w.wanted, inbound.WindowLetters)
+}
+
+// returnUnwanted gives the waiting jobs back if nobody is going to take them.
+func (w *poolWorker) returnUnwanted() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.window() > 0 {
+		return
+	}
+	for _, a := range w.in.ForgetWaiting() {
+		a.Answer(poolwire.Return, 0)
+	}
+}
+
+// announcedJobs holds the JOB frames of a session whose jobs have not arrived yet.
+type announcedJobs map[store.LetterKey]poolwire.Job
+
+func (jobs *announcedJobs) add(f *frame.Brep) {
+	job, err := poolwire.DecodeJob(f.Payload)
+	if err != nil || len(*jobs) >= inbound.WindowLetters {
+		return
+	}
+	if *jobs == nil {
+		*jobs = make(announcedJobs)
+	}
+	(*jobs)[store.LetterKey{Sender: job.Sender, ID: f.ID}] = job
+}
+
+// take returns what the relay has said about the job in a frame.
+func (jobs announcedJobs) take(f *frame.Brep) poolwire.Job {
+	k := store.LetterKey{Sender: f.Sender, ID: f.ID}
+	job := jobs[k]
+	delete(jobs, k)
+	job.Attempt = min(max(job.Attempt, 1), math.MaxInt32)
+	return job
+}

@@ -1,0 +1,170 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
+	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// This file keeps dead jobs. They count as stored messages.
+
+// RealmDead is relay.RealmDead.
+const RealmDead msg.Realm = 8
+
+// DeadOf returns the inbox that has the dead jobs of a pool.
+func DeadOf(a msg.Address) msg.Address { return msg.Address{Realm: RealmDead, Name: a.Name} }
+
+// ErrNotDead is returned for a dead job that does not exist.
+var ErrNotDead = errors.New("there is no such dead job; it may have been revived or deleted already")
+
+const deadHeaderSize = 2
+
+func deadEntry(e *inbox.Entry, reason poolwire.Reason) *inbox.Entry {
+	dead := *e
+	dead.To = DeadOf(e.To)
+	dead.Data = append([]byte{formatVersion, byte(reason)}, e.Data...)
+	return &dead
+}
+
+// revivedEntry is the inverse of deadEntry. It returns nil for an unknown version.
+func revivedEntry(a msg.Address, dead *inbox.Entry) (*inbox.Entry, poolwire.Reason) {
+	if len(dead.Data) < deadHeaderSize || dead.Data[0] != formatVersion {
+		return nil, 0
+	}
+	e := *dead
+	e.To = a
+	e.Data = dead.Data[deadHeaderSize:]
+	return &e, poolwire.Reason(dead.Data[1])
+}
+
+// move puts an entry in place of another, and returns its number. An entry with its sender and ID is replaced, since
+// that may be the source of a move in the other direction, which is about to delete it.
+func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ error) {
+	config := &t.config
+	for seq == 0 {
+		result := t.putAll([]*inbox.Entry{e}, quota)[0]
+		config.Router.CountDisplaced(result, e.ID)
+		if result.Err != nil {
+			return 0, result.Err
+		}
+		if !result.Repeat {
+			seq = result.Seq
+			continue
+		}
+		n, err := config.Inbox.Delete(config.Context, e.To, result.Seq)
+		config.Ledger.Move(ledger.Stored, ledger.DroppedDuplicate, n)
+		if unlessPostponed(n, err) != nil {
+			return 0, err
+		}
+	}
+	n, err := config.Inbox.Delete(config.Context, old.To, old.Seq)
+	config.Ledger.Move(ledger.New, ledger.Stored, 1-n) // a copy that remains, or of what has gone meanwhile
+	return seq, unlessPostponed(n, err)
+}
+
+// A Dead is a dead job.
+type Dead struct {
+	Seq     uint64
+	Message msg.Message
+	Stored  time.Time
+	Reason  poolwire.Reason
+}
+
+// CountDead returns the number of a pool's dead jobs.
+func (t *Table) CountDead(ctx context.Context, a msg.Address) (int, error) {
+	n, _, err := t.config.Inbox.Count(ctx, DeadOf(a))
+	return n, err
+}
+
+// Dead yields the dead jobs of a pool, from a number on. An error ends the loop.
+func (t *Table) Dead(ctx context.Context, a msg.Address, from uint64) iter.Seq2[Dead, error] {
+	return func(yield func(Dead, error) bool) {
+		for dead, err := range t.config.Inbox.Entries(ctx, DeadOf(a), from) {
+			if err != nil {
+				yield(Dead{}, err)
+				return
+			}
+			e, reason := revivedEntry(a, dead)
+			if e == nil {
+				continue
+			}
+			m, _ := t.config.Router.Open(e)
+			if !yield(Dead{Seq: e.Seq, Message: m, Stored: e.Stored, Reason: reason}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// A DeadName names a dead job. Its number alone could be that of another one after a restart.
+type DeadName struct {
+	Seq  uint64
+	From [32]byte // zero if the sender is no key
+	ID   msg.ID
+}
+
+// findDead returns a dead job, and the entry that would revive it.
+func (t *Table) findDead(a msg.Address, name DeadName) (dead, revived *inbox.Entry, err error) {
+	dead, err = t.readOne(DeadOf(a), name.Seq)
+	if err != nil {
+		return nil, nil, err
+	}
+	if dead != nil {
+		revived, _ = revivedEntry(a, dead)
+	}
+	if revived == nil {
+		return nil, nil, ErrNotDead
+	}
+	m, _ := t.config.Router.Open(revived)
+	if from, _ := m.From.Key(); from != name.From || m.ID != name.ID {
+		return nil, nil, ErrNotDead
+	}
+	return dead, revived, nil
+}
+
+// Revive returns a dead job to its pool. It needs no quota: the pool's two inboxes together do not grow.
+func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error {
+	dead, revived, err := t.findDead(a, name)
+	if err != nil {
+		return err
+	}
+	err = t.config.State.Delete(ctx, countsBucket, countKey(a, newJob(revived).key)) // in case its burial has failed to
+	if err != nil {
+		return err
+	}
+	seq, err := t.move(dead, revived, inbox.Quota{})
+	if seq != 0 {
+		t.announce(a, []uint64{seq})
+		t.announce(a, nil)
+	}
+	return err
+}
+
+// DeleteDead deletes a dead job.
+func (t *Table) DeleteDead(ctx context.Context, a msg.Address, name DeadName) error {
+	dead, _, err := t.findDead(a, name)
+	if err != nil {
+		return err
+	}
+	n, err := t.config.Inbox.Delete(context.WithoutCancel(ctx), dead.To, dead.Seq)
+	t.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, n)
+	t.announce(a, nil)
+	return unlessPostponed(n, err)
+}
+
+// announce calls Released on all nodes.
+func (t *Table) announce(a msg.Address, seqs []uint64) {
+	t.Released(a, seqs)
+	if t.config.Member == nil {
+		return
+	}
+	if member, err := t.config.Member(); err == nil { // otherwise all nodes read their inboxes again
+		member.Announce(a, seqs, false)
+	}
+}

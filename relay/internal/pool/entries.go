@@ -1,0 +1,94 @@
+package pool
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// This file has the ways in which a pool uses the inbox store.
+
+// readEach calls found for each of the entries with the given, sorted numbers that is visible. It reads on while they are
+// neighbours, and otherwise begins anew.
+func (t *Table) readEach(a msg.Address, seqs []uint64, found func(*inbox.Entry)) error {
+	for len(seqs) > 0 {
+		isAtEnd := true
+		for e, err := range t.config.Inbox.Entries(t.config.Context, a, seqs[0]) {
+			if err != nil {
+				return err
+			}
+			i, isWanted := slices.BinarySearch(seqs, e.Seq)
+			if isWanted {
+				found(e)
+				i++
+			}
+			seqs = seqs[i:]
+			if !isWanted || len(seqs) == 0 {
+				isAtEnd = false
+				break
+			}
+		}
+		if isAtEnd {
+			break
+		}
+	}
+	return nil
+}
+
+// readOne returns nil if the entry is not visible.
+func (t *Table) readOne(a msg.Address, seq uint64) (found *inbox.Entry, err error) {
+	err = t.readEach(a, []uint64{seq}, func(e *inbox.Entry) { found = e })
+	return found, err
+}
+
+func (t *Table) readJobs(a msg.Address, handovers []*handover) error {
+	bySeq := make(map[uint64]*handover, len(handovers))
+	for _, h := range handovers {
+		bySeq[h.seq] = h
+	}
+	return t.readEach(a, slices.Sorted(maps.Keys(bySeq)), func(e *inbox.Entry) { bySeq[e.Seq].entry = e })
+}
+
+// putAll makes several puts at once, and waits for their results.
+func (t *Table) putAll(entries []*inbox.Entry, quota inbox.Quota) []inbox.Result {
+	results := make([]inbox.Result, len(entries))
+	var pending sync.WaitGroup
+	pending.Add(len(entries))
+	for i, e := range entries {
+		t.config.Inbox.Put(t.config.Context, e, quota, func(r inbox.Result) {
+			results[i] = r
+			pending.Done()
+		})
+	}
+	pending.Wait()
+	return results
+}
+
+// probe looks up senders and IDs in an inbox, by putting entries that cannot fit. A result has Repeat set if there is such an entry.
+func (t *Table) probe(a msg.Address, keys []jobKey) ([]inbox.Result, error) {
+	data, now := []byte{0, 0}, time.Now()
+	entries := make([]*inbox.Entry, len(keys))
+	for i, key := range keys {
+		entries[i] = &inbox.Entry{To: a, From: key.from, ID: key.id, Data: data, Stored: now}
+	}
+	results := t.putAll(entries, inbox.Quota{Bytes: 1})
+	var failure error
+	for _, r := range results {
+		if a.Realm != RealmFinished {
+			t.config.Router.CountDisplaced(r, msg.ID{})
+		}
+		if r.Err != nil && !isFull(r.Err) {
+			failure = r.Err
+		}
+	}
+	return results, failure
+}
+
+func isFull(err error) bool {
+	return errors.Is(err, inbox.ErrInboxFull) || errors.Is(err, inbox.ErrStorageFull)
+}

@@ -1,0 +1,240 @@
+package pool
+
+import (
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/poolwire"
+	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// This file brings jobs from the index to a worker's queue.
+
+// leaseTime stands for no limit.
+const leaseTime = 100 * 365 * 24 * time.Hour
+
+// A handover is a job that a feeder has taken.
+type handover struct {
+	*job
+	entry   *inbox.Entry // nil if it is gone, or another node has leased it
+	mark    mark         // nil unless it repeats a finished job
+	message msg.Message
+	meta    sendq.Meta
+}
+
+// feed returns when the worker is closed.
+func (w *Worker) feed() {
+	d := w.dispatcher
+	for {
+		jobs, alone := w.await()
+		if jobs == nil {
+			return
+		}
+		handovers := make([]*handover, len(jobs))
+		for i, j := range jobs {
+			handovers[i] = &handover{job: j}
+		}
+		if !d.prepare(handovers) {
+			return
+		}
+		var runnable []*handover
+		for _, h := range handovers {
+			if o, ok := w.withhold(h, alone); ok {
+				d.lockAndReport(o)
+			} else {
+				runnable = append(runnable, h)
+			}
+		}
+		d.presumeLost(runnable)
+		w.send(runnable)
+	}
+}
+
+// await waits for jobs, and says whether that is one which runs alone. It returns nil if the worker is closed.
+func (w *Worker) await() (jobs []*job, alone bool) {
+	d := w.dispatcher
+	for {
+		d.mu.Lock()
+		jobs, alone = d.pick(w), w.isAlone
+		closed := w.closed
+		d.mu.Unlock()
+		if jobs != nil || closed {
+			return jobs, alone
+		}
+		<-w.wake
+	}
+}
+
+// prepare reads all that the stores have about the jobs, and leases them in a cluster. Its result is that of persist.
+func (d *dispatcher) prepare(handovers []*handover) bool {
+	t := d.table
+	if !d.persist(func() error { return t.readJobs(d.address, handovers) }) {
+		return false
+	}
+	if d.member != nil && !d.persist(func() error { return d.lease(handovers) }) {
+		return false
+	}
+	found := present(handovers)
+	if d.member != nil && !d.persist(func() error { return t.refreshCounts(d.address, jobsOf(found)) }) {
+		return false
+	}
+	return d.persist(func() error { return t.findMarks(d.address, found) })
+}
+
+// lease drops the entries that another node has been quicker to lease.
+func (d *dispatcher) lease(handovers []*handover) error {
+	var seqs []uint64
+	for _, h := range present(handovers) {
+		seqs = append(seqs, h.seq)
+	}
+	if len(seqs) == 0 {
+		return nil
+	}
+	config := &d.table.config
+	seqs, err := config.Inbox.Lease(config.Context, d.address, time.Now().Add(leaseTime), seqs...)
+	if err != nil {
+		return err
+	}
+	leased := make(map[uint64]bool)
+	for _, seq := range seqs {
+		leased[seq] = true
+	}
+	for _, h := range handovers {
+		if !leased[h.seq] {
+			h.entry = nil
+		}
+	}
+	if len(seqs) > 0 {
+		d.member.Announce(d.address, seqs, true)
+	}
+	return nil
+}
+
+// withhold returns the outcome of a job that the worker must not get.
+func (w *Worker) withhold(h *handover, alone bool) (_ outcome, withheld bool) {
+	if h.entry == nil {
+		return outcome{job: h.job, fate: isGone}, true
+	}
+	h.message, h.meta = w.dispatcher.table.config.Router.Open(h.entry)
+	switch {
+	case h.mark.proof() != nil:
+		return outcome{job: h.job, fate: isDeleted, id: h.message.ID, mark: h.mark}, true
+	case h.count.dead != 0:
+	case h.message.ID == msg.ID{}: // no worker could answer it
+		h.count.dead = poolwire.Unreadable
+	case !w.link.Queue.Fits(&h.message):
+		h.count.dead = poolwire.TooLarge
+	case !h.count.isDue(time.Now()) || h.count.runsAlone() && !alone: // another node has tried it
+		return outcome{job: h.job, fate: runsAgain}, true
+	default:
+		return outcome{}, false
+	}
+	return outcome{job: h.job, fate: isDead}, true
+}
+
+// presumeLost records the loss of jobs in advance, if they may crash this process.
+func (d *dispatcher) presumeLost(handovers []*handover) {
+	now := time.Now()
+	hasCrashed := d.table.crashes.isRecent(now)
+	var suspects []*job
+	for _, h := range handovers {
+		if hasCrashed || h.count.runsAlone() {
+			suspects = append(suspects, h.job)
+		}
+	}
+	d.saveCounts(suspects, func(j *job) count { return j.count.lost(now) })
+}
+
+// send queues jobs for the peer.
+func (w *Worker) send(handovers []*handover) {
+	queue := w.link.Queue
+	s := sender{worker: w, progress: queue.Progress(sendq.BacklogWaiter)}
+	defer queue.EndProgress(sendq.BacklogWaiter)
+	defer s.flush()
+	for _, h := range handovers {
+		m, attempt, discarded := &h.message, h.count.attempts+1, h.mark != nil
+		if !w.assign(h) { // from here on, the job may be answered
+			continue
+		}
+		if attempt > 1 || discarded {
+			announcement := w.link.Peer.AnnounceJob(m.From, m.ID, attempt, discarded)
+			s.push(func() sendq.Result { return queue.PushPage(announcement) })
+		}
+		s.push(func() sendq.Result { return queue.PushDirect(m, h.meta) })
+	}
+}
+
+// assign records that the worker has a job, or else returns the job to the index.
+func (w *Worker) assign(h *handover) bool {
+	d := w.dispatcher
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	key := messageKey{h.message.From, h.message.ID}
+	switch {
+	case w.window == 0:
+	case w.jobs[key] != nil: // one of the two is forged, and the peer's answers could not tell them apart
+		h.count = h.count.postponed(time.Now(), time.Second)
+	default:
+		h.handed = time.Now()
+		w.jobs[key] = h.job
+		w.bytes += h.size
+		return true
+	}
+	d.report(outcome{job: h.job, fate: runsAgain})
+	return false
+}
+
+// A sender pushes to a worker's queue, and flushes it once for several jobs.
+type sender struct {
+	worker     *Worker
+	progress   <-chan struct{}
+	needsFlush bool
+}
+
+// push calls f until the queue has had room, or the worker is closed.
+func (s *sender) push(f func() sendq.Result) {
+	w := s.worker
+	for {
+		result := f()
+		if result != sendq.Full && result != sendq.NoCredit {
+			s.needsFlush = s.needsFlush || result == sendq.NeedsFlush
+			return
+		}
+		s.flush()
+		w.dispatcher.mu.Lock()
+		closed := w.closed
+		w.dispatcher.mu.Unlock()
+		if closed {
+			return
+		}
+		select {
+		case <-s.progress:
+		case <-w.wake:
+		}
+	}
+}
+
+func (s *sender) flush() {
+	if s.needsFlush {
+		s.needsFlush = false
+		s.worker.link.Queue.Flush()
+	}
+}
+
+// present returns the handovers that have an entry.
+func present(all []*handover) (found []*handover) {
+	for _, h := range all {
+		if h.entry != nil {
+			found = append(found, h)
+		}
+	}
+	return found
+}
+
+func jobsOf(handovers []*handover) (jobs []*job) {
+	for _, h := range handovers {
+		jobs = append(jobs, h.job)
+	}
+	return jobs
+}

@@ -1,0 +1,96 @@
+package pool
+
+import (
+	"errors"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// This file remembers finished jobs.
+
+// RealmFinished is relay.RealmFinished.
+const RealmFinished msg.Realm = 9
+
+// How many finished jobs a pool remembers. They give way to messages once the store is nearly full.
+const (
+	maxFinished     = 1 << 16
+	crowdedFinished = 1 << 13
+	crowdedFraction = 0.8
+)
+
+// FinishedOf returns the inbox that has the finished jobs of a pool.
+func FinishedOf(a msg.Address) msg.Address { return msg.Address{Realm: RealmFinished, Name: a.Name} }
+
+// A mark is the data of an entry in that inbox.
+type mark []byte
+
+// newMark returns the mark of a job that was acknowledged with a proof, or discarded if that is empty.
+func newMark(proof []byte) mark { return append(mark{formatVersion}, proof...) }
+
+// proof returns nil if there is none.
+func (m mark) proof() []byte {
+	if len(m) <= 1 || m[0] != formatVersion {
+		return nil
+	}
+	return m[1:]
+}
+
+// findMarks looks up which of the jobs repeat finished ones.
+func (t *Table) findMarks(a msg.Address, handovers []*handover) error {
+	keys := make([]jobKey, len(handovers))
+	for i, h := range handovers {
+		keys[i] = h.key
+	}
+	results, err := t.probe(FinishedOf(a), keys)
+	if err != nil {
+		return err
+	}
+	for i, r := range results {
+		if !r.Repeat {
+			continue
+		}
+		e, err := t.readOne(FinishedOf(a), r.Seq)
+		if err != nil {
+			return err
+		}
+		if e != nil {
+			handovers[i].mark = e.Data
+		}
+	}
+	return nil
+}
+
+// putMarks remembers jobs, and returns those for which the store has no room.
+func (d *dispatcher) putMarks(finished []*outcome) (refused []*outcome, failure error) {
+	if len(finished) == 0 {
+		return nil, nil
+	}
+	now := time.Now()
+	entries := make([]*inbox.Entry, len(finished))
+	for i, o := range finished {
+		entries[i] = &inbox.Entry{To: FinishedOf(d.address), From: o.job.key.from, ID: o.job.key.id, Data: o.mark, Stored: now}
+		if d.terms.TTL > 0 {
+			entries[i].Expires = now.Add(d.terms.TTL)
+		}
+	}
+	for i, r := range d.table.putAll(entries, d.table.finishedQuota()) {
+		if errors.Is(r.Err, inbox.ErrStorageFull) {
+			refused = append(refused, finished[i])
+		} else if r.Err != nil && !errors.Is(r.Err, inbox.ErrExpired) {
+			failure = r.Err
+		}
+	}
+	return refused, failure
+}
+
+func (t *Table) finishedQuota() inbox.Quota {
+	quota := inbox.Quota{Messages: maxFinished, DropOldest: true}
+	if gauge, ok := inbox.As[inbox.Gauge](t.config.Inbox); ok {
+		if used, _ := gauge.Fill(0); used > crowdedFraction {
+			quota.Messages = crowdedFinished
+		}
+	}
+	return quota
+}

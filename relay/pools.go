@@ -1,0 +1,56 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/pool"
+)
+
+// poolSweepInterval is the time between searches for the counts of jobs that have expired.
+const poolSweepInterval = time.Hour
+
+// PoolStats describes the pools that have workers at a server, all together (docs/spec/pools.md). In a cluster, each node with
+// workers counts all jobs that wait, but only its own workers and what they have done.
+type PoolStats struct {
+	Workers   int
+	Waiting   int           // jobs that are due
+	Postponed int           // jobs that are not due yet
+	Running   int           // jobs that workers have
+	Oldest    time.Duration // for how long a worker has had its job, at most
+
+	// These count since the start.
+	Failed uint64 // attempts
+	Buried uint64 // jobs that became dead
+}
+
+// PoolStats returns a snapshot.
+func (s *Server) PoolStats() PoolStats {
+	s.init()
+	return PoolStats(s.host.Pools.Stats())
+}
+
+// poolMember returns the function for pool.Config.Member.
+func (s *Server) poolMember() func() (pool.Member, error) {
+	if s.Cluster == nil {
+		return nil
+	}
+	return func() (pool.Member, error) {
+		parts, err := s.node.Parts()
+		if err != nil {
+			return nil, err
+		}
+		return parts.Pools, nil
+	}
+}
+
+// countFinished returns the number of entries in RealmFinished, which are no messages. It is zero if the store cannot tell.
+func (s *Server) countFinished(ctx context.Context) int {
+	meter, ok := inbox.As[inbox.Meter](s.Inbox)
+	if !ok {
+		return 0
+	}
+	n, _, _ := meter.RealmTotals(ctx, RealmFinished)
+	return n
+}
