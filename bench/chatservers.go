@@ -40,8 +40,17 @@ func openAnnouncements(readOnly bool) chatOpener {
 	}
 }
 
-// openClusterChats spreads the members of each group over all nodes. The CPU time is that of the nodes and the database.
+// openClusterChats spreads the members of each group over all nodes.
 func openClusterChats(t *trial) (chatServer, error) {
+	nodes, err := startCluster(t)
+	if err != nil {
+		return nil, err
+	}
+	return connectRawChats(t, nodes)
+}
+
+// startCluster returns the nodes. The trial's CPU time is then that of the nodes and the database.
+func startCluster(t *trial) ([]*server, error) {
 	database, flags, err := startPostgres(t, &pgtest.Options{Fsync: true})
 	if err != nil {
 		return nil, err
@@ -60,7 +69,7 @@ func openClusterChats(t *trial) (chatServer, error) {
 		}
 		return total + database.CPUTime()
 	}
-	return connectRawChats(t, nodes)
+	return nodes, nil
 }
 
 // sottoChats has a Go client for each user. Member 0 of a group is its owner.

@@ -37,6 +37,7 @@ var (
 	groupTable   = &table{"", "What membership costs", "", ""}
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
 	jobTable     = &table{"jobs", "Jobs", "clients", "JetStream"}
+	poolTable    = &table{"pools", "Pools", "server", "baseline"}
 	jobCostTable = &table{"", "What stores cost a sender of batches", "clients", "storeless"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
@@ -46,7 +47,7 @@ var (
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
-		clientTable, storeTable, jobTable, jobCostTable, shareTable, fileTable, pushTable, directTable,
+		clientTable, storeTable, jobTable, poolTable, jobCostTable, shareTable, fileTable, pushTable, directTable,
 		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
 		deviceTable, ntfyTable, postTable, privateTable, newsTable,
 	}
@@ -147,6 +148,18 @@ var comparisons = []comparison{
 	}},
 	{jobTable, "jobs/s", manyProducers.through(natsJobs(publishEach)), []row{
 		{"jobs, 64 producers", manyProducers.through(sottoJobs{submit: sendEach()}.open)},
+	}},
+	{poolTable, "jobs/s", pooledJobs.through(openNATSPool), []row{
+		{"pool of three", pooledJobs.through(sottoPool{workers: 3, mayRepeat: true}.open)},
+	}},
+	{poolTable, "jobs/s", pooledJobs.through(sottoPool{workers: 1, ordered: true, inCluster: true, mayRepeat: true}.open), []row{
+		{"pool of three, cluster", pooledJobs.through(sottoPool{workers: 3, inCluster: true, mayRepeat: true}.open)},
+	}},
+	{poolTable, "jobs/s", fewJobs.through(sottoPool{workers: 1, slow: true}.open), []row{
+		{"pool of eight, jobs of 50 ms", fewJobs.through(sottoPool{workers: 8, slow: true}.open)},
+	}},
+	{poolTable, "jobs/s", fewJobs.through(sottoPool{workers: 1, postponed: fewPostponed}.open), []row{
+		{"pool, 20,000 postponed", fewJobs.through(sottoPool{workers: 1, postponed: manyPostponed}.open)},
 	}},
 	{jobCostTable, "messages/s", batchedLetters.through(sottoJobs{submit: sendAll, noData: true, noStores: true}.open), []row{
 		{"letters, batches with stores", batchedLetters.through(sottoJobs{submit: sendAll, noData: true}.open)},

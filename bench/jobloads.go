@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// A workQueue is a server that carries jobs from producers to one worker.
+// A workQueue is a server that carries jobs from producers to a worker, or to a pool of them.
 type workQueue interface {
 	// worker passes each job to handle, and then acknowledges it.
 	worker(handle func(job []byte)) error
@@ -20,6 +20,7 @@ type jobLoad struct {
 	batch     int64 // jobs in one call
 	window    int64 // of each producer: jobs that it has submitted, and the worker has not handled
 	oneClient bool  // the producers share it
+	anyOrder  bool  // there is one producer, and several workers
 }
 
 var (
@@ -53,7 +54,11 @@ func (l jobLoad) through(open func(*trial) (workQueue, error)) measurement {
 		for i := range flows {
 			flows[i] = newFlow(t, l.window)
 		}
-		err = q.worker(jobChecker(t, flows))
+		handle := jobChecker(t, flows)
+		if l.anyOrder {
+			handle = onceChecker(t, flows[0])
+		}
+		err = q.worker(handle)
 		if err != nil {
 			return sample{}, err
 		}
