@@ -26,6 +26,9 @@ const (
 
 	// parallelCalls is how many calls of the State a batch makes at once, so that they share syncs and round trips.
 	parallelCalls = 64
+
+	// For more than fewJobs, it pays to ask first whether their pool has any counts.
+	fewJobs = 4
 )
 
 func countKey(a msg.Address, key jobKey) string {
@@ -58,8 +61,20 @@ func (t *Table) loadCounts(ctx context.Context, a msg.Address) (map[string][]byt
 	return counts, nil
 }
 
+func (t *Table) hasCounts(a msg.Address) (bool, error) {
+	for item, err := range t.config.State.Range(t.config.Context, countsBucket, a.Name) {
+		return err == nil && strings.HasPrefix(item.Key, a.Name), err
+	}
+	return false, nil
+}
+
 // refreshCounts reads the counts of jobs, which another node may have changed.
 func (t *Table) refreshCounts(a msg.Address, jobs []*job) error {
+	if len(jobs) > fewJobs {
+		if found, err := t.hasCounts(a); !found {
+			return err
+		}
+	}
 	return inParallel(jobs, func(j *job) error {
 		value, ok, err := t.config.State.Get(t.config.Context, countsBucket, countKey(a, j.key))
 		if ok {

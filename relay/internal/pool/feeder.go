@@ -33,7 +33,8 @@ func (w *Worker) feed() {
 		}
 		handovers := make([]*handover, len(jobs))
 		for i, j := range jobs {
-			handovers[i] = &handover{job: j}
+			handovers[i] = &handover{job: j, entry: j.cached}
+			j.cached = nil
 		}
 		if !d.prepare(handovers) {
 			return
