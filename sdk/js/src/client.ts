@@ -168,7 +168,7 @@ export class Client extends Emitter<ClientEvents> {
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
     const former = isShared ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
-    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles, !pool);
+    this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError, hasStorage: Boolean(options.storage),
       online: () => this.connection.online(),

@@ -76,7 +76,6 @@ export class Keyring {
     private readonly role: { readonly secondary: boolean } = { secondary: false },
     readonly former?: FormerCards, // of a shared identity, which publishes only derived cards
     private readonly fetchesFiles = false,
-    private readonly takesStoredFiles = true,
   ) {
     this.derivedKey = derivedOpenKey(identity);
   }
@@ -219,7 +218,7 @@ export class Keyring {
 
   private async put(card: Card): Promise<void> {
     // The relay ignores letter_keys while the session is a secondary one.
-    const flags = { stored_files: this.takesStoredFiles, letter_keys: true, ...(this.fetchesFiles && { fetches_files: true }) };
+    const flags = { stored_files: true, letter_keys: true, ...(this.fetchesFiles && { fetches_files: true }) };
     await this.requests.ask('put_card', { card: base64(card.encoded), ...flags });
   }
 
