@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { after, before, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
-import { Identity } from '../src/index.js';
+import { Client, type ClientOptions, deadLetters, deleteDead, Identity, revive, type WebSocketClass } from '../src/index.js';
 import { newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
 const sdk = new URL('../../', import.meta.url);
@@ -114,16 +114,35 @@ test('the example of stored files does what it says', async (t) => {
   assert.equal(await (await fetch(img.src)).text(), 'pixels');
 });
 
-test('the example of jobs does what it says', async (t) => {
-  const [producer, worker] = [await newClient(relay), await newClient(relay, { sealedOnly: true, mayRepeat: 100 })];
-  t.after(() => Promise.all([producer.close(), worker.close()]));
-  const code = /```js\n([^]*?)```/.exec(readFileSync(new URL('docs/jobs.md', sdk), 'utf8'))![1]!;
-  const module = `export default async (producer, worker, orders, ship) => {${code}};`;
-  const { default: example } = await import(`data:text/javascript,${encodeURIComponent(module)}`);
-  const shipped: unknown[] = [];
-  await example(producer, worker, [{ id: 1 }, { id: 1 }, { id: 2 }], (order: unknown) => shipped.push(order));
+test('the examples of jobs do what they say', async (t) => {
+  const [producer, identity] = [await newClient(relay), await Identity.generate()];
+  t.after(() => producer.close());
+  class Closing extends Client {
+    constructor(options: ClientOptions) {
+      super({ ...options, WebSocket: WebSocket as unknown as WebSocketClass });
+      t.after(() => this.close());
+    }
+  }
+  const blocks = [...readFileSync(new URL('docs/jobs.md', sdk), 'utf8').matchAll(/```js\n([^]*?)```/g)];
+  const [shipped, said]: [unknown[], unknown[][]] = [[], []];
+  const scope = {
+    Client: Closing, deadLetters, deleteDead, revive, url: relay.url, identity, producer,
+    orders: [{ id: 1 }, { id: 1 }, { id: 2 }], ship: (order: { id: number }) => shipped.push(order.id),
+    console: { log: (...words: unknown[]) => said.push(words) },
+  };
+  const run = async (n: number): Promise<void> => {
+    const module = `export default async ({ ${Object.keys(scope)} }) => {${blocks[n]![1]!.replace(/^import .*/, '')}};`;
+    await (await import(`data:text/javascript,${encodeURIComponent(module)}`)).default(scope);
+  };
+  await run(0);
   await until(() => shipped.length >= 2);
-  assert.deepEqual(shipped, [{ id: 1 }, { id: 2 }]);
+  assert.deepEqual(shipped.toSorted(), [1, 2]);
+
+  const warned = t.mock.method(console, 'warn', () => undefined);
+  await producer.send(identity.key, 'signed', { protection: 'signed' });
+  await until(() => warned.mock.callCount() > 0);
+  for (let tries = 0; tries < 20 && said.length === 0; tries++) await run(1); // the relay may not have buried it yet
+  assert.deepEqual(said, [[producer.key, 'not-sealed', undefined]]);
 });
 
 test('the examples of the guides on logs and documents do what they say', async (t) => {
