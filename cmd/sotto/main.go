@@ -45,7 +45,7 @@ func rootCommand() *cli.Command {
 			cli.CommandGroup("For users", idCommand(), shareCommand(), getCommand(), sendCommand(), recvCommand(), groupCommand(), postCommand(), readCommand(),
 				chatCommand(), pairCommand(), contactCommand(), deviceCommand(), useCommand(),
 				blockCommand(), unblockCommand(), reserveCommand(), unreserveCommand(), completionCommand()),
-			cli.CommandGroup("For scripts and services", pubCommand(), subCommand(), exposeCommand(), connectCommand()),
+			cli.CommandGroup("For scripts and services", pubCommand(), subCommand(), exposeCommand(), connectCommand(), deadCommand()),
 			cli.CommandGroup("For operators of a relay", serveCommand(), tokenCommand(), adminCommand(), inboxCommand(),
 				clusterCommand(), meshCommand(), doctorCommand(), benchCommand()),
 		),

@@ -20,6 +20,7 @@ func recvCommand() *cli.Command {
 			{Comment: "Print the waiting messages, and exit.", Line: "sotto recv"},
 			{Comment: "Keep receiving, and save files in the folder received.", Line: "sotto recv --follow --dir received"},
 			{Comment: "Run a program for each message, and again if it fails.", Line: "sotto recv --follow --exec -- tee -a messages.json"},
+			{Comment: "Share the messages with other workers of this identity.", Line: "sotto recv --pool --exec -- tee -a jobs.json"},
 		},
 		Description: "Prints your waiting messages, and exits when none is left. With --idle, in a mesh, or after\n" +
 			"a large file or unreadable mail, it waits until nothing has arrived for the --idle time.\n" +
@@ -31,6 +32,9 @@ func recvCommand() *cli.Command {
 			"Put -- before a PROGRAM that has flags.\n" +
 			"Anybody can write to you, so check \"from\". --exec and --json get only sealed messages, and leave\n" +
 			"the others at the relay, because a relay can forge or repeat them. With --unsealed, check \"protection\" too.\n\n" +
+			"With --pool, up to 64 workers share the messages, as jobs without an order. A job on which PROGRAM\n" +
+			"fails goes to any worker again, until it has had --max-attempts; sotto dead then lists it.\n" +
+			"When interrupted, a worker lets PROGRAM finish.\n\n" +
 			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
 			"was sealed, how it was protected. If it has waited for five minutes, the relay's time of\n" +
 			"storing it follows. Control characters are escaped and continuation lines are indented.\n\n" +
@@ -44,14 +48,18 @@ func recvCommand() *cli.Command {
 		Flags: clientFlags(
 			cli.Bool("follow", "keep receiving and reconnecting until interrupted, or until another recv takes over"),
 			execFlag(),
+			cli.Bool("pool", "with --exec, be one of several workers that share the messages; implies --follow").NoEnv(),
+			cli.Int("max-attempts", 10, "with --pool, give a job up when it has failed `N` times"),
 			cli.Bool("unsealed", "give --json and --exec also the messages that are not sealed, whose sender may be forged").Rare(),
 			cli.Bool("discard", "delete mail that cannot be saved or read from the relay, and incomplete files from --dir").Rare(),
 			cli.String("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),
 			cli.String("max-dir", "8G", "refuse files if --dir would exceed this `SIZE`").Rare(),
 			cli.Duration("idle", 2*time.Second,
-				"wait for more messages until none has arrived for this `TIME`; ignored with --follow").IgnoreEnvWith("follow"),
-			cli.Duration("timeout", 30*time.Second, "give up after this `TIME` without progress; ignored with --follow").Rare().IgnoreEnvWith("follow"),
+				"wait for more messages until none has arrived for this `TIME`; ignored with --follow").
+				IgnoreEnvWith("follow", "pool"),
+			cli.Duration("timeout", 30*time.Second, "give up after this `TIME` without progress; ignored with --follow").
+				Rare().IgnoreEnvWith("follow", "pool"),
 		),
 		Action: cli.Do(parseRecv, mail.Recv),
 	}
@@ -64,6 +72,9 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 		}
 		return nil, fmt.Errorf("recv takes no arguments without --exec; remove %q", cmd.Args().First())
 	}
+	if err := checkPoolFlags(cmd); err != nil {
+		return nil, err
+	}
 	a, err := parseAccount(cmd)
 	if err != nil {
 		return nil, err
@@ -71,7 +82,7 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 	o := &mail.RecvOptions{
 		Account: a,
 		Book:    book(cmd),
-		Follow:  cmd.Bool("follow"),
+		Follow:  cmd.Bool("follow") || cmd.Bool("pool"),
 		Discard: cmd.Bool("discard"),
 		Folder:  mail.Folder{Dir: cmd.String("dir")},
 		Idle:    cmd.Duration("idle"),
@@ -80,6 +91,9 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 
 		AlwaysIdle: cmd.IsSet("idle"),
 		Unsealed:   cmd.Bool("unsealed"),
+
+		Pool:        cmd.Bool("pool"),
+		MaxAttempts: cmd.Int("max-attempts"),
 	}
 	if o.Exec, err = parseProgram(cmd, a); err != nil {
 		return nil, err
@@ -95,4 +109,20 @@ func parseRecv(cmd *cli.Context) (*mail.RecvOptions, error) {
 		return nil, errors.New("--idle and --timeout must be greater than 0")
 	}
 	return o, nil
+}
+
+func checkPoolFlags(cmd *cli.Context) error {
+	switch isPool := cmd.Bool("pool"); {
+	case !isPool && cmd.Given("max-attempts"):
+		return errors.New("--max-attempts requires --pool")
+	case !isPool:
+	case !cmd.Bool("exec"):
+		return errors.New("--pool requires --exec PROGRAM, whose exit code says whether a job is done")
+	case cmd.Given("idle"), cmd.Given("timeout"), cmd.Given("follow") && !cmd.Bool("follow"):
+		return errors.New("a worker of --pool runs until it is interrupted, so leave out --idle, --timeout and --follow=false; " +
+			"to limit a job's time, put timeout(1) before the program")
+	case cmd.Int("max-attempts") < 1:
+		return errors.New("--max-attempts must be at least 1")
+	}
+	return nil
 }

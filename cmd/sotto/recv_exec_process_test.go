@@ -20,25 +20,28 @@ import (
 
 // A jobQueue is an identity for which one letter waits at a relay.
 type jobQueue struct {
-	t   *testing.T
-	env environment
+	t       *testing.T
+	env     environment
+	address string
+	relay   *running
 }
 
 func newJobQueue(t *testing.T) *jobQueue {
 	home(t)
 	identity, address := person(t)
-	q := &jobQueue{t, environment{"SOTTO_RELAY": runRelay(t).url, "SOTTO_IDENTITY": identity}}
+	relay := runRelay(t)
+	q := &jobQueue{t, environment{"SOTTO_RELAY": relay.url, "SOTTO_IDENTITY": identity}, address, relay}
 	startIn(t, q.env, "send", address, "-m", "job").exits(0)
 	return q
 }
 
 // process returns recv --exec with a home directory of its own, not started.
 func (q *jobQueue) process(script string, flags ...string) *exec.Cmd {
-	env := []string{"PATH=" + os.Getenv("PATH")}
+	env := []string{"PATH=" + os.Getenv("PATH"), "SOTTO_IDLE=600ms"}
 	for name, value := range q.env {
 		env = append(env, name+"="+value)
 	}
-	args := append(append([]string{"recv", idle}, flags...), "--exec", "--", "sh", "-c", script)
+	args := append(append([]string{"recv"}, flags...), "--exec", "--", "sh", "-c", script)
 	return process(q.t, q.t.TempDir(), env, args...)
 }
 

@@ -293,6 +293,9 @@ type Trace struct {
 	// connection.
 	Primary func(primary bool)
 
+	// PoolWaits is called when a worker gets no jobs until an ordinary Client of its identity has ended. If it is nil, that is logged.
+	PoolWaits func()
+
 	// FirstContact is called with a relay's authenticated key if no key was pinned or known
 	// for it. This is the time to compare fingerprints.
 	FirstContact func(crypto.PublicKey)
@@ -476,6 +479,11 @@ func (t *Trace) withDefaults(logger *slog.Logger) *Trace {
 	}
 	if full.Sealed == nil {
 		full.Sealed = func(crypto.PublicKey, [16]byte, crypto.Suite) {}
+	}
+	if full.PoolWaits == nil {
+		full.PoolWaits = func() {
+			logger.Warn("client: this worker gets no jobs until another client of its identity, which is no worker, has ended")
+		}
 	}
 	if full.Settled == nil {
 		full.Settled = logFailures(logger, "client: a queued message has failed, and is not sent again; set Trace.Settled to see each one")

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/transport"
@@ -136,7 +137,7 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 	features := session.Relay().Features
 	if c.cfg.Pool && features&handshake.FeatureWorker == 0 {
 		_ = session.Close()
-		return nil, errNoPools
+		return nil, cause.ErrNoPools
 	}
 	c.role = roleOf(features&handshake.FeatureSecondary == 0)
 	if features&handshake.FeatureStandby != 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -83,7 +84,7 @@ func (c *Client) askAboutDead(ctx context.Context, request poolwire.Request) (*f
 	}
 	r, err := c.requests.Do(ctx, body)
 	if isRefused(err, frame.CodeUnknownVerb) {
-		return nil, fmt.Errorf("client: the relay has no pools; upgrade it, or give it an inbox: %w", err)
+		return nil, fmt.Errorf("%w: %w", cause.ErrNoPools, err)
 	}
 	return r, err
 }

@@ -205,5 +205,5 @@ func isPermanent(err error) bool {
 	case errors.As(err, &byUs): // a message that is none, or no randomness, may pass
 		return byUs.Code != frame.CodeMalformed && byUs.Code != frame.CodeInternal
 	}
-	return errors.As(err, &trust) || errors.Is(err, transport.ErrInvalidAddress) || err == errNoPools
+	return errors.As(err, &trust) || errors.Is(err, transport.ErrInvalidAddress) || err == cause.ErrNoPools
 }

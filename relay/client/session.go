@@ -387,7 +387,7 @@ func (s *session) handleResponse(payload []byte) {
 	case r.Req == 0 && r.Type == role.NoticeEvent:
 		s.changeRole(r.Payload)
 	case r.Req == 0 && r.Type == poolwire.WaitsEvent:
-		s.cfg.Logger.Warn("client: this worker gets no jobs until another client of its identity, which is no worker, has ended")
+		s.cfg.Trace.PoolWaits()
 	case r.Req == 0:
 		s.subs.Notify(r)
 	case r.Refused:

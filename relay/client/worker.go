@@ -1,7 +1,6 @@
 package client
 
 import (
-	"errors"
 	"math"
 	"sync"
 
@@ -11,8 +10,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
-
-var errNoPools = errors.New("client: Config.Pool is set, but the relay has no pools; upgrade it, or give it an inbox")
 
 // A poolWorker asks the relay for as many jobs as the running calls of Handle and Messages want (spec pools.md, "Frames"). It is
 // safe for concurrent use. A Client without Config.Pool has a nil one, whose methods do nothing.

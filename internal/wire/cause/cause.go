@@ -28,6 +28,7 @@ var (
 	ErrInvitation    = errors.New("client: the relay does not accept the invitation")
 	ErrLoginTimeout  = errors.New("client: the login has taken too long")
 	ErrReadOnly      = errors.New("client: " + reason.ReadOnly)
+	ErrHasPool       = errors.New("client: " + reason.HasPool)
 )
 
 // Is reports whether target is a cause of a refusal. A refusal can have several.
@@ -55,6 +56,8 @@ func isDenied(text string, target error) bool {
 		return text == reason.Kicked
 	case ErrReadOnly:
 		return text == reason.ReadOnly
+	case ErrHasPool:
+		return text == reason.HasPool
 	}
 	return target == ErrDenied
 }
@@ -78,6 +81,9 @@ func isNotAuthenticated(text string, target error) bool {
 func IsLostConnection(text string) bool {
 	return text == "idle timeout" || text == "message takes too long" || text == "too many control frames"
 }
+
+// ErrNoPools means that a relay does not know workers or dead jobs.
+var ErrNoPools = errors.New("client: the relay has no pools; upgrade it, or give it an inbox")
 
 // ErrMayBeStored accompanies the refusal of a log entry if an earlier transmission may have succeeded.
 var ErrMayBeStored = errors.New("the outcome is unknown, because the relay may have stored the entry earlier; " +

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -17,7 +18,7 @@ func (r *Router) Pools() *pool.Table { return r.pools }
 
 // PoolRefuses returns the refusal of an ordinary claim for an address that has workers.
 func PoolRefuses() *msg.Refusal {
-	return &msg.Refusal{Code: msg.CodeDenied, Reason: "this key's letters go to a pool of workers; join that, or stop them first"}
+	return &msg.Refusal{Code: msg.CodeDenied, Reason: reason.HasPool}
 }
 
 // Worker returns nil unless the session is a worker. It may be called from any goroutine.

@@ -93,6 +93,7 @@ type Receiver struct {
 	Unreadable        func(from crypto.PublicKey, why *client.UnreadableError)
 	DiscardUnreadable bool
 	AcceptUnsealed    bool
+	Pool              bool
 	Unsealed          func(from crypto.PublicKey) // a letter was skipped for lack of AcceptUnsealed
 	Late              func(from crypto.PublicKey) // a letter was discarded because of its deadline
 	RoleChanged       func()                      // the session has become the primary one, or has ceased to be

@@ -111,6 +111,7 @@ func (a *Account) connect(
 	if r := a.Receiver; r != nil {
 		config.Files, config.DiscardUnreadable = r.Files, r.DiscardUnreadable
 		config.AcceptUnsealed = r.AcceptUnsealed
+		config.Pool = r.Pool
 		config.Trace.Primary = func(bool) { r.RoleChanged() }
 	}
 	config.BackoffMax = a.BackoffMax
@@ -202,6 +203,9 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 					a.Console.Warnf("no connection to %s, retrying: %s", a.Address, cause)
 				}
 			}
+		},
+		PoolWaits: func() {
+			a.Console.Warnf("this worker gets no jobs until the other program that receives this identity's mail has ended")
 		},
 		ClockSkew: func(err *client.ClockError) { a.Console.Warnf("%v", err) },
 		FirstContact: func(key crypto.PublicKey) {

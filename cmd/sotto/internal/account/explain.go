@@ -67,6 +67,10 @@ func (e expiredCard) Error() string {
 		e.who)
 }
 
+// ErrHasPool explains why a receiver that is no worker is refused.
+var ErrHasPool = errors.New("this identity's mail goes to a pool of workers; " +
+	"join them with sotto recv --pool --exec PROGRAM, or stop them first")
+
 // Explain says what err means for the user, and what to do.
 func (a *Account) Explain(ctx context.Context, err error) error {
 	var (
@@ -86,6 +90,9 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case cause == context.Canceled && errors.Is(err, cause) && errors.Is(err, context.DeadlineExceeded): // only an attempt has timed out
 		err = cause
 	}
+	if errors.Is(err, cause.ErrHasPool) {
+		return ErrHasPool
+	}
 	if refusal := a.ExplainRefusal(err, a.keyRemedy()); refusal != nil {
 		return refusedLogin{a.withIdentityRemedy(refusal), err}
 	}
@@ -97,6 +104,8 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return fmt.Errorf("%s offers only the old handshake, which does not prove the relay's identity; use another relay, or ask its operator to upgrade", a.Address)
 	case errors.Is(err, cause.ErrRelayTooOld):
 		return fmt.Errorf("the relay at %s is too old for this program; upgrade the relay to release 0536fc56 or later", a.Address)
+	case errors.Is(err, cause.ErrNoPools):
+		return fmt.Errorf("the relay at %s has no pools; ask its operator to upgrade it, or to give it an inbox", a.Address)
 	case errors.As(err, new(*handshake.Error)):
 		return fmt.Errorf("cannot log in at %s: %w; check that the URL is that of a relay's brep dialect, usually at /brep", a.Address, err)
 	case errors.Is(err, transport.ErrRejected):

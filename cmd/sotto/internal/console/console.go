@@ -4,6 +4,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -33,6 +34,9 @@ type Console struct {
 	UserConfigDir func() (string, error)
 	Dial          transport.Dialer // if not nil, it replaces the network for accounts in tests
 
+	// SecondInterrupt ends with a signal that IgnoreSecondInterrupt has kept from ending the process.
+	SecondInterrupt context.Context
+
 	status    statusLine
 	isMuted   atomic.Bool
 	mustLive  atomic.Bool            // see IgnoreSecondInterrupt
@@ -45,7 +49,7 @@ func New(stdin io.Reader, stdout, stderr io.Writer) *Console {
 	c := &Console{
 		Stdin: stdin, Stdout: &syncWriter{w: stdout}, Stderr: &syncWriter{w: stderr},
 		RawStdout: stdout, RawStderr: stderr, StdoutFile: regularFile(stdout), IsTerminal: terminal.Is(stderr),
-		LookupEnv: os.LookupEnv, UserConfigDir: os.UserConfigDir,
+		LookupEnv: os.LookupEnv, UserConfigDir: os.UserConfigDir, SecondInterrupt: context.Background(),
 		status: statusLine{terminal: stderr, isPlain: !terminal.EnableEscapes(stderr)},
 	}
 	if terminal.Is(stdout) {

@@ -12,6 +12,8 @@ import (
 // signal calls exit. Only func main may call it.
 func (c *Console) UntilInterrupt(exit func()) context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
+	second, cancelSecond := context.WithCancel(context.Background())
+	c.SecondInterrupt = second
 	c.signalled = make(chan os.Signal, 1)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(c.signalled, os.Interrupt, syscall.SIGTERM)
@@ -23,13 +25,14 @@ func (c *Console) UntilInterrupt(exit func()) context.Context {
 			if !c.mustLive.Load() {
 				exit()
 			}
+			cancelSecond()
 		}
 	}()
 	return ctx
 }
 
 // IgnoreSecondInterrupt keeps further signals from ending the process, until restore is called. The caller must react to
-// the first signal within a bounded time. Calls must not overlap.
+// the first signal, or to SecondInterrupt, within a bounded time. Calls must not overlap.
 func (c *Console) IgnoreSecondInterrupt() (restore func()) {
 	c.mustLive.Store(true)
 	return func() { c.mustLive.Store(false) }

@@ -26,6 +26,9 @@ const maxTransfers, maxTransfersPerSender = 64, 16
 // noticeableWait is how long mail must have waited for its time to be printed.
 const noticeableWait = 5 * time.Minute
 
+// timeLabel is the format of the time that follows a sender.
+const timeLabel = " (2006-01-02 15:04)"
+
 // RecvOptions holds the arguments of sotto recv.
 type RecvOptions struct {
 	*account.Account
@@ -37,6 +40,8 @@ type RecvOptions struct {
 	JSON            bool
 	Unsealed        bool     // JSON and Exec also get the letters that are not sealed
 	Exec            *Program // nil to print the letters
+	Pool            bool     // requires Exec and Follow
+	MaxAttempts     int      // of a job
 }
 
 // Recv prints the messages and saves the files that arrive.
@@ -77,7 +82,9 @@ func (r *receiver) run(ctx context.Context) error {
 		// A person sees the label of a letter that is not sealed, but a script may overlook it.
 		AcceptUnsealed: r.Unsealed || !r.JSON && r.Exec == nil,
 	}
-	if r.Exec != nil {
+	if r.Pool {
+		r.becomeWorker()
+	} else if r.Exec != nil {
 		lock := &execLock{account: r.Account, follow: r.Follow}
 		defer lock.release()
 		running, stop := context.WithCancel(ctx)
@@ -113,17 +120,22 @@ func (r *receiver) follow(ctx context.Context, c *client.Client) error {
 	defer watching.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	watching.Go(func() { r.followRole(ctx, c) })
+	handle := r.handleJobs
+	if !r.Pool {
+		handle = r.handleLetters
+		watching.Go(func() { r.followRole(ctx, c, stop) })
+	}
 	watching.Go(func() { r.reportUnreadableCount(ctx) })
 	watching.Go(func() {
 		if r.AwaitChange(ctx) {
 			stop(errChanged)
 		}
 	})
-	if err := r.handleLetters(ctx, c); context.Cause(ctx) != errChanged || err != console.ErrInterrupted {
-		return err
+	err := handle(ctx, c)
+	if cause := context.Cause(ctx); err == console.ErrInterrupted && (cause == errChanged || cause == account.ErrHasPool) {
+		return cause
 	}
-	return errChanged
+	return err
 }
 
 // unfinished describes the mail that was not received, if any. The client must be closed.
@@ -206,9 +218,7 @@ func (r *receiver) handleLetter(l *client.Letter) (err error) {
 	}
 	switch {
 	case err != nil && r.Discard:
-		cause, _ := r.whyUnsaved(err)
-		r.Console.Warnf("a file from %s, %q, was discarded: %s", r.Book.ByKey(l.From).Full(), l.Name, cause)
-		return client.ErrDiscarded
+		return r.discardFile(l, err)
 	case err != nil:
 		r.reportSkipped(account.KeyOfMail(l.From, l.ID), l.Name, false, err)
 		return client.ErrLater
@@ -223,6 +233,13 @@ func (r *receiver) handleLetter(l *client.Letter) (err error) {
 		return err
 	}
 	return files.Sync(r.Console.StdoutFile)
+}
+
+// discardFile reports a file that --discard deletes, and returns the result for the client.
+func (r *receiver) discardFile(l *client.Letter, why error) error {
+	cause, _ := r.whyUnsaved(why)
+	r.Console.Warnf("a file from %s, %q, was discarded: %s", r.Book.ByKey(l.From).Full(), l.Name, cause)
+	return client.ErrDiscarded
 }
 
 // introduce shows a stranger's full address once, for replying or blocking.
@@ -244,26 +261,30 @@ func (r *receiver) introduce(from crypto.PublicKey) {
 func (r *receiver) show(l *client.Letter, path string) error {
 	r.Console.ClearStatus()
 	if r.JSON {
-		return console.WriteJSON(r.Console.Stdout, r.recordOf(l, path))
-	}
-	from := r.Book.ByKey(l.From)
-	claimed := ""
-	if isUnverified(l) && from.Name != "" {
-		from.Name, claimed = "", ", unverified, in the name of "+from.Name
+		return console.WriteJSON(r.Console.Stdout, recordOf(r.Book, l, path))
 	}
 	if l.Suite == crypto.SuiteX25519 {
 		r.Console.Warnf("the next message is sealed without post-quantum protection, because its sender found no card of yours")
-	}
-	protection := ""
-	if l.Protection != client.ProtectionSealed {
-		protection = " [" + l.Protection.String() + claimed + "]"
 	}
 	text := fmt.Sprintf("file of %d bytes, saved as %s", len(l.Data), console.Printable(path))
 	if path == "" {
 		text = console.Indented(l.Text())
 	}
-	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s%s: %s\n", from.Label(), protection, waitingSince(l.Time), text)
+	_, err := fmt.Fprintf(r.Console.Stdout, "%s%s: %s\n", senderOf(r.Book, l), waitingSince(l.Time), text)
 	return err
+}
+
+// senderOf returns the label of a letter's sender, and its protection unless it is sealed.
+func senderOf(book *account.Book, l *client.Letter) string {
+	from := book.ByKey(l.From)
+	claimed := ""
+	if isUnverified(l) && from.Name != "" {
+		from.Name, claimed = "", ", unverified, in the name of "+from.Name
+	}
+	if l.Protection == client.ProtectionSealed {
+		return from.Label()
+	}
+	return from.Label() + " [" + l.Protection.String() + claimed + "]"
 }
 
 // isUnverified reports whether any relay could have written a letter.
@@ -276,7 +297,7 @@ func waitingSince(t time.Time) string {
 	if t.IsZero() || time.Since(t) < noticeableWait {
 		return ""
 	}
-	return t.Format(" (2006-01-02 15:04)")
+	return t.Format(timeLabel)
 }
 
 // A record is the JSON form of a letter. It has text if that is UTF-8, name and path for a file, and
@@ -297,13 +318,14 @@ type record struct {
 	Time     time.Time    `json:"time,omitzero"`
 	Deadline time.Time    `json:"deadline,omitzero"`
 	Attempt  int          `json:"attempt,omitempty"` // only for a Program
+	Cause    string       `json:"cause,omitempty"`   // only for a dead job
 }
 
 // recordOf is newRecord with the name of the contact, if that is known to be the sender.
-func (r *receiver) recordOf(l *client.Letter, path string) *record {
+func recordOf(book *account.Book, l *client.Letter, path string) *record {
 	rec := newRecord(l, path)
 	if !isUnverified(l) {
-		rec.Contact = r.Book.ByKey(l.From).Name
+		rec.Contact = book.ByKey(l.From).Name
 	}
 	return rec
 }

@@ -91,16 +91,22 @@ func firstLine(path string) (string, error) {
 	return line, err
 }
 
-// execute passes a letter to the program, and returns the result for the client. For a file, path is where it was saved.
-func (r *receiver) execute(l *client.Letter, path string) error {
-	rec := r.recordOf(l, path)
+// runProgram passes a letter to the program. For a file, path is where it was saved.
+func (r *receiver) runProgram(ctx context.Context, l *client.Letter, path string) error {
+	rec := recordOf(r.Book, l, path)
 	rec.Attempt = l.Attempt
-	err := r.Exec.run(r.interrupt, r.Console, rec)
+	err := r.Exec.run(ctx, r.Console, rec)
+	if err != nil && path != "" { // the next attempt saves it again
+		_ = os.Remove(path)
+	}
+	return err
+}
+
+// execute calls runProgram, and returns the result for the client.
+func (r *receiver) execute(l *client.Letter, path string) error {
+	err := r.runProgram(r.interrupt, l, path)
 	if err == nil {
 		return nil
-	}
-	if path != "" { // the next attempt saves it again
-		_ = os.Remove(path)
 	}
 	if r.Console.ConfirmEnd(r.interrupt) != nil { // Ctrl-C may reach the program first
 		<-r.interrupt.Done()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -23,6 +24,8 @@ func (r *receiver) claim(ctx context.Context, c *client.Client) error {
 	switch {
 	case refused == nil:
 		return err
+	case errors.Is(err, cause.ErrHasPool):
+		return account.ErrHasPool
 	case refused.Code == frame.CodeDenied:
 		return errors.New("your mail goes to another program, which does not know that the identity is shared; " +
 			"end it, or run sotto device shared on where it runs")
@@ -60,12 +63,15 @@ func (r *receiver) reportLoss(ctx context.Context, c *client.Client) {
 	}
 }
 
-// followRole claims the mail for recv --follow, which keeps running without it.
-func (r *receiver) followRole(ctx context.Context, c *client.Client) {
+// followRole claims the mail for recv --follow, which keeps running without it. Beside a pool it calls stop instead, or it
+// would take the jobs as soon as the workers restart.
+func (r *receiver) followRole(ctx context.Context, c *client.Client, stop context.CancelCauseFunc) {
 	err := r.claim(ctx, c)
 	switch {
 	case err == nil:
 		r.reportLoss(ctx, c)
+	case err == account.ErrHasPool:
+		stop(err)
 	case ctx.Err() == nil && c.Err() == nil:
 		r.Console.Warnf("%v; waiting until no other is receiving", err)
 	}
