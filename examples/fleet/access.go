@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/subtle"
-	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay"
@@ -13,14 +12,14 @@ import (
 // the client to try again.
 type access struct {
 	db      *database
-	backend backendKeys
+	backend crypto.PublicKey
 }
 
 // Authenticate admits the backend, and enrolled devices that have their token. The relay has already checked the key.
 func (a access) Authenticate(_ context.Context, c relay.Credentials) (relay.Permit, error) {
 	key := keyOf(c.Address)
 	// Another relay can pass on a weak login, so that needs a token.
-	if !c.Weak && slices.ContainsFunc(a.backend, func(id *crypto.Identity) bool { return id.Public() == key }) {
+	if !c.Weak && key == a.backend {
 		return relay.Permit{}, nil
 	}
 	token, err := a.db.tokenOf(key)
@@ -31,7 +30,7 @@ func (a access) Authenticate(_ context.Context, c relay.Credentials) (relay.Perm
 		return relay.Permit{}, &relay.Refusal{Code: relay.CodeDenied, Reason: "unknown device or wrong token"}
 	}
 	// A stolen device cannot write to the others.
-	onlyBackend := &relay.RecipientPermissions{Keys: [][32]byte{a.backend.serving(key)}}
+	onlyBackend := &relay.RecipientPermissions{Keys: [][32]byte{a.backend}}
 	return relay.Permit{Recipients: onlyBackend}, nil
 }
 

@@ -20,38 +20,27 @@ import (
 // commandLifetime keeps a device that has been offline from acting on an old command.
 const commandLifetime = 10 * time.Minute
 
-// backendKeys has a key for each replica. The letters to one key have one consumer, which keeps them in order, so
-// replicas share the load by dividing the devices among their keys.
-type backendKeys []*crypto.Identity
-
-// serving returns the key with which a device exchanges letters.
-func (keys backendKeys) serving(device crypto.PublicKey) crypto.PublicKey {
-	return keys[int(device[0])%len(keys)].Public()
-}
-
 // A backendConfig is the same for all replicas.
 type backendConfig struct {
 	relay       *crypto.Identity
-	keys        backendKeys
+	identity    *crypto.Identity // of the backend
 	db          *database
 	postgresURL string // if empty, there is one replica, which keeps waiting letters on its disk
 }
 
-// A backend is one replica of the service: a relay, and clients of it that save readings and send commands.
-// It gets the letters to its own key, and stands by for the keys of the other replicas.
+// A backend is one replica of the service: a relay, and a client of it that saves readings and sends commands.
 type backend struct {
 	db      *database
 	node    *node.Node
-	keys    backendKeys
-	clients map[crypto.PublicKey]*client.Client
+	client  *client.Client
 	closers []io.Closer // in the order in which they were opened
 }
 
-func startBackend(ctx context.Context, cfg backendConfig, replica int, dir string) (*backend, error) {
-	b := &backend{db: cfg.db, keys: cfg.keys, clients: make(map[crypto.PublicKey]*client.Client)}
+func startBackend(ctx context.Context, cfg backendConfig, dir string) (*backend, error) {
+	b := &backend{db: cfg.db}
 	err := b.startRelay(ctx, cfg, dir)
 	if err == nil {
-		err = b.startClients(ctx, cfg.keys[replica].Public(), dir)
+		err = b.startClient(ctx, cfg.identity, dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.close())
@@ -60,7 +49,7 @@ func startBackend(ctx context.Context, cfg backendConfig, replica int, dir strin
 }
 
 func (b *backend) startRelay(ctx context.Context, cfg backendConfig, dir string) error {
-	config := node.Config{Identity: cfg.relay, Access: access{db: cfg.db, backend: cfg.keys}}
+	config := node.Config{Identity: cfg.relay, Access: access{db: cfg.db, backend: cfg.identity.Public()}}
 	if cfg.postgresURL == "" {
 		store, err := disk.Open(filepath.Join(dir, "relay"), nil)
 		if err != nil {
@@ -85,30 +74,22 @@ func (b *backend) startRelay(ctx context.Context, cfg backendConfig, dir string)
 	return nil
 }
 
-func (b *backend) startClients(ctx context.Context, own crypto.PublicKey, dir string) error {
-	store, err := state.Open(filepath.Join(dir, "client"))
+func (b *backend) startClient(ctx context.Context, id *crypto.Identity, dir string) error {
+	store, err := state.Open(filepath.Join(dir, "client")) // for the commands that are queued
 	if err != nil {
 		return err
 	}
 	b.closers = append(b.closers, store)
-	for _, id := range b.keys {
-		c, err := client.New(ctx, &client.Config{
-			Identity:       id,
-			Dial:           b.node.Dialer("brep"),
-			Store:          store,
-			SharedIdentity: true, // one replica gets the letters, and another takes over when it stops
-		})
-		if err != nil {
-			return err
-		}
-		b.clients[id.Public()] = c
-		b.closers = append(b.closers, c)
-		go c.Handle(ctx, b.saveReading) // which logs why it stops
+	b.client, err = client.New(ctx, &client.Config{Identity: id, Dial: b.node.Dialer("brep"), Store: store, Pool: true})
+	if err != nil {
+		return err
 	}
-	return b.clients[own].ClaimPrimary(ctx) // from the replica that has stood in
+	b.closers = append(b.closers, b.client)
+	go b.client.Handle(ctx, b.saveReading, client.Concurrently(8)) // which logs why it stops
+	return nil
 }
 
-// saveReading tries again while the database is down. The device's later readings wait, and the relay keeps them all.
+// saveReading fails while the database is down. The relay then gives the reading to any replica again, after a pause.
 func (b *backend) saveReading(_ context.Context, letter *client.Letter) error {
 	var r reading
 	err := json.Unmarshal(letter.Data, &r)
@@ -119,16 +100,12 @@ func (b *backend) saveReading(_ context.Context, letter *client.Letter) error {
 	if errors.Is(err, errUnknownDevice) {
 		return client.ErrDiscarded
 	}
-	if err != nil {
-		return client.RetryAfter(min(time.Duration(letter.Attempt)*250*time.Millisecond, time.Minute))
-	}
-	return nil
+	return err
 }
 
 // sendCommand returns when the command is on disk. The device need not be online.
 func (b *backend) sendCommand(ctx context.Context, device crypto.PublicKey, command string) error {
-	c := b.clients[b.keys.serving(device)] // one that stands by can send too
-	_, err := c.Send(ctx, device, client.Text(command), client.Deadline(time.Now().Add(commandLifetime)), client.NoWait())
+	_, err := b.client.Send(ctx, device, client.Text(command), client.Deadline(time.Now().Add(commandLifetime)), client.NoWait())
 	return err
 }
 
@@ -148,14 +125,9 @@ func (b *backend) revoke(ctx context.Context, device crypto.PublicKey) error {
 	}
 }
 
-// shutdown stops the clients first, which need the relay to finish their work, and the stores last.
+// shutdown stops the client first, which needs the relay to finish its work, and the stores last.
 func (b *backend) shutdown(ctx context.Context) error {
-	var errs []error
-	for _, c := range b.clients {
-		errs = append(errs, c.Shutdown(ctx))
-	}
-	errs = append(errs, b.node.Shutdown(ctx), b.close())
-	return errors.Join(errs...)
+	return errors.Join(b.client.Shutdown(ctx), b.node.Shutdown(ctx), b.close())
 }
 
 func (b *backend) close() error {

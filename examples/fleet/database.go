@@ -56,8 +56,8 @@ func (db *database) tokenOf(device crypto.PublicKey) (string, error) {
 	return db.tokens[device], nil
 }
 
-// insert ignores a reading that it already has, as a unique index would. A replica that takes over may get the
-// letter that its predecessor was handling.
+// insert ignores a reading that it already has, as a unique index would. A replica may get the
+// letter that another was handling when it crashed.
 func (db *database) insert(device crypto.PublicKey, r reading) error {
 	db.mu.Lock()
 	defer db.mu.Unlock()
@@ -73,9 +73,9 @@ func (db *database) insert(device crypto.PublicKey, r reading) error {
 	return nil
 }
 
-// readingsOf returns the readings of a device in the order of their arrival.
+// readingsOf returns the readings of a device by their numbers.
 func (db *database) readingsOf(device crypto.PublicKey) []reading {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	return slices.Clone(db.readings[device])
+	return slices.SortedFunc(slices.Values(db.readings[device]), func(a, b reading) int { return a.Number - b.Number })
 }

@@ -47,7 +47,7 @@ func (f *fleet) start(ctx context.Context, replicas, devices int) error {
 			return err
 		}
 		key := id.Public()
-		cfg := deviceConfig{identity: id, url: url, token: f.config.db.enroll(key), backend: f.config.keys.serving(key)}
+		cfg := deviceConfig{identity: id, url: url, token: f.config.db.enroll(key), backend: f.config.identity.Public()}
 		d, err := startDevice(ctx, cfg, filepath.Join(f.dir, fmt.Sprint("device-", i)))
 		if err != nil {
 			return err
@@ -69,7 +69,7 @@ func (f *fleet) balance(w http.ResponseWriter, r *http.Request) {
 }
 
 func (f *fleet) startReplica(ctx context.Context, i int) error {
-	b, err := startBackend(ctx, f.config, i, filepath.Join(f.dir, fmt.Sprint("backend-", i)))
+	b, err := startBackend(ctx, f.config, filepath.Join(f.dir, fmt.Sprint("backend-", i)))
 	f.replicas[i].Store(b)
 	return err
 }

@@ -5,9 +5,8 @@
 //	go run ./examples/fleet
 //	go run ./examples/fleet -postgres postgres://localhost/test
 //
-// With PostgreSQL it runs two replicas. Each serves a part of the devices under a key of its own, and takes over the
-// other's key while that is down. The program then creates the schema sotto_fleet, and the file fleet-relay.key in the
-// current directory, because a cluster must keep its identity.
+// With PostgreSQL it runs two replicas. They are the workers of one pool, so either takes any reading. The program then
+// creates the schema sotto_fleet, and the file fleet-relay.key in the current directory, because a cluster must keep its identity.
 package main
 
 import (
@@ -32,7 +31,7 @@ type options struct {
 }
 
 func main() {
-	o := options{outage: func() { time.Sleep(2 * time.Second) }}
+	o := options{outage: func() { time.Sleep(500 * time.Millisecond) }}
 	flag.IntVar(&o.devices, "devices", 5, "the number of devices")
 	flag.StringVar(&o.postgresURL, "postgres", "", "run two replicas on the PostgreSQL database at this `URL`")
 	flag.Parse()
@@ -65,12 +64,9 @@ func run(ctx context.Context, out io.Writer, o options) error {
 	if err != nil {
 		return err
 	}
-	config.keys = make(backendKeys, replicas)
-	for i := range config.keys {
-		config.keys[i], err = crypto.GenerateIdentity()
-		if err != nil {
-			return err
-		}
+	config.identity, err = crypto.GenerateIdentity()
+	if err != nil {
+		return err
 	}
 
 	f := &fleet{config: config, dir: dir}

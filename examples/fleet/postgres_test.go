@@ -25,6 +25,6 @@ func TestReplicasOnPostgres(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), &out, options{devices: 4, postgresURL: server.URL(), outage: crash}))
 	require.Contains(t, out.String(), "replicas: 2")
-	require.Contains(t, out.String(), "replica 1 is down: its standby has taken over")
+	require.Contains(t, out.String(), "replica 1 is down: the other has done its work")
 	require.Contains(t, out.String(), "(readings: 30, commands: 4, for each of 3 devices)")
 }

@@ -34,7 +34,7 @@ func (s *scenario) run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
-		fmt.Fprintf(s.out, "%s: everything has arrived in order (readings: %d, commands: %d, for each of %d devices)\n",
+		fmt.Fprintf(s.out, "%s: everything has arrived (readings: %d, commands: %d, for each of %d devices)\n",
 			step.name, len(s.devices[0].sent), len(s.commands), len(s.devices))
 	}
 	return nil
@@ -85,7 +85,7 @@ func (s *scenario) restart(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(s.out, "replica %d is down: its standby has taken over\n", i)
+			fmt.Fprintf(s.out, "replica %d is down: the other has done its work\n", i)
 		}
 		err = s.startReplica(ctx, i)
 		if err != nil {

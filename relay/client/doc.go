@@ -110,7 +110,7 @@
 //
 // One Client of an identity receives its letters; a newer login ends the older one. Up to 64
 // more can run beside it with Config.Secondary, to send, publish and subscribe. Devices that
-// take turns at receiving set Config.SharedIdentity.
+// take turns at receiving set Config.SharedIdentity. Workers that share the letters set Config.Pool.
 //
 // # Topics, rooms and matches
 //

@@ -4,9 +4,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -44,6 +47,12 @@ func identity(name string) *crypto.Identity {
 	return id
 }
 
+func connect(name string, configure func(*client.Config)) *client.Client {
+	c, err := dial.Connect(context.Background(), relayURL, identity(name), &dial.Options{Configure: configure})
+	check(err)
+	return c
+}
+
 func Example() {
 	shop, warehouse := identity("shop"), identity("warehouse")
 	ctx, stop := context.WithCancel(context.Background())
@@ -51,44 +60,81 @@ func Example() {
 	check(produce(ctx, shop, warehouse.Public(), []string{"order-1", "order-2"}))
 	check(produce(ctx, shop, warehouse.Public(), []string{"order-2", "order-3"}))
 
-	realShip, hasPanicked := ship, false
+	realShip := ship
+	var hasPanicked atomic.Bool
+	var shipped atomic.Int32
 	ship = func(ctx context.Context, order string) error {
-		if !hasPanicked {
-			hasPanicked = true
+		if !hasPanicked.Swap(true) {
 			panic("out of boxes")
 		}
-		if order == "order-3" {
+		if shipped.Add(1) == 3 {
 			stop()
 		}
 		return realShip(ctx, order)
 	}
 	check(work(ctx, warehouse, shop.Public()))
-	// Output:
+	// Unordered output:
 	// shipped "order-1"
 	// shipped "order-2"
 	// shipped "order-3"
 }
 
+func Example_deadLetters() {
+	ctx := context.Background()
+	c := connect("printer", func(c *client.Config) { c.Pool = true })
+	defer c.Close()
+	printed := make(chan string)
+	var hasPaper atomic.Bool
+	go c.Handle(ctx, func(_ context.Context, job *client.Letter) error {
+		if !hasPaper.Load() {
+			return errors.New("out of paper")
+		}
+		printed <- job.Text()
+		return nil
+	}, client.MaxAttempts(1))
+	office := connect("office", nil)
+	defer office.Close()
+	_, err := office.Send(ctx, c.Key(), client.Text("invoice"), client.Until(client.Read))
+	fmt.Println(errors.Is(err, client.ErrDiscarded))
+	for n.Server().PoolStats().Buried == 0 { // the sender is told first
+		time.Sleep(time.Millisecond)
+	}
+	hasPaper.Store(true)
+
+	for dead, err := range c.DeadLetters(ctx) {
+		check(err)
+		fmt.Printf("%q: %v\n", dead.Text(), dead.Cause)
+		check(c.Revive(ctx, dead)) // or c.DeleteDead(ctx, dead)
+	}
+
+	fmt.Println("printed", <-printed)
+	// Output:
+	// true
+	// "invoice": client: the job has failed at each of its attempts
+	// printed invoice
+}
+
 func Example_batch() {
 	ctx := context.Background()
-	c, shutdown := connect(ctx, identity("importer"), "batch-state")
-	worker, orders := identity("archive").Public(), []string{"order-1", "order-2"}
+	c := connect("importer", nil)
+	defer c.Close()
+	pool, orders := identity("archive").Public(), []string{"order-1", "order-2"}
 
 	var jobs []client.Outgoing
 	for _, order := range orders {
 		options := []client.SendOption{client.IdempotencyKey(order)}
-		jobs = append(jobs, client.Outgoing{To: worker, Content: client.Text(order), Options: options})
+		jobs = append(jobs, client.Outgoing{To: pool, Content: client.Text(order), Options: options})
 	}
 	accepted, err := c.SendBatch(ctx, jobs)
 	if err != nil {
 		fmt.Println("send these again later:", orders[len(accepted):], err)
 	}
+	check(c.Flush(ctx))
 
-	check(shutdown())
 	list, err := n.Admin().Inboxes(ctx, 100)
 	check(err)
 	for _, queue := range list.Inboxes {
-		if queue.Address == relay.KeyAddress(worker) {
+		if queue.Address == relay.KeyAddress(pool) {
 			fmt.Println(queue.Messages, "jobs wait, the oldest for", time.Since(queue.Oldest).Truncate(time.Minute))
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
-	"github.com/sotto-relay/sotto/relay/client/state"
 )
 
 var relayURL = "ws://127.0.0.1:8080"
@@ -34,73 +33,51 @@ func main() {
 	}
 }
 
-func produce(ctx context.Context, id *crypto.Identity, worker crypto.PublicKey, orders []string) error {
-	c, shutdown := connect(ctx, id, "shop-state")
+func produce(ctx context.Context, id *crypto.Identity, pool crypto.PublicKey, orders []string) error {
+	// As a secondary session, any number of producers can use one key.
+	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(c *client.Config) { c.Secondary = true }})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
 	for _, order := range orders {
-		_, err := c.Send(ctx, worker, client.Text(order), client.IdempotencyKey(order))
+		_, err := c.Send(ctx, pool, client.Text(order), client.IdempotencyKey(order))
 		if err != nil {
-			return errors.Join(fmt.Errorf("send %s again later: %w", order, err), shutdown())
+			return fmt.Errorf("send %s again later: %w", order, err)
 		}
 	}
-	return shutdown()
+	return nil
 }
 
 func work(ctx context.Context, id *crypto.Identity, producer crypto.PublicKey) error {
-	c, shutdown := connect(ctx, id, "warehouse-state")
-	stopped := make(chan error, 1)
-	go func() {
-		// This context outlasts a signal, so that Shutdown can let the running job finish.
-		stopped <- c.Handle(context.Background(), func(ctx context.Context, job *client.Letter) error {
-			if job.From != producer {
-				return client.ErrDiscarded
-			}
-			return attempt(ctx, job)
-		})
-	}()
-	select {
-	case err := <-stopped: // exit, so that a supervisor starts the worker again
-		return errors.Join(err, shutdown())
-	case <-ctx.Done():
-		return shutdown()
+	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(c *client.Config) { c.Pool = true }})
+	if err != nil {
+		return err
 	}
-}
+	// This context outlasts a signal, so that Shutdown can let the running jobs finish.
+	go c.Handle(context.Background(), func(ctx context.Context, job *client.Letter) error {
+		if job.From != producer {
+			return client.ErrDiscarded
+		}
+		return ship(ctx, job.Text())
+	}, client.Concurrently(8))
 
-// attempt retries a job that fails or panics, and gives it up after ten attempts.
-func attempt(ctx context.Context, job *client.Letter) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-		if err == nil || ctx.Err() != nil { // after a cancellation, the relay still has the job
-			return
-		}
-		log.Printf("attempt %d at %q: %v", job.Attempt, job.Text(), err)
-		err = client.RetryAfter(time.Duration(job.Attempt) * time.Second)
-		if job.Attempt >= 10 {
-			err = client.ErrDiscarded
-		}
-	}()
-	return ship(ctx, job.Text())
+	select {
+	case <-ctx.Done():
+	case <-c.Done(): // the relay has refused this worker for good
+		return c.Err()
+	}
+	stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	return c.Shutdown(stopping)
 }
 
 var ship = func(_ context.Context, order string) error {
+	if order == "unicorn" {
+		return errors.New("out of stock")
+	}
 	_, err := fmt.Printf("shipped %q\n", order)
 	return err
-}
-
-func connect(ctx context.Context, id *crypto.Identity, dir string) (c *client.Client, shutdown func() error) {
-	store, err := state.Open(dir)
-	check(err)
-	config, err := dial.Config(relayURL, id, nil)
-	check(err)
-	config.Store = store
-	c, err = client.New(ctx, config) // waits for a relay that is down
-	check(err)
-	return c, func() error {
-		stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-		defer cancel()
-		return errors.Join(c.Shutdown(stopping), store.Close())
-	}
 }
 
 func check(err error) {

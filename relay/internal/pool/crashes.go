@@ -2,9 +2,9 @@ package pool
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -36,7 +36,7 @@ type crashWatch struct {
 func (c *crashWatch) init(ctx context.Context, state inbox.State) {
 	c.ctx = ctx
 	c.state = state
-	c.name = rand.Text()
+	c.name = "single-" + strconv.FormatUint(rand.Uint64(), 16)
 	c.turn = make(chan struct{}, 1)
 	c.crashed = make(map[string]bool)
 }
