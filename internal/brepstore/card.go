@@ -40,9 +40,10 @@ func LoadCard(ctx context.Context, state inbox.State, client crypto.PublicKey) (
 		r.Card = value[expirySize:]
 		var mark []byte
 		mark, r.StoredFiles, err = state.Get(ctx, StoredFilesBucket, key)
-		if len(mark) > expirySize {
+		if idEnd := expirySize + len(crypto.KeyID{}); len(mark) >= idEnd {
 			sum := sha256.Sum256(r.Card)
-			r.LetterKeys = bytes.Equal(mark[expirySize:], sum[:len(crypto.KeyID{})])
+			r.LetterKeys = bytes.Equal(mark[expirySize:idEnd], sum[:len(crypto.KeyID{})])
+			r.StoredFiles = len(mark) == idEnd
 		}
 		return r, err
 	}

@@ -99,10 +99,12 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	a.Waited = waited
 	a.JobAttempt = int(job.Attempt)
 	if l.Type == noticeType {
+		r.worker.setAside(a)
 		r.notices.receive(a, !r.takesAll())
 		return
 	}
 	if isAboutGroups(l) {
+		r.worker.setAside(a)
 		r.groups.receive(a)
 		return
 	}

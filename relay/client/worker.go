@@ -19,16 +19,38 @@ type poolWorker struct {
 	mu      sync.Mutex
 	conn    *brepclient.Client // the latest, or nil
 	wanted  int
+	aside   int // letters of conn that are not for the application, and have not been answered
 	stopped bool
 }
 
 // connect is called for each new connection.
-func (w *poolWorker) connect(conn *brepclient.Client) { w.update(func() { w.conn = conn }) }
+func (w *poolWorker) connect(conn *brepclient.Client) {
+	w.update(func() {
+		w.conn = conn
+		w.aside = 0
+	})
+}
 
 // want asks for n more jobs at a time until end is called, which may be more than once.
 func (w *poolWorker) want(n int) (end func()) {
 	w.update(func() { w.wanted += n })
 	return sync.OnceFunc(func() { w.update(func() { w.wanted -= n }) })
+}
+
+// setAside asks for one more job until a has been answered. That is not for the application, and a stranger can make it take long.
+func (w *poolWorker) setAside(a *inbound.Arrival) {
+	if !a.IsJob() {
+		return
+	}
+	w.update(func() { w.aside++ })
+	conn := a.Session
+	a.BeforeAnswer = sync.OnceFunc(func() {
+		w.update(func() {
+			if w.conn == conn {
+				w.aside--
+			}
+		})
+	})
 }
 
 // stop asks for no more jobs, for good.
@@ -49,10 +71,10 @@ func (w *poolWorker) update(change func()) {
 
 // window requires mu.
 func (w *poolWorker) window() int {
-	if w.stopped {
+	if w.stopped || w.wanted == 0 {
 		return 0
 	}
-	return min(w.wanted, inbound.WindowLetters)
+	return min(w.wanted+w.aside, inbound.WindowLetters)
 }
 
 // returnUnwanted gives the waiting jobs back if nobody is going to take them.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
@@ -138,6 +139,48 @@ func TestEphemeralLettersAndFilesAreRefused(t *testing.T) {
 		}
 		assert.Empty(w, w.ran())
 		assert.Zero(w, w.stored(relay.RealmBrep))
+	})
+}
+
+func TestNoFileIsLeftForAnAbsentPool(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		require.NoError(w, w.worker(succeed).Close())
+		p, result := w.producer(), make(chan error)
+		go func() {
+			file := client.FileSource{Name: "report.txt", Content: strings.NewReader("text"), Size: 4}
+			_, err := p.SendOrStoreFile(w.Context(), w.pool.Public(), file)
+			result <- err
+		}()
+		time.Sleep(30 * time.Second)
+		w.worker(succeed)
+		assert.ErrorIs(w, <-result, client.ErrFileRefused)
+
+		card, err := brepstore.LoadCard(w.Context(), w.server().State, w.pool.Public())
+		require.NoError(w, err)
+		assert.True(w, card.LetterKeys)
+	})
+}
+
+func TestRequestsToJoinAGroupHoldUpNoJob(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		maker := w.connect(client.Config{Identity: w.pool, SharedIdentity: true})
+		group, err := maker.NewGroup(w.Context())
+		require.NoError(w, err)
+		link, err := group.NewLink(w.Context(), client.LinkOptions{})
+		require.NoError(w, err)
+		require.NoError(w, maker.Erase(w.Context())) // so that a worker looks for the link in vain
+		require.NoError(w, maker.Close())
+		for range 5 {
+			_, err := w.producer().JoinGroup(w.Context(), link, "stranger")
+			require.NoError(w, err)
+		}
+		p := w.producer()
+		w.worker(succeed)
+		began := time.Now()
+		require.NoError(w, w.await(p, "job"))
+		assert.Zero(w, time.Since(began))
+		time.Sleep(30 * time.Second)
+		assert.Equal(w, 5, w.stored(relay.RealmDead))
 	})
 }
 

@@ -14,25 +14,31 @@ import (
 //
 //	key     the identity, 32 bytes
 //	value   when the card ends, as in cardsBucket ‖ the card's key id, if the client also opens letter keys
+//	        ‖ 00, if it does that but receives no stored files
 //
 // The two flags share a value because a node of a cluster that knows only the first then clears the second at each put_card.
 const storedFilesBucket = brepstore.StoredFilesBucket
 
 // cardRecord returns a card with the flags of its put_card. A secondary session cannot speak for the one that reads the letters,
-// unless both are workers.
+// unless both are workers. Those refuse all files.
 func (h requestHandler) cardRecord(q *request, card *crypto.Card) brepstore.CardRecord {
 	storedFiles, _ := q.in.Get("stored_files").Bool()
 	letterKeys, _ := q.in.Get("letter_keys").Bool()
-	letterKeys = letterKeys && storedFiles && (!h.secondary || h.standby == standby.Working)
+	isWorker := h.standby == standby.Working
+	letterKeys = letterKeys && storedFiles && (!h.secondary || isWorker)
+	storedFiles = storedFiles && !isWorker
 	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles, LetterKeys: letterKeys}
 }
 
 // markStoredFiles sets or clears the mark of a card's identity, as the flags of r say.
 func (h requestHandler) markStoredFiles(ctx context.Context, card *crypto.Card, r brepstore.CardRecord) error {
-	state, identity, on := h.port.State(), card.Identity(), r.StoredFiles
+	state, identity, on := h.port.State(), card.Identity(), r.StoredFiles || r.LetterKeys
 	key, value := string(identity[:]), encodeTime(card.NotAfter())
 	if id := card.KeyID(); r.LetterKeys {
 		value = append(value, id[:]...)
+	}
+	if !r.StoredFiles {
+		value = append(value, 0)
 	}
 	old, known, err := state.Get(ctx, storedFilesBucket, key)
 	switch {

@@ -220,10 +220,11 @@ test('a pool waits for an ordinary client, and then keeps such clients out', asy
   await assert.rejects(newClient(relay, { identity: pool }), { code: 'denied' });
 });
 
-test('a pool refuses files, also one that was left while it had no worker', async () => {
+test('a pool refuses files, also one that was left before its first worker', async () => {
   const { pool, producer } = await setUp();
   const refused = collect(producer, 'refused');
   let transfer = '';
+  // Until its first worker has published a card, nothing shows that a key is a pool.
   await producer.sendFile(pool.key, new File([new Uint8Array(600_000)], 'a.bin'), {
     until: 'stored', onStart: (id) => (transfer = id),
   });

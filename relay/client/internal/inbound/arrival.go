@@ -30,6 +30,8 @@ type Arrival struct {
 	// JobAttempt is zero unless it is the job of a pool, and otherwise the attempt that the relay has announced.
 	JobAttempt int
 
+	BeforeAnswer func() // may be nil
+
 	// These are set by Take.
 	Attempt int  // how often it has been taken, or else JobAttempt
 	Late    bool // its deadline has passed
@@ -74,6 +76,9 @@ func (a *Arrival) Skip() { a.answer((*brepclient.Client).Skip) }
 
 // Answer tells the relay what has become of a job that is not in a Queue.
 func (a *Arrival) Answer(op poolwire.Op, value uint32) {
+	if a.BeforeAnswer != nil {
+		a.BeforeAnswer()
+	}
 	a.Session.Work(a.Frame.ID, poolwire.Work{Sender: a.Frame.Sender, Op: op, Value: value})
 }
 
@@ -92,6 +97,9 @@ func (a *Arrival) IsJob() bool {
 }
 
 func (a *Arrival) answer(send func(*brepclient.Client, *frame.Brep)) {
+	if a.BeforeAnswer != nil {
+		a.BeforeAnswer()
+	}
 	header := &a.Frame
 	if a.Kept && header.Flags&frame.FlagEphemeral != 0 { // the relay keeps a repeat of this ephemeral letter
 		header = new(a.Frame)
