@@ -119,6 +119,22 @@ groups:
           summary: "{{ $labels.instance }} could not wake absent recipients ({{ $labels.result }})"
           description: Their mail is kept. Check the webhook of --wake-url; the relay's log has the cause.
 
+  - name: sotto-pools
+    rules:
+      - alert: SottoJobsDying
+        expr: increase(sotto_pool_buried_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A pool at {{ $labels.instance }} has given up jobs"
+          description: Find its key with sotto admin inbox list. With that identity, sotto dead lists and revives them.
+
+      - alert: SottoJobHanging
+        expr: sotto_pool_oldest_running_seconds > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "A worker at {{ $labels.instance }} has had its job for over an hour"
+          description: If the job should not take that long, restart the worker, and give its handler a timeout.
+
   - name: sotto-logs
     rules:
       - alert: SottoLogsFull

@@ -12,6 +12,9 @@ type Recipient struct {
 	Messages int
 	Bytes    int64 // of data
 	Oldest   time.Time
+
+	// Dead is how many of the messages are dead jobs of a pool. Package relay/admin sets it, and a store leaves it zero.
+	Dead int `json:",omitempty"`
 }
 
 // A Message is the metadata of a stored message, for an operator.
@@ -21,6 +24,7 @@ type Message struct {
 	Bytes   int // of data
 	Stored  time.Time
 	Expires time.Time // zero: never
+	Dead    bool      `json:",omitempty"` // see Recipient.Dead
 }
 
 // An Inspector is a Store that can describe its contents to an operator. Both methods include leased

@@ -33,7 +33,9 @@ type Hooks struct {
 type Call struct {
 	Method   string        // such as "Put"
 	Duration time.Duration // for Put until its callback, and for Entries until the end of the loop
-	Err      error
+
+	// Err may be an ordinary refusal. For a pool, a relay looks IDs up with calls of Put that fail with ErrInboxFull.
+	Err error
 }
 
 // Wrap returns a store that passes all calls on to s, through the hooks. It has the optional interfaces that s has,

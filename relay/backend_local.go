@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/internal/delivery"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
@@ -24,7 +25,8 @@ func (n localNode) start() {
 	if s.Inbox != nil {
 		if found, _, err := s.Inbox.Totals(s.ctx); err == nil {
 			inLogs, _, _ := s.logTotals(s.ctx)
-			s.ledger.Move(ledger.Found, ledger.Stored, found-inLogs-s.countFinished(s.ctx))
+			found, _, _ = poolstore.WithoutFinished(s.ctx, s.Inbox, found, 0)
+			s.ledger.Move(ledger.Found, ledger.Stored, found-inLogs)
 		}
 	}
 	s.loadTables()

@@ -2,7 +2,7 @@ package relay
 
 import (
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/relay/internal/pool"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -25,8 +25,8 @@ const (
 	RealmFile    Realm = 7 // stored files, only in calls of the Policy; names are the 16-byte ids of docs/spec/files.md
 
 	// The inboxes of these realms belong to the pool of the key that is their name; see docs/spec/pools.md.
-	RealmDead     Realm = pool.RealmDead     // 8: its dead jobs
-	RealmFinished Realm = pool.RealmFinished // 9: what it remembers of finished jobs
+	RealmDead     Realm = poolstore.RealmDead     // 8: its dead jobs
+	RealmFinished Realm = poolstore.RealmFinished // 9: what it remembers of finished jobs
 )
 
 // A Message is a message in a dialect's wire format, with its routing metadata. Its fields are

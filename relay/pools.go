@@ -1,10 +1,8 @@
 package relay
 
 import (
-	"context"
 	"time"
 
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/pool"
 )
 
@@ -43,14 +41,4 @@ func (s *Server) poolMember() func() (pool.Member, error) {
 		}
 		return parts.Pools, nil
 	}
-}
-
-// countFinished returns the number of entries in RealmFinished, which are no messages. It is zero if the store cannot tell.
-func (s *Server) countFinished(ctx context.Context) int {
-	meter, ok := inbox.As[inbox.Meter](s.Inbox)
-	if !ok {
-		return 0
-	}
-	n, _, _ := meter.RealmTotals(ctx, RealmFinished)
-	return n
 }

@@ -49,7 +49,8 @@ func (a *Admin) eraseByAge(filter AgeFilter, what string, erase func(*Freed) err
 	return freed, nil
 }
 
-// PurgeOld is like [Admin.Purge] for the messages in all inboxes that were stored before a time.
+// PurgeOld is like [Admin.Purge] for the messages in all inboxes that were stored before a time. Pools also forget the jobs
+// that they have finished before then, which do not count as messages.
 func (a *Admin) PurgeOld(ctx context.Context, filter AgeFilter) (Freed, error) {
 	store, err := a.inspector()
 	if err != nil {
@@ -74,6 +75,9 @@ func (a *Admin) PurgeOld(ctx context.Context, filter AgeFilter) (Freed, error) {
 				if _, err := a.eraseMessages(ctx, r.Address, old); err != nil {
 					return err
 				}
+			}
+			if r.Address.Realm == relay.RealmFinished {
+				continue
 			}
 			freed.Count += len(old)
 			for _, m := range old {

@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
 // purgeBatch is how many messages are deleted with one call of the store.
@@ -19,14 +21,14 @@ type InboxList struct {
 	Total   int               // including those that were left out
 }
 
-// Inboxes lists the n largest inboxes, without logs. Zero means DefaultMax, and the limit is 50,000. Like Messages and
-// Purge, it requires a store that is an [inbox.Inspector], as all in this module are.
+// Inboxes lists the n largest inboxes, with their dead jobs and without logs. Zero means DefaultMax, and the limit is 50,000.
+// Like Messages and Purge, it requires a store that is an [inbox.Inspector], as all in this module are.
 func (a *Admin) Inboxes(ctx context.Context, n int) (InboxList, error) {
 	store, err := a.inspector()
 	if err = cmp.Or(err, checkMax(n)); err != nil {
 		return InboxList{}, err
 	}
-	all, err := store.Recipients(ctx)
+	all, err := poolstore.Recipients(ctx, store)
 	all = slices.DeleteFunc(all, func(r inbox.Recipient) bool { return r.Address.Realm == relay.RealmLog })
 	slices.SortFunc(all, func(a, b inbox.Recipient) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), a.Address.Compare(b.Address))
@@ -34,26 +36,30 @@ func (a *Admin) Inboxes(ctx context.Context, n int) (InboxList, error) {
 	return InboxList{Inboxes: first(all, n), Total: len(all)}, err
 }
 
-// Messages describes the messages that are stored for an address, oldest first.
+// Messages describes the messages that are stored for an address, oldest first, and then its dead jobs.
 func (a *Admin) Messages(ctx context.Context, to relay.Address) ([]inbox.Message, error) {
-	store, err := a.inspector()
-	if err = cmp.Or(err, Target{Address: to}.check()); err != nil {
+	store, err := a.inspectorFor(to)
+	if err != nil {
 		return nil, err
 	}
-	return store.Messages(ctx, to)
+	return poolstore.Messages(ctx, store, to)
 }
 
-// Purge deletes the messages that are stored for an address, including leased ones, and returns their
-// number. They count as dropped, and their senders are not told.
+// Purge deletes the messages that are stored for an address, including leased ones and dead jobs, and returns their
+// number. They count as dropped, and their senders are not told. A pool also forgets its attempts and finished jobs.
 func (a *Admin) Purge(ctx context.Context, to relay.Address) (deleted int, err error) {
-	if deleted, err = a.erase(ctx, to); err == nil || deleted > 0 {
+	if deleted, err = poolstore.Erase(ctx, host.OfServer(a.srv).State, to, a.erase); err == nil || deleted > 0 {
 		a.log.Info("admin: purged an inbox", "to", to, "messages", deleted)
 	}
 	return deleted, err
 }
 
 func (a *Admin) erase(ctx context.Context, to relay.Address) (deleted int, err error) {
-	messages, err := a.Messages(ctx, to)
+	store, err := a.inspectorFor(to)
+	if err != nil {
+		return 0, err
+	}
+	messages, err := store.Messages(ctx, to)
 	if err != nil {
 		return 0, err
 	}
@@ -72,6 +78,11 @@ func (a *Admin) eraseMessages(ctx context.Context, to relay.Address, messages []
 		}
 	}
 	return deleted, nil
+}
+
+func (a *Admin) inspectorFor(to relay.Address) (inbox.Inspector, error) {
+	store, err := a.inspector()
+	return store, cmp.Or(err, Target{Address: to}.check())
 }
 
 func (a *Admin) inspector() (inbox.Inspector, error) {

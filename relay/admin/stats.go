@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -56,6 +57,9 @@ func (a *Admin) Sample(ctx context.Context) (s Sample, err error) {
 	if err == nil {
 		s.Stored, s.StoredBytes, err = a.srv.Inbox.Totals(ctx)
 		s.Stored, s.StoredBytes = max(0, s.Stored-entries), max(0, s.StoredBytes-logBytes)
+	}
+	if err == nil {
+		s.Stored, s.StoredBytes, err = poolstore.WithoutFinished(ctx, a.srv.Inbox, s.Stored, s.StoredBytes)
 	}
 	return s, err
 }

@@ -55,6 +55,8 @@ var allowed = []struct {
 	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
 	{[]string{"relay/internal/pool"}, []string{"cluster", "relay/internal/sendq"}},
 	{[]string{"relay/internal/delivery", "relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/pool"}},
+	{[]string{"internal/poolstore"}, []string{"inbox"}},
+	{[]string{"relay/metrics"}, []string{"inbox"}},
 	{[]string{"internal/wire/poolwire"}, []string{"frame"}},
 	{[]string{"relay/internal/logsource"}, []string{"crypto", "relay/internal/logspace"}},
 	{[]string{"relay/internal/delivery", "relay/dialect/brep/internal/logstore"}, []string{"relay/internal/putretry"}},

@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/expiry"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
-	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -16,18 +15,7 @@ func (r *Router) Erase(ctx context.Context, a msg.Address) (int, error) {
 	if r.config.Inbox == nil {
 		return 0, nil
 	}
-	n, err := r.eraseInbox(ctx, a)
-	if err != nil || a.Realm != expiry.LetterRealm {
-		return n, err
-	}
-	dead, err := r.eraseInbox(ctx, pool.DeadOf(a))
-	if err == nil {
-		_, err = r.eraseInbox(ctx, pool.FinishedOf(a))
-	}
-	if err == nil {
-		err = r.pools.EraseCounts(ctx, a)
-	}
-	return n + dead, err
+	return poolstore.Erase(ctx, r.config.State, a, r.eraseInbox)
 }
 
 func (r *Router) eraseInbox(ctx context.Context, a msg.Address) (erased int, _ error) {

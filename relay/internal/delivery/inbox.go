@@ -8,8 +8,8 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
-	"github.com/sotto-relay/sotto/relay/internal/pool"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -121,7 +121,7 @@ func isUnexpected(err error) bool { return err != nil && !errors.Is(err, cluster
 
 // HoldsMessages reports whether the entries of a realm are messages. Others are not counted, and expire unnoticed.
 func (r *Router) HoldsMessages(realm msg.Realm) bool {
-	return realm != pool.RealmFinished && (realm != r.config.LogRealm || realm == 0)
+	return realm != poolstore.RealmFinished && (realm != r.config.LogRealm || realm == 0)
 }
 
 // Purge deletes the expired entries and notifies their senders.
@@ -175,7 +175,7 @@ func (r *Router) notifySenders(entries []*inbox.Entry, kind msg.NoticeKind, code
 	f.Hold()
 	defer f.Release()
 	for _, e := range entries {
-		if e.To.Realm != pool.RealmDead { // the sender of a dead job has had its result
+		if e.To.Realm != poolstore.RealmDead { // the sender of a dead job has had its result
 			r.Notify(e.From, msg.Notice{Kind: kind, Code: code, Peer: e.To, ID: e.ID, Flags: e.Flags}, &f)
 		}
 	}

@@ -7,18 +7,13 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
 // This file keeps dead jobs. They count as stored messages.
-
-// RealmDead is relay.RealmDead.
-const RealmDead msg.Realm = 8
-
-// DeadOf returns the inbox that has the dead jobs of a pool.
-func DeadOf(a msg.Address) msg.Address { return msg.Address{Realm: RealmDead, Name: a.Name} }
 
 // ErrNotDead is returned for a dead job that does not exist.
 var ErrNotDead = errors.New("there is no such dead job; it may have been revived or deleted already")
@@ -27,7 +22,7 @@ const deadHeaderSize = 2
 
 func deadEntry(e *inbox.Entry, reason poolwire.Reason) *inbox.Entry {
 	dead := *e
-	dead.To = DeadOf(e.To)
+	dead.To = poolstore.DeadOf(e.To)
 	dead.Data = append([]byte{formatVersion, byte(reason)}, e.Data...)
 	return &dead
 }
@@ -78,14 +73,14 @@ type Dead struct {
 
 // CountDead returns the number of a pool's dead jobs.
 func (t *Table) CountDead(ctx context.Context, a msg.Address) (int, error) {
-	n, _, err := t.config.Inbox.Count(ctx, DeadOf(a))
+	n, _, err := t.config.Inbox.Count(ctx, poolstore.DeadOf(a))
 	return n, err
 }
 
 // Dead yields the dead jobs of a pool, from a number on. An error ends the loop.
 func (t *Table) Dead(ctx context.Context, a msg.Address, from uint64) iter.Seq2[Dead, error] {
 	return func(yield func(Dead, error) bool) {
-		for dead, err := range t.config.Inbox.Entries(ctx, DeadOf(a), from) {
+		for dead, err := range t.config.Inbox.Entries(ctx, poolstore.DeadOf(a), from) {
 			if err != nil {
 				yield(Dead{}, err)
 				return
@@ -111,7 +106,7 @@ type DeadName struct {
 
 // findDead returns a dead job, and the entry that would revive it.
 func (t *Table) findDead(a msg.Address, name DeadName) (dead, revived *inbox.Entry, err error) {
-	dead, err = t.readOne(DeadOf(a), name.Seq)
+	dead, err = t.readOne(poolstore.DeadOf(a), name.Seq)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -134,7 +129,7 @@ func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error 
 	if err != nil {
 		return err
 	}
-	err = t.config.State.Delete(ctx, countsBucket, countKey(a, newJob(revived).key)) // in case its burial has failed to
+	err = t.config.State.Delete(ctx, poolstore.CountsBucket, countKey(a, newJob(revived).key)) // in case its burial has failed to
 	if err != nil {
 		return err
 	}

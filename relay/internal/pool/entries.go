@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -81,7 +82,7 @@ func (t *Table) probe(a msg.Address, keys []jobKey) ([]inbox.Result, error) {
 	results := t.putAll(entries, inbox.Quota{Bytes: 1})
 	var failure error
 	for _, r := range results {
-		if a.Realm != RealmFinished {
+		if a.Realm != poolstore.RealmFinished {
 			t.config.Router.CountDisplaced(r, msg.ID{})
 		}
 		if r.Err != nil && !isFull(r.Err) {

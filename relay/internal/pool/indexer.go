@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 )
 
 // This file keeps a dispatcher's index up to date.
@@ -77,7 +78,7 @@ func (x *indexer) readAll() error {
 	if err != nil {
 		return err
 	}
-	counts, err := x.table.loadCounts(x.table.config.Context, x.address)
+	counts, err := poolstore.LoadCounts(x.table.config.Context, x.table.config.State, x.address)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/internal/statelock"
 )
 
@@ -35,6 +36,9 @@ func ClusterStatus(ctx context.Context, o *ClusterOptions) error {
 	}
 	defer db.Close()
 	status, err := db.Status(ctx)
+	if err == nil {
+		status.Messages, status.Bytes, err = poolstore.WithoutFinished(ctx, db.Inbox(), status.Messages, status.Bytes)
+	}
 	if err != nil {
 		return err
 	}
@@ -125,6 +129,9 @@ func importRelay(ctx context.Context, dir string, c *serve.Cluster) (r importRes
 	}
 	defer db.Close()
 	r.Messages, r.Values, err = db.Import(ctx, source)
+	if err == nil {
+		r.Messages, _, err = poolstore.WithoutFinished(ctx, store.Inbox(), r.Messages, 0)
+	}
 	return r, err
 }
 

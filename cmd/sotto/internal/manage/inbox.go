@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/expiry"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 )
 
 // Store holds the arguments of sotto inbox. Each subcommand is a method, to be passed to Run.
@@ -39,6 +40,7 @@ func (s *Store) Run(ctx context.Context, subcommand func(*Store, context.Context
 type adminStore interface {
 	inbox.Inspector
 	Inbox() inbox.Store
+	State() inbox.State
 	Remove(context.Context, inbox.Address) (int, error)
 	Close() error
 }
@@ -69,7 +71,7 @@ func openStore(data string) (*disk.DB, error) {
 
 // List lists the recipients.
 func (s *Store) List(ctx context.Context) error {
-	all, err := s.db.Recipients(ctx)
+	all, err := poolstore.Recipients(ctx, s.db)
 	if err != nil {
 		return err
 	}
@@ -78,7 +80,7 @@ func (s *Store) List(ctx context.Context) error {
 
 // Show lists the messages of a recipient.
 func (s *Store) Show(ctx context.Context) error {
-	all, err := s.db.Messages(ctx, *s.To)
+	all, err := poolstore.Messages(ctx, s.db, *s.To)
 	if err != nil {
 		return err
 	}
@@ -97,7 +99,7 @@ func (s *Store) Purge(ctx context.Context) error {
 // remove deletes the messages of the recipient, or without TO all expired messages.
 func (s *Store) remove(ctx context.Context) (deleted int, err error) {
 	if s.To != nil {
-		return s.db.Remove(ctx, *s.To)
+		return poolstore.Erase(ctx, s.db.State(), *s.To, s.db.Remove)
 	}
 	if expiry.InDoubt(s.db.Inbox()) {
 		why := "the store's last recorded time is over a day ago and the clock may be wrong; " +
@@ -108,12 +110,18 @@ func (s *Store) remove(ctx context.Context) (deleted int, err error) {
 		return 0, fmt.Errorf("nothing was purged, because %s", why)
 	}
 	const batch = 1000
+	finished := 0 // which are no messages
+	count := func(e *inbox.Entry) {
+		if e.To.Realm == poolstore.RealmFinished {
+			finished++
+		}
+	}
 	for n := batch; n == batch; deleted += n {
-		if n, err = s.db.Inbox().Purge(ctx, batch, nil); err != nil {
+		if n, err = s.db.Inbox().Purge(ctx, batch, count); err != nil {
 			return deleted, err
 		}
 	}
-	return deleted, nil
+	return deleted - finished, nil
 }
 
 // Compact reclaims the disk space of deleted messages.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/serve"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
@@ -56,6 +57,10 @@ func (s *Store) Check(ctx context.Context) error {
 // check takes the place of the files from the store if the caller does not know it.
 func (s *Store) check(ctx context.Context, place serve.FilePlace) (checkResult, error) {
 	c, err := s.disk.Check(ctx)
+	if err != nil {
+		return checkResult{}, err
+	}
+	c.Messages, c.Bytes, err = poolstore.WithoutFinished(ctx, s.disk.Inbox(), c.Messages, c.Bytes)
 	if err != nil {
 		return checkResult{}, err
 	}

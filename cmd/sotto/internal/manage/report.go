@@ -68,12 +68,16 @@ func (r Report) recipients(all []inbox.Recipient) error {
 		Messages int       `json:"messages"`
 		Bytes    int64     `json:"bytes"`
 		Oldest   time.Time `json:"oldest"`
+		Dead     int       `json:"dead,omitempty"`
 		Contact  string    `json:"contact,omitempty"`
 	}
 	return table(r, "TO\tMESSAGES\tBYTES\tOLDEST", all, func(to inbox.Recipient) (any, string) {
 		name := r.nameOf(to.Address)
-		return row{addressInJSON(to.Address), to.Messages, to.Bytes, to.Oldest.UTC(), name},
-			fmt.Sprintf("%s\t%d\t%d\t%s", showAddress(to.Address), to.Messages, to.Bytes, stamp(to.Oldest)) + nameCell(name)
+		text := fmt.Sprintf("%s\t%d\t%d\t%s", showAddress(to.Address), to.Messages, to.Bytes, stamp(to.Oldest))
+		if to.Dead > 0 {
+			text += fmt.Sprintf("\t%d dead", to.Dead)
+		}
+		return row{addressInJSON(to.Address), to.Messages, to.Bytes, to.Oldest.UTC(), to.Dead, name}, text + nameCell(name)
 	})
 }
 
@@ -84,12 +88,16 @@ func (r Report) messages(all []inbox.Message) error {
 		Bytes   int       `json:"bytes"`
 		Stored  time.Time `json:"stored"`
 		Expires time.Time `json:"expires,omitzero"`
+		Dead    bool      `json:"dead,omitempty"`
 		Contact string    `json:"contact,omitempty"`
 	}
 	return table(r, "NUMBER\tFROM\tBYTES\tSTORED\tEXPIRES", all, func(m inbox.Message) (any, string) {
 		name := r.nameOf(m.From)
-		return row{m.Seq, addressInJSON(m.From), m.Bytes, m.Stored.UTC(), m.Expires.UTC(), name},
-			fmt.Sprintf("%d\t%s\t%d\t%s\t%s", m.Seq, showAddress(m.From), m.Bytes, stamp(m.Stored), expiryStamp(m.Expires)) + nameCell(name)
+		text := fmt.Sprintf("%d\t%s\t%d\t%s\t%s", m.Seq, showAddress(m.From), m.Bytes, stamp(m.Stored), expiryStamp(m.Expires))
+		if m.Dead {
+			text += "\tdead"
+		}
+		return row{m.Seq, addressInJSON(m.From), m.Bytes, m.Stored.UTC(), m.Expires.UTC(), m.Dead, name}, text + nameCell(name)
 	})
 }
 

@@ -64,6 +64,7 @@ func (s *Service) newMetricsServer(n *node.Node, res *resources) *http.Server {
 	registry.MustRegister(metrics.NewBuild(s.Version), metrics.NewWake(n.Server()), metrics.NewLogs(n.Server()), metrics.NewFiles(n.Server()))
 	registry.MustRegister(metrics.NewPush(n.Server()))
 	registry.MustRegister(metrics.NewRecords(n.Server()))
+	registry.MustRegister(metrics.NewPools(n.Server()))
 	for _, c := range res.collectors {
 		// Listeners may share a certificate.
 		if err := registry.Register(c); err != nil && !errors.As(err, new(prometheus.AlreadyRegisteredError)) {

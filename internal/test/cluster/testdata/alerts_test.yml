@@ -16,6 +16,8 @@ tests:
       - { series: 'sotto_file_room_used_bytes{instance="a"}', values: 70x70 }
       - { series: 'sotto_file_room_bytes{instance="a"}', values: 100x70 }
       - { series: 'sotto_file_failures_total{instance="a"}', values: 0x50 3x19 }
+      - { series: 'sotto_pool_buried_total{instance="a"}', values: 5x70 }
+      - { series: 'sotto_pool_oldest_running_seconds{instance="a"}', values: 0+60x30 0x39 }
       - { series: 'sotto_certificate_expiry_timestamp_seconds{instance="a",certificate="c"}', values: 2592000x70 }
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[70m])', eval_time: 70m, exp_samples: [] }
@@ -40,6 +42,8 @@ tests:
       - { series: 'sotto_file_room_used_bytes{instance="a"}', values: 90x70 }
       - { series: 'sotto_file_room_bytes{instance="a"}', values: 100x70 }
       - { series: 'sotto_file_failures_total{instance="a"}', values: 0+1x70 }
+      - { series: 'sotto_pool_buried_total{instance="a"}', values: 0x65 1x5 }
+      - { series: 'sotto_pool_oldest_running_seconds{instance="a"}', values: 0+60x70 }
       - { series: 'sotto_cluster_joined{instance="a"}', values: 0x70 }
       - { series: 'sotto_mesh_links{instance="a"}', values: 0x70 }
       - { series: 'sotto_certificate_expiry_timestamp_seconds{instance="a",certificate="next week"}', values: 604800x70 }
@@ -58,6 +62,8 @@ tests:
           - { labels: '{alertname="SottoLimitHit"}', value: 1 }
           - { labels: '{alertname="SottoPushesFailing"}', value: 1 }
           - { labels: '{alertname="SottoWakeupsFailing"}', value: 1 }
+          - { labels: '{alertname="SottoJobsDying"}', value: 1 }
+          - { labels: '{alertname="SottoJobHanging"}', value: 1 }
           - { labels: '{alertname="SottoLogsFull"}', value: 1 }
           - { labels: '{alertname="SottoLogsFilling"}', value: 1 }
           - { labels: '{alertname="SottoLogWritesRefused"}', value: 1 }
