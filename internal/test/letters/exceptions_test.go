@@ -10,13 +10,16 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// exceptions lists all that the specification allows in spite of the rules. See native.md, "What a sender may not
-// hear" and "Delivery", and mesh.md, "What is not guaranteed". An entry should be no wider than the sentence there.
-var exceptions = []struct {
+// An exception allows some breaches of some rules.
+type exception struct {
 	name    string
 	rules   []rule
 	applies func(*world, breach) bool
-}{
+}
+
+// exceptions lists all that the specification allows in spite of the rules. See native.md, "What a sender may not
+// hear" and "Delivery", and mesh.md, "What is not guaranteed". An entry should be no wider than the sentence there.
+var exceptions = []exception{
 	{
 		"an expiry or eviction that the sender cannot hear",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
@@ -55,13 +58,13 @@ var exceptions = []struct {
 	{
 		"a letter that is not sealed gets no notice",
 		[]rule{callsEnd}, func(_ *world, b breach) bool {
-			return b.job.unsealed && b.job.ended(discarded)
+			return b.job.unsealed && (b.job.ended(discarded) || len(b.job.listings) > 0)
 		},
 	},
 	{
 		"a secondary session has missed a notice",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
-			needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost)
+			needsNotice := w.needsNotice(b.job) || w.hasLostKeys(b.job)
 			parties := slices.Concat(b.job.producer(), b.job.worker(), b.job.relays(), []string{"the mesh"})
 			isDisturbed := w.since(b.job, parties, stops, disconnected, linkCut, relayDown, storeFails)
 			return b.job.stream.producer.config.Secondary && needsNotice && isDisturbed
@@ -73,7 +76,7 @@ var exceptions = []struct {
 			isAway := w.since(b.job, b.job.producer(), stops, disconnected) || b.job.stream.producer.config.Secondary
 			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
 			isCutOff := w.layout == aMesh && w.since(b.job, append(b.job.relays(), "the mesh"), relayDown, linkCut)
-			needsNotice := b.job.needsNotice() || w.happened(b.job.worker(), time.Time{}, storeLost) // a card may be used for a day
+			needsNotice := w.needsNotice(b.job) || w.hasLostKeys(b.job) // a card may be used for a day
 			return w.hasSmallQuota() && needsNotice && (isAway || isCutOff || hasLeftovers)
 		},
 	},
@@ -100,7 +103,7 @@ var exceptions = []struct {
 	{
 		"resealing",
 		[]rule{inOrder}, func(w *world, b breach) bool {
-			return w.sealings[b.job.id] > 1 && w.happened(b.job.worker(), time.Time{}, storeLost)
+			return w.sealings[b.job.id] > 1 && w.hasLostKeys(b.job)
 		},
 	},
 	{
@@ -126,7 +129,7 @@ var exceptions = []struct {
 		"a letter has expired or become unreadable at the relay after a worker got it",
 		[]rule{trueResult}, func(w *world, b breach) bool {
 			if errors.Is(b.err, client.ErrUnreadable) {
-				return w.since(b.job, b.job.worker(), storeLost)
+				return !w.hasPools && w.since(b.job, b.job.worker(), storeLost)
 			}
 			return errors.Is(b.err, client.ErrUnread) && w.limits.InboxTTL > 0
 		},
@@ -158,7 +161,7 @@ var exceptions = []struct {
 		"in a mesh, unreadable letters hold up resealed or fetched ones",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
 			isResealed := w.sealings[b.job.id] > len(b.job.calls)
-			hasLostStore := w.happened(b.job.worker(), time.Time{}, storeLost)
+			hasLostStore := w.hasLostKeys(b.job)
 			return hasLostStore && (isResealed || w.hasSmallQuota()) && w.wasStoredOnItsWay(b)
 		},
 	},
@@ -178,7 +181,7 @@ var exceptions = []struct {
 	{
 		"in a cluster or a mesh, unreadable letters leave no room for others",
 		[]rule{notLost, callsEnd}, func(w *world, b breach) bool {
-			hasLostStore := w.happened(b.job.worker(), time.Time{}, storeLost)
+			hasLostStore := w.hasLostKeys(b.job)
 			return (w.layout == aCluster || w.layout == aMesh) && w.hasSmallQuota() && hasLostStore && !w.wasStored(b.job)
 		},
 	},
@@ -209,7 +212,14 @@ func (w *world) wasStoredOnItsWay(b breach) bool {
 	return stored && from != to
 }
 
-func (j *job) needsNotice() bool { return j.ended(discarded) || j.isLate(time.Now()) }
+func (w *world) needsNotice(j *job) bool {
+	return j.ended(discarded) || j.isLate(time.Now()) || len(j.listings) > 0
+}
+
+// hasLostKeys reports whether a job's worker has lost a Store. A pool needs none.
+func (w *world) hasLostKeys(j *job) bool {
+	return !w.hasPools && w.happened(j.worker(), time.Time{}, storeLost)
+}
 
 // relays returns those that a job passes.
 func (j *job) relays() []string {

@@ -29,6 +29,9 @@ func (w *world) causeFaults() {
 		w.cutLink, w.cutLink, w.stallLink, w.failRelayStore, w.failRelayStore, w.failClientStore,
 		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore, w.interruptSend,
 	}
+	if w.hasPools {
+		kinds = append(kinds, w.crashRelay)
+	}
 	kinds = slices.DeleteFunc(kinds, func(func(*program) fault) bool { return w.dice.oneIn(2) })
 	pause := pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)
 	var running sync.WaitGroup
@@ -75,6 +78,7 @@ func (w *world) stallLink(p *program) fault {
 	d := min(w.duration(), 20*time.Second)
 	return fault{new(sync.Mutex), func() {
 		w.note("the link of %s stalls for %v", p.name, d)
+		defer w.during(linkStalls, p.name)()
 		if d > 10*time.Second {
 			defer w.during(longSilence, p.name)()
 		}
@@ -119,7 +123,10 @@ func (w *world) failClientStore(p *program) fault {
 }
 
 func (w *world) restartProgram(p *program) fault {
-	how, d := pick(w.dice, crash, closed, shutDown), w.duration()
+	return p.restart(pick(w.dice, crash, closed, shutDown), w.duration())
+}
+
+func (p *program) restart(how ending, d time.Duration) fault {
 	return fault{&p.faulting, func() {
 		p.stop(how)
 		time.Sleep(d)
@@ -164,10 +171,17 @@ func (w *world) loseStore(p *program) fault {
 }
 
 func (w *world) restartRelay(p *program) fault {
-	h, gracefully, d := w.hostNear(p), w.dice.oneIn(2), min(w.duration(), 20*time.Second)
+	return w.hostNear(p).restart(w.dice.oneIn(2), min(w.duration(), 20*time.Second))
+}
+
+func (h *host) restart(gracefully bool, d time.Duration) fault {
+	w := h.world
 	return fault{&h.faulting, func() {
 		w.note("%s stops for %v; gracefully: %v", h.name, d, gracefully)
 		defer w.during(relayDown, h.name)()
+		if !gracefully {
+			w.during(crashes, h.name)()
+		}
 		h.stop(gracefully)
 		time.Sleep(d)
 		h.start()

@@ -53,6 +53,7 @@ type job struct {
 	id        [16]byte // zero until a call or a handler has seen it
 	calls     []*call
 	handlings []*handling
+	listings  []*listing
 }
 
 // A call is that of Send, or one letter's part in that of SendBatch.
@@ -81,6 +82,7 @@ type handling struct {
 	step
 	job          *job
 	run          *run
+	attempt      int
 	began, ended moment
 }
 
@@ -99,7 +101,9 @@ const (
 	storeLost
 	relayDown
 	linkCut
+	linkStalls
 	longSilence
+	crashes
 	stops
 	disconnected
 	roleChanges
@@ -215,17 +219,30 @@ func (h *history) beginHandling(r *run, l *client.Letter) *handling {
 	if r.ending == crash {
 		return nil
 	}
+	j := h.identify(r, l)
+	if j == nil {
+		return nil
+	}
+	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, attempt: l.Attempt, began: h.now()}
+	j.handlings = append(j.handlings, started)
+	h.trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
+	return started
+}
+
+// identify returns the job of a letter that a run has got, or nil. It requires mu.
+func (h *history) identify(r *run, l *client.Letter) *job {
 	name, _, _ := strings.Cut(l.Text(), " ")
 	j := h.jobs[name]
+	if j == nil {
+		h.test.Errorf("%s has got the letter %x, which is no job: %q, %v", r.program.name, l.ID[:4], l.Text(), l.Cause)
+		return nil
+	}
 	j.id = l.ID
 	isAuthentic := l.From == j.stream.producer.config.Identity.Public() && r.client.Key() == j.stream.worker.key
 	if !isAuthentic || !slices.ContainsFunc(j.calls, func(c *call) bool { return c.content == l.Text() }) {
 		h.test.Errorf("%s has got %s with another sender, recipient or content than was sent", r.program.name, j.name)
 	}
-	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, began: h.now()}
-	j.handlings = append(j.handlings, started)
-	h.trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
-	return started
+	return j
 }
 
 // endHandling returns false if the run has crashed.
@@ -275,9 +292,15 @@ func (h *history) story(j *job) string {
 		}
 	}
 	for _, handling := range j.handlings {
-		lines = append(lines, line{handling.began, handling.run.program.name + " begins"})
+		lines = append(lines, line{handling.began, fmt.Sprint(handling.run.program.name, " begins attempt ", handling.attempt)})
 		if handling.ended.number > 0 {
 			lines = append(lines, line{handling.ended, fmt.Sprint("the handler returns ", handling.result)})
+		}
+	}
+	for _, l := range j.listings {
+		lines = append(lines, line{l.at, fmt.Sprint("is listed; revived: ", l.revives)})
+		if l.ended.number > 0 {
+			lines = append(lines, line{l.ended, fmt.Sprint("the operator's call returns ", l.err)})
 		}
 	}
 	slices.SortFunc(lines, func(a, b line) int { return cmp.Compare(a.at.number, b.at.number) })

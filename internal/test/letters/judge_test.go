@@ -14,11 +14,13 @@ type tally struct {
 	uses map[string]int
 }
 
+var allExceptions = slices.Concat(exceptions, poolExceptions)
+
 func newTally() *tally { return &tally{uses: make(map[string]int)} }
 
 func (t *tally) String() string {
 	text := fmt.Sprintf("exceptions among %d jobs:", t.jobs)
-	for _, e := range exceptions {
+	for _, e := range allExceptions {
 		text += fmt.Sprintf("\n%7d %s", t.uses[e.name], e.name)
 	}
 	return text
@@ -33,7 +35,7 @@ func (w *world) streams() (all []*stream) {
 
 // excuse returns the name of the first exception that allows a breach, or "". It requires mu.
 func (w *world) excuse(b breach) string {
-	for _, e := range exceptions {
+	for _, e := range allExceptions {
 		if slices.Contains(e.rules, b.rule) && e.applies(w, b) {
 			return e.name
 		}
@@ -43,10 +45,15 @@ func (w *world) excuse(b breach) string {
 
 // isAtRest reports whether all calls have ended, and nothing is awaited that must still happen.
 func (w *world) isAtRest() bool {
+	if w.hasPools && w.leftovers() != 0 {
+		return false
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.streams() {
-		isAwaited := func(b breach) bool { return (b.rule == notLost || b.rule == callsEnd) && w.excuse(b) == "" }
+		isAwaited := func(b breach) bool {
+			return slices.Contains([]rule{notLost, callsEnd, isListed, runsWhenRevived}, b.rule) && w.excuse(b) == ""
+		}
 		if !s.finished || slices.ContainsFunc(w.breaches(s), isAwaited) {
 			return false
 		}
@@ -86,6 +93,9 @@ func (w *world) identifyWaitingJobs() {
 
 // judge fails the test for each breach that has no exception, and counts the others.
 func (w *world) judge(used *tally) {
+	if w.hasPools && w.leftovers() != 0 {
+		w.t.Errorf("%d jobs are left at the relay", w.leftovers())
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.identifyWaitingJobs()
@@ -107,6 +117,9 @@ func (w *world) judge(used *tally) {
 			story := w.story(b.job)
 			if b.rule == inOrder {
 				story += "\nwas overtaken by " + w.story(b.earlier.job)
+			}
+			if b.later != nil {
+				story += fmt.Sprintf("\nsee the runs at %s and %s", w.stamp(b.earlier.began.time), w.stamp(b.later.began.time))
 			}
 			w.t.Errorf("broken: %s\n%s", b.rule, story)
 		}

@@ -15,6 +15,7 @@ import (
 
 var (
 	seedCount = flag.Uint64("seeds", 0, "how many seeds to run, from TEST_SEED on; the default is 12, or 300 with -long")
+	onlyPools = flag.Bool("pools", false, "skip the seeds that have no pool")
 	trace     = flag.Bool("trace", false, "print every event, and the logs of relays and clients")
 )
 
@@ -29,7 +30,9 @@ func TestLetters(t *testing.T) {
 	}
 	first, used := testenv.Seed(t), newTally()
 	for i := range count {
-		runSeed(t, first+i, used)
+		if hasPools(first+i) || !*onlyPools {
+			runSeed(t, first+i, used)
+		}
 	}
 	t.Log(used)
 }

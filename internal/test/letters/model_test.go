@@ -29,22 +29,23 @@ type breach struct {
 	rule    rule
 	job     *job
 	earlier *handling // for onlyOnce; for inOrder, that of a later job, which has overtaken this one
+	later   *handling // for the rules of pools that forbid a run after an earlier one
 	err     error     // for trueResult, and notDropped, if the result is an error
 	call    *call     // for notLost, if the letter was not accepted: the call that the end of its run has interrupted
 }
 
 // breaches applies the rules to a stream. It requires mu.
-func (h *history) breaches(s *stream) (all []breach) {
+func (w *world) breaches(s *stream) (all []breach) {
 	var overtaker *handling // the first that has begun of all later jobs
 	for _, j := range slices.Backward(s.jobs) {
-		finals, results := j.finals(), h.results(j)
+		finals, results := j.finals(), w.results(j)
 		if accepted := j.lastAccepted(); accepted != nil {
 			isTold := slices.ContainsFunc(results, func(r report) bool { return r.err != nil && accepted.began.before(r.at) })
 			isTold = isTold || accepted.run.dropped[j]
 			if !isTold && !j.isHandled() {
 				all = append(all, breach{rule: notLost, job: j})
 			}
-			if j.noWait && len(h.reports[j.id]) == 0 {
+			if j.noWait && len(w.reports[j.id]) == 0 {
 				all = append(all, breach{rule: callsEnd, job: j})
 			}
 		} else if left := j.lastInterrupted(); left != nil {
@@ -55,6 +56,10 @@ func (h *history) breaches(s *stream) (all []breach) {
 				all = append(all, breach{rule: notLost, job: j, call: left})
 			}
 		}
+		if w.hasPools {
+			all = append(all, w.poolBreaches(j)...)
+			finals = nil // to which the rules about order and repeats apply
+		}
 		if len(finals) > 0 && overtaker != nil && overtaker.began.before(finals[0].began) {
 			all = append(all, breach{rule: inOrder, job: j, earlier: overtaker})
 		}
@@ -64,7 +69,7 @@ func (h *history) breaches(s *stream) (all []breach) {
 		if len(finals) > 0 && finals[0] != j.handlings[len(j.handlings)-1] {
 			all = append(all, breach{rule: onlyOnce, job: j, earlier: finals[0]})
 		}
-		if i := slices.IndexFunc(results, func(r report) bool { return !j.isTrue(r) }); i >= 0 {
+		if i := slices.IndexFunc(results, func(r report) bool { return !w.isTrue(j, r) }); i >= 0 {
 			all = append(all, breach{rule: trueResult, job: j, err: results[i].err})
 		}
 		if slices.ContainsFunc(j.handlings, func(h *handling) bool { return j.isLate(h.began.time) }) {
@@ -92,7 +97,7 @@ func refusalBreaches(j *job, results []report) (all []breach) {
 }
 
 // isTrue reports whether a result agrees with what has happened.
-func (j *job) isTrue(r report) bool {
+func (w *world) isTrue(j *job, r report) bool {
 	switch {
 	case r.err == nil && r.status == client.Read:
 		return j.wasDoneBefore(r.at)
@@ -103,7 +108,7 @@ func (j *job) isTrue(r report) bool {
 	case errors.Is(r.err, client.ErrDeadline):
 		return j.isLate(r.at.time)
 	case errors.Is(r.err, client.ErrDiscarded):
-		return j.ended(discarded)
+		return j.ended(discarded) || w.mayBeDead(j, r.at)
 	case r.hook == "":
 		return true // after any other error of a call, the letter may or may not have arrived
 	case errors.Is(r.err, client.ErrClosed):
@@ -148,6 +153,8 @@ func (j *job) ended(with result) bool {
 	return slices.ContainsFunc(j.finals(), func(h *handling) bool { return h.result == with })
 }
 
-func (j *job) isHandled() bool { return j.ended(done) || j.unsealed && j.ended(discarded) }
+func (j *job) isHandled() bool {
+	return j.ended(done) || j.unsealed && (j.ended(discarded) || len(j.listings) > 0)
+}
 
 func (j *job) isLate(now time.Time) bool { return j.lifetime > 0 && !now.Before(j.deadline) }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -20,6 +21,7 @@ type program struct {
 	world    *world
 	name     string
 	home     *host
+	dialed   atomic.Pointer[host] // most recently
 	config   client.Config
 	network  *relaytest.Network
 	hasStore bool
@@ -66,7 +68,7 @@ func newProgram(w *world, name string, identity *crypto.Identity, home *host) *p
 	p.beforeSend = make(chan func())
 	p.store = faulty.NewState(p.outage, name)
 	p.config = client.Config{
-		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(home))), StartOffline: true, Logger: w.logger(name),
+		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(p))), StartOffline: true, Logger: w.logger(name),
 		Durable: w.durable, AcceptUnsealed: w.unsealed,
 	}
 	w.programs = append(w.programs, p)
@@ -131,6 +133,7 @@ func (p *program) stop(how ending) {
 	w.endRun(r, how)
 	switch how {
 	case crash:
+		defer w.during(crashes, p.name)()
 		resume := p.network.Suspend() // so that Close sends nothing more
 		defer resume()
 		p.network.Cut()

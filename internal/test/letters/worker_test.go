@@ -13,7 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// A worker is an identity that handles jobs, on one device or on two that take turns.
+// A worker is an identity that handles jobs, on one device, on two that take turns, or on those of a pool.
 type worker struct {
 	world     *world
 	name      string
@@ -22,6 +22,8 @@ type worker struct {
 	handlers  int
 	mayRepeat int
 	results   []result // that its handlers have before the final one
+
+	maxAttempts int // zero unless it is a pool
 
 	// relaying has a stream for each device and each stream of jobs, since a worker handles those in order.
 	relaying map[relayingKey]*stream
@@ -80,6 +82,9 @@ func (k *worker) plan(d dice, among int) (steps []step) {
 		}
 		return pick(d, 0, 10*time.Millisecond)
 	}
+	if k.world.hasPools {
+		steps = k.planTrouble(d, among)
+	}
 	for len(k.results) > 0 && d.oneIn(4+among) {
 		steps = append(steps, step{takes: takes(), result: pick(d, k.results...), delay: pick(d, 0, time.Second, 5*time.Second, 40*time.Second)})
 	}
@@ -132,6 +137,9 @@ func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if h.result.isDisruption() {
+		return k.world.disrupt(ctx, h)
+	}
 	if h.sends != nil {
 		r.send(ctx, k.world.newJob(k.relaying[relayingKey{r.program, h.job.stream}], *h.sends, []step{{result: done}}))
 	}
@@ -152,8 +160,12 @@ func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
 		return client.RetryAfter(h.delay)
 	case failed:
 		return errJobFailed
+	case panics:
+		panic(errJobFailed)
 	case later:
-		k.world.background.Go(func() { k.logInAgain(r.ctx) })
+		if !k.world.hasPools {
+			k.world.background.Go(func() { k.logInAgain(r.ctx) })
+		}
 		return client.ErrLater
 	}
 	return nil

@@ -53,6 +53,7 @@ type world struct {
 
 	durable   bool // the clients have a Store and Config.Durable
 	unsealed  bool // some letters are not sealed, and the clients have Config.AcceptUnsealed
+	hasPools  bool // each worker is a pool
 	layout    layout
 	limits    relay.DialectLimits
 	hosts     []*host
@@ -62,8 +63,9 @@ type world struct {
 	handlers  []*producer // the workers' devices, as far as they send
 	programs  []*program
 
-	exposed    chan *program // a worker whose handler is about to return; see causeFaults
-	background sync.WaitGroup
+	exposed     chan *program // a worker whose handler is about to return; see causeFaults
+	background  sync.WaitGroup
+	disruptions sync.WaitGroup // the faults that handlers cause
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
@@ -71,6 +73,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, dice: d, exposed: make(chan *program), layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
 	w.durable = seed%5 == 4
 	w.unsealed = seed%3 == 2
+	w.hasPools = hasPools(seed)
 	w.history.init(t)
 	if d.oneIn(3) {
 		w.limits.InboxPerSender = pick(d, 4, 20, 300)
@@ -89,7 +92,11 @@ func newWorld(t *testing.T, seed uint64) *world {
 		w.limits.InboxPerSender, w.limits.InboxSenderBytes, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL, w.durable)
 	w.addHosts()
 	for i := range 1 + d.IntN(2) {
-		w.workers = append(w.workers, newWorker(w, i))
+		if w.hasPools {
+			w.workers = append(w.workers, newPool(w, i))
+		} else {
+			w.workers = append(w.workers, newWorker(w, i))
+		}
 	}
 	for i := range 2 + d.IntN(2) {
 		w.producers = append(w.producers, newProducer(w, i))
@@ -110,10 +117,17 @@ func (w *world) start() {
 	for _, p := range w.producers {
 		p.produce()
 	}
+	if w.hasPools {
+		for _, k := range w.workers {
+			d := w.dice.split()
+			w.background.Go(func() { k.operate(d) })
+		}
+	}
 }
 
 func (w *world) stop() {
 	w.ended.Store(true)
+	w.disruptions.Wait()
 	for _, p := range w.programs {
 		p.stop(crash)
 	}
@@ -247,13 +261,16 @@ func (w *world) dialPeer(ctx context.Context, address string, _ *net.Dialer) (tr
 }
 
 // dialer returns the way to a client's relay. A cluster's load balancer takes its nodes in turn.
-func (w *world) dialer(home *host) transport.Dialer {
+func (w *world) dialer(p *program) transport.Dialer {
+	p.dialed.Store(p.home)
 	if w.layout != aCluster {
-		return home.dial
+		return p.home.dial
 	}
 	var turn atomic.Int64
 	turn.Store(w.dice.Int64N(6))
 	return func(ctx context.Context) (transport.Conn, error) {
-		return w.hosts[int(turn.Add(1))%len(w.hosts)].dial(ctx)
+		h := w.hosts[int(turn.Add(1))%len(w.hosts)]
+		p.dialed.Store(h)
+		return h.dial(ctx)
 	}
 }

@@ -109,6 +109,8 @@ func (p *promises) broken(overtaken int) (all []error) {
 			// A group's key is delivered again after a failure, perhaps to a new device, which gets it from the roster instead.
 		case !isOfApplication && errors.Is(err.(error), client.ErrDeadline):
 			// This is the hopeless job.
+		case !isOfApplication && errors.Is(err.(error), client.ErrDiscarded):
+			// This is a dead job of the pool.
 		case overtaken == 0:
 			all = append(all, fmt.Errorf("a message has failed after it was accepted: %v", err))
 		default:

@@ -68,6 +68,7 @@ var steps = []struct {
 	{"erasure", (*scenario).eraseAsOperator},
 	{"readers", (*scenario).promoteAndDemote},
 	{"move", (*scenario).moveAndReturn},
+	{"pool", (*scenario).usePool},
 	{"idle", (*scenario).idle},
 	{"clearing", (*scenario).clearRecords},
 }

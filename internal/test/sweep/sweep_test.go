@@ -126,8 +126,8 @@ func runEach(t *testing.T, cases [][]fault) {
 
 // notCalled says why the scenario does not call a method or a hook.
 var notCalled = map[string]string{
-	"Store.Lease":          "only the mailbox and the mesh lease entries",
-	"Store.Release":        "only the mailbox and the mesh lease entries",
+	"Store.Lease":          "only the mailbox, the mesh and the pools of a cluster lease entries",
+	"Store.Release":        "only the mailbox, the mesh and the pools of a cluster lease entries",
 	"Store.PutReplacement": "only a full store on disk needs it",
 	"Store.Newest":         "only a store on disk that doubts the clock needs it",
 	"Store.Extend":         "a store in memory lacks it; relay.TestFailingExtension covers its failures",

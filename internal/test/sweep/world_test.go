@@ -175,6 +175,7 @@ type person struct {
 	store    inbox.State // may be nil
 
 	fetchesFiles bool // the flag beside its card
+	isWorker     bool // of a pool
 
 	lastSuite atomic.Value // of the letters that have been read
 
@@ -211,7 +212,7 @@ func (p *person) login(ctx context.Context) (*client.Client, error) {
 		dial = cardflag.Dial(dial)
 	}
 	return client.New(ctx, &client.Config{
-		Identity: p.identity, Dial: dial, Token: p.token, Store: p.store, Visible: true, SealedOnly: true,
+		Identity: p.identity, Dial: dial, Token: p.token, Store: p.store, Visible: true, SealedOnly: true, Pool: p.isWorker,
 		AcceptGroup: func(context.Context, client.Invitation) bool { return true },
 		Logger:      w.log.With("who", p.name),
 		Trace:       &client.Trace{Settled: report, Revoked: report},

@@ -44,6 +44,7 @@ func (w *world) checkGrowth() {
 	w.pause(2 * year)
 	w.home.checkStore(lastRound)
 	w.abroad.checkStore(lastRound)
+	w.pool.checkStore()
 	w.checkWarnings()
 }
 

@@ -28,6 +28,7 @@ type world struct {
 
 	home, abroad *host // letters and records are at home; the group moves between both
 	people       []*person
+	pool         *pool
 	group        *group
 	groupCount   int
 	strangers    int
@@ -50,6 +51,7 @@ func newWorld(t *testing.T, l life) *world {
 	}
 	w.home = newHost(w, "home", isPrivate)
 	w.abroad = newHost(w, "abroad", false)
+	w.pool = &pool{world: w, host: newHost(w, "pool", false)}
 	for i := range headcount {
 		w.people = append(w.people, newPerson(w, i))
 	}
@@ -142,6 +144,7 @@ func (w *world) pause(d time.Duration) {
 	default:
 		w.note("%.2f days pass", float64(d)/float64(day))
 		w.stopAll()
+		d -= w.pool.mayWork()
 	}
 	time.Sleep(d)
 }

@@ -1,0 +1,185 @@
+//go:build long || medium
+
+package letters
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// These results occur only in a pool. With the last three, the handler never returns.
+const (
+	panics        result = "a panic"
+	killsWorker   result = "a crash of its worker"
+	closesWorker  result = "Close"
+	restartsRelay result = "an orderly restart of its relay"
+)
+
+func (r result) isFailure() bool { return r == retried || r == failed || r == panics }
+
+func (r result) isDisruption() bool {
+	return r == killsWorker || r == closesWorker || r == restartsRelay
+}
+
+// hasPools chooses a third of the seeds, independently of those that have unsealed letters.
+func hasPools(seed uint64) bool { return (seed+seed/3)%3 == 0 }
+
+func newPool(w *world, index int) *worker {
+	d, identity := w.dice, testenv.NumberedIdentity(byte(100+index))
+	k := &worker{
+		world: w, name: fmt.Sprint("w", index), key: identity.Public(), handlers: pick(d, 1, 4), mayRepeat: pick(d, 1, 1, 8),
+		results: []result{retried, failed, panics, later}, maxAttempts: pick(d, 1, 2, 4),
+	}
+	home := pick(d, w.hosts...)
+	for i := range 2 + d.IntN(3) {
+		p := newProgram(w, fmt.Sprint("worker", index, string(rune('a'+i))), identity, home)
+		p.config.Pool = true
+		p.work = k.workInPool
+		k.devices = append(k.devices, p)
+		w.note("%s: store %v, %d handlers, may repeat %d, %d attempts", p.name, p.hasStore, k.handlers, k.mayRepeat, k.maxAttempts)
+	}
+	return k
+}
+
+// planTrouble returns the first steps for one of so many jobs of a pool. A few do the same until they would be dead.
+func (k *worker) planTrouble(d dice, among int) []step {
+	switch {
+	case d.oneIn(10 * among):
+		return slices.Repeat([]step{{result: pick(d, failed, panics)}}, k.maxAttempts)
+	case d.oneIn(40 * among):
+		return slices.Repeat([]step{{result: pick(d, killsWorker, closesWorker, restartsRelay)}}, freeLosses+k.maxAttempts)
+	}
+	return nil
+}
+
+func (k *worker) workInPool(r *run) {
+	handle := func(ctx context.Context, l *client.Letter) error { return k.handle(ctx, r, l) }
+	options := []client.HandleOption{client.Concurrently(k.handlers), client.MayRepeat(k.mayRepeat), client.MaxAttempts(k.maxAttempts)}
+	err := r.client.Handle(r.ctx, handle, options...)
+	if !errors.Is(err, client.ErrClosed) && r.ctx.Err() == nil {
+		k.world.t.Errorf("Handle of %s has ended: %v", r.program.name, err)
+	}
+}
+
+// disrupt causes the fault that a handler's result stands for, once no other is in the way, and waits until it is cancelled.
+func (w *world) disrupt(ctx context.Context, h *handling) error {
+	p := h.run.program
+	f := p.restart(crash, time.Second)
+	switch h.result {
+	case closesWorker:
+		f = p.restart(closed, time.Second)
+	case restartsRelay:
+		f = p.dialed.Load().restart(true, time.Second)
+	}
+	for ; ctx.Err() == nil && !w.ended.Load(); time.Sleep(time.Second) {
+		if f.lock.TryLock() {
+			w.disruptions.Go(func() {
+				defer f.lock.Unlock()
+				f.cause()
+			})
+			break
+		}
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// crashRelay stops a relay that can write nothing more, so that it leaves its counts and leases behind.
+func (w *world) crashRelay(p *program) fault {
+	h, d := w.hostNear(p), min(w.duration(), 20*time.Second)
+	return fault{&h.faulting, func() {
+		w.note("%s crashes for %v", h.name, d)
+		defer w.during(relayDown, h.name)()
+		w.during(crashes, h.name)()
+		if h.member != nil {
+			h.member.Disconnect()
+			h.stop(false)
+			h.member.Reconnect()
+		} else {
+			h.outage.mode.Store(new(faulty.Once))
+			h.stop(false)
+			h.outage.mode.Store(nil)
+		}
+		time.Sleep(d)
+		h.start()
+	}}
+}
+
+// A listing is the appearance of a job in DeadLetters, and what the operator has done about it.
+type listing struct {
+	at      moment
+	revives bool // otherwise it is deleted
+	ended   moment
+	err     error
+}
+
+func (l *listing) isRevived() bool { return l.revives && l.ended.number > 0 && l.err == nil }
+
+// operate revives or deletes the pool's dead jobs now and then, with the client of any worker.
+func (k *worker) operate(d dice) {
+	w := k.world
+	for pause := pick(d, time.Second, 20*time.Second, time.Minute); !w.ended.Load(); time.Sleep(pause) {
+		r := pick(d, k.devices...).current()
+		if r == nil {
+			continue
+		}
+		for dead, err := range r.client.DeadLetters(r.ctx) {
+			if err != nil {
+				break
+			}
+			l := &listing{revives: !d.oneIn(3)}
+			w.beginListing(r, dead, l)
+			if l.revives {
+				err = r.client.Revive(r.ctx, dead)
+			} else {
+				err = r.client.DeleteDead(r.ctx, dead)
+			}
+			w.mu.Lock()
+			l.ended = w.now()
+			l.err = err
+			w.mu.Unlock()
+		}
+	}
+}
+
+func (h *history) beginListing(r *run, dead *client.Letter, l *listing) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	j := h.identify(r, dead)
+	if j == nil {
+		return
+	}
+	if !errors.Is(dead.Cause, client.ErrAttempts) {
+		h.test.Errorf("%s is dead because of: %v", j.name, dead.Cause)
+	}
+	h.trace("%s is listed; revived: %v", j.name, l.revives)
+	l.at = h.now()
+	j.listings = append(j.listings, l)
+}
+
+// leftovers returns how many jobs the relays have for the pools, waiting or dead.
+func (w *world) leftovers() (total int) {
+	for _, k := range w.workers {
+		n := k.devices[0].home.node.Load()
+		if n == nil {
+			return -1
+		}
+		waiting := relay.KeyAddress(k.key)
+		for _, a := range []relay.Address{waiting, {Realm: relay.RealmDead, Name: waiting.Name}} {
+			count, _, err := n.Server().Inbox.Count(context.Background(), a)
+			if err != nil {
+				return -1
+			}
+			total += count
+		}
+	}
+	return total
+}
