@@ -19,7 +19,8 @@ const closePatience = 5 * time.Second
 // Close also waits up to a second to flush frames and acknowledgements that were
 // already passed to the connection. Before that it closes each channel.Mux, which may take
 // up to six seconds. If the Client is connected and has just joined a group, Close waits
-// up to a second to record that for the identity's other devices.
+// up to a second to record that for the identity's other devices. A connected worker of a pool waits up to 5 s more, until the
+// relay has read its answers.
 //
 // Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
 // if its handler succeeds after Close, unless it is recorded in the Store before the next
@@ -31,6 +32,7 @@ func (c *Client) Close() error {
 	failedBefore := c.work.Queue.Failures().Count
 	if c.requests.Online() {
 		c.awaitUnstored()
+		c.leavePool(c.life)
 	}
 	if !c.closeNow() {
 		return nil
@@ -53,6 +55,21 @@ func (c *Client) awaitUnstored() {
 	ctx, cancel := context.WithTimeout(c.life, closePatience)
 	defer cancel()
 	c.work.Queue.WaitForUnstored(ctx)
+}
+
+// leavePool waits until the relay has read a worker's answers, and knows that the end of its session is no loss. A relay that
+// fails to write to a closed connection may not read the rest of it, and the other workers could not recognize the repeats.
+func (c *Client) leavePool(ctx context.Context) {
+	link := c.links.Current()
+	if !c.cfg.Pool || link == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, closePatience)
+	defer cancel()
+	defer context.AfterFunc(link.Context, cancel)()
+	c.consumer.notices.flush(ctx)
+	c.consumer.worker.leave()
+	_, _ = c.Capabilities(ctx) // any request would do
 }
 
 // closeNow ends the Client without waiting for queued messages, and reports whether it was still running.

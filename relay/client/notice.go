@@ -100,6 +100,15 @@ func (w *noticeWorker) post(job func(context.Context)) bool {
 	return true
 }
 
+// flush waits for what has been posted so far, or until ctx is done.
+func (w *noticeWorker) flush(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if w.post(func(context.Context) { cancel() }) {
+		<-ctx.Done()
+	}
+}
+
 func (w *noticeWorker) run() {
 	ctx := w.life
 	for {
@@ -154,7 +163,9 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		case w.life.Reason() != nil:
 			a.Skip()
 		case errors.Is(err, ErrTemporary):
-			a.Skip()
+			if !a.IsJob() { // which another worker would run again
+				a.Skip()
+			}
 			w.discardLater(a, n)
 		case n.buries:
 			a.Answer(poolwire.Bury, uint32(poolwire.Exhausted))
@@ -190,7 +201,7 @@ var noticeBackoff = retry.Backoff{Min: 10 * time.Second, Max: 10 * time.Minute, 
 // discardLater repeats discard after a while, unless the connection ends, since the next one brings the letter again.
 func (w *noticeWorker) discardLater(a *inbound.Arrival, n notice) {
 	link := w.links.Current()
-	if link == nil || a.IsJob() { // a skipped job comes again by itself
+	if link == nil {
 		return
 	}
 	delay := noticeBackoff.Delay(n.refusals)

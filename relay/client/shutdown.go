@@ -135,6 +135,7 @@ func (c *Client) drain(ctx context.Context) error {
 		return err
 	}
 	stalled, err := c.awaitQueue(ctx)
+	c.leavePool(ctx)
 	return cmp.Or(err, stalled)
 }
 

@@ -56,6 +56,13 @@ func (w *poolWorker) setAside(a *inbound.Arrival) {
 // stop asks for no more jobs, for good.
 func (w *poolWorker) stop() { w.update(func() { w.stopped = true }) }
 
+// leave tells the relay that the worker is closing. It must have had a connection.
+func (w *poolWorker) leave() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.conn.Work([16]byte{}, poolwire.Work{Op: poolwire.Leave})
+}
+
 func (w *poolWorker) update(change func()) {
 	if w == nil {
 		return

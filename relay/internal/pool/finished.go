@@ -20,6 +20,9 @@ const (
 	crowdedFraction = 0.8
 )
 
+// resendTime is for how long clients send a letter again. A finished job is remembered for no less, however soon letters expire.
+const resendTime = 7 * 24 * time.Hour
+
 // FinishedOf returns the inbox that has the finished jobs of a pool.
 func FinishedOf(a msg.Address) msg.Address { return msg.Address{Realm: RealmFinished, Name: a.Name} }
 
@@ -72,7 +75,7 @@ func (d *dispatcher) putMarks(finished []*outcome) (refused []*outcome, failure 
 	for i, o := range finished {
 		entries[i] = &inbox.Entry{To: FinishedOf(d.address), From: o.job.key.from, ID: o.job.key.id, Data: o.mark, Stored: now}
 		if d.terms.TTL > 0 {
-			entries[i].Expires = now.Add(d.terms.TTL)
+			entries[i].Expires = now.Add(max(d.terms.TTL, resendTime))
 		}
 	}
 	for i, r := range d.table.putAll(entries, d.table.finishedQuota()) {

@@ -1,0 +1,87 @@
+package pools
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/relaytest"
+)
+
+// slowLink is too slow for the second that a handler waits for its notice.
+var slowLink = relaytest.Faults{Delay: 600 * time.Millisecond}
+
+// The relay must have read the answer when the call returns, so a link that loses what follows changes nothing.
+func TestEndingWorkerWaitsUntilTheRelayHasItsAnswers(t *testing.T) {
+	endings := map[string]func(*peer) error{
+		"Close":    func(p *peer) error { return p.Close() },
+		"Shutdown": func(p *peer) error { return p.Shutdown(context.Background()) },
+	}
+	for name, end := range endings {
+		for _, result := range []error{nil, client.ErrDiscarded, assert.AnError} {
+			t.Run(fmt.Sprint(name, " after ", result), func(t *testing.T) {
+				atOneRelay(t, func(w *world) {
+					returned := make(chan struct{})
+					k := w.worker(func(context.Context, *client.Letter) error {
+						defer close(returned)
+						return result
+					}, client.MaxAttempts(1))
+					k.link.Set(slowLink, slowLink)
+					w.send(w.producer(), "a")
+					<-returned
+					time.Sleep(time.Millisecond)
+					require.NoError(w, end(k))
+					k.link.Cut()
+
+					w.worker(succeed)
+					time.Sleep(time.Hour)
+					assert.Equal(w, []string{"a/1"}, w.ran())
+				})
+			})
+		}
+	}
+}
+
+func TestJobDoesNotRunAgainWhileItsNoticeFails(t *testing.T) {
+	for result, dead := range map[error]int{client.ErrDiscarded: 0, assert.AnError: 1} {
+		atOneRelay(t, func(w *world) {
+			k := w.worker(func(context.Context, *client.Letter) error {
+				time.Sleep(time.Second)
+				return result
+			}, client.MaxAttempts(1))
+			p := w.producer()
+			w.send(p, "a")
+			synctest.Wait()
+			w.worker(succeed)
+			require.NoError(w, p.Close()) // so that the notice must be stored
+			w.calls.failing.Store(true)
+			time.Sleep(10 * time.Minute)
+			w.calls.failing.Store(false)
+			time.Sleep(20 * time.Minute)
+			assert.Equal(w, []string{"a/1"}, w.ran())
+			assert.Len(w, w.deadLetters(k), dead)
+			assert.Zero(w, w.stored(relay.RealmBrep))
+		})
+	}
+}
+
+func TestFinishedJobOutlastsAShortLifetimeOfLetters(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		w.limits.InboxTTL = time.Minute
+		w.restart()
+		k, p := w.worker(succeed), w.producer()
+		require.NoError(w, w.await(p, "a", client.IdempotencyKey("a")))
+		require.NoError(w, k.Close())
+		time.Sleep(time.Hour)
+		w.worker(succeed)
+		require.NoError(w, w.await(p, "a", client.IdempotencyKey("a")))
+		assert.Equal(w, []string{"a/1"}, w.ran())
+	})
+}
