@@ -2,6 +2,7 @@ package pools
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -248,7 +249,9 @@ func (w *world) send(p *peer, texts ...string) {
 	w.Helper()
 	for _, text := range texts {
 		_, err := p.Send(w.Context(), w.pool.Public(), client.Text(text))
-		require.NoError(w, err)
+		if !errors.Is(err, client.ErrDiscarded) { // a worker's notice can overtake the receipt
+			require.NoError(w, err)
+		}
 	}
 }
 
