@@ -98,6 +98,7 @@ type periodKind int
 const (
 	storeFails      periodKind = iota
 	storeMisreports            // a write that fails takes effect
+	storeFreezes
 	storeLost
 	relayDown
 	linkCut

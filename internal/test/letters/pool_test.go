@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
@@ -111,6 +112,40 @@ func (w *world) crashRelay(p *program) fault {
 		time.Sleep(d)
 		h.start()
 	}}
+}
+
+// freezeNode holds up the calls of a cluster's node, so that other nodes act between them. Some nodes are evicted meanwhile.
+func (w *world) freezeNode(p *program) fault {
+	h, d, isEvicted := w.hostNear(p), pick(w.dice, 100*time.Millisecond, time.Second, 5*time.Second), w.dice.oneIn(3)
+	if h.member == nil {
+		return fault{}
+	}
+	return fault{&h.faulting, func() {
+		w.note("%s freezes for %v; evicted: %v", h.name, d, isEvicted)
+		defer w.during(storeFreezes, h.name)()
+		h.member.Pause()
+		time.Sleep(d)
+		if isEvicted {
+			defer w.during(storeFails, h.name)()
+			h.member.Disconnect()
+			h.member.Reconnect()
+		}
+		h.member.Resume()
+	}}
+}
+
+// A slowStore delays the calls with which a pool reads and settles its jobs, so that those of its goroutines overlap.
+type slowStore struct {
+	*outage
+	delay time.Duration
+}
+
+// Enter implements faulty.Injector.
+func (s slowStore) Enter(site faulty.Site, special ...faulty.Mode) faulty.Mode {
+	if site.Method == "Store.Entries" || site.Method == "Store.Delete" || strings.HasPrefix(site.Detail, "pool-") {
+		time.Sleep(s.delay)
+	}
+	return s.outage.Enter(site, special...)
 }
 
 // A listing is the appearance of a job in DeadLetters, and what the operator has done about it.

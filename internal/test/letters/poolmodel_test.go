@@ -159,7 +159,8 @@ func (p *period) overlaps(from, until time.Time) bool {
 // wasCutOff reports whether a fault has ended or frozen a handler's connection before a time.
 func (w *world) wasCutOff(h *handling, until time.Time) bool {
 	from, r := h.began.time.Add(-travelTime), h.run
-	isAbrupt := r.ending == crash || r.ending == closed || r.leftHandlers
+	wasRunning := h.ended.number == 0 || !h.ended.time.Before(r.ended.time)
+	isAbrupt := r.ending == crash || wasRunning && (r.ending == closed || r.leftHandlers)
 	return isAbrupt && !r.ended.time.After(until) ||
 		w.count([]string{r.program.name}, from, until, linkCut, linkStalls) > 0 ||
 		w.count(h.job.poolRelays(), from, until, relayDown) > 0 ||
@@ -170,7 +171,7 @@ func (w *world) wasCutOff(h *handling, until time.Time) bool {
 func (w *world) recordedBy(h *handling) time.Time {
 	until := h.ended.time.Add(travelTime)
 	for _, p := range w.periods {
-		isOutage := p.kind == storeFails && slices.Contains(h.job.poolRelays(), p.who)
+		isOutage := (p.kind == storeFails || p.kind == storeFreezes) && slices.Contains(h.job.poolRelays(), p.who)
 		if isOutage && p.overlaps(h.ended.time.Add(-retryTime), until) {
 			until = p.ended.time.Add(retryTime + travelTime)
 		}

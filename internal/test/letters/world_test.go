@@ -178,14 +178,18 @@ func (w *world) addHosts() {
 	shared := clustertest.New()
 	for i := range count {
 		h := &host{world: w, name: fmt.Sprint("relay", i), identity: testenv.NumberedIdentity(200), outage: new(outage)}
+		var faults faulty.Injector = h.outage
+		if w.hasPools {
+			faults = slowStore{h.outage, pick(w.dice, 0, time.Millisecond, 10*time.Millisecond)}
+		}
 		switch w.layout {
 		case aCluster:
 			h.member = shared.Node()
 		case aMesh:
 			h.identity = testenv.NumberedIdentity(byte(200 + i))
-			h.database = watchedDatabase{faulty.NewDatabase(h.outage), h}
+			h.database = watchedDatabase{faulty.NewDatabase(faults), h}
 		case oneRelay:
-			h.database = faulty.NewDatabase(h.outage)
+			h.database = faulty.NewDatabase(faults)
 		}
 		w.hosts = append(w.hosts, h)
 	}
