@@ -11,8 +11,8 @@ import (
 )
 
 func deadCommand() *cli.Command {
-	list := cli.Example{Comment: "Show the jobs that your workers have given up.", Line: "sotto dead list"}
-	revive := cli.Example{Comment: "Have the workers try them all again.", Line: "sotto dead revive --all"}
+	list := cli.Example{Comment: "Show the jobs that your workers have given up.", Line: "sotto dead list --identity worker.key"}
+	revive := cli.Example{Comment: "Have the workers try them all again.", Line: "sotto dead revive --identity worker.key --all"}
 	all := []cli.Flag{cli.Bool("all", "select all dead jobs, or all of --from").NoEnv()}
 	return &cli.Command{
 		Name:     "dead",

@@ -83,6 +83,19 @@ func TestJobThatKillsItsWorkersDiesAlone(t *testing.T) {
 	})
 }
 
+func TestJobThatKillsItsWorkersPausesForAtMostAMinute(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		w.send(w.producer(), "poison")
+		for range 13 {
+			k := w.worker(hang)
+			time.Sleep(time.Minute + time.Second)
+			k.kill()
+		}
+		assert.Len(w, w.ran(), 12)
+		assert.Equal(w, 1, w.stored(relay.RealmDead))
+	})
+}
+
 func TestBusyWorkerMakesRoomForAJobThatRunsAlone(t *testing.T) {
 	inBoth(t, func(w *world) {
 		k := w.worker(hang)

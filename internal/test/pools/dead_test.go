@@ -51,8 +51,8 @@ func TestDeadJobIsRevivedOrDeleted(t *testing.T) {
 
 func TestListingEndsAlthoughRevivedJobsDieAgain(t *testing.T) {
 	atOneRelay(t, func(w *world) {
-		k := w.worker(fail, client.MaxAttempts(1))
 		w.send(w.producer(), numbered("job", 260)...)
+		k := w.worker(fail, client.MaxAttempts(1))
 		time.Sleep(time.Minute)
 		listed := 0
 		for dead, err := range k.DeadLetters(w.Context()) {
@@ -69,9 +69,9 @@ func TestListingEndsAlthoughRevivedJobsDieAgain(t *testing.T) {
 
 func TestLargeDeadJobsAreListedWhole(t *testing.T) {
 	atOneRelay(t, func(w *world) {
-		k := w.worker(fail, client.MaxAttempts(1))
 		texts := []string{"small", string(bytes.Repeat([]byte("0123456"), 330_000)), "last"}
 		w.send(w.producer(), texts...)
+		k := w.worker(fail, client.MaxAttempts(1))
 		time.Sleep(time.Minute)
 		dead := w.deadLetters(k)
 		require.Len(w, dead, len(texts))
@@ -123,7 +123,7 @@ func TestWhatAWorkerCannotTakeIsBuried(t *testing.T) {
 			assert.Empty(w, dead.Data)
 			causes = append(causes, dead.Cause)
 		}
-		assert.ElementsMatch(w, []error{client.ErrUnreadable, client.ErrUnreadable, client.ErrNotSealed}, causes)
+		assert.ElementsMatch(w, []error{client.ErrUnreadable, client.ErrNotSealed}, causes, "without the one that has run")
 		require.NoError(w, k.Close())
 
 		former.Pool = true
@@ -138,9 +138,9 @@ func TestWhatAWorkerCannotTakeIsBuried(t *testing.T) {
 
 func TestEraseCoversAllOfAPool(t *testing.T) {
 	inBoth(t, func(w *world) {
-		k := w.worker(only("dead", fail), client.MaxAttempts(1))
 		p := w.producer()
 		w.send(p, "done", "dead")
+		k := w.worker(only("dead", fail), client.MaxAttempts(1))
 		w.ran()
 		require.NoError(w, k.Close())
 		k = w.worker(fail)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"

@@ -27,7 +27,7 @@ const (
 	Applicant = "you can only ask to join until the maker of your invitation link has let you in"
 	NewDevice = "a device code admits you only to link this device"
 	ReadOnly  = "only the owner and the admins can write in this group"
-	HasPool   = "this key's letters go to a pool of workers; join that, or stop them first"
+	HasPool   = "this key's letters go to a pool of workers; log in as a worker or as a secondary session"
 )
 
 // RecipientDenied refuses a message to somebody whom the sender's permit does not list.

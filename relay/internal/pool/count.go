@@ -11,6 +11,9 @@ const (
 	freeLosses  = 2           // after which a job runs alone, and its losses count
 	laterDelay  = time.Minute // for a job that is skipped
 	burialDelay = time.Hour   // for a dead job that has found no room
+
+	// maxLossDelay is short, because only the next worker finds out that the job has no attempts left.
+	maxLossDelay = time.Minute
 )
 
 // A count is what a job has been through. It is zero for a new one.
@@ -43,7 +46,7 @@ func (c count) lost(now time.Time) count {
 		return c
 	}
 	c.attempts++
-	return c.postponed(now, poolwire.Backoff(int(c.attempts)))
+	return c.postponed(now, min(poolwire.Backoff(int(c.attempts)), maxLossDelay))
 }
 
 const (

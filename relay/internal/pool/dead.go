@@ -63,6 +63,35 @@ func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ erro
 	return seq, unlessPostponed(n, err)
 }
 
+// deleteTwins deletes the dead jobs that have been sent again, and have now finished.
+func (t *Table) deleteTwins(a msg.Address, finished []*outcome) error {
+	if len(finished) == 0 {
+		return nil
+	}
+	config := &t.config
+	n, err := t.CountDead(config.Context, a)
+	if n == 0 || err != nil {
+		return err
+	}
+	keys := make([]jobKey, len(finished))
+	for i, o := range finished {
+		keys[i] = o.job.key
+	}
+	results, err := t.probe(poolstore.DeadOf(a), keys)
+	var twins []uint64
+	for _, r := range results {
+		if r.Repeat {
+			twins = append(twins, r.Seq)
+		}
+	}
+	if len(twins) == 0 {
+		return err
+	}
+	n, err = config.Inbox.Delete(config.Context, poolstore.DeadOf(a), twins...)
+	config.Ledger.Move(ledger.Stored, ledger.DroppedDuplicate, n)
+	return err
+}
+
 // A Dead is a dead job.
 type Dead struct {
 	Seq     uint64

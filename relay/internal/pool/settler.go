@@ -97,6 +97,7 @@ func (d *dispatcher) write(batch []outcome) bool {
 	if !d.persist(remember) || !d.persist(func() error { return d.delete(deleted) }) {
 		return false
 	}
+	d.table.config.StoreFailed(d.table.deleteTwins(d.address, finished))
 	finished = refused
 	d.table.config.StoreFailed(remember())
 

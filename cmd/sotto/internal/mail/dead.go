@@ -52,14 +52,19 @@ func (o *DeadOptions) run(ctx context.Context, do func(context.Context, *client.
 
 // each calls f for the dead jobs that o.From selects.
 func (o *DeadOptions) each(ctx context.Context, c *client.Client, f func(*client.Letter) error) error {
+	found := false
 	for l, err := range c.DeadLetters(ctx) {
 		if err == nil && (o.From == nil || l.From == *o.From) {
+			found = true
 			err = f(l)
 		}
 		if err != nil {
 			return err
 		}
 		o.Watchdog.Reset()
+	}
+	if !found && len(o.IDs) == 0 { // the identity may not be the pool's
+		o.Console.Warnf("found no dead jobs of %s at this relay", c.Key())
 	}
 	return nil
 }
