@@ -141,6 +141,9 @@ func (d *dispatcher) retryBurial() {
 	d.changed()
 }
 
+// batchBytes ends the jobs that a feeder reads at once. They count against no budget until they are in the worker's queue.
+const batchBytes = 512 << 10
+
 // pick takes the jobs that w should get now. The caller holds mu.
 func (d *dispatcher) pick(w *Worker) (jobs []*job) {
 	room := w.room()
@@ -165,7 +168,7 @@ func (d *dispatcher) pick(w *Worker) (jobs []*job) {
 	}
 	share := 1 + d.index.due/len(d.workers) // which leaves jobs for the others that have been woken
 	bytes := w.bytes
-	for len(jobs) < min(room, share) {
+	for len(jobs) < min(room, share) && bytes-w.bytes < batchBytes {
 		j := d.index.next()
 		if j == nil || bytes > 0 && bytes+j.size > d.table.config.WindowBytes {
 			break

@@ -119,7 +119,7 @@ func (x *indexer) readOn(counts map[string][]byte) error {
 	bytes := 0
 	defer func() { x.see(jobs) }()
 	for e, err := range config.Inbox.Entries(config.Context, x.address, x.cursor) {
-		if err != nil {
+		if err != nil || isClosed(x.deserted) {
 			return err
 		}
 		j := newJob(e)
