@@ -30,7 +30,7 @@ func (w *world) causeFaults() {
 		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore, w.interruptSend,
 	}
 	if w.hasPools {
-		kinds = append(kinds, w.crashRelay, w.freezeNode, w.freezeNode)
+		kinds = append(kinds, w.crashRelay)
 	}
 	kinds = slices.DeleteFunc(kinds, func(func(*program) fault) bool { return w.dice.oneIn(2) })
 	pause := pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)

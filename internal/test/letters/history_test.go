@@ -98,7 +98,6 @@ type periodKind int
 const (
 	storeFails      periodKind = iota
 	storeMisreports            // a write that fails takes effect
-	storeFreezes
 	storeLost
 	relayDown
 	linkCut

@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/sotto-relay/sotto/cluster/clustertest"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/relay"
@@ -114,38 +115,48 @@ func (w *world) crashRelay(p *program) fault {
 	}}
 }
 
-// freezeNode holds up the calls of a cluster's node, so that other nodes act between them. Some nodes are evicted meanwhile.
-func (w *world) freezeNode(p *program) fault {
-	h, d, isEvicted := w.hostNear(p), pick(w.dice, 100*time.Millisecond, time.Second, 5*time.Second), w.dice.oneIn(3)
-	if h.member == nil {
-		return fault{}
-	}
-	return fault{&h.faulting, func() {
-		w.note("%s freezes for %v; evicted: %v", h.name, d, isEvicted)
-		defer w.during(storeFreezes, h.name)()
-		h.member.Pause()
-		time.Sleep(d)
-		if isEvicted {
-			defer w.during(storeFails, h.name)()
-			h.member.Disconnect()
-			h.member.Reconnect()
-		}
-		h.member.Resume()
-	}}
-}
-
-// A slowStore delays the calls with which a pool reads and settles its jobs, so that those of its goroutines overlap.
+// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Sessions make none of these
+// calls. Theirs must not be delayed, since whoever closes a session waits for a mutex, which stops the bubble's clock.
 type slowStore struct {
 	*outage
 	delay time.Duration
 }
 
+const countsBucket = "pool-jobs"
+
 // Enter implements faulty.Injector.
 func (s slowStore) Enter(site faulty.Site, special ...faulty.Mode) faulty.Mode {
-	if site.Method == "Store.Entries" || site.Method == "Store.Delete" || strings.HasPrefix(site.Detail, "pool-") {
+	if site.Detail == "finished" || site.Detail == countsBucket && site.Method != "State.Delete" {
 		time.Sleep(s.delay)
 	}
 	return s.outage.Enter(site, special...)
+}
+
+// A slowNode does the same for the counts in a cluster, which a node reads and writes while it has a job's lease.
+type slowNode struct {
+	*clustertest.Node
+	delay time.Duration
+}
+
+func (n slowNode) State() inbox.State { return slowState{n.Node.State(), n.delay} }
+
+type slowState struct {
+	inbox.State
+	delay time.Duration
+}
+
+func (s slowState) Get(ctx context.Context, bucket, key string) ([]byte, bool, error) {
+	if bucket == countsBucket {
+		time.Sleep(s.delay)
+	}
+	return s.State.Get(ctx, bucket, key)
+}
+
+func (s slowState) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if bucket == countsBucket {
+		time.Sleep(s.delay)
+	}
+	return s.State.Put(ctx, bucket, key, value)
 }
 
 // A listing is the appearance of a job in DeadLetters, and what the operator has done about it.

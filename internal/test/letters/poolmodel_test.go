@@ -171,7 +171,7 @@ func (w *world) wasCutOff(h *handling, until time.Time) bool {
 func (w *world) recordedBy(h *handling) time.Time {
 	until := h.ended.time.Add(travelTime)
 	for _, p := range w.periods {
-		isOutage := (p.kind == storeFails || p.kind == storeFreezes) && slices.Contains(h.job.poolRelays(), p.who)
+		isOutage := p.kind == storeFails && slices.Contains(h.job.poolRelays(), p.who)
 		if isOutage && p.overlaps(h.ended.time.Add(-retryTime), until) {
 			until = p.ended.time.Add(retryTime + travelTime)
 		}

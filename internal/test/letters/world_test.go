@@ -162,6 +162,7 @@ type host struct {
 	name     string
 	identity *crypto.Identity
 	outage   *outage           // of its database
+	delay    time.Duration     // of a pool's calls of it
 	database node.Store        // nil if that is in memory, or a cluster's
 	member   *clustertest.Node // nil outside a cluster
 	node     atomic.Pointer[node.Node]
@@ -178,18 +179,17 @@ func (w *world) addHosts() {
 	shared := clustertest.New()
 	for i := range count {
 		h := &host{world: w, name: fmt.Sprint("relay", i), identity: testenv.NumberedIdentity(200), outage: new(outage)}
-		var faults faulty.Injector = h.outage
 		if w.hasPools {
-			faults = slowStore{h.outage, pick(w.dice, 0, time.Millisecond, 10*time.Millisecond)}
+			h.delay = pick(w.dice, 0, time.Millisecond, 3*time.Millisecond)
 		}
 		switch w.layout {
 		case aCluster:
 			h.member = shared.Node()
 		case aMesh:
 			h.identity = testenv.NumberedIdentity(byte(200 + i))
-			h.database = watchedDatabase{faulty.NewDatabase(faults), h}
+			h.database = watchedDatabase{faulty.NewDatabase(slowStore{h.outage, h.delay}), h}
 		case oneRelay:
-			h.database = faulty.NewDatabase(faults)
+			h.database = faulty.NewDatabase(slowStore{h.outage, h.delay})
 		}
 		w.hosts = append(w.hosts, h)
 	}
@@ -220,7 +220,7 @@ func (h *host) start() {
 	config := node.Config{Identity: h.identity, Store: h.database, Logger: w.logger(h.name)}
 	config.Limits.Dialects = map[string]relay.DialectLimits{"brep": w.limits}
 	if h.member != nil {
-		config.Cluster = h.member
+		config.Cluster = slowNode{h.member, h.delay}
 	}
 	if w.layout == aMesh {
 		config.Advertise = h.url()

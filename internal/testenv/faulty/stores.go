@@ -40,8 +40,11 @@ type inboxStore struct {
 // inboxSite returns the site of a call about a realm, or about the whole store if that is zero.
 func inboxSite(method string, realm inbox.Realm) Site {
 	s := Site{Owner: "relay", Method: "Store." + method}
-	if realm == relay.RealmLog {
+	switch realm {
+	case relay.RealmLog:
 		s.Detail = "log"
+	case relay.RealmFinished:
+		s.Detail = "finished"
 	}
 	return s
 }
