@@ -64,8 +64,8 @@ func (k *worker) planTrouble(d dice, among int) []step {
 
 func (k *worker) workInPool(r *run) {
 	handle := func(ctx context.Context, l *client.Letter) error { return k.handle(ctx, r, l) }
-	options := []client.HandleOption{client.Concurrently(k.handlers), client.MayRepeat(k.mayRepeat), client.MaxAttempts(k.maxAttempts)}
-	err := r.client.Handle(r.ctx, handle, options...)
+	err := r.client.Handle(r.ctx, handle,
+		client.Concurrently(k.handlers), client.MayRepeat(k.mayRepeat), client.MaxAttempts(k.maxAttempts))
 	if !errors.Is(err, client.ErrClosed) && r.ctx.Err() == nil {
 		k.world.t.Errorf("Handle of %s has ended: %v", r.program.name, err)
 	}

@@ -21,7 +21,8 @@ var poolIdentity, producerIdentity = testenv.NumberedIdentity(210), testenv.Numb
 // shiftInterval is the least time between the shifts of the pool.
 const shiftInterval = 5 * day
 
-// A pool has a relay of its own, and workers without a Store. It takes no random numbers, which would change the steps of every seed.
+// A pool has a relay of its own, and workers without a Store. It takes no random numbers, which would change the steps of
+// every seed.
 type pool struct {
 	world     *world
 	host      *host
@@ -108,7 +109,8 @@ func (p *pool) connect(identity *crypto.Identity) *client.Client {
 	logger := warningLogger(func(line string) {
 		w.check(strings.Contains(line, "giving up a job"), "a client of the pool warns: %s", line)
 	})
-	c, err := client.New(w.ctx(), &client.Config{Identity: identity, Dial: p.host.dial, Pool: identity == poolIdentity, Logger: logger})
+	config := &client.Config{Identity: identity, Dial: p.host.dial, Pool: identity == poolIdentity, Logger: logger}
+	c, err := client.New(w.ctx(), config)
 	w.must("log in", err)
 	return c
 }
