@@ -69,6 +69,9 @@ import { Worker } from './inbound/worker.js';
 /** For so many ms, a client that has lost its connection takes the primary role back when it has a new one. */
 const reclaimTime = 120_000;
 
+/** For so many ms a worker that closes waits for the receipts of its notices, which precede its answers. */
+const noticeTime = 5000;
+
 /**
  * A client of a sotto relay. It keeps one identity logged in, reconnecting as needed. It seals
  * outgoing messages, opens incoming ones, and resends each message until it is stored durably or
@@ -167,7 +170,7 @@ export class Client extends Emitter<ClientEvents> {
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
-    const former = isShared ? new FormerCards(this.recordTable, () => this.connection.reconnect()) : undefined;
+    const former = isShared ? new FormerCards(this.recordTable, () => this.refetch()) : undefined;
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError, hasStorage: Boolean(options.storage),
@@ -229,7 +232,7 @@ export class Client extends Emitter<ClientEvents> {
     this.visibility = new Visibility(options.visible ?? false, this.requests, onError);
     this.watches = new Watches(this.requests, onError);
     const notices = new Notices({
-      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, admission, sender: this.sender,
+      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, admission, sender: this.sender, patience, pool,
       onFailure: (failure) => this.emit('refused', failure),
     });
     const send: SendPart = (to, content, o = {}, how = {}) => this.sender.send(to, content, o, { ...how, keep: false });
@@ -476,6 +479,8 @@ export class Client extends Emitter<ClientEvents> {
    * keeps, and passes no messages to the listeners meanwhile. It does not wait for files, for ephemeral messages, for those
    * that a call is waiting for, or for a full inbox. It resolves with the number of queued messages that this call has
    * dropped, or that were refused meanwhile. See also `shutdown`.
+   *
+   * A worker of a pool waits up to 5 s for the relay to accept its notices, and as long again for it to read its answers.
    */
   close(): Promise<number> {
     return this.stop(true);
@@ -490,7 +495,8 @@ export class Client extends Emitter<ClientEvents> {
     if (sendsUnstored && this.session !== undefined && this.finisher.hasUnstored) {
       await this.finisher.sendUnstored(this.sessionSignal!);
     }
-    if (this.inbox.busy || this.worker?.busy) await this.inbox.finish();
+    if (this.worker?.busy) await this.inbox.finish(noticeTime);
+    else if (this.inbox.busy) await this.inbox.finish();
     this.acks.flush();
     const closed = new SottoError('closed', 'closed');
     if (this.channelPort.user !== undefined) await this.channelPort.shutDown(closed);
@@ -945,7 +951,12 @@ export class Client extends Emitter<ClientEvents> {
   /** @internal Connects invitation links, and fetches the letters about them that came too early. */
   useLinks(links: LinkUser): void {
     this.groupKeys.links = links;
-    if (this.groupKeys.hasSkipped) this.connection.reconnect();
+    if (this.groupKeys.hasSkipped) this.refetch();
+  }
+
+  /** Has the relay deliver the skipped letters again. A worker has none, and a reconnect would repeat its running jobs. */
+  private refetch(): void {
+    if (this.worker === undefined) this.connection.reconnect();
   }
 
   /** A session begins. */

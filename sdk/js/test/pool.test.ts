@@ -20,7 +20,10 @@ afterEach(closeClients);
 
 type Listener = (letter: Letter, client: Client) => unknown;
 
-/** Connects a worker, and records its letters and errors. `cut` ends its connection without a word. */
+/**
+ * Connects a worker, and records its letters and errors. `cut` ends its connection without a word. After `slowDown`, what it
+ * sends takes longer than the second for which other clients wait when they close.
+ */
 async function worker(identity: Identity, listener: Listener = () => undefined, options: Partial<ClientOptions> = {}) {
   const sockets: Socket[] = [];
   class Recorded extends Socket {
@@ -33,7 +36,14 @@ async function worker(identity: Identity, listener: Listener = () => undefined, 
   const [letters, errors] = [collect(client, 'message'), collect(client, 'error') as SottoError[]];
   client.on('message', (letter) => listener(letter, client));
   await client.connect();
-  return Object.assign(client, { letters, errors, cut: () => sockets.at(-1)!.terminate() });
+  const slowDown = (): void => {
+    const socket = sockets.at(-1)!;
+    for (const method of ['send', 'close'] as const) {
+      const call = socket[method].bind(socket) as (...args: unknown[]) => void;
+      socket[method] = (...args: unknown[]): void => void setTimeout(call, 1200, ...args);
+    }
+  };
+  return Object.assign(client, { letters, errors, slowDown, cut: () => sockets.at(-1)!.terminate() });
 }
 
 async function setUp(): Promise<{ pool: Identity; producer: Client }> {
@@ -142,9 +152,27 @@ test("a job for a former card is sealed again, or opened by a worker with the id
     const w = await worker(pool, undefined, keepsStorage ? { storage } : {});
     await sent;
     assert.deepEqual(texts(w.letters), ['old']);
-    const list = await dead(w, keepsStorage ? 0 : 1);
-    assert.ok(list.every(({ cause, letter }) => cause === 'unreadable' && letter === undefined));
+    assert.equal(w.errors.some(({ code }) => code === 'unknown-key'), !keepsStorage);
+    await dead(w, 0); // the unreadable copy is deleted when the other has finished
   }
+});
+
+test("a worker learns another's former card without ending its running jobs", async () => {
+  const { pool, producer } = await setUp();
+  const storage = new Disk();
+  await (await newClient(relay, { identity: pool, storage })).close();
+  for (const job of ['long', 'short']) await producer.send(pool.key, job, { protection: 'signed' });
+  await producer.send(pool.key, 'old');
+  const { opened, open } = gate();
+  const listener: Listener = ({ text }) => (text === 'long' ? gate().opened : opened);
+  const w = await worker(pool, listener, { acceptUnsealed: true, concurrency: 2 });
+  await until(() => w.letters.length === 2);
+  const former = await newClient(relay, { identity: pool, storage, pool: true }); // without a listener, it takes no job
+  await until(() => former.recordTable.cached('cards').length > 0);
+  await w.requests.ask('capabilities'); // by now the worker knows that the records have changed
+  open();
+  await until(() => w.letters.length === 3);
+  assert.deepEqual([w.letters[2]!.text, w.letters.some(({ signal }) => signal.aborted), w.errors], ['old', false, []]);
 });
 
 test('the repeat of a finished or a discarded job gets the first result from a new worker, and does not run', async () => {
@@ -194,6 +222,18 @@ test('closing never counts as an attempt, but a job that keeps losing its worker
   }, { maxAttempts: 1 });
   await until(() => w.errors.length > 0);
   assert.deepEqual([attempts(w.letters), (await dead(w, 1))[0]!.cause], [[1, 1, 1], 'attempts']);
+});
+
+test('close waits until the relay has read the last answer, also over a slow link', async () => {
+  const { pool, producer } = await setUp();
+  const w = await worker(pool, (): void => w.slowDown());
+  await producer.send(pool.key, 'first');
+  await until(() => w.letters.length === 1);
+  await w.close();
+  w.cut();
+  const next = await worker(pool);
+  await producer.send(pool.key, 'second', read);
+  assert.deepEqual(texts(next.letters), ['second']);
 });
 
 test('a job that finishes after its connection was lost does not run again on that worker', async () => {

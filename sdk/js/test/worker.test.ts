@@ -10,17 +10,19 @@ import { decodeNotice, encodeNotice } from '../src/crypto/notice.js';
 import { derivedOpenKey, derivedSealKey, seal } from '../src/crypto/seal.js';
 import { hostedID } from '../src/groups/letters.js';
 import { markID } from '../src/inbound/acks.js';
-import { Client, type ClientOptions, Identity, type Letter, type SottoError } from '../src/index.js';
+import { Client, type ClientOptions, Identity, SottoError } from '../src/index.js';
 import { openFrame } from '../src/letter.js';
 import type { Admission } from '../src/outbox/admission.js';
 import { SendQueues } from '../src/outbox/sendqueues.js';
 import { Flag, type Frame, Type } from '../src/wire/frame.js';
 import { Operation } from '../src/wire/work.js';
 import type { FakeConn } from './fakerelay.js';
-import { collect, gate, mockTime, pass, requestIn, settled, withFakeRelay } from './helpers.js';
+import { collect, Disk, gate, mockTime, pass, requestIn, settled, withFakeRelay } from './helpers.js';
 
 const peer = await Identity.generate();
 const text = (s: string): Content => ({ type: ContentType.text, data: utf8(s) });
+const groupKey: Content = { type: ContentType.groupKey, data: new Uint8Array(52).fill(1) };
+const [inboxFull, internal] = [10, 24]; // the relay's error codes
 const operations = new Map<number, string>(Object.entries(Operation).map(([name, n]) => [n, name]));
 
 /** Describes a worker's frames about jobs, such as `take 1`, `fail 4000` or `done`. With an id, only those about that job. */
@@ -60,9 +62,12 @@ function hand(conn: FakeConn, job: Job, attempt = 1, flags = 0): void {
 
 async function connected(t: TestContext, options: Partial<ClientOptions> = {}) {
   t.after(() => mock.timers.reset());
+  const notices: { answer?(id: Bytes): void } = {};
   const onFrame = (f: Frame, conn: FakeConn): void => {
     if (requestIn(f).t === 'capabilities') conn.respond(f, {});
-    if (f.type === Type.sealed) conn.receipt(f.id, 2);
+    if (f.type !== Type.sealed) return;
+    if (notices.answer === undefined) conn.receipt(f.id, 2);
+    else notices.answer(f.id);
   };
   const { relay, client } = await withFakeRelay(t, { standby: true, pool: true, onFrame }, { pool: true, ...options });
   const errors = collect(client, 'error') as SottoError[];
@@ -78,7 +83,7 @@ async function connected(t: TestContext, options: Partial<ClientOptions> = {}) {
     await conn.seen();
     return job;
   };
-  return { relay, client, conn, errors, newJob, give };
+  return { relay, client, conn, errors, notices, newJob, give };
 }
 
 test('options that do not fit a pool are refused', () => {
@@ -201,10 +206,9 @@ for (const ending of ['returns', 'throws']) {
     await takes(second, 1); // the other place is still in use
     assert.ok(letters[0]!.signal.aborted);
     hand(second, job);
-    await second.seen();
+    await takes(second, 2); // the repeat needs no place of its own
     open();
     assert.equal(await answerTo(second, job), 'done');
-    await takes(second, 2);
     assert.equal(letters.length, ending === 'returns' ? 1 : 2);
     assert.deepEqual([errors, second.got.filter((f) => f.type === Type.sealed)], [[], []]);
   });
@@ -269,22 +273,123 @@ test('what another client would skip is buried, and a forgery is deleted', async
   assert.ok(types.lastIndexOf(Type.work) < types.indexOf(Type.sealed), 'the notice follows the burial');
 });
 
-test("letters that are not the application's give up their place, even if their handling never ends", async (t) => {
-  const { client, conn, newJob } = await connected(t);
-  const refused = collect(client, 'refused');
-  client.on('message', (letter: Letter) => assert.fail(letter.id));
-  const discarded = await newJob(encodeNotice({ reason: 'discarded', id: random(16) }));
-  hand(conn, discarded);
+test("a letter that is not the application's takes no place, however long its handling lasts", async (t) => {
+  const { client, conn, newJob, give } = await connected(t);
+  const [refused, letters] = [collect(client, 'refused'), collect(client, 'message')];
+  const discarded = await give(encodeNotice({ reason: 'discarded', id: random(16) }));
   assert.deepEqual([await answerTo(conn, discarded), refused.length], ['delete', 1]);
 
-  const receive = t.mock.method(client.groupKeys, 'receive', () => gate().opened);
+  const { opened, open } = gate();
+  const receive = t.mock.method(client.groupKeys, 'receive', () => opened);
   mockTime();
-  for (const [n, [id, answer]] of ([[hostedID(), 'delete'], [random(16), 'bury 2']] as const).entries()) {
-    hand(conn, await newJob({ type: ContentType.groupKey, data: random(52) }, id));
-    await settled(() => receive.mock.callCount() > n);
-    await pass(5);
+  const slow = await give(groupKey);
+  await settled(() => receive.mock.callCount() === 1);
+  await pass(60);
+  assert.deepEqual([said(conn, slow.id), said(conn).at(-1)], [[], 'take 2']);
+  assert.equal(await answerTo(conn, await give('job')), 'done');
+  open();
+  await answerTo(conn, slow);
+  assert.deepEqual([said(conn).slice(-2), letters.length], [['take 1', 'delete'], 1]);
+
+  receive.mock.mockImplementation(() => Promise.reject(new SottoError('timeout', 'broken')));
+  for (const [id, answer] of [[hostedID(), 'delete'], [random(16), 'bury 2']] as const) {
+    hand(conn, await newJob(groupKey, id));
     assert.equal(await answerTo(conn, { id }), answer);
   }
+});
+
+test('an unanswered letter about a group holds up neither the next session nor a shutdown', async (t) => {
+  const { relay, client, conn, give } = await connected(t);
+  client.on('message', () => undefined);
+  const receive = t.mock.method(client.groupKeys, 'receive', () => gate().opened);
+  const slow = await give(groupKey);
+  await takes(conn, 2);
+  conn.end();
+  const second = await relay.conn(1);
+  await takes(second, 1);
+  hand(second, slow);
+  await takes(second, 2);
+  await client.shutdown();
+  assert.deepEqual([receive.mock.callCount(), said(second)], [2, ['take 1', 'take 2', 'take 0', 'leave 0']]);
+});
+
+for (const [outcome, answer] of [['discarded', 'discard 0'], ['dead', 'bury 1']]) {
+  const failing = async (t: TestContext, options: Partial<ClientOptions> = {}) => {
+    const world = await connected(t, { maxAttempts: 1, ...options });
+    world.client.on('message', (letter) => (outcome === 'dead' ? assert.fail('broken') : world.client.discard(letter)));
+    return world;
+  };
+
+  test(`a ${outcome} job does not run again because the storage cannot keep its notice`, async (t) => {
+    const storage = new Disk();
+    const { conn, give, notices } = await failing(t, { storage });
+    t.mock.method(storage, 'set', () => Promise.reject(new Error('the disk is full')));
+    notices.answer = (id) => setTimeout(() => conn.receipt(id, 2), 0);
+    assert.equal(await answerTo(conn, await give('a')), answer);
+    assert.equal(await notice(conn), 'discarded');
+  });
+
+  test(`a ${outcome} job is kept while the relay refuses its notice temporarily`, async (t) => {
+    const { conn, give, notices } = await failing(t);
+    mockTime();
+    notices.answer = (id) => conn.error(internal, '', id);
+    const job = await give('a');
+    await notice(conn);
+    await pass(600);
+    assert.deepEqual(said(conn, job.id), []);
+    notices.answer = (id) => conn.receipt(id, 2);
+    await pass(60);
+    assert.equal(await answerTo(conn, job), answer);
+  });
+
+  test(`a ${outcome} job is not kept for a sender whose inbox is full`, async (t) => {
+    const { conn, give, notices } = await failing(t);
+    notices.answer = (id) => conn.error(inboxFull, '', id);
+    assert.equal(await answerTo(conn, await give('a')), answer);
+  });
+
+  test(`a ${outcome} job frees its place if the connection ends before the receipt of its notice`, async (t) => {
+    const { relay, conn, give, notices } = await failing(t);
+    notices.answer = () => undefined;
+    await give('a');
+    await notice(conn);
+    conn.end();
+    const second = await relay.conn(1);
+    await takes(second, 1);
+    assert.deepEqual(said(second), ['take 1']);
+  });
+
+  test(`close waits for the slow receipt of a ${outcome} job's notice`, async (t) => {
+    const { client, conn, give, notices } = await failing(t);
+    mockTime();
+    notices.answer = (id) => setTimeout(() => conn.receipt(id, 2), 4000);
+    await give('a');
+    await notice(conn);
+    await Promise.all([client.close(), pass(5)]);
+    assert.deepEqual(said(conn).slice(-2), [answer, 'leave 0']);
+  });
+}
+
+test('the attempt that an earlier session has announced does not apply to a revived job', async (t) => {
+  const { relay, client, conn, newJob } = await connected(t);
+  const letters = collect(client, 'message');
+  const job = await newJob('a');
+  conn.send(Type.job, { id: job.id, payload: concat(peer.public, u32(11), Uint8Array.of(0)) });
+  conn.end();
+  const second = await relay.conn(1);
+  await takes(second, 1);
+  hand(second, job);
+  assert.deepEqual([await answerTo(second, job), letters[0]?.attempt], ['done', 1]);
+});
+
+test('a job is not deleted because the storage with its key has failed', async (t) => {
+  const storage = new Disk();
+  const { client, conn } = await connected(t, { storage });
+  client.on('message', () => undefined);
+  t.mock.method(storage, 'list', () => Promise.reject(new SottoError('malformed', 'the file is damaged')));
+  const id = markID(random(16), true);
+  hand(conn, { id, ...(await seal(peer, { ...derivedSealKey(keyBytes(client.key)), id: random(8) }, id, text('a'))) });
+  assert.equal(await answerTo(conn, { id }), 'fail 1000');
 });
 
 test('the worker with the role marks its letters too, and gets replies without a listener', async (t) => {

@@ -108,7 +108,8 @@ export class Keyring {
         return;
       } catch (err) {
         this.outage ??= this.requests.patience.backoff(storagePatience);
-        if (!mayPass(asError(err)) || this.outage.isOver) throw err;
+        // A SottoError, as from a FileStorage, would pass for a fault of the letter, which would be deleted.
+        if (!mayPass(asError(err)) || this.outage.isOver) throw new Error(asError(err).message, { cause: err });
         await this.outage.pause();
       }
     }

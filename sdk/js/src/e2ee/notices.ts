@@ -2,6 +2,7 @@
 
 import { type Bytes, hex } from '../util/bytes.js';
 import type { Contacts } from './contacts.js';
+import type { Content } from '../crypto/content.js';
 import { type Key, keyBytes } from '../crypto/identity.js';
 import { encodeNotice, type Notice, noticeID } from '../crypto/notice.js';
 import { deadlineError } from '../util/deadline.js';
@@ -11,6 +12,7 @@ import type { Keyring } from './keyring.js';
 import type { Admission } from '../outbox/admission.js';
 import type { Pending } from '../outbox/message.js';
 import type { Outbox } from '../outbox/outbox.js';
+import type { Patience } from '../util/patience.js';
 import { type Receipt, receiptOf, type Sender } from '../outbox/sender.js';
 import { Turns } from '../util/turns.js';
 import { within } from '../outbox/waitbudget.js';
@@ -27,6 +29,9 @@ export interface NoticesOptions {
   outbox: Outbox;
   admission: Admission;
   sender: Sender;
+  patience: Patience;
+  /** Whether the client is a worker of a pool. */
+  pool: boolean;
   /** Reports the failure of a message or transfer that is not in the outbox. */
   onFailure(failure: Receipt & { error: SottoError }): void;
 }
@@ -49,6 +54,7 @@ export class Notices {
   /**
    * Is like `send`, and resolves with whether the letter may be deleted at the relay, which is when the notice is stored.
    * If the outbox stays full, it does not wait for that, since unacknowledged letters would soon hold up all others.
+   * A worker of a pool need not have a storage, so it waits for the relay's receipt instead.
    */
   async sendBeforeAck(to: Key, id: Bytes, reason: 'discarded' | 'late', reply: boolean, again = false): Promise<boolean> {
     let isStored: boolean | undefined;
@@ -84,12 +90,25 @@ export class Notices {
     const notice = reason === 'unreadable' ? { reason, id, card: (await keyring.announced()).encoded } : { reason, id };
     const content = encodeNotice(notice);
     const ownID = again ? undefined : noticeID(keyBytes(to), content.data);
+    const sendReply = (): unknown => reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false });
+    if (this.options.pool && reason !== 'unreadable') {
+      await Promise.all([sendReply(), this.sendToRelay(to, content, ownID)]);
+      return;
+    }
     // Nothing else is awaited first: the sender reseals in the order of the notices.
     const [, queued] = await Promise.all([
-      reply && sender.send(to, content, { until: 'queued' }, { reply, keep: false }),
+      sendReply(),
       sender.queue(to, content, { until: 'queued' }, { id: ownID, keep: reason === 'unreadable' ? false : 'later' }),
     ]);
     await outbox.save([queued]); // after its turn, so that the writes of many notices overlap
+  }
+
+  /** Resolves when the relay has accepted a notice, or has refused it for good, as it does if the sender's inbox is full. */
+  private async sendToRelay(to: Key, content: Content, id: Promise<Bytes> | undefined): Promise<void> {
+    const { patience, sender } = this.options;
+    await patience.repeatQueued(() => sender.send(to, content, {}, { id, keep: false })).catch((err: unknown) => {
+      if (!asError(err).byRelay) throw err;
+    });
   }
 
   /** Acts on a notice, and resolves when it may be acknowledged: after resealing, at the new frame's receipt. */

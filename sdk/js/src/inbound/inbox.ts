@@ -362,11 +362,11 @@ export class Inbox {
     return this.waiting > 0 || this.settling.size > 0 || this.options.seen.hasUnwritten;
   }
 
-  /** After `close`, waits briefly until the letters whose listeners have returned are acknowledged. */
-  async finish(): Promise<void> {
+  /** After `close`, waits up to so many ms until the letters whose listeners have returned are acknowledged. */
+  async finish(patience = finishTime): Promise<void> {
     await new Promise((resolve) => setTimeout(resolve, 0)); // a listener may have returned just now
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, finishTime);
+      const timer = setTimeout(resolve, patience);
       void Promise.allSettled([this.untilSettled(), this.options.seen.flush()]).then(() => resolve(clearTimeout(timer)));
     });
   }

@@ -1,5 +1,6 @@
 // Opens one job of a pool, hands it over, and gives the relay the outcome (spec pools.md).
 
+import { untilAborted } from '../util/abort.js';
 import { type Acks, unsigned } from './acks.js';
 import { hex } from '../util/bytes.js';
 import type { Capabilities } from '../session/capabilities.js';
@@ -12,14 +13,10 @@ import type { Notices } from '../e2ee/notices.js';
 import type { Receiver } from './receiver.js';
 import { Recent } from '../util/recent.js';
 import type { Session } from '../session/session.js';
-import { within } from '../outbox/waitbudget.js';
 import { type Frame, Type, wantsReply } from '../wire/frame.js';
 import { Burial, type JobInfo, Operation, workFrame } from '../wire/work.js';
 
 const maxBackoff = 3600_000;
-
-/** For so many ms a letter that is not the application's may have a place. It may be waiting for a person, or a full inbox. */
-const controlTime = 5000;
 
 /** So many finished jobs are remembered. A session can end with a window of 256 whose answers are lost. */
 const maxFinished = 4096;
@@ -32,6 +29,9 @@ export interface PoolJob extends JobInfo {
   /** Aborted when that session ends. */
   stop: AbortController;
 }
+
+/** Asks for one more job until the handling of a letter has ended, and resolves then. */
+type SetAside = (handled: Promise<void>) => Promise<void>;
 
 export interface JobRunnerOptions {
   maxAttempts: number;
@@ -50,7 +50,8 @@ export class JobRunner {
 
   constructor(private readonly options: JobRunnerOptions) {}
 
-  async run(job: PoolJob): Promise<void> {
+  /** Resolves when the job needs its place no longer. It has been answered then, unless it was set aside. */
+  async run(job: PoolJob, setAside: SetAside): Promise<void> {
     const { acks, receiver, maxAttempts, onError } = this.options;
     const { frame, session } = job;
     let opened: Opening;
@@ -61,10 +62,10 @@ export class JobRunner {
       // Any other error is that of a storage, so the job itself may be in order.
       return err instanceof SottoError ? this.remove(job) : this.fail(job);
     }
-    if (opened === undefined) return; // it is buried, or comes again after a reconnect
+    if (opened === undefined) return; // it is buried
     if (opened === 'discard') return this.remove(job);
     if ('notice' in opened) return (await opened.notice) ? this.remove(job) : acks.skip(frame, session);
-    if (opened.content.type > ContentType.file) return this.runControl(job, opened);
+    if (opened.content.type > ContentType.file) return void this.runControl(job, opened, setAside);
     const earlier = job.isDiscarded ? 'discard' : this.finished.peek(keyOf(job));
     if (earlier === 'take') return acks.add(frame, session, opened.token);
     if (earlier === 'discard') return this.discard(job, frame.type === Type.sealed ? await receiver.discardAgain(frame) : {});
@@ -96,14 +97,14 @@ export class JobRunner {
     return this.fail(job, opened, delivery.retryAfter);
   }
 
-  /** Handles a notice, or a letter about a file, a group or a link. */
-  private async runControl(job: PoolJob, opened: Opened): Promise<void> {
+  /** Handles a notice, or a letter about a file, a group or a link. That may wait for a person, or a full inbox. */
+  private async runControl(job: PoolJob, opened: Opened, setAside: SetAside): Promise<void> {
     const { inbox, receiver, onError } = this.options;
     const delivery = deliveryOf(job);
     const handled = receiver.deliver(delivery, opened).then(() => {
       delivery.outcome ??= 'take';
     }, (err: unknown) => onError(asError(err)));
-    await within(controlTime, handled);
+    await setAside(handled);
     if (inbox.isClosed) return answer(job, Operation.return);
     const isHandled = delivery.outcome === 'take' || delivery.outcome === 'discard';
     if (isHandled || opened.content.type === ContentType.notice || isDispensable(job.frame.id)) return this.remove(job);
@@ -119,20 +120,21 @@ export class JobRunner {
 
   /** Buries a job that has used up its attempts. Only the sender of a sealed one is told. */
   private async giveUp(job: PoolJob, opened?: Opened): Promise<void> {
-    const { acks, notices, onDead } = this.options;
+    const { notices, onDead } = this.options;
     const { frame, session } = job;
     if (!session.open) return; // another worker may still do it
     const from = hex(frame.sender);
-    if (opened?.protection === 'sealed' && !(await notices.sendBeforeAck(from, frame.id, 'discarded', wantsReply(frame)))) {
-      return acks.skip(frame, session);
+    if (opened?.protection === 'sealed') {
+      await awaitNotice(job, notices.sendBeforeAck(from, frame.id, 'discarded', wantsReply(frame)));
     }
+    if (!session.open) return;
     answer(job, Operation.bury, Burial.attempts);
     onDead(new SottoError('cancelled', `the job ${hex(frame.id)} from ${from} has used up its attempts; deadLetters lists it`));
   }
 
   private async discard(job: PoolJob, { notice }: Pick<Delivery, 'notice'>): Promise<void> {
-    if (notice === undefined || (await notice)) answer(job, Operation.discard);
-    else this.options.acks.skip(job.frame, job.session);
+    if (notice !== undefined) await awaitNotice(job, notice);
+    answer(job, Operation.discard);
   }
 
   /** Deletes a letter without making it a finished job. */
@@ -153,6 +155,11 @@ function deliveryOf({ name, frame, attempt, stop }: PoolJob): JobDelivery {
   };
   const delivery: JobDelivery = { key: name, frame, attempt, stop, waited: Boolean(frame.waited), settle };
   return delivery;
+}
+
+/** Waits for a job's notice while its session lasts. Even if that fails, the job is not skipped, since it would run again. */
+async function awaitNotice({ stop }: PoolJob, notice: Promise<boolean>): Promise<void> {
+  await untilAborted(notice, stop.signal).catch(() => undefined);
 }
 
 function answer({ frame, session }: PoolJob, operation: number, value = 0): void {

@@ -108,7 +108,7 @@ export class Receiver {
     }
     let opened: Opened;
     try {
-      opened = await this.decrypt(f);
+      opened = await this.decrypt(f).catch((err: unknown) => this.decryptWithFormerCard(f, err));
     } catch (err) {
       if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
       if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
@@ -165,8 +165,8 @@ export class Receiver {
 
   /** Asks the sender to seal a letter again, unless another device has shared its key. It reports whether that is queued. */
   private async lacksKey(f: Frame, keyID: Bytes, bury?: Bury): Promise<boolean> {
-    const { keyring: { former }, notices } = this.options;
-    if (former !== undefined && (await former.find(keyID))) return false;
+    const { keyring: { former }, notices, pool } = this.options;
+    if (!pool && former !== undefined && (await former.find(keyID))) return false;
     // The notice comes second, or the relay would take the resealed letter for a duplicate of this job.
     if (!this.options.discardUnreadable) bury?.(Burial.unreadable);
     const isQueued = notices.trySend(hex(f.sender), f.id, 'unreadable', wantsReply(f));
@@ -190,6 +190,14 @@ export class Receiver {
     const { identity, keyring } = this.options;
     if (f.type !== Type.sealed) return openFrame(identity, [], f);
     return keyring.openKeys(decodeSealed(f.payload).keyID, f.time).then((keys) => openFrame(identity, keys, f));
+  }
+
+  /** A worker can wait for the key of a former card, since its jobs do not hold up the relay's answers. */
+  private async decryptWithFormerCard(f: Frame, failure: unknown): Promise<Opened> {
+    const { keyring: { former }, pool } = this.options;
+    if (!pool || f.type !== Type.sealed || asError(failure).code !== 'unknown-key') throw failure;
+    if (!(await former!.find(decodeSealed(f.payload).keyID))) throw failure;
+    return this.decrypt(f);
   }
 
   /** Deals with an unreadable message for which its sender gets no notice. */

@@ -12,7 +12,7 @@ import type { Gate } from '../work.js';
 
 /** The size of the relay's window. More jobs, or many more bytes, wait only if a relay does not keep to it. */
 const maxJobs = 256;
-const maxWaitingBytes = 32 << 20;
+const maxBytes = 32 << 20;
 
 export interface WorkerOptions {
   concurrency: number;
@@ -29,9 +29,9 @@ export interface WorkerOptions {
 export class Worker {
   private session: Session | undefined;
   private asked = 0; // the number of jobs that this session takes
-  private readonly announced = new Recent<string, JobInfo>(maxJobs);
+  private announced = new Recent<string, JobInfo>(maxJobs);
   private readonly waiting: PoolJob[] = [];
-  private waitingBytes = 0;
+  private readonly aside = new Set<PoolJob>(); // this session's unanswered letters that are not the application's
   private readonly running = new Map<string, PoolJob>(); // by name; some may be from earlier sessions
 
   constructor(private readonly options: WorkerOptions) {}
@@ -44,9 +44,11 @@ export class Worker {
   connect(session: Session, signal: AbortSignal): void {
     this.session = session;
     this.asked = 0;
+    this.announced = new Recent(maxJobs);
     signal.addEventListener('abort', () => {
       this.session = undefined;
-      this.takeWaiting();
+      this.waiting.length = 0;
+      this.aside.clear();
       const reason = new SottoError('disconnected', 'the connection has ended, so another worker may have this job');
       for (const job of this.running.values()) job.stop.abort(reason);
     });
@@ -62,28 +64,38 @@ export class Worker {
     const name = nameOf(frame.sender, frame.id);
     const info = this.announced.peek(name) ?? { attempt: 1, isDiscarded: false };
     this.announced.delete(name);
-    const isFull = this.waiting.length >= maxJobs || this.waitingBytes >= maxWaitingBytes;
-    if (session !== this.session || isFull) return session.send(workFrame(Operation.return, 0, frame));
+    if (session !== this.session || this.isFull) return session.send(workFrame(Operation.return, 0, frame));
     this.waiting.push({ ...info, name, frame, session, stop: new AbortController() });
-    this.waitingBytes += frame.payload.length;
     this.update();
+  }
+
+  private get isFull(): boolean {
+    const jobs = [...this.waiting, ...this.aside];
+    return jobs.length >= maxJobs || jobs.reduce((bytes, { frame }) => bytes + frame.payload.length, 0) >= maxBytes;
   }
 
   /** Tells the relay how many jobs are wanted, and starts or returns the waiting ones. */
   update(): void {
     const { session } = this;
     if (session === undefined) return;
-    const { concurrency, mayRepeat, acks } = this.options;
-    // The relay does not know of the places that the jobs of earlier sessions still have.
-    const stale = [...this.running.values()].filter((job) => job.session !== session).length;
-    const window = Math.min(Math.max(concurrency, mayRepeat), maxJobs);
-    const wanted = this.options.isReady() && stale < concurrency ? window - stale : 0;
+    const { concurrency, acks } = this.options;
+    const wanted = this.wanted;
     if (wanted !== this.asked) session.send(workFrame(Operation.take, wanted));
     this.asked = wanted;
     // An ACK waits for others only while the window has enough jobs to keep the listeners busy.
-    if (2 * acks.unsent > wanted - concurrency) acks.flush();
+    if (2 * acks.unsent > wanted - this.aside.size - concurrency) acks.flush();
     if (wanted > 0) return this.startWaiting();
-    for (const job of this.takeWaiting()) session.send(workFrame(Operation.return, 0, job.frame));
+    for (const job of this.waiting.splice(0)) session.send(workFrame(Operation.return, 0, job.frame));
+  }
+
+  /** The number of unanswered jobs that the present session should have. */
+  private get wanted(): number {
+    const { concurrency, mayRepeat } = this.options;
+    const stale = [...this.running.values()].filter((job) => job.session !== this.session);
+    if (!this.options.isReady() || stale.length >= concurrency) return 0;
+    // The relay does not know of the places that the jobs of earlier sessions still have, unless it has handed them over again.
+    const unknown = stale.filter(({ name }) => !this.waiting.some((job) => job.name === name)).length;
+    return Math.min(Math.max(concurrency, mayRepeat) - unknown + this.aside.size, maxJobs);
   }
 
   private startWaiting(): void {
@@ -91,23 +103,24 @@ export class Worker {
       // A job that has come again waits for the outcome of its earlier run.
       const next = this.waiting.findIndex(({ name }) => !this.running.has(name));
       if (next < 0) return;
-      const job = this.waiting.splice(next, 1)[0]!;
-      this.waitingBytes -= job.frame.payload.length;
-      void this.run(job);
+      void this.run(this.waiting.splice(next, 1)[0]!);
     }
   }
 
   private async run(job: PoolJob): Promise<void> {
     const { runner, unanswered, onError } = this.options;
     this.running.set(job.name, job);
-    await unanswered.run(() => runner.run(job)).catch((err: unknown) => onError(asError(err)));
+    const setAside = (handled: Promise<void>): Promise<void> => this.setAside(job, handled);
+    await unanswered.run(() => runner.run(job, setAside)).catch((err: unknown) => onError(asError(err)));
     this.running.delete(job.name);
     this.update();
   }
 
-  private takeWaiting(): PoolJob[] {
-    this.waitingBytes = 0;
-    return this.waiting.splice(0);
+  private async setAside(job: PoolJob, handled: Promise<void>): Promise<void> {
+    if (job.session === this.session) this.aside.add(job);
+    await handled;
+    this.aside.delete(job);
+    this.update(); // before the answer, or the relay would hand over a job for which there is no place
   }
 }
 

@@ -51,6 +51,8 @@ export interface SessionOptions {
 
 const handshakeTime = 10_000; // from the socket's opening
 const openTime = 20_000;
+const closeTime = 1000; // for the relay's part of the WebSocket's closing handshake
+const workerCloseTime = 5000; // longer, since only that shows that the relay has read the answers about jobs
 const maxUnread = 64 << 20; // bytes that came and were not looked at
 const maxUnsent = 64 << 20; // bytes that the relay has not taken: we send much less before we wait
 const messageCost = 512; // bytes that a message takes beside its own
@@ -224,7 +226,8 @@ export class Session {
     this.end = new SessionEnd(reason);
     this.#socket.close(1000, '');
     // A browser waits long for a peer that does not answer.
-    this.closing = setTimeout(() => this.finish(1006, ''), reason.code === 'closed' ? 1000 : 0);
+    const patience = this.worker ? workerCloseTime : closeTime;
+    this.closing = setTimeout(() => this.finish(1006, ''), reason.code === 'closed' ? patience : 0);
   }
 
   private take(data: Bytes | string): void {
