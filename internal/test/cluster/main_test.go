@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"log"
 	"os"
 	"strings"
 	"testing"
@@ -16,6 +17,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if description, ok := os.LookupEnv(workerEnv); ok {
+		log.Fatal(workerMain(description))
+	}
 	// With these credentials, no S3 client here or in a relay looks for others.
 	servetest.Env = s3test.Env()
 	for _, variable := range s3test.Env() {
