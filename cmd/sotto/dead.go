@@ -38,7 +38,7 @@ func deadCommand() *cli.Command {
 		}, {
 			Name: "delete", Aliases: []string{"rm"}, Summary: "delete dead jobs", ArgsUsage: "[ID…]",
 			Examples: []cli.Example{
-				{Comment: "Delete the dead jobs of the sender whose address is $KEY.", Line: `sotto dead delete --all --from "$KEY"`},
+				{Comment: "Delete those of the sender whose address is $KEY.", Line: `sotto dead delete --all --from "$KEY"`},
 			},
 			Flags:  all,
 			Action: cli.Do(parseDeadChange, mail.DeleteDead),

@@ -20,7 +20,7 @@ func recvCommand() *cli.Command {
 			{Comment: "Print the waiting messages, and exit.", Line: "sotto recv"},
 			{Comment: "Keep receiving, and save files in the folder received.", Line: "sotto recv --follow --dir received"},
 			{Comment: "Run a program for each message, and again if it fails.", Line: "sotto recv --follow --exec -- tee -a messages.json"},
-			{Comment: "Share the messages with other workers of this identity.", Line: "sotto recv --pool --exec -- tee -a jobs.json"},
+			{Comment: "Share the messages with other workers.", Line: "sotto recv --pool --exec -- tee -a jobs.json"},
 		},
 		Description: "Prints your waiting messages, and exits when none is left. With --idle, in a mesh, or after\n" +
 			"a large file or unreadable mail, it waits until nothing has arrived for the --idle time.\n" +

@@ -14,7 +14,10 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -81,7 +84,8 @@ func TestPoolBuriesWhatItCannotTake(t *testing.T) {
 		dead := bob.deadJobs()
 		require.Len(t, dead, 2)
 		assert.Equal(t, deadJob{From: ann.address, ID: dead[0].ID, Cause: "unsealed"}, dead[0])
-		assert.Equal(t, deadJob{From: ann.address, ID: dead[1].ID, Cause: "failed", Name: "file", Data: []byte("content")}, dead[1])
+		file := deadJob{From: ann.address, ID: dead[1].ID, Cause: "failed", Name: "file", Data: []byte("content")}
+		assert.Equal(t, file, dead[1])
 		text := bob.succeeds("dead").out
 		assert.Regexp(t, `^\w{32} unsealed .* \[signed\] .*: \\x1b\[2J\n    unsealedé{187}… \(613 bytes\)\n`, text)
 		assert.Regexp(t, `\n\w{32} failed .*: file of 7 bytes, "file"\n$`, text)
@@ -122,6 +126,29 @@ func TestDeadChangesOnlyWhatIsNamed(t *testing.T) {
 		bob.succeeds("dead", "delete", "--all", "--from", ann.address)
 		assert.Equal(t, dead[3:], bob.deadJobs())
 		assert.Empty(t, worker.done, "the worker keeps running")
+	})
+}
+
+func TestDeadRefusesAnAmbiguousID(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		ann.succeeds("send", bob.address, "-m", "job")
+		bob.works("recv", "--pool", "--max-attempts=1", "--exec", "false")
+		key, err := crypto.ParsePublicKey(bob.address)
+		require.NoError(t, err)
+		for e, err := range bob.relay.inbox.Entries(t.Context(), poolstore.DeadOf(relay.KeyAddress(key)), 0) {
+			require.NoError(t, err)
+			twin := *e
+			twin.From = relay.KeyAddress(testenv.Identity(t).Public())
+			bob.relay.inbox.Put(t.Context(), &twin, inbox.Quota{}, func(inbox.Result) {})
+			break
+		}
+		dead := bob.deadJobs()
+		require.Len(t, dead, 2)
+
+		assert.Contains(t, bob.fails("dead", "delete", dead[0].ID).errOut, "choose one with --from")
+		bob.succeeds("dead", "delete", dead[0].ID, "--from", ann.address)
+		assert.Equal(t, dead[1:], bob.deadJobs())
 	})
 }
 

@@ -50,8 +50,8 @@ func Messages(ctx context.Context, store inbox.Inspector, a inbox.Address) ([]in
 	return all, err
 }
 
-// WithoutFinished subtracts the entries for finished jobs, which are no messages, from the totals of a store. It leaves the totals
-// as they are if the store is no [inbox.Meter].
+// WithoutFinished subtracts the entries for finished jobs, which are no messages, from the totals of a store. It leaves the
+// totals as they are if the store is no [inbox.Meter].
 func WithoutFinished(ctx context.Context, store inbox.Store, entries int, bytes int64) (int, int64, error) {
 	meter, ok := inbox.As[inbox.Meter](store)
 	if !ok {

@@ -293,7 +293,8 @@ type Trace struct {
 	// connection.
 	Primary func(primary bool)
 
-	// PoolWaits is called when a worker gets no jobs until an ordinary Client of its identity has ended. If it is nil, that is logged.
+	// PoolWaits is called when a worker gets no jobs until an ordinary Client of its identity has ended.
+	// If it is nil, that is logged.
 	PoolWaits func()
 
 	// FirstContact is called with a relay's authenticated key if no key was pinned or known

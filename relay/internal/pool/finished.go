@@ -5,13 +5,11 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
 // This file remembers finished jobs.
-
-// RealmFinished is relay.RealmFinished.
-const RealmFinished msg.Realm = 9
 
 // How many finished jobs a pool remembers. They give way to messages once the store is nearly full.
 const (
@@ -22,9 +20,6 @@ const (
 
 // resendTime is for how long clients send a letter again. A finished job is remembered for no less, however soon letters expire.
 const resendTime = 7 * 24 * time.Hour
-
-// FinishedOf returns the inbox that has the finished jobs of a pool.
-func FinishedOf(a msg.Address) msg.Address { return msg.Address{Realm: RealmFinished, Name: a.Name} }
 
 // A mark is the data of an entry in that inbox.
 type mark []byte
@@ -46,7 +41,7 @@ func (t *Table) findMarks(a msg.Address, handovers []*handover) error {
 	for i, h := range handovers {
 		keys[i] = h.key
 	}
-	results, err := t.probe(FinishedOf(a), keys)
+	results, err := t.probe(poolstore.FinishedOf(a), keys)
 	if err != nil {
 		return err
 	}
@@ -54,7 +49,7 @@ func (t *Table) findMarks(a msg.Address, handovers []*handover) error {
 		if !r.Repeat {
 			continue
 		}
-		e, err := t.readOne(FinishedOf(a), r.Seq)
+		e, err := t.readOne(poolstore.FinishedOf(a), r.Seq)
 		if err != nil {
 			return err
 		}
@@ -71,9 +66,10 @@ func (d *dispatcher) putMarks(finished []*outcome) (refused []*outcome, failure 
 		return nil, nil
 	}
 	now := time.Now()
+	to := poolstore.FinishedOf(d.address)
 	entries := make([]*inbox.Entry, len(finished))
 	for i, o := range finished {
-		entries[i] = &inbox.Entry{To: FinishedOf(d.address), From: o.job.key.from, ID: o.job.key.id, Data: o.mark, Stored: now}
+		entries[i] = &inbox.Entry{To: to, From: o.job.key.from, ID: o.job.key.id, Data: o.mark, Stored: now}
 		if d.terms.TTL > 0 {
 			entries[i].Expires = now.Add(max(d.terms.TTL, resendTime))
 		}

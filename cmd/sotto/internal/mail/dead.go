@@ -143,7 +143,8 @@ func (o *DeadOptions) show(l *client.Letter) error {
 	case utf8.RuneCount(l.Data) > shown:
 		text += fmt.Sprintf("… (%d bytes)", len(l.Data))
 	}
-	_, err := fmt.Fprintf(o.Console.Stdout, "%x %s %s%s: %s\n", l.ID, causeOf(l), senderOf(o.Book, l), l.Time.Format(timeLabel), text)
+	origin := senderOf(o.Book, l) + l.Time.Format(timeLabel)
+	_, err := fmt.Fprintf(o.Console.Stdout, "%x %s %s: %s\n", l.ID, causeOf(l), origin, text)
 	return err
 }
 

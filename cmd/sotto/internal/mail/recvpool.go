@@ -89,5 +89,6 @@ func (r *receiver) afterFailure(l *client.Letter, counts bool) string {
 	case l.Attempt >= r.MaxAttempts:
 		return "that was its last attempt, so it is dead, and sotto dead lists it"
 	}
-	return fmt.Sprintf("attempt %d of %d follows in %s", l.Attempt+1, r.MaxAttempts, input.FormatDuration(poolwire.Backoff(l.Attempt)))
+	delay := input.FormatDuration(poolwire.Backoff(l.Attempt))
+	return fmt.Sprintf("attempt %d of %d follows in %s", l.Attempt+1, r.MaxAttempts, delay)
 }
