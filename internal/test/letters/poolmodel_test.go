@@ -101,6 +101,8 @@ func (h *handling) wasLastAttempt() bool {
 	return h.hasFailed() && h.attempt == h.job.stream.worker.maxAttempts
 }
 
+func (h *handling) needsNotice() bool { return h.result == discarded || h.wasLastAttempt() }
+
 // hasMovedSince reports whether a job has run or was listed after a moment.
 func (j *job) hasMovedSince(m moment) bool {
 	return slices.ContainsFunc(j.handlings, func(h *handling) bool { return m.before(h.began) }) ||
@@ -169,9 +171,12 @@ func (w *world) wasCutOff(h *handling, until time.Time) bool {
 
 // recordedBy returns when the relay has written a handler's result at the latest, unless the worker is cut off first.
 func (w *world) recordedBy(h *handling) time.Time {
-	until := h.ended.time.Add(travelTime)
+	until, relays := h.ended.time.Add(travelTime), h.job.poolRelays()
+	if h.needsNotice() {
+		relays = append(relays, h.job.relays()...)
+	}
 	for _, p := range w.periods {
-		isOutage := p.kind == storeFails && slices.Contains(h.job.poolRelays(), p.who)
+		isOutage := p.kind == storeFails && slices.Contains(relays, p.who)
 		if isOutage && p.overlaps(h.ended.time.Add(-retryTime), until) {
 			until = p.ended.time.Add(retryTime + travelTime)
 		}
@@ -198,6 +203,14 @@ var poolExceptions = []exception{
 	{
 		"a worker has crashed, was closed or was cut off before the relay had written its result",
 		repeatRules, func(w *world, b breach) bool { return w.wasCutOff(b.earlier, w.recordedBy(b.earlier)) },
+	},
+	{
+		"a worker has ended while the notice about a discarded or dead job was failing",
+		[]rule{staysFinished, staysDead}, func(w *world, b breach) bool {
+			h, until := b.earlier, w.recordedBy(b.earlier)
+			hasFailed := until.After(h.ended.time.Add(travelTime))
+			return h.needsNotice() && hasFailed && h.run.ending != "" && h.run.ended.time.Before(until)
+		},
 	},
 	{
 		"a worker has begun a job after it was cut off, which it could not know yet",
