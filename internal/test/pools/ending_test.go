@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/cluster/clustertest"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -83,5 +85,32 @@ func TestFinishedJobOutlastsAShortLifetimeOfLetters(t *testing.T) {
 		w.worker(succeed)
 		require.NoError(w, w.await(p, "a", client.IdempotencyKey("a")))
 		assert.Equal(w, []string{"a/1"}, w.ran())
+	})
+}
+
+// At a slowReleaseNode, Release returns a minute after it has taken effect.
+type slowReleaseNode struct{ *clustertest.Node }
+
+func (n slowReleaseNode) Inbox() inbox.Store { return slowReleaseStore{n.Node.Inbox()} }
+
+type slowReleaseStore struct{ inbox.Store }
+
+func (s slowReleaseStore) Release(ctx context.Context, to inbox.Address, seqs ...uint64) error {
+	defer time.Sleep(time.Minute)
+	return s.Store.Release(ctx, to, seqs...)
+}
+
+func TestOtherNodeCannotTakeAJobThatIsBeingBuried(t *testing.T) {
+	inCluster(t, func(w *world) {
+		w.hasSlowRelease = true
+		w.restart()
+		k := w.worker(fail, client.MaxAttempts(1))
+		w.clients++ // so that the next worker uses the other node
+		w.send(w.producer(), "a")
+		time.Sleep(time.Second)
+		w.worker(succeed)
+		time.Sleep(time.Hour)
+		assert.Equal(w, []string{"a/1"}, w.ran())
+		assert.Len(w, w.deadLetters(k), 1)
 	})
 }

@@ -42,6 +42,8 @@ type world struct {
 	sender   *crypto.Identity
 	clients  int
 
+	hasSlowRelease bool // in a cluster
+
 	mu   sync.Mutex
 	runs []string // "text/attempt"
 	log  strings.Builder
@@ -89,6 +91,9 @@ func (w *world) start(i int) {
 	config.Limits.Dialects = map[string]relay.DialectLimits{"brep": w.limits}
 	if w.members != nil {
 		config.Cluster = w.members[i]
+		if w.hasSlowRelease {
+			config.Cluster = slowReleaseNode{w.members[i]}
+		}
 	} else {
 		config.Store = w.database
 	}

@@ -3,7 +3,6 @@ package pool
 import (
 	"time"
 
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -14,11 +13,10 @@ import (
 // leaseTime stands for no limit.
 const leaseTime = 100 * 365 * 24 * time.Hour
 
-// A handover is a job that a feeder has taken.
+// A handover is a job that a feeder has taken. Its entry is nil if that is gone, or another node has leased it.
 type handover struct {
 	*job
-	entry   *inbox.Entry // nil if it is gone, or another node has leased it
-	mark    mark         // nil unless it repeats a finished job
+	mark    mark // nil unless it repeats a finished job
 	message msg.Message
 	meta    sendq.Meta
 }
@@ -33,7 +31,8 @@ func (w *Worker) feed() {
 		}
 		handovers := make([]*handover, len(jobs))
 		for i, j := range jobs {
-			handovers[i] = &handover{job: j, entry: j.cached}
+			j.entry = j.cached
+			handovers[i] = &handover{job: j}
 			j.cached = nil
 		}
 		if !d.prepare(handovers) {

@@ -25,6 +25,7 @@ type job struct {
 	count  count
 	saved  count        // what the State has
 	cached *inbox.Entry // may be nil; see maxCachedBytes
+	entry  *inbox.Entry // while it is taken; a leased one cannot be read again, and without its lease another node could run it
 
 	// These are guarded by the dispatcher's lock.
 	taken    bool
@@ -220,6 +221,7 @@ func (x *index) end(j *job, again bool, now time.Time) {
 	x.remove(j)
 	seen := j.seen
 	j.taken = false
+	j.entry = nil
 	j.seen = nil
 	switch {
 	case seen != nil && (seen.seq != j.seq || !again):

@@ -107,22 +107,19 @@ func (d *dispatcher) write(batch []outcome) bool {
 
 // bury moves a job to the dead ones, or postpones that if they have no room.
 func (d *dispatcher) bury(o *outcome) error {
-	t, j := d.table, o.job
-	if d.member != nil { // a leased entry cannot be read
-		err := t.config.Inbox.Release(t.config.Context, d.address, j.seq)
+	t, j, e := d.table, o.job, o.job.entry
+	if j.key.id != (msg.ID{}) { // so a worker may have had it, while it was erased or replaced
+		found, err := t.probe(d.address, []jobKey{j.key})
 		if err != nil {
 			return err
 		}
-	}
-	e, err := t.readOne(d.address, j.seq)
-	if e == nil {
-		if err == nil {
+		if !found[0].Repeat || found[0].Seq != j.seq {
 			o.fate = isGone
+			return nil
 		}
-		return err
 	}
 	quota := inbox.Quota{Messages: d.terms.Quota.Messages, Bytes: d.terms.Quota.Bytes}
-	_, err = t.move(e, deadEntry(e, j.count.dead), quota)
+	_, err := t.move(e, deadEntry(e, j.count.dead), quota)
 	switch {
 	case err == nil:
 		t.buried.Add(1)
