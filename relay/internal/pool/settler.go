@@ -33,6 +33,9 @@ type outcome struct {
 
 // report passes a job to the settler. The caller holds mu.
 func (d *dispatcher) report(o outcome) {
+	if o.fate != isDead { // the settler may be far behind
+		o.job.entry = nil
+	}
 	d.outcomes = append(d.outcomes, o)
 	signal(d.toSettle)
 }
@@ -113,7 +116,7 @@ func (d *dispatcher) bury(o *outcome) error {
 		if err != nil {
 			return err
 		}
-		if !found[0].Repeat || found[0].Seq != j.seq {
+		if r := found[0]; errors.Is(r.Err, inbox.ErrInboxFull) || r.Repeat && r.Seq != j.seq { // a full store may not have looked
 			o.fate = isGone
 			return nil
 		}

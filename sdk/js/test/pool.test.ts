@@ -116,8 +116,8 @@ test('a job that keeps failing is dead, and a secondary client revives or delete
 
 test('a listing ends although the jobs that it revives die again', async () => {
   const { pool, producer } = await setUp();
+  for (const body of ['a', 'b']) await producer.send(pool.key, body); // first, since a notice can overtake a receipt
   const w = await worker(pool, () => assert.fail('broken'), { maxAttempts: 1 });
-  for (const body of ['a', 'b']) await producer.send(pool.key, body);
   await dead(w, 2);
   const listed: unknown[] = [];
   for await (const job of deadLetters(w)) {
