@@ -31,9 +31,7 @@ func (w *Worker) feed() {
 		}
 		handovers := make([]*handover, len(jobs))
 		for i, j := range jobs {
-			j.entry = j.cached
 			handovers[i] = &handover{job: j}
-			j.cached = nil
 		}
 		if !d.prepare(handovers) {
 			return

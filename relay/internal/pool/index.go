@@ -16,7 +16,7 @@ type jobKey struct {
 	seq  uint64 // zero unless id is
 }
 
-// A job is an entry, usually without its data.
+// A job is an entry of the inbox.
 type job struct {
 	key    jobKey
 	seq    uint64
@@ -24,7 +24,6 @@ type job struct {
 	stored int64 // in ms since 1970
 	count  count
 	saved  count        // what the State has
-	cached *inbox.Entry // may be nil; see maxCachedBytes
 	entry  *inbox.Entry // while it is taken; a leased one cannot be read again, and without its lease another node could run it
 
 	// These are guarded by the dispatcher's lock.
@@ -50,9 +49,6 @@ func (j *job) load(value []byte) {
 	j.count = j.saved
 }
 
-// maxCachedBytes limits the data that an index keeps. In a cluster, nodes often pick the same jobs, and would all read them again.
-const maxCachedBytes = 2 << 20
-
 // A lane holds the due jobs of one sender.
 type lane struct {
 	jobs list.List
@@ -70,8 +66,7 @@ type index struct {
 	alone list.List // the due jobs that must run alone
 	later dueHeap
 
-	due         int // jobs in the lanes
-	cachedBytes int // of the jobs that are not taken
+	due int // jobs in the lanes
 }
 
 func newIndex() *index {
@@ -97,20 +92,10 @@ func (x *index) see(found *job, trustCount bool, now time.Time) {
 func (x *index) add(j *job, now time.Time) {
 	x.bySeq[j.seq] = j
 	x.byKey[j.key] = j
-	if x.cachedBytes+j.size > maxCachedBytes {
-		j.cached = nil
-	}
-	x.countCached(j, 1)
 	if j.count.isDue(now) {
 		x.enqueue(j)
 	} else {
 		heap.Push(&x.later, j)
-	}
-}
-
-func (x *index) countCached(j *job, sign int) {
-	if j.cached != nil {
-		x.cachedBytes += sign * j.size
 	}
 }
 
@@ -152,7 +137,6 @@ func (x *index) dequeue(j *job) {
 func (x *index) remove(j *job) {
 	if !j.taken {
 		x.dequeue(j)
-		x.countCached(j, -1)
 	}
 	delete(x.bySeq, j.seq)
 	delete(x.byKey, j.key)
@@ -208,7 +192,6 @@ func (x *index) nextAlone() *job {
 // take marks a due job as taken, and ends its sender's turn.
 func (x *index) take(j *job) {
 	x.dequeue(j)
-	x.countCached(j, -1)
 	j.taken = true
 	j.doubtful = false
 	if l := x.lanes[j.key.from]; l != nil {

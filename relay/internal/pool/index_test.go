@@ -18,7 +18,6 @@ func TestIndexLosesNoJob(t *testing.T) {
 	x, entries, taken := newIndex(), make(map[jobKey]*inbox.Entry), make(map[jobKey]*job)
 	see := func(e *inbox.Entry) {
 		j := newJob(e)
-		j.cached = e
 		j.count = count{due: now.UnixMilli() + r.Int64N(3), losses: uint8(r.IntN(3))}
 		x.see(j, r.IntN(2) == 0, now)
 	}
@@ -86,5 +85,4 @@ func TestIndexLosesNoJob(t *testing.T) {
 	require.Empty(t, entries)
 	require.Empty(t, x.bySeq)
 	require.Empty(t, x.lanes)
-	require.Zero(t, x.cachedBytes)
 }

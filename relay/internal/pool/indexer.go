@@ -116,7 +116,6 @@ func (x *indexer) readChanges(released []uint64) error {
 func (x *indexer) readOn(counts map[string][]byte) error {
 	config := &x.table.config
 	var jobs []*job
-	bytes := 0
 	defer func() { x.see(jobs) }()
 	for e, err := range config.Inbox.Entries(config.Context, x.address, x.cursor) {
 		if err != nil || isClosed(x.deserted) {
@@ -125,9 +124,6 @@ func (x *indexer) readOn(counts map[string][]byte) error {
 		j := newJob(e)
 		if len(counts) > 0 {
 			j.load(counts[countKey(x.address, j.key)])
-		}
-		if bytes += j.size; x.member != nil && bytes <= maxCachedBytes { // a lease will show that the entry still exists
-			j.cached = e
 		}
 		x.cursor = e.Seq + 1
 		jobs = append(jobs, j)
