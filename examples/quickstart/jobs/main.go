@@ -34,8 +34,8 @@ func main() {
 }
 
 func produce(ctx context.Context, id *crypto.Identity, pool crypto.PublicKey, orders []string) error {
-	// As a secondary session, any number of producers can use one key.
-	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(c *client.Config) { c.Secondary = true }})
+	// With SharedIdentity, several producers can use one key.
+	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(c *client.Config) { c.SharedIdentity = true }})
 	if err != nil {
 		return err
 	}

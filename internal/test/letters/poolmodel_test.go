@@ -231,7 +231,9 @@ var poolExceptions = []exception{
 	{
 		"the repeat of a dead job is a new job",
 		[]rule{staysDead, failuresCount, waitsItsDelay}, func(w *world, b breach) bool {
-			return w.mayBeDead(b.job, b.later.began) && w.wasSentSince(b.job, b.earlier.ended)
+			movers := append(b.job.relays(), "the mesh")
+			hasMovedTwice := w.layout == aMesh && w.since(b.job, movers, linkCut, relayDown, storeFails)
+			return w.mayBeDead(b.job, b.later.began) && (w.wasSentSince(b.job, b.earlier.ended) || hasMovedTwice)
 		},
 	},
 	{

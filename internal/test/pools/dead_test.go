@@ -49,6 +49,33 @@ func TestDeadJobIsRevivedOrDeleted(t *testing.T) {
 	})
 }
 
+func TestRepeatOfADeletedJobDoesNotRun(t *testing.T) {
+	inBoth(t, func(w *world) {
+		k := w.worker(fail, client.MaxAttempts(1))
+		key := client.IdempotencyKey("1")
+		first := w.connect(client.Config{Identity: w.sender})
+		assert.ErrorIs(w, w.await(first, "a", key), client.ErrDiscarded)
+		require.NoError(w, k.DeleteDead(w.Context(), w.deadLetters(k)[0]))
+		require.NoError(w, first.Close())
+
+		assert.ErrorIs(w, w.await(w.connect(client.Config{Identity: w.sender}), "a", key), client.ErrDiscarded)
+		assert.Equal(w, []string{"a/1"}, w.ran())
+	})
+}
+
+func TestJobIsRevivedAfterItsDeletionHasFailed(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		k := w.worker(fail, client.MaxAttempts(1))
+		assert.ErrorIs(w, w.await(w.producer(), "a"), client.ErrDiscarded)
+		dead := w.deadLetters(k)[0]
+		w.calls.failingDeletes.Store(true)
+		require.Error(w, k.DeleteDead(w.Context(), dead))
+		w.calls.failingDeletes.Store(false)
+		require.NoError(w, k.Revive(w.Context(), dead))
+		assert.Equal(w, []string{"a/1", "a/1"}, w.ran())
+	})
+}
+
 func TestListingEndsAlthoughRevivedJobsDieAgain(t *testing.T) {
 	atOneRelay(t, func(w *world) {
 		w.send(w.producer(), numbered("job", 260)...)

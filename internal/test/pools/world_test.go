@@ -140,15 +140,16 @@ func (w *world) items(bucket string) (n int) {
 
 // storeCalls counts the calls of a store, and can make them fail.
 type storeCalls struct {
-	failing atomic.Bool
-	count   atomic.Int64 // without those of the periodic purge and of other parts
+	failing        atomic.Bool
+	failingDeletes atomic.Bool
+	count          atomic.Int64 // without those of the periodic purge and of other parts
 }
 
 func (c *storeCalls) Enter(s faulty.Site, _ ...faulty.Mode) faulty.Mode {
 	if s.Method == "Store.Entries" || s.Method == "Store.Put" || strings.HasPrefix(s.Detail, "pool-") {
 		c.count.Add(1)
 	}
-	if c.failing.Load() {
+	if c.failing.Load() || c.failingDeletes.Load() && s.Method == "Store.Delete" {
 		return faulty.Once
 	}
 	return faulty.Works

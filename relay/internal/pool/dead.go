@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
+	"github.com/sotto-relay/sotto/relay/internal/putretry"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -162,6 +163,10 @@ func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error 
 	if err != nil {
 		return err
 	}
+	err = t.forgetDiscard(a, newJob(revived).key) // in case DeleteDead has failed halfway
+	if err != nil {
+		return err
+	}
 	seq, err := t.move(dead, revived, inbox.Quota{})
 	if seq != 0 {
 		t.announce(a, []uint64{seq})
@@ -170,11 +175,21 @@ func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error 
 	return err
 }
 
-// DeleteDead deletes a dead job.
+// DeleteDead deletes a dead job. One that has used up its attempts counts as discarded from then on, since a repeat
+// may be on its way. Any other can be sealed again.
 func (t *Table) DeleteDead(ctx context.Context, a msg.Address, name DeadName) error {
 	dead, _, err := t.findDead(a, name)
 	if err != nil {
 		return err
+	}
+	if _, reason := revivedEntry(a, dead); reason == poolwire.Exhausted {
+		discarded := &inbox.Entry{
+			To: poolstore.FinishedOf(a), From: dead.From, ID: dead.ID, Data: newMark(nil), Stored: time.Now(), Expires: dead.Expires,
+		}
+		err := t.putAll([]*inbox.Entry{discarded}, t.finishedQuota())[0].Err
+		if putretry.IsFailure(err) {
+			return err
+		}
 	}
 	n, err := t.config.Inbox.Delete(context.WithoutCancel(ctx), dead.To, dead.Seq)
 	t.config.Ledger.Move(ledger.Stored, ledger.DroppedErased, n)

@@ -60,6 +60,20 @@ func (t *Table) findMarks(a msg.Address, handovers []*handover) error {
 	return nil
 }
 
+// forgetDiscard deletes the mark of a job, if it has one that says it was discarded.
+func (t *Table) forgetDiscard(a msg.Address, key jobKey) error {
+	to := poolstore.FinishedOf(a)
+	results, err := t.probe(to, []jobKey{key})
+	if err != nil || !results[0].Repeat {
+		return err
+	}
+	e, err := t.readOne(to, results[0].Seq)
+	if e == nil || mark(e.Data).proof() != nil {
+		return err
+	}
+	return unlessPostponed(t.config.Inbox.Delete(t.config.Context, to, e.Seq))
+}
+
 // putMarks remembers jobs, and returns those for which the store has no room.
 func (d *dispatcher) putMarks(finished []*outcome) (refused []*outcome, failure error) {
 	if len(finished) == 0 {

@@ -257,7 +257,8 @@ func ExplainDelivery(err error) error {
 		return errors.New("it could not be read, because the recipient lacks the key; send it again. " +
 			"A recipient with several devices should upgrade them all, and run sotto device shared on, on each")
 	case errors.Is(err, client.ErrDiscarded):
-		return errors.New("it was discarded by the recipient, or given up by its workers; send it again if it is still wanted")
+		return errors.New("it was discarded by the recipient, or given up by its workers, who can still revive it; " +
+			"ask the recipient before you send it again")
 	case code == frame.CodeQuota:
 		return fmt.Errorf("the relay stores no more from you for this recipient (%s); "+
 			"send it again when the recipient has run sotto recv, "+
