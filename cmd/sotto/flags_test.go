@@ -75,8 +75,8 @@ func TestNoRepeatedFlagIsDroppedSilently(t *testing.T) {
 		}
 	})
 	unrepeatable := []string{
-		"after", "audit", "audit-log-path", "config", "contacts", "files", "jwks", "known-relays", "mesh-allow", "message", "subject",
-		"wake-url",
+		"after", "audit", "audit-log-path", "config", "contacts", "files", "from", "jwks", "known-relays", "mesh-allow", "message",
+		"subject", "wake-url",
 	}
 	assert.ElementsMatch(t, unrepeatable, slices.Compact(slices.Sorted(slices.Values(refused))))
 

@@ -130,7 +130,7 @@ var allowed = []struct {
 	},
 	{[]string{"relay/client/internal/inbound"}, []string{
 		"frame", "crypto", "relay/client/internal/drain", "relay/client/internal/outbox",
-		"relay/client/internal/store",
+		"relay/client/internal/store", "handshake",
 	}},
 	{[]string{"relay/client/internal/drain"}, nil},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},

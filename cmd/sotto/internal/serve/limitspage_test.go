@@ -246,6 +246,7 @@ var limitTests = map[string]string{
 	"receiving one WebSocket or TCP message":          "transport/ws/TestMinimumRate transport/tcp/TestMessageTimeout",
 	"silence on a WebSocket":                          "transport/ws/TestSilence",
 	"silence over TCP, after handshake v2":            "relay/dialect/brep/TestSilentPeer",
+	"finished jobs of one pool":                       "relay/internal/pool/TestLatestFinishedJobsAreRemembered",
 	"secondary sessions of one key":                   "relay/client/TestTooManySecondarySessions",
 	"channel frames waiting for a lookup in the mesh": "mesh/internal/channels/TestHeldFramesAreBounded",
 	"WebSocket control frames":                        "transport/ws/TestWire",
