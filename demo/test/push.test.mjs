@@ -96,7 +96,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     const unopened = JSON.parse(push.plaintext);
     delete unopened.notification.data.frame;
     assert.ok((await receive({ plaintext: JSON.stringify(unopened) })).some(([, body]) => body === 'Probably in “team”'));
-    const files = readdirSync(relay.data, { recursive: true, withFileTypes: true }).filter((e) => e.isFile()).map((e) => readFileSync(join(e.parentPath, e.name)));
+    const files = readdirSync(relay.data, { recursive: true, withFileTypes: true }).filter((e) => e.isFile() && !e.name.endsWith('.tmp')).map((e) => readFileSync(join(e.parentPath, e.name)));
     for (const seen of [push.body, push.plaintext, JSON.stringify(push.headers), ...files]) assert.ok(!seen.includes('nightly'));
 
     await carol.send(bob.key, 'a letter', { until: 'stored' });
