@@ -163,7 +163,8 @@ test('the quota is an error once a connected recipient has acknowledged nothing 
 });
 
 test('a contact has room that strangers cannot take', async () => {
-  const [bob, friend] = [await newClient(small), await newClient(small)];
+  const identity = await Identity.generate();
+  const [bob, friend] = [await newClient(small, { identity }), await newClient(small)];
   await bob.reserve(friend.key);
   await bob.disconnect();
   for (const stranger of [await newClient(small), await newClient(small)]) {
@@ -171,8 +172,7 @@ test('a contact has room that strangers cannot take', async () => {
   }
   await assert.rejects((await newClient(small)).send(bob.key, 'spam', clear), { code: 'inbox-full' });
   assert.equal((await friend.send(bob.key, 'hello')).status, 'stored');
-  await bob.connect();
-  await bob.unreserve(friend.key);
-  await bob.disconnect();
+  // A primary session would skip the spam, which makes room until the relay has noticed its end.
+  await (await newClient(small, { identity, secondary: true })).unreserve(friend.key);
   await assert.rejects(friend.send(bob.key, 'hello', { until: 'stored' }), { code: 'inbox-full' });
 });
