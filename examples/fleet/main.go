@@ -6,7 +6,8 @@
 //	go run ./examples/fleet -postgres postgres://localhost/test
 //
 // With PostgreSQL it runs two replicas. They are the workers of one pool, so either takes any reading. The program then
-// creates the schema sotto_fleet, and the file fleet-relay.key in the current directory, because a cluster must keep its identity.
+// creates the schema sotto_fleet, and the file fleet-relay.key in the current directory, because a cluster must keep
+// its identity.
 package main
 
 import (

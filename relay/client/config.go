@@ -145,7 +145,8 @@ type Config struct {
 	// Pool makes the Client one of up to 64 workers that share the Identity's letters, as jobs without an order. The relay gives
 	// each job to one running call of [Client.Handle], counts its attempts, and keeps the jobs that were given up; see
 	// [MaxAttempts]. Senders need no setting, and a worker needs no Store. Pool implies SharedIdentity, and excludes Secondary,
-	// GroupsOnly and Files. While there are workers, an ordinary Client of the Identity cannot log in. docs/services.md is the guide.
+	// GroupsOnly and Files. While there are workers, an ordinary Client of the Identity cannot log in.
+	// docs/services.md is the guide.
 	Pool bool
 
 	// GroupsOnly makes a Client that is not secondary handle only the letters about groups, such as keys and

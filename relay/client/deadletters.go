@@ -112,7 +112,8 @@ func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, err
 		}
 		dead.Data = append(dead.Data, page.Jobs[0].Data...)
 	}
-	if f, err := frame.DecodeBrep(dead.Data); err == nil && len(dead.Data) == dead.Size && isLetter(f.Type) && f.Sender == l.From {
+	f, err := frame.DecodeBrep(dead.Data)
+	if err == nil && len(dead.Data) == dead.Size && isLetter(f.Type) && f.Sender == l.From {
 		f.ID = l.ID
 		opened, _, err := openLetter(c.receiver.keys, &f, l.Time)
 		if err == nil && opened.Type <= crypto.File && c.cfg.admits(opened, false) {

@@ -37,7 +37,8 @@ func (w *poolWorker) want(n int) (end func()) {
 	return sync.OnceFunc(func() { w.update(func() { w.wanted -= n }) })
 }
 
-// setAside asks for one more job until a has been answered. That is not for the application, and a stranger can make it take long.
+// setAside asks for one more job until a letter that is not for the application has been answered. A stranger can make such
+// a letter take long.
 func (w *poolWorker) setAside(a *inbound.Arrival) {
 	if !a.IsJob() {
 		return

@@ -48,7 +48,8 @@ func (h requestHandler) listDead(ctx context.Context, q *request) error {
 	if err != nil {
 		return err
 	}
-	f := frame.Brep{Type: frame.TypeResponse, Sender: h.dialect.Identity.Public(), Payload: frame.AppendResponse(nil, q.number, answer)}
+	payload := frame.AppendResponse(nil, q.number, answer)
+	f := frame.Brep{Type: frame.TypeResponse, Sender: h.dialect.Identity.Public(), Payload: payload}
 	conn.SendPage(f.Append(nil), nil)
 	return nil
 }

@@ -108,7 +108,8 @@ func New(config Config) *Router {
 	r.recipients.init(r)
 	r.pools = pool.New(pool.Config{
 		Context: config.Context, Inbox: config.Inbox, State: config.State, Router: r, Ledger: config.Ledger, Tasks: config.Tasks,
-		StoreFailed: config.StoreFailed, Member: config.Member, WindowMessages: config.WindowMessages, WindowBytes: config.WindowBytes,
+		StoreFailed: config.StoreFailed, Member: config.Member,
+		WindowMessages: config.WindowMessages, WindowBytes: config.WindowBytes,
 	})
 	return r
 }

@@ -184,7 +184,8 @@ func (t *Table) DeleteDead(ctx context.Context, a msg.Address, name DeadName) er
 	}
 	if _, reason := revivedEntry(a, dead); reason == poolwire.Exhausted {
 		discarded := &inbox.Entry{
-			To: poolstore.FinishedOf(a), From: dead.From, ID: dead.ID, Data: newMark(nil), Stored: time.Now(), Expires: dead.Expires,
+			To: poolstore.FinishedOf(a), From: dead.From, ID: dead.ID, Data: newMark(nil),
+			Stored: time.Now(), Expires: dead.Expires,
 		}
 		err := t.putAll([]*inbox.Entry{discarded}, t.finishedQuota())[0].Err
 		if putretry.IsFailure(err) {

@@ -70,7 +70,8 @@ func (t *Table) putAll(entries []*inbox.Entry, quota inbox.Quota) []inbox.Result
 	return results
 }
 
-// probe looks up senders and IDs in an inbox, by putting entries that cannot fit. A result has Repeat set if there is such an entry.
+// probe looks up senders and IDs in an inbox, by putting entries that cannot fit. A result has Repeat set if there is
+// such an entry.
 func (t *Table) probe(a msg.Address, keys []jobKey) ([]inbox.Result, error) {
 	data, now := []byte{0, 0}, time.Now()
 	entries := make([]*inbox.Entry, len(keys))
