@@ -327,7 +327,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.host.Files.Stop()
 	}
 	s.tasks.Wait()
-	s.host.Pools.Stop()
 	s.waker.Stop(ctx)
 	if s.host.Push != nil {
 		s.host.Push.Stop(ctx)

@@ -133,27 +133,38 @@ func TestCloseAndRestartsNeverCount(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Contains(w, w.ran(), "a/1")
 		}
+		require.NoError(w, k.Close())
 		assert.Zero(w, w.items("pool-jobs"))
 	})
 }
 
 func TestJobThatKillsTheRelayToo(t *testing.T) {
-	atOneRelay(t, func(w *world) {
-		k := w.worker(hang, client.MaxAttempts(2))
+	inBoth(t, func(w *world) {
+		embedded := make([]*peer, len(w.nodes))
+		for i := range embedded {
+			embedded[i] = w.worker(hang, client.MaxAttempts(2))
+		}
 		w.send(w.producer(), "poison")
 		var runs []string
-		for range 7 {
+		for range 8 {
 			runs = append(runs, w.ran()...)
-			k.isDead.Store(true)
-			w.crash()
-			k.kill()
-			k = w.worker(hang, client.MaxAttempts(2))
+			for i, k := range embedded {
+				if w.nodes[i].Load().Server().PoolStats().Running == 0 {
+					continue
+				}
+				k.isDead.Store(true)
+				w.crash(i)
+				k.kill()
+				w.clients = i
+				embedded[i] = w.worker(hang, client.MaxAttempts(2))
+				break
+			}
 			time.Sleep(2 * time.Minute)
 		}
-		assert.Equal(w, []string{"poison/1", "poison/1", "poison/1", "poison/1", "poison/2"}, runs)
+		// A node that is older than the job crashes once without a record.
+		assert.Contains(w, []int{4 + 1, 4 + len(w.nodes)}, len(runs), runs)
+		assert.Equal(w, "poison/2", runs[len(runs)-1])
 		assert.Equal(w, 1, w.stored(relay.RealmDead))
-		w.restart()
-		assert.LessOrEqual(w, w.items("pool-relays"), 1)
 	})
 }
 
@@ -171,7 +182,7 @@ func TestJobsOfAFailedNodeGoToAnother(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.members[0].Reconnect()
 		time.Sleep(time.Minute)
-		assert.Equal(w, 1, w.items("pool-jobs"), "the job may have killed the node")
+		assert.Empty(w, w.ran())
 	})
 }
 

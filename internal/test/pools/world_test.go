@@ -110,12 +110,19 @@ func (w *world) restart() {
 	}
 }
 
-// crash restarts the one relay, which can write nothing more.
-func (w *world) crash() {
-	w.calls.failing.Store(true)
-	_ = w.nodes[0].Load().Close()
-	w.calls.failing.Store(false)
-	w.start(0)
+// crash restarts a node, which can write nothing more.
+func (w *world) crash(i int) {
+	if w.members != nil {
+		w.members[i].Disconnect()
+		_ = w.nodes[i].Load().Close()
+		w.members[i].Reconnect()
+	} else {
+		w.calls.failing.Store(true)
+		_ = w.nodes[i].Load().Close()
+		w.calls.failing.Store(false)
+	}
+	time.Sleep(time.Millisecond)
+	w.start(i)
 }
 
 func (w *world) server() *relay.Server { return w.nodes[0].Load().Server() }

@@ -53,7 +53,7 @@ var allowed = []struct {
 	{[]string{"relay/internal/", "relay/dialect/brep", "relay/dialect/mailbox"}, []string{"relay/internal/mirror"}},
 	{[]string{"relay/internal/host"}, []string{"relay/internal/sendq", "relay/internal/logspace"}},
 	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
-	{[]string{"relay/internal/pool"}, []string{"cluster", "relay/internal/sendq", "relay/internal/putretry"}},
+	{[]string{"relay/internal/pool"}, []string{"relay/internal/sendq", "relay/internal/putretry"}},
 	{[]string{"relay/internal/delivery", "relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/pool"}},
 	{[]string{"internal/poolstore"}, []string{"inbox"}},
 	{[]string{"relay/metrics"}, []string{"inbox"}},

@@ -1,7 +1,6 @@
 package clustered
 
 import (
-	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -27,14 +26,8 @@ func newPools(e *env) *Pools {
 	return &Pools{e}
 }
 
-// ID returns that of the membership.
-func (p *Pools) ID() cluster.NodeID { return p.self }
-
 // Err returns why the membership has ended, or nil.
 func (p *Pools) Err() error { return p.membership.Err() }
-
-// Nodes lists the members.
-func (p *Pools) Nodes() ([]cluster.NodeID, error) { return p.membership.Surveys.Nodes() }
 
 // Announce tells the other nodes that entries have been leased or released. It waits while the bus is flooded.
 func (p *Pools) Announce(a msg.Address, seqs []uint64, leased bool) {

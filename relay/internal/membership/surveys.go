@@ -58,20 +58,11 @@ func (s *Surveys) Enroll() error {
 	})
 }
 
-// Nodes lists the nodes that have enrolled.
-func (s *Surveys) Nodes() (nodes []cluster.NodeID, _ error) {
-	rows, err := s.membership.Sets.Rows(nodeSet)
-	for _, row := range rows {
-		nodes = append(nodes, row.Node)
-	}
-	return nodes, err
-}
-
 // Ask returns the answer of each node, including this one. It is nil for those that had not answered
 // when ctx ended. A node answers after it has handled everything that was published before the call.
 func (s *Surveys) Ask(ctx context.Context, question []byte) (map[cluster.NodeID][]byte, error) {
 	m := s.membership
-	nodes, err := s.Nodes()
+	nodes, err := m.Sets.Rows(nodeSet)
 	if err == nil {
 		err = m.Bus.WaitIfFlooded(m.Within(ctx))
 	}
@@ -79,8 +70,8 @@ func (s *Surveys) Ask(ctx context.Context, question []byte) (map[cluster.NodeID]
 		return nil, err
 	}
 	pending := &survey{answers: map[cluster.NodeID][]byte{m.ID(): nil}, complete: make(chan struct{})}
-	for _, node := range nodes {
-		pending.answers[node] = nil
+	for _, row := range nodes {
+		pending.answers[row.Node] = nil
 	}
 	pending.missing = len(pending.answers)
 

@@ -87,7 +87,6 @@ func (d *dispatcher) saveCounts(jobs []*job, countOf func(*job) count) {
 	}))
 }
 
-// sweepCounts deletes the counts of the jobs that have expired or were erased.
 func (t *Table) sweepCounts() error {
 	ctx := t.config.Tasks.Context()
 	for item, err := range t.config.State.Range(ctx, poolstore.CountsBucket, "") {

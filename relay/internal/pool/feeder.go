@@ -131,13 +131,13 @@ func (w *Worker) withhold(h *handover, alone bool) (_ outcome, withheld bool) {
 	return outcome{job: h.job, fate: isDead}, true
 }
 
-// presumeLost records the loss of jobs in advance, if they may crash this process.
+// presumeLost records the loss of jobs in advance, if they may crash this process. Any job that is older than the server may
+// have crashed its predecessor, which could not count that.
 func (d *dispatcher) presumeLost(handovers []*handover) {
 	now := time.Now()
-	hasCrashed := d.table.crashes.isRecent(now)
 	var suspects []*job
 	for _, h := range handovers {
-		if hasCrashed || h.count.runsAlone() {
+		if h.stored < d.table.started || h.count.runsAlone() {
 			suspects = append(suspects, h.job)
 		}
 	}

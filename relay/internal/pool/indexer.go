@@ -74,10 +74,6 @@ func (d *dispatcher) runIndexer() {
 }
 
 func (x *indexer) readAll() error {
-	err := x.table.crashes.check(x.member)
-	if err != nil {
-		return err
-	}
 	counts, err := poolstore.LoadCounts(x.table.config.Context, x.table.config.State, x.address)
 	if err != nil {
 		return err

@@ -20,7 +20,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/ratelimit/fairshare"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
@@ -57,9 +56,7 @@ type Router interface {
 
 // A Member is one membership of a node. Its leases end with it.
 type Member interface {
-	ID() cluster.NodeID
 	Err() error
-	Nodes() ([]cluster.NodeID, error)
 
 	// Announce has the other nodes call Table.Removed if the entries are leased, and otherwise Table.Released.
 	Announce(a msg.Address, seqs []uint64, leased bool)
@@ -68,7 +65,7 @@ type Member interface {
 // A Table holds the pools of a server. It is safe for concurrent use.
 type Table struct {
 	config     Config
-	crashes    crashWatch
+	started    int64 // in ms since 1970
 	stateShare fairshare.Guard
 
 	failed, buried atomic.Uint64 // see Stats
@@ -79,9 +76,7 @@ type Table struct {
 
 // New returns a table without pools.
 func New(config Config) *Table {
-	t := &Table{config: config, dispatchers: make(map[msg.Address]*dispatcher)}
-	t.crashes.init(config.Context, config.State)
-	return t
+	return &Table{config: config, started: time.Now().UnixMilli(), dispatchers: make(map[msg.Address]*dispatcher)}
 }
 
 // Join adds a worker to the pool of an address. The caller must close it.
@@ -161,14 +156,8 @@ func (t *Table) Released(a msg.Address, seqs []uint64) {
 	}
 }
 
-// Sweep deletes what the State has about jobs and relays that are gone.
-func (t *Table) Sweep() {
-	t.config.StoreFailed(t.crashes.sweep())
-	t.config.StoreFailed(t.sweepCounts())
-}
-
-// Stop records an orderly shutdown. All workers must have ended.
-func (t *Table) Stop() { t.config.StoreFailed(t.crashes.stop()) }
+// Sweep deletes the counts of the jobs that have expired or were erased.
+func (t *Table) Sweep() { t.config.StoreFailed(t.sweepCounts()) }
 
 // Stats describes all pools of a server; see relay.PoolStats.
 type Stats struct {
