@@ -11,12 +11,12 @@ import (
 )
 
 // NewPools returns the collector of the sotto_pool_* metrics, which sum up all pools. Each collection asks the server's store for
-// the number of dead jobs, and leaves that out if the store is no [inbox.Meter] or does not answer within two seconds.
+// the dead jobs, if it is an [inbox.Meter], and for those of pools without workers. What takes over two seconds is left out.
 func NewPools(s *relay.Server) prometheus.Collector {
 	return poolCollector{
 		server:  s,
 		workers: desc("pool_workers", "Workers of pools that are connected to this server."),
-		jobs:    desc("pool_jobs", "Jobs of the pools that have workers at this server, by state.", "state"),
+		jobs:    desc("pool_jobs", "Jobs of the pools that have had workers at this server, by state.", "state"),
 		oldest:  desc("pool_oldest_running_seconds", "For how long a worker at this server has had its job, at most."),
 		failed:  desc("pool_failed_attempts_total", "Failed attempts after which this server has postponed a job."),
 		buried:  desc("pool_buried_total", "Jobs that have become dead at this server."),
@@ -36,9 +36,13 @@ func (c poolCollector) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (c poolCollector) Collect(ch chan<- prometheus.Metric) {
-	s := c.server.PoolStats()
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	s, err := c.server.PoolStats(ctx)
+	if err == nil {
+		ch <- prometheus.MustNewConstMetric(c.jobs, prometheus.GaugeValue, float64(s.Waiting), "waiting")
+	}
 	ch <- prometheus.MustNewConstMetric(c.workers, prometheus.GaugeValue, float64(s.Workers))
-	ch <- prometheus.MustNewConstMetric(c.jobs, prometheus.GaugeValue, float64(s.Waiting), "waiting")
 	ch <- prometheus.MustNewConstMetric(c.jobs, prometheus.GaugeValue, float64(s.Postponed), "postponed")
 	ch <- prometheus.MustNewConstMetric(c.jobs, prometheus.GaugeValue, float64(s.Running), "running")
 	ch <- prometheus.MustNewConstMetric(c.oldest, prometheus.GaugeValue, s.Oldest.Seconds())
@@ -49,8 +53,6 @@ func (c poolCollector) Collect(ch chan<- prometheus.Metric) {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
 	if dead, _, err := meter.RealmTotals(ctx, relay.RealmDead); err == nil {
 		ch <- prometheus.MustNewConstMetric(c.dead, prometheus.GaugeValue, float64(dead))
 	}

@@ -96,8 +96,9 @@ func Example_deadLetters() {
 	defer office.Close()
 	_, err := office.Send(ctx, c.Key(), client.Text("invoice"), client.Until(client.Read))
 	fmt.Println(errors.Is(err, client.ErrDiscarded))
-	for n.Server().PoolStats().Buried == 0 { // the sender is told first
-		time.Sleep(time.Millisecond)
+	for stats := (relay.PoolStats{}); stats.Buried == 0; time.Sleep(time.Millisecond) { // the sender is told first
+		stats, err = n.Server().PoolStats(ctx)
+		check(err)
 	}
 	hasPaper.Store(true)
 

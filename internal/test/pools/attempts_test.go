@@ -149,7 +149,7 @@ func TestJobThatKillsTheRelayToo(t *testing.T) {
 		for range 8 {
 			runs = append(runs, w.ran()...)
 			for i, k := range embedded {
-				if w.nodes[i].Load().Server().PoolStats().Running == 0 {
+				if w.stats(i).Running == 0 {
 					continue
 				}
 				k.isDead.Store(true)

@@ -65,6 +65,22 @@ func TestMetricsCountJobs(t *testing.T) {
 	})
 }
 
+func TestJobsCountAsWaitingWithoutWorkers(t *testing.T) {
+	inBoth(t, func(w *world) {
+		require.NoError(w, w.worker(succeed).Close())
+		w.send(w.producer(), numbered("job", 3)...)
+		assert.Equal(w, relay.PoolStats{Waiting: 3}, w.stats(0))
+
+		ordinary := w.connect(client.Config{Identity: w.pool})
+		assert.Zero(w, w.stats(0), "they are no jobs now")
+		require.NoError(w, ordinary.Close())
+
+		w.clients = 0
+		w.worker(hang)
+		assert.Equal(w, relay.PoolStats{Workers: 1, Waiting: 2, Running: 1}, w.stats(0))
+	})
+}
+
 func TestOperatorCountsAndPurgesJobs(t *testing.T) {
 	purges := map[string]func(*world, *admin.Admin) int{
 		"by key": func(w *world, a *admin.Admin) int {
@@ -97,7 +113,7 @@ func TestOperatorCountsAndPurgesJobs(t *testing.T) {
 				time.Sleep(2 * time.Hour)
 				assert.Empty(w, w.ran())
 				assert.Zero(w, w.items("pool-jobs"))
-				assert.Zero(w, w.server().PoolStats().Waiting+w.server().PoolStats().Postponed)
+				assert.Zero(w, w.stats(0).Waiting+w.stats(0).Postponed)
 			})
 		})
 	}

@@ -127,6 +127,13 @@ func (w *world) crash(i int) {
 
 func (w *world) server() *relay.Server { return w.nodes[0].Load().Server() }
 
+func (w *world) stats(node int) relay.PoolStats {
+	synctest.Wait()
+	stats, err := w.nodes[node].Load().Server().PoolStats(w.Context())
+	require.NoError(w, err)
+	return stats
+}
+
 // stored returns the number of the pool's entries in a realm.
 func (w *world) stored(realm relay.Realm) int {
 	synctest.Wait()

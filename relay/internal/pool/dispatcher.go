@@ -197,20 +197,6 @@ func (d *dispatcher) persist(call func() error) bool {
 	return false
 }
 
-func (d *dispatcher) addStats(s *Stats) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	s.Workers += len(d.workers)
-	s.Waiting += d.index.due + d.index.alone.Len()
-	s.Postponed += len(d.index.later)
-	for _, w := range d.workers {
-		s.Running += len(w.jobs)
-		for _, j := range w.jobs {
-			s.Oldest = max(s.Oldest, time.Since(j.handed))
-		}
-	}
-}
-
 // signal wakes the receiver of a channel with a capacity of one.
 func signal(c chan struct{}) {
 	select {

@@ -48,6 +48,7 @@ type Config struct {
 type Router interface {
 	Watch(msg.Address) (stored <-chan struct{}, cancel func())
 	Rescan(msg.Address)
+	HasReceiver(msg.Address) bool
 	Remove(ctx context.Context, a msg.Address, seqs ...uint64) (int, error)
 	Notify(msg.Address, msg.Notice, *sendq.Flusher)
 	Open(*inbox.Entry) (msg.Message, sendq.Meta)
@@ -72,6 +73,7 @@ type Table struct {
 
 	mu          sync.RWMutex
 	dispatchers map[msg.Address]*dispatcher // the latest of each address
+	deserted    []msg.Address               // the pools that have had one, oldest first
 }
 
 // New returns a table without pools.
@@ -91,6 +93,7 @@ func (t *Table) Join(a msg.Address, link Link) *Worker {
 	}
 	d := newDispatcher(t, a, link)
 	t.dispatchers[a] = d
+	t.setDeserted(a, false)
 	w := d.join(link)
 	t.config.Tasks.Go(func() {
 		defer close(d.done)
@@ -108,6 +111,7 @@ func (t *Table) remove(d *dispatcher) {
 	defer t.mu.Unlock()
 	if t.dispatchers[d.address] == d {
 		delete(t.dispatchers, d.address)
+		t.setDeserted(d.address, true)
 	}
 }
 
@@ -158,19 +162,3 @@ func (t *Table) Released(a msg.Address, seqs []uint64) {
 
 // Sweep deletes the counts of the jobs that have expired or were erased.
 func (t *Table) Sweep() { t.config.StoreFailed(t.sweepCounts()) }
-
-// Stats describes all pools of a server; see relay.PoolStats.
-type Stats struct {
-	Workers, Waiting, Postponed, Running int
-	Oldest                               time.Duration
-	Failed, Buried                       uint64
-}
-
-// Stats returns a snapshot.
-func (t *Table) Stats() Stats {
-	s := Stats{Failed: t.failed.Load(), Buried: t.buried.Load()}
-	for _, d := range t.list() {
-		d.addStats(&s)
-	}
-	return s
-}
