@@ -168,6 +168,10 @@ const (
 func (db *DB) runEdits(s *session, groups [][]*edit) error {
 	edits := slices.Concat(groups...)
 	b := s.newWrite()
+	if s.node != 0 && !slices.ContainsFunc(edits, func(e *edit) bool { return e.kind != editLease }) {
+		b = new(pgx.Batch)
+		queueAsyncFence(b, s.node) // a crash of the database ends every membership, and its leases with it
+	}
 	queueLocks(b, column(edits, func(e *edit) int64 { return e.lock }))
 	var deletes, extensions []*edit
 	for _, e := range edits {
