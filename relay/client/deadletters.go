@@ -34,7 +34,7 @@ func (c *Client) DeadLetters(ctx context.Context) iter.Seq2[*Letter, error] {
 			for _, dead := range page.Jobs {
 				l, err := c.openDead(ctx, dead)
 				left--
-				if !yield(l, err) || err != nil || left == 0 {
+				if !yield(l, err) || err != nil || left <= 0 {
 					return
 				}
 			}

@@ -50,7 +50,9 @@ func (t *Table) readOne(a msg.Address, seq uint64) (found *inbox.Entry, err erro
 func (t *Table) readJobs(a msg.Address, handovers []*handover) error {
 	bySeq := make(map[uint64]*handover, len(handovers))
 	for _, h := range handovers {
-		bySeq[h.seq] = h
+		if h.entry == nil {
+			bySeq[h.seq] = h
+		}
 	}
 	return t.readEach(a, slices.Sorted(maps.Keys(bySeq)), func(e *inbox.Entry) { bySeq[e.Seq].entry = e })
 }

@@ -24,7 +24,7 @@ type job struct {
 	stored int64 // in ms since 1970
 	count  count
 	saved  count        // what the State has
-	entry  *inbox.Entry // while it is taken; a leased one cannot be read again, and without its lease another node could run it
+	entry  *inbox.Entry // may be nil until it is taken; a leased one cannot be read again
 
 	// These are guarded by the dispatcher's lock.
 	taken    bool
@@ -39,6 +39,9 @@ func newJob(e *inbox.Entry) *job {
 	j := &job{key: jobKey{from: e.From, id: e.ID}, seq: e.Seq, size: len(e.Data), stored: e.Stored.UnixMilli()}
 	if e.ID == (msg.ID{}) {
 		j.key.seq = e.Seq
+	}
+	if j.size <= maxKeptSize {
+		j.entry = e
 	}
 	return j
 }

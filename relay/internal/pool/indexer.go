@@ -17,6 +17,10 @@ const (
 	// maxGrowth is by how many jobs the index may grow before the inbox is read again. That bounds the jobs which
 	// have expired or were erased on another node.
 	maxGrowth = 1 << 16
+
+	// In a cluster, a small index keeps small entries. Their lease shows that they still exist, which saves reading them again.
+	maxKeptJobs = 2048
+	maxKeptSize = 1024
 )
 
 func (d *dispatcher) rescan() {
@@ -139,6 +143,9 @@ func (x *indexer) see(jobs []*job) {
 	defer x.mu.Unlock()
 	now := time.Now()
 	for _, j := range jobs {
+		if x.member == nil || len(x.index.bySeq) >= maxKeptJobs {
+			j.entry = nil
+		}
 		// A single server has the latest counts in memory.
 		x.index.see(j, x.member != nil && j.count != count{}, now)
 	}
