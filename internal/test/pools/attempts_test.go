@@ -248,6 +248,26 @@ func TestFailingStoreLosesNoResult(t *testing.T) {
 	})
 }
 
+func TestCountOutlastsAFailingStoreAndItsWorker(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		k := w.worker(func(context.Context, *client.Letter) error {
+			time.Sleep(time.Second)
+			w.calls.failing.Store(true)
+			return client.RetryAfter(time.Hour)
+		})
+		w.send(w.producer(), "a")
+		time.Sleep(5 * time.Second)
+		w.calls.failing.Store(false)
+		require.NoError(w, k.Close())
+
+		w.worker(succeed)
+		time.Sleep(59 * time.Minute)
+		assert.Equal(w, []string{"a/1"}, w.ran())
+		time.Sleep(time.Minute)
+		assert.Equal(w, []string{"a/2"}, w.ran())
+	})
+}
+
 func TestCountsOfExpiredJobsAreSwept(t *testing.T) {
 	inBoth(t, func(w *world) {
 		k := w.worker(fail)

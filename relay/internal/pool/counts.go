@@ -61,8 +61,8 @@ func (t *Table) refreshCounts(a msg.Address, jobs []*job) error {
 	})
 }
 
-// saveCounts writes the result of countOf for each job, unless the State has it. A count that is refused is only in memory.
-func (d *dispatcher) saveCounts(jobs []*job, countOf func(*job) count) {
+// saveCounts writes the result of countOf for each job, unless the State has it. A count that finds no room is only in memory.
+func (d *dispatcher) saveCounts(jobs []*job, countOf func(*job) count) error {
 	t := d.table
 	var changed []*job
 	for _, j := range jobs {
@@ -70,7 +70,7 @@ func (d *dispatcher) saveCounts(jobs []*job, countOf func(*job) count) {
 			changed = append(changed, j)
 		}
 	}
-	t.config.StoreFailed(poolstore.InParallel(changed, func(j *job) (err error) {
+	return poolstore.InParallel(changed, func(j *job) (err error) {
 		key, c := countKey(d.address, j.key), countOf(j)
 		switch {
 		case c == count{}:
@@ -80,11 +80,15 @@ func (d *dispatcher) saveCounts(jobs []*job, countOf func(*job) count) {
 		default:
 			err = t.config.State.Put(t.config.Context, poolstore.CountsBucket, key, c.encode(j.stored))
 		}
+		if errors.Is(err, inbox.ErrStorageFull) {
+			t.config.StoreFailed(err)
+			return nil
+		}
 		if err == nil {
 			j.saved = c
 		}
 		return err
-	}))
+	})
 }
 
 func (t *Table) sweepCounts() error {

@@ -44,7 +44,9 @@ func (w *Worker) feed() {
 				runnable = append(runnable, h)
 			}
 		}
-		d.presumeLost(runnable)
+		if !d.persist(func() error { return d.presumeLost(runnable) }) {
+			return
+		}
 		w.send(runnable)
 	}
 }
@@ -133,7 +135,7 @@ func (w *Worker) withhold(h *handover, alone bool) (_ outcome, withheld bool) {
 
 // presumeLost records the loss of jobs in advance, if they may crash this process. Any job that is older than the server may
 // have crashed its predecessor, which could not count that.
-func (d *dispatcher) presumeLost(handovers []*handover) {
+func (d *dispatcher) presumeLost(handovers []*handover) error {
 	now := time.Now()
 	var suspects []*job
 	for _, h := range handovers {
@@ -141,7 +143,7 @@ func (d *dispatcher) presumeLost(handovers []*handover) {
 			suspects = append(suspects, h.job)
 		}
 	}
-	d.saveCounts(suspects, func(j *job) count { return j.count.lost(now) })
+	return d.saveCounts(suspects, func(j *job) count { return j.count.lost(now) })
 }
 
 // send queues jobs for the peer.

@@ -104,8 +104,8 @@ func (d *dispatcher) write(batch []outcome) bool {
 	finished = refused
 	d.table.config.StoreFailed(remember())
 
-	d.saveCounts(counted, func(j *job) count { return j.count })
-	return d.persist(func() error { return d.release(released) })
+	save := func() error { return d.saveCounts(counted, func(j *job) count { return j.count }) }
+	return d.persist(save) && d.persist(func() error { return d.release(released) })
 }
 
 // bury moves a job to the dead ones, or postpones that if they have no room.
