@@ -109,7 +109,25 @@ func (o *Outbox) erase(m *Message) {
 	case m.mayRepeat():
 		o.journal.EraseSoon(m.number)
 	default:
-		o.journal.Erase(m.number)
+		m.erased = o.journal.Erase(m.number)
+	}
+}
+
+// awaitErasure waits until a message that has failed is no longer in the journal, or else the next client would send it after a
+// crash, although its caller was told that it has failed. It does not require the lock.
+func (o *Outbox) awaitErasure(ctx context.Context, m *Message) {
+	if m.late != nil {
+		_ = m.late.wait(ctx)
+	}
+	o.mu.Lock()
+	erased := m.erased
+	o.mu.Unlock()
+	if erased == nil {
+		return
+	}
+	select {
+	case <-erased:
+	case <-ctx.Done():
 	}
 }
 

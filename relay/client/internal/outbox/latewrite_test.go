@@ -25,6 +25,17 @@ type gatedState struct {
 	inbox.State
 	puts    atomic.Int32
 	results chan error // a put takes effect even if it fails
+
+	deleteTime time.Duration
+	deleteErr  error
+}
+
+func (s *gatedState) Delete(ctx context.Context, bucket, key string) error {
+	time.Sleep(s.deleteTime)
+	if s.deleteErr != nil {
+		return s.deleteErr
+	}
+	return s.State.Delete(ctx, bucket, key)
 }
 
 func (s *gatedState) Put(ctx context.Context, bucket, key string, value []byte) error {
@@ -280,6 +291,10 @@ func TestEndedLetterLeavesNoRecord(t *testing.T) {
 				time.Sleep(delay)
 				puts := r.puts()
 				c.end(r, call)
+				if c.err == io.ErrNoProgress && delay > 0 {
+					require.False(t, call.hasEnded(), "a crash could still leave its record")
+					r.endPuts(nil)
+				}
 				r.requireResult(call, c.status, c.err)
 				r.Close(io.EOF, false)
 				r.endPuts(nil)
@@ -288,6 +303,26 @@ func TestEndedLetterLeavesNoRecord(t *testing.T) {
 				require.Empty(t, r.left())
 			})
 		}
+	}
+}
+
+func TestRefusalWaitsUntilTheLetterIsErased(t *testing.T) {
+	for name, deleteErr := range map[string]error{"erased": nil, "or the Store has failed": errDisk} {
+		withLateRig(t, name, func(t *testing.T, r *lateRig) {
+			r.store.Failed = func(string, error) {}
+			r.state.deleteTime, r.state.deleteErr = time.Second, deleteErr
+			call := r.send(1)
+			r.pop()
+			time.Sleep(writeDelay)
+			r.endPuts(nil)
+			r.Refuse(call.id, io.ErrNoProgress)
+			require.False(t, call.hasEnded())
+			require.Len(t, r.left(), 1)
+
+			time.Sleep(time.Second)
+			r.requireResult(call, Queued, io.ErrNoProgress)
+			require.Equal(t, deleteErr == nil, len(r.left()) == 0)
+		})
 	}
 }
 

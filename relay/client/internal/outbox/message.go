@@ -66,6 +66,8 @@ type progress struct {
 	ready  bool       // it may be sent: the journal has it, or does not need it first
 	late   *lateWrite // nil unless it is sent first; it does not change once the message is added
 
+	erased <-chan struct{} // see Journal.Erase; nil until that is called
+
 	// A message is on trial if the lanes were too full to hold it. Enqueue then waits for its first receipt.
 	onTrial bool
 

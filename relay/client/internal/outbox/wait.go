@@ -161,6 +161,7 @@ func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
 		<-m.settled
 	}
 	if m.err != nil {
+		o.awaitErasure(ctx, m)
 		return Receipt{}, o.awaitWriteIfClosed(ctx, m, m.err)
 	}
 	return Receipt{m.Frame.ID, m.status}, nil
@@ -188,6 +189,9 @@ func (o *Outbox) awaitTrial(ctx context.Context, m *Message) (err error) {
 			err = m.err
 		}
 	})
+	if err != nil {
+		o.awaitErasure(ctx, m)
+	}
 	return err
 }
 

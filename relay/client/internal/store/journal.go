@@ -33,10 +33,11 @@ type Journal struct {
 	beforeErase func() // if not nil, the eraser calls it before each batch
 
 	mu       sync.Mutex
-	stale    []string    // keys to delete
-	erasing  bool        // the eraser is running
-	deferred []string    // keys that wait for others before they become stale
-	timer    *time.Timer // ends that wait
+	stale    []string      // keys to delete
+	erasing  bool          // the eraser is running
+	tried    chan struct{} // the result of Erase until the eraser has taken all stale keys, or nil
+	deferred []string      // keys that wait for others before they become stale
+	timer    *time.Timer   // ends that wait
 
 	shared   map[uint64]*sharedRecord // by the numbers of their entries
 	outdated []*sharedRecord          // to be written again
@@ -135,8 +136,8 @@ func (j *Journal) rewrite(r *sharedRecord) {
 }
 
 // Erase deletes entries in the background. It does not block. It tries at once even after a failure, since the Store
-// may work again.
-func (j *Journal) Erase(numbers ...uint64) {
+// may work again. The channel is closed when the entries are deleted, or the Store has failed.
+func (j *Journal) Erase(numbers ...uint64) (tried <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, number := range numbers {
@@ -151,7 +152,11 @@ func (j *Journal) Erase(numbers ...uint64) {
 	case j.hurry <- struct{}{}:
 	default:
 	}
+	if j.tried == nil {
+		j.tried = make(chan struct{})
+	}
 	j.startErasing()
+	return j.tried
 }
 
 // EraseSoon is like Erase, but first collects a batch of entries for up to eraseDelay. A Put has to
@@ -225,8 +230,13 @@ func (j *Journal) eraseStale() {
 		j.outdated = nil
 		hasWork := len(keys)+len(outdated) > 0
 		j.erasing = hasWork
+		release := func() {}
+		if len(j.stale) == 0 || failures > 0 {
+			release = j.takeWaiters()
+		}
 		j.mu.Unlock()
 		if !hasWork {
+			release()
 			return
 		}
 		unwritten := slices.DeleteFunc(outdated, j.writeRest)
@@ -236,12 +246,24 @@ func (j *Journal) eraseStale() {
 		if j.bucket.deleteBatches(j.ctx, keys) {
 			keys = nil
 		}
+		release()
 		if len(keys)+len(unwritten) == 0 {
 			failures = 0
 			continue
 		}
 		j.retryAfter(retry.OutageBackoff.Delay(failures), keys, unwritten)
 		failures++
+	}
+}
+
+// takeWaiters returns a function that closes the results of Erase so far. The caller holds mu.
+func (j *Journal) takeWaiters() (release func()) {
+	tried := j.tried
+	j.tried = nil
+	return func() {
+		if tried != nil {
+			close(tried)
+		}
 	}
 }
 
