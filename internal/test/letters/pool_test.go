@@ -3,9 +3,11 @@
 package letters
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -115,8 +117,8 @@ func (w *world) crashRelay(p *program) fault {
 	}}
 }
 
-// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Sessions make none of these
-// calls. Theirs must not be delayed, since whoever closes a session waits for a mutex, which stops the bubble's clock.
+// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Those that revive or delete a dead
+// job must not be delayed, since whoever closes their session waits for a mutex, which stops the bubble's clock.
 type slowStore struct {
 	*outage
 	delay time.Duration
@@ -126,7 +128,8 @@ const countsBucket = "pool-jobs"
 
 // Enter implements faulty.Injector.
 func (s slowStore) Enter(site faulty.Site, special ...faulty.Mode) faulty.Mode {
-	if site.Detail == "finished" || site.Detail == countsBucket && site.Method != "State.Delete" {
+	isPools := site.Detail == "finished" || site.Detail == countsBucket && site.Method != "State.Delete"
+	if isPools && s.delay > 0 && !bytes.Contains(debug.Stack(), []byte("(*session).Receive")) {
 		time.Sleep(s.delay)
 	}
 	return s.outage.Enter(site, special...)

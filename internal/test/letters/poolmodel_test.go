@@ -95,6 +95,14 @@ func (h *handling) pause() time.Duration {
 	return time.Second << (2 * (h.attempt - 1))
 }
 
+// earliestHandover returns a moment before which the worker did not have the job. With MayRepeat, it may have held it for long.
+func (h *handling) earliestHandover() moment {
+	if k := h.job.stream.worker; k.mayRepeat > k.handlers {
+		return h.job.calls[0].began
+	}
+	return h.began
+}
+
 func (h *handling) hasFailed() bool { return h.ended.number > 0 && h.result.isFailure() }
 
 func (h *handling) wasLastAttempt() bool {
@@ -177,7 +185,8 @@ func (w *world) recordedBy(h *handling) time.Time {
 	}
 	for _, p := range w.periods {
 		isOutage := p.kind == storeFails && slices.Contains(relays, p.who)
-		if isOutage && p.overlaps(h.ended.time.Add(-retryTime), until) {
+		holdsNotice := p.kind == relayDown && w.layout == aMesh && h.needsNotice() // any relay may be asked for its recipient
+		if (isOutage || holdsNotice) && p.overlaps(h.ended.time.Add(-retryTime), until) {
 			until = p.ended.time.Add(retryTime + travelTime)
 		}
 	}
@@ -240,7 +249,7 @@ var poolExceptions = []exception{
 		"a job has expired or was evicted",
 		[]rule{isListed, runsWhenRevived, failuresCount, waitsItsDelay}, func(w *world, b breach) bool {
 			mayBeGone := w.mayVanish() || b.job.isLate(time.Now())
-			return mayBeGone && (b.later == nil || w.wasSentSince(b.job, b.earlier.began))
+			return mayBeGone && (b.later == nil || w.wasSentSince(b.job, b.earlier.earliestHandover()))
 		},
 	},
 }
