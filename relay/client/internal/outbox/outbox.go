@@ -226,7 +226,9 @@ func (o *Outbox) Each(f func(*Message, Report)) {
 
 // release ends a message with the receipt that it has.
 func (o *Outbox) release(m *Message) {
-	if m.Original != nil && m.best != Read {
+	if m.best == Read {
+		o.unread.remove(m.Frame.ID) // an earlier send of the same letter
+	} else if m.Original != nil {
 		o.unread.add(m.Original, o.cfg.MaxKept)
 	}
 	o.report(m, nil)

@@ -142,6 +142,23 @@ func TestFlushWaitsForTheResealedCopyOfALetterWithoutAReceipt(t *testing.T) {
 	})
 }
 
+func TestLetterThatWasReadIsNotRevoked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := small
+		cfg.Revoked = func(_ crypto.PublicKey, _ Receipt, err error) { t.Error("revoked:", err) }
+		o := newOutbox(cfg)
+		o.Rewind(true)
+		for _, status := range []Status{Stored, Read} {
+			m := message(1, 0)
+			m.Original = &Original{ID: m.Frame.ID}
+			require.NoError(t, o.Enqueue(t.Context(), m))
+			o.Confirm(o.pop().Frame.ID, status)
+		}
+		o.NoteExpired([16]byte{1}, ErrExpired)
+		synctest.Wait()
+	})
+}
+
 func TestExpiryRevokesSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, revoked := small, make(chan error)
