@@ -236,6 +236,7 @@ func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte,
 		return nil, err
 	}
 	m := &outbox.Message{To: to.Key, Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: true, Transient: true}
+	m.StoreFirst = s.cfg.Pool && !to.Secondary // a worker need not have a Store from which to send it again
 	if err := s.out.Enqueue(ctx, m); err != nil {
 		return nil, err
 	}

@@ -187,7 +187,7 @@ func (w *world) recordedBy(h *handling) time.Time {
 		isOutage := p.kind == storeFails && slices.Contains(relays, p.who)
 		holdsNotice := p.kind == relayDown && w.layout == aMesh && h.needsNotice() // any relay may be asked for its recipient
 		if (isOutage || holdsNotice) && p.overlaps(h.ended.time.Add(-retryTime), until) {
-			until = p.ended.time.Add(retryTime + travelTime)
+			until = slices.MaxFunc([]time.Time{until, p.ended.time.Add(retryTime + travelTime)}, time.Time.Compare)
 		}
 	}
 	return until

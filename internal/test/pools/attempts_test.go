@@ -248,6 +248,21 @@ func TestFailingStoreLosesNoResult(t *testing.T) {
 	})
 }
 
+func TestJobRunsIfItsFailedPutHasTakenEffect(t *testing.T) {
+	atOneRelay(t, func(w *world) {
+		w.worker(succeed)
+		p := w.producer()
+		w.calls.misreporting.Store(true)
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		_, err := p.Send(ctx, w.pool.Public(), client.Text("a"))
+		require.Error(w, err)
+		w.calls.misreporting.Store(false)
+		time.Sleep(time.Minute)
+		assert.Equal(w, []string{"a/1"}, w.ran())
+	})
+}
+
 func TestCountOutlastsAFailingStoreAndItsWorker(t *testing.T) {
 	atOneRelay(t, func(w *world) {
 		k := w.worker(func(context.Context, *client.Letter) error {

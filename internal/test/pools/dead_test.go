@@ -2,6 +2,7 @@ package pools
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -60,6 +61,28 @@ func TestRepeatOfADeletedJobDoesNotRun(t *testing.T) {
 
 		assert.ErrorIs(w, w.await(w.connect(client.Config{Identity: w.sender}), "a", key), client.ErrDiscarded)
 		assert.Equal(w, []string{"a/1"}, w.ran())
+	})
+}
+
+func TestRevivingLeavesARunningRepeatAlone(t *testing.T) {
+	inBoth(t, func(w *world) {
+		k := w.worker(fail, client.MaxAttempts(1))
+		key := client.IdempotencyKey("1")
+		first := w.connect(client.Config{Identity: w.sender})
+		assert.ErrorIs(w, w.await(first, "a", key), client.ErrDiscarded)
+		require.NoError(w, errors.Join(first.Close(), k.Close()))
+		w.ran()
+		time.Sleep(time.Second)
+
+		k = w.worker(take(time.Minute))
+		w.worker(take(time.Minute))
+		_, err := w.connect(client.Config{Identity: w.sender}).Send(w.Context(), w.pool.Public(), client.Text("a"), key)
+		require.NoError(w, err)
+		require.NoError(w, k.Revive(w.Context(), w.deadLetters(k)[0]))
+		assert.Empty(w, w.deadLetters(k))
+		time.Sleep(time.Hour)
+		assert.Equal(w, []string{"a/1"}, w.ran())
+		assert.Zero(w, w.stored(relay.RealmBrep))
 	})
 }
 

@@ -51,6 +51,24 @@ func TestEndingWorkerWaitsUntilTheRelayHasItsAnswers(t *testing.T) {
 	}
 }
 
+// A worker has no Store from which it could send a notice again.
+func TestNoticeIsStoredBeforeItsJobIsDiscarded(t *testing.T) {
+	inBoth(t, func(w *world) {
+		w.worker(func(context.Context, *client.Letter) error {
+			time.Sleep(time.Second)
+			return client.ErrDiscarded
+		})
+		p := w.connect(client.Config{Identity: w.sender})
+		w.send(p, "a")
+		p.link.Set(relaytest.Faults{}, relaytest.Faults{Delay: 10 * time.Second})
+		time.Sleep(2 * time.Second)
+		assert.Zero(w, w.stored(relay.RealmBrep))
+		notices, _, err := w.server().Inbox.Count(w.Context(), relay.KeyAddress(w.sender.Public()))
+		require.NoError(w, err)
+		assert.Equal(w, 1, notices)
+	})
+}
+
 func TestJobDoesNotRunAgainWhileItsNoticeFails(t *testing.T) {
 	for result, dead := range map[error]int{client.ErrDiscarded: 0, assert.AnError: 1} {
 		atOneRelay(t, func(w *world) {

@@ -156,6 +156,7 @@ func (w *world) items(bucket string) (n int) {
 type storeCalls struct {
 	failing        atomic.Bool
 	failingDeletes atomic.Bool
+	misreporting   atomic.Bool  // puts take effect, and report a failure
 	count          atomic.Int64 // without those of the periodic purge and of other parts
 }
 
@@ -165,6 +166,9 @@ func (c *storeCalls) Enter(s faulty.Site, _ ...faulty.Mode) faulty.Mode {
 	}
 	if c.failing.Load() || c.failingDeletes.Load() && s.Method == "Store.Delete" {
 		return faulty.Once
+	}
+	if c.misreporting.Load() && s.Method == "Store.Put" {
+		return faulty.AfterEffect
 	}
 	return faulty.Works
 }

@@ -29,6 +29,7 @@ func (rc *recipient) watchLeftovers(result inbox.Result) {
 		rc.noteLeftovers()
 		if refusalCode(result.Err) == msg.CodeInternal {
 			rc.announceKept() // or a session at another relay would never fetch it
+			rc.router.pools.Rescan(rc.addr)
 		}
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
@@ -40,7 +41,7 @@ func revivedEntry(a msg.Address, dead *inbox.Entry) (*inbox.Entry, poolwire.Reas
 }
 
 // move puts an entry in place of another, and returns its number. An entry with its sender and ID is replaced, since
-// that may be the source of a move in the other direction, which is about to delete it.
+// that may be the source of a move in the other direction, which is about to delete it. The exception is a live repeat.
 func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ error) {
 	config := &t.config
 	for seq == 0 {
@@ -53,6 +54,15 @@ func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ erro
 			seq = result.Seq
 			continue
 		}
+		isRepeat, err := t.isLiveRepeat(e, result.Seq)
+		if err != nil {
+			return 0, err
+		}
+		if isRepeat {
+			n, err := config.Inbox.Delete(config.Context, old.To, old.Seq)
+			config.Ledger.Move(ledger.Stored, ledger.DroppedDuplicate, n)
+			return result.Seq, unlessPostponed(n, err)
+		}
 		n, err := config.Inbox.Delete(config.Context, e.To, result.Seq)
 		config.Ledger.Move(ledger.Stored, ledger.DroppedDuplicate, n)
 		if unlessPostponed(n, err) != nil {
@@ -62,6 +72,18 @@ func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ erro
 	n, err := config.Inbox.Delete(config.Context, old.To, old.Seq)
 	config.Ledger.Move(ledger.New, ledger.Stored, 1-n) // a copy that remains, or of what has gone meanwhile
 	return seq, unlessPostponed(n, err)
+}
+
+// isLiveRepeat reports whether an entry that is in the way of a revived job is one that its sender has sent again. A worker at
+// another node may be running that, so it must stay. Only an Inspector shows leased entries.
+func (t *Table) isLiveRepeat(revived *inbox.Entry, seq uint64) (bool, error) {
+	inspector, ok := inbox.As[inbox.Inspector](t.config.Inbox)
+	if !ok || revived.To.Realm == poolstore.RealmDead {
+		return false, nil
+	}
+	all, err := inspector.Messages(t.config.Context, revived.To)
+	i := slices.IndexFunc(all, func(m inbox.Message) bool { return m.Seq == seq })
+	return i >= 0 && all[i].Stored.UnixMilli() > revived.Stored.UnixMilli(), err
 }
 
 // deleteTwins deletes the dead jobs that have been sent again, and have now finished.
