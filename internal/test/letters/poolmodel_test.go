@@ -95,9 +95,11 @@ func (h *handling) pause() time.Duration {
 	return time.Second << (2 * (h.attempt - 1))
 }
 
-// earliestHandover returns a moment before which the worker did not have the job. With MayRepeat, it may have held it for long.
-func (h *handling) earliestHandover() moment {
-	if k := h.job.stream.worker; k.mayRepeat > k.handlers {
+// earliestHandover returns a moment before which the relay had not read the job for a worker. With MayRepeat, the worker may
+// have held it for long, and so may a relay whose store was failing.
+func (w *world) earliestHandover(h *handling) moment {
+	wasFailing := w.count(h.job.poolRelays(), h.began.time.Add(-retryTime), h.began.time, storeFails) > 0
+	if k := h.job.stream.worker; k.mayRepeat > k.handlers || wasFailing {
 		return h.job.calls[0].began
 	}
 	return h.began
@@ -249,7 +251,7 @@ var poolExceptions = []exception{
 		"a job has expired or was evicted",
 		[]rule{isListed, runsWhenRevived, failuresCount, waitsItsDelay}, func(w *world, b breach) bool {
 			mayBeGone := w.mayVanish() || b.job.isLate(time.Now())
-			return mayBeGone && (b.later == nil || w.wasSentSince(b.job, b.earlier.earliestHandover()))
+			return mayBeGone && (b.later == nil || w.wasSentSince(b.job, w.earliestHandover(b.earlier)))
 		},
 	},
 }
