@@ -249,7 +249,7 @@ var poolExceptions = []exception{
 	},
 	{
 		"a job has expired or was evicted",
-		[]rule{isListed, runsWhenRevived, failuresCount, waitsItsDelay}, func(w *world, b breach) bool {
+		[]rule{isListed, runsWhenRevived, staysDead, failuresCount, waitsItsDelay}, func(w *world, b breach) bool {
 			mayBeGone := w.mayVanish() || b.job.isLate(time.Now())
 			return mayBeGone && (b.later == nil || w.wasSentSince(b.job, w.earliestHandover(b.earlier)))
 		},
