@@ -117,8 +117,8 @@ func (w *world) crashRelay(p *program) fault {
 	}}
 }
 
-// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Those that revive or delete a dead
-// job must not be delayed, since whoever closes their session waits for a mutex, which stops the bubble's clock.
+// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Those that revive
+// or delete a dead job must not be delayed: whoever closes their session waits for a mutex, which stops the bubble's clock.
 type slowStore struct {
 	*outage
 	delay time.Duration
