@@ -25,8 +25,9 @@ type handshake struct {
 // An acceptor keeps the unfinished handshakes of all listeners, and turns confirmed ones into
 // channels. When it is full it drops the oldest, so replayed OPENs cannot lock out new dialers.
 type acceptor struct {
-	table *table
-	work  *drain.Work
+	table   *table
+	work    *drain.Work
+	servers serverSet
 
 	mu         sync.Mutex
 	handshakes *ttlcache.Cache[channelID, *handshake]
@@ -35,6 +36,7 @@ type acceptor struct {
 
 func newAcceptor(t *table, work *drain.Work) *acceptor {
 	a := &acceptor{table: t, work: work, perPeer: make(peerCounts)}
+	a.servers.servers = make(map[*callServer]func())
 	a.handshakes = ttlcache.New[channelID, *handshake](t.options.MaxChannels)
 	a.handshakes.OnRemove = func(id channelID, h *handshake) {
 		a.perPeer.add(id.peer, -1)

@@ -45,7 +45,8 @@ func (m *Mux) Call(ctx context.Context, key crypto.PublicKey, service string, re
 
 // A caller keeps one channel for the calls to each service.
 type caller struct {
-	dial func(context.Context, crypto.PublicKey, string) (*Channel, error)
+	table *table
+	dial  func(context.Context, crypto.PublicKey, string) (*Channel, error)
 
 	mu      sync.Mutex
 	current map[Addr]*sharedChannel // the ones that new calls use
@@ -64,8 +65,8 @@ type sharedChannel struct {
 	close    context.CancelFunc
 }
 
-func newCaller(dial func(context.Context, crypto.PublicKey, string) (*Channel, error)) *caller {
-	return &caller{dial: dial, current: make(map[Addr]*sharedChannel)}
+func newCaller(t *table, dial func(context.Context, crypto.PublicKey, string) (*Channel, error)) *caller {
+	return &caller{table: t, dial: dial, current: make(map[Addr]*sharedChannel)}
 }
 
 func (c *caller) call(ctx context.Context, addr Addr, request []byte) ([]byte, error) {
@@ -108,6 +109,7 @@ func (c *caller) acquire(addr Addr) *sharedChannel {
 		s = nil
 	}
 	if s == nil {
+		c.makeRoom()
 		ctx, cancel := context.WithCancel(context.Background())
 		s = &sharedChannel{addr: addr, dialed: make(chan struct{}), close: cancel}
 		c.current[addr] = s

@@ -23,7 +23,7 @@ type callChannel struct {
 	failed  chan struct{} // closed when err is set
 	err     error
 
-	goingAway atomic.Bool // the listener is shutting down
+	goingAway atomic.Bool // the listener is shutting down, or needs the channel's place
 
 	mu     sync.Mutex
 	lastID uint64

@@ -162,15 +162,19 @@ func (l *Listener) answerOpens() {
 		if err != nil {
 			continue
 		}
+		isAllowed := l.allow(w.id.peer)
+		isMakingRoom := isAllowed && l.acceptor.makeRoom()
 		var reason protocol.Rejection
 		switch {
-		case !l.allow(w.id.peer):
+		case !isAllowed:
 			reason = protocol.RejectNotAllowed
-		case l.acceptor.full(w.id.peer):
-			reason = protocol.RejectBusy
-		default:
+		case !l.acceptor.full(w.id.peer):
 			l.acceptor.accept(l, w, open)
 			continue
+		case isMakingRoom: // the dialer sends OPEN again
+			continue
+		default:
+			reason = protocol.RejectBusy
 		}
 		if rejections.Allow() {
 			t.writer.post(open.Reject(reason))

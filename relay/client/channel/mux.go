@@ -22,7 +22,8 @@ type Options struct {
 
 	// MaxChannels and MaxChannelsPerPeer limit the channels that we have dialed. The same limits apply,
 	// separately, to those that others have dialed, and to their unfinished handshakes. Each channel
-	// buffers up to 2 MiB in each direction. The defaults are 512 and 128.
+	// buffers up to 2 MiB in each direction. The defaults are 512 and 128. Near MaxChannels, idle channels
+	// for calls give way to new ones.
 	MaxChannels, MaxChannelsPerPeer int
 
 	// DialWait, if positive, makes Dial and Call wait instead of failing at once: for this long while the
@@ -33,7 +34,12 @@ type Options struct {
 	// Direct, if not nil, lets channels move to direct connections with peers that allow it too. It reveals
 	// our addresses to them. Get it from New in package relay/client/channel/direct.
 	Direct *Direct
+
+	internalOptions
 }
+
+// The alias keeps the embedded field unexported.
+type internalOptions = extension.MuxOptions
 
 func (o *Options) withDefaults() Options {
 	all := Options{Timeout: 2 * time.Minute, MaxChannels: 512, MaxChannelsPerPeer: 128}
@@ -58,7 +64,7 @@ func (o *Options) withDefaults() Options {
 //
 // Locks are taken in this order: acceptor.mu or caller.mu, Listener.mu, Channel.mu, and then route.mu,
 // or remotes.mu and remote.mu, or one of table.mu and router.mu and then writer.mu. None is held while the
-// client is called.
+// client is called. Only callServer.mu is taken under serverSet.mu.
 
 // A Mux carries channels over the connection of a client. It is safe for concurrent use, and ends
 // with the client or when it is closed.
@@ -83,12 +89,15 @@ type Mux struct {
 func New(c *client.Client, o *Options) *Mux {
 	m := &Mux{options: o.withDefaults(), endpoints: extension.PartsOf(c).Endpoints, writer: newWriter(), done: make(chan struct{})}
 	m.work = extension.PartsOf(c).Work
+	if o != nil && extension.IgnoresShutdown(o) {
+		m.work = new(drain.Work)
+	}
 	parent, release := m.endpoints.Hold()
 	m.life, m.end = context.WithCancelCause(parent)
 	m.dialed = newTable(m.endpoints, m.writer, m.options, true)
 	m.accepted = newTable(m.endpoints, m.writer, m.options, false)
 	m.acceptor = newAcceptor(m.accepted, m.work)
-	m.caller = newCaller(m.Dial)
+	m.caller = newCaller(m.dialed, m.Dial)
 	m.router = newRouter(m.life, c, m.acceptor, m.options.Direct)
 	m.dialed.router, m.accepted.router = m.router, m.router
 	go func() {

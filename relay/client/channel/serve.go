@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
@@ -43,11 +44,12 @@ func (l *Listener) Serve(h Handler) error {
 			return err
 		}
 		s := &callServer{channel: c, handler: h, quota: quota, work: work, running: make(map[uint64]context.CancelFunc)}
+		s.lastUsed = time.Now()
 		work.Callers.Enter()
 		c.caller.arrived()
 		wg.Go(func() {
 			defer work.Callers.Leave()
-			s.serve(l.life)
+			s.serve(l.life, &l.acceptor.servers)
 		})
 	}
 }
@@ -90,21 +92,31 @@ type callServer struct {
 	quota     *callQuota
 	work      *drain.Work
 	handlers  sync.WaitGroup
-	announced sync.Once // see announceShutdown
+	announced sync.Once // see announceEnd
 
-	mu      sync.Mutex
-	running map[uint64]context.CancelFunc
+	mu       sync.Mutex
+	running  map[uint64]context.CancelFunc
+	lastUsed time.Time // when a call last ended, or the channel was opened
 }
 
 // serve runs calls until the channel ends or ctx is done.
-func (s *callServer) serve(ctx context.Context) {
+func (s *callServer) serve(ctx context.Context, set *serverSet) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
 		s.handlers.Wait()
 		_ = s.channel.Close()
 	}()
-	s.handlers.Go(func() { s.endAtShutdown(ctx) })
+	dismissed := set.add(ctx, s)
+	s.handlers.Go(func() {
+		select {
+		case <-s.work.Handlers.Closed():
+			s.endAtShutdown(ctx)
+		case <-dismissed:
+			s.giveWay(ctx)
+		case <-ctx.Done():
+		}
+	})
 	var lastID uint64
 	for {
 		message, err := s.channel.Receive(ctx)
@@ -136,7 +148,7 @@ func (s *callServer) start(ctx context.Context, call protocol.Call) {
 	s.running[call.ID] = cancel
 	s.mu.Unlock()
 	if !s.work.Handlers.Enter() {
-		s.announceShutdown(ctx) // first, so that the caller knows the reason
+		s.announceEnd(ctx) // first, so that the caller knows the reason
 		_ = sendCall(ctx, s.channel, &protocol.Call{Kind: protocol.CallRefusal, ID: call.ID})
 		s.cancel(call.ID)
 		s.quota.release(peer, len(call.Body))
@@ -176,8 +188,15 @@ func (s *callServer) cancel(id uint64) {
 	s.mu.Lock()
 	cancel := s.running[id]
 	delete(s.running, id)
+	s.lastUsed = time.Now()
 	s.mu.Unlock()
 	if cancel != nil {
 		cancel()
 	}
+}
+
+func (s *callServer) idleSince() (since time.Time, isIdle bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastUsed, len(s.running) == 0
 }

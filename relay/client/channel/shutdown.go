@@ -31,16 +31,12 @@ func (e expectedCaller) arrived() {
 	}
 }
 
-// endAtShutdown waits until the client shuts down, and then ends the channel when its caller has all answers.
+// endAtShutdown ends the channel when its caller has all answers.
 // ctx is done when the channel has ended, which a current caller does by itself once it has been told.
 func (s *callServer) endAtShutdown(ctx context.Context) {
-	select {
-	case <-s.work.Handlers.Closed():
-	case <-ctx.Done():
-		return
-	}
-	owesAnswers := s.isBusy() || !s.channel.isDelivered()
-	s.announceShutdown(ctx)
+	_, isIdle := s.idleSince()
+	owesAnswers := !isIdle || !s.channel.isDelivered()
+	s.announceEnd(ctx)
 	if owesAnswers {
 		_ = s.work.Handlers.Wait(ctx)
 		s.channel.awaitDelivery(ctx)
@@ -52,14 +48,8 @@ func (s *callServer) endAtShutdown(ctx context.Context) {
 	}
 }
 
-func (s *callServer) announceShutdown(ctx context.Context) {
+func (s *callServer) announceEnd(ctx context.Context) {
 	s.announced.Do(func() {
 		_ = sendCall(ctx, s.channel, &protocol.Call{Kind: protocol.CallRefusal, ID: protocol.AllCalls})
 	})
-}
-
-func (s *callServer) isBusy() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.running) > 0
 }

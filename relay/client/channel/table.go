@@ -117,6 +117,13 @@ func (t *table) checkRoomLocked(peer crypto.PublicKey) error {
 	return nil
 }
 
+// count returns the number of entries.
+func (t *table) count() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.entries)
+}
+
 // knows reports whether id belongs to a channel that is open, or that we have recently aborted.
 func (t *table) knows(id channelID) bool {
 	t.mu.Lock()

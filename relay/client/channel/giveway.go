@@ -1,0 +1,115 @@
+package channel
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
+)
+
+// This file makes idle channels for calls give way to new ones (spec channel.md, "Giving way").
+
+// surplus returns how many of count channels should give way, so that a sixteenth of the places is free for new ones.
+func (o *Options) surplus(count int) int { return count - (o.MaxChannels - o.MaxChannels/16) }
+
+// An idler is a channel without calls.
+type idler struct {
+	since   time.Time
+	giveWay func()
+}
+
+// dismiss makes up to n channels give way, beginning with the one that has been idle longest.
+func dismiss(idlers []idler, n int) {
+	slices.SortFunc(idlers, func(a, b idler) int { return a.since.Compare(b.since) })
+	for _, i := range idlers[:min(n, len(idlers))] {
+		i.giveWay()
+	}
+}
+
+// makeRoom aborts idle channels if another would be too many. The caller holds mu.
+func (c *caller) makeRoom() {
+	count := max(c.table.count(), len(c.current)) // the table lacks those that have only begun to dial
+	surplus := c.table.options.surplus(count + 1)
+	if surplus <= 0 {
+		return
+	}
+	var idlers []idler
+	for _, s := range c.current {
+		if s.users > 0 || s.err != nil { // one without users has been dialed
+			continue
+		}
+		idlers = append(idlers, idler{since: s.lastUsed, giveWay: func() {
+			c.retire(s)
+			s.calls.channel.Abort() // so that its place is free before the next one is dialed
+		}})
+	}
+	dismiss(idlers, surplus)
+}
+
+// A serverSet holds the running callServers of a Mux.
+type serverSet struct {
+	mu      sync.Mutex
+	servers map[*callServer]func() // with the function that makes each give way
+}
+
+// add returns a channel that is closed when s is to give way. s is removed when ctx is done.
+func (set *serverSet) add(ctx context.Context, s *callServer) <-chan struct{} {
+	dismissed := make(chan struct{})
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.servers[s] = sync.OnceFunc(func() { close(dismissed) })
+	context.AfterFunc(ctx, func() {
+		set.mu.Lock()
+		defer set.mu.Unlock()
+		delete(set.servers, s)
+	})
+	return dismissed
+}
+
+// idlers includes the channels that are already giving way, so that they count towards the next surplus too.
+func (set *serverSet) idlers() []idler {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	var idlers []idler
+	for s, giveWay := range set.servers {
+		if since, isIdle := s.idleSince(); isIdle {
+			idlers = append(idlers, idler{since: since, giveWay: giveWay})
+		}
+	}
+	return idlers
+}
+
+// makeRoom asks idle channels to end if another would be too many. It reports whether any is going to.
+func (a *acceptor) makeRoom() bool {
+	a.mu.Lock()
+	count := a.table.count() + a.handshakes.Len()
+	a.mu.Unlock()
+	surplus := a.table.options.surplus(count + 1)
+	if surplus <= 0 {
+		return false
+	}
+	idlers := a.servers.idlers()
+	dismiss(idlers, surplus)
+	return len(idlers) > 0
+}
+
+// giveWay asks the caller to end the channel, and answers the requests that still come. If the caller does not react,
+// it aborts the channel once that is idle. ctx is done when the channel has ended.
+func (s *callServer) giveWay(ctx context.Context) {
+	s.channel.awaitDelivery(ctx)
+	s.announceEnd(ctx)
+	for {
+		select {
+		case <-time.After(callerGrace):
+		case <-ctx.Done():
+			return
+		}
+		if since, isIdle := s.idleSince(); isIdle && time.Since(since) >= callerGrace {
+			s.channel.abort(protocol.Busy, ErrBusy)
+			return
+		}
+		s.channel.awaitDelivery(ctx)
+	}
+}
