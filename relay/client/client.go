@@ -177,6 +177,8 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
 		directory: directory, requests: c.requests, attempted: c.link.attempted,
 	}
+	parts.Ask = c.sender.ask
+	parts.IsFailure = endsHandle
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
 	c.records, err = openRecords(ctx, c, s)
 	if err != nil {

@@ -49,6 +49,17 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, content Content,
 	return s.post(ctx, m)
 }
 
+// ask implements extension.Parts.Ask.
+func (s *sender) ask(ctx context.Context, to crypto.PublicKey, data []byte, deadline time.Time) (mayHaveArrived bool, err error) {
+	m, err := s.prepare(ctx, to, Raw(data), sendOptionsOf([]SendOption{Deadline(deadline), Until(Read)}))
+	if err != nil {
+		return false, err
+	}
+	m.MemoryOnly = true
+	_, err = s.post(ctx, m)
+	return s.out.MayHaveArrived(m, err), err
+}
+
 // retrying repeats an attempt to queue a letter while the relay fails to look up the recipient's card. An error of the Store
 // goes to the caller, since the letter may have been written all the same.
 func (s *sender) retrying(ctx context.Context, attempt func() error) error {

@@ -147,6 +147,9 @@ var allowed = []struct {
 	{[]string{"relay/client/chat"}, []string{
 		"crypto", "frame", "relay/client", "relay/client/files", "relay/client/history", "relay/client/internal/extension",
 	}},
+	{[]string{"relay/client/service"}, []string{
+		"crypto", "relay/client", "relay/client/channel", "relay/client/internal/drain", "relay/client/internal/extension",
+	}},
 	{[]string{"relay/client/pairing"}, []string{"frame", "crypto", "relay/client", "relay/client/channel", "relay/client/internal/endpoint", "relay/client/internal/extension"}},
 	{[]string{"relay/client/channel/internal/protocol"}, []string{"frame", "crypto"}},
 	{[]string{"internal/brepstore"}, []string{"crypto", "frame", "inbox"}},
@@ -244,6 +247,7 @@ func init() {
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)
 	linked["relay/client/history"], linked["relay/client/files"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/chat"] = linked["relay/client"]
+	linked["relay/client/service"] = linked["relay/client"]
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]
 	linked["relay/internal/publicfiles"] = linked["relay/dialect/brep"]
 	linked["relay/client/pairing"] = append([]string{"github.com/gtank/ristretto255"}, linked["relay/client"]...)

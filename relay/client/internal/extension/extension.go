@@ -3,13 +3,14 @@
 //
 // client.Client and client.Group embed a [Holder], whose only method is unexported. They therefore satisfy
 // the parameter of [PartsOf], and nothing new is visible outside relay/client. To share another part, add a
-// field to [Parts]. [Opener] and [LogHolder] are embedded in the same way.
+// field to [Parts]. [Opener], [LogHolder] and [MuxOptions] are embedded in the same way.
 package extension
 
 import (
 	"context"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -43,6 +44,13 @@ type Parts struct {
 
 	// Request sends a REQUEST, and waits for its response.
 	Request func(ctx context.Context, body []byte) (*frame.Response, error)
+
+	// Ask sends raw data in a letter that no later client sends again, and waits until its recipient has read it.
+	// The caller has entered Work.Sends.
+	Ask func(ctx context.Context, to crypto.PublicKey, data []byte, deadline time.Time) (mayHaveArrived bool, err error)
+
+	// IsFailure reports whether the result of a letter's handler is an error, and not one of the verdicts that Handle knows.
+	IsFailure func(error) bool
 
 	// Drop counts and reports something invalid that was discarded.
 	Drop func(from crypto.PublicKey, why error)

@@ -39,7 +39,7 @@ func (o *Outbox) restore(m *Message) {
 }
 
 func (o *Outbox) belongsInJournal(m *Message) bool {
-	return o.journal != nil && m.isLetter() && len(m.Frame.Payload) <= store.MaxPayload
+	return o.journal != nil && m.isLetter() && !m.MemoryOnly && len(m.Frame.Payload) <= store.MaxPayload
 }
 
 // EnqueueBatch writes messages to the journal together, and then adds each like Enqueue. It returns how many it has added.

@@ -43,6 +43,7 @@ type Message struct {
 	StoreFirst bool      // although it is Transient
 	AboutGroup bool      // the client sends it by itself, and must not wait for one member
 	Expendable bool      // even a relay in memory is trusted with it
+	MemoryOnly bool      // it is of no use once the client has ended, so the journal does not get it
 	Original   *Original // nil if it cannot be sealed again
 
 	outcome

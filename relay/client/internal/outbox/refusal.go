@@ -220,3 +220,13 @@ func (m *Message) qualify(err error) error {
 	}
 	return fmt.Errorf("%w; the outcome is unknown, because the letter may have reached its recipient earlier", err)
 }
+
+// MayHaveArrived reports whether the recipient may have got a message that was passed to Enqueue, and has failed with err.
+func (o *Outbox) MayHaveArrived(m *Message, err error) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if m.transmissions == 1 && errors.Is(err, cause.ErrDenied) {
+		return m.best > Queued
+	}
+	return m.transmissions > 0 || m.best > Queued
+}

@@ -130,6 +130,7 @@ func (o *Outbox) swap(m *Message) bool {
 		m.first = cmp.Or(old.first, old)
 		m.Until = old.Until
 		m.Awaited = old.Awaited
+		m.MemoryOnly = old.MemoryOnly
 		m.reported = old.reported
 		m.best = old.best
 		m.followsOwnCopy = old.stage == inFlight || old.followsOwnCopy

@@ -1,0 +1,66 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sotto-relay/sotto/relay/client/channel"
+)
+
+// An answer is the request of a call to the process that has asked (spec services.md, "Answers"):
+//
+//	kind u8 ‖ request id 16 ‖ body or text
+const (
+	kindBody  = 1
+	kindError = 2
+
+	answerHead   = 1 + 16
+	maxErrorText = 1024
+)
+
+// MaxAnswer is the size of the largest answer, just under 1 MiB.
+const MaxAnswer = channel.MaxCallBody - answerHead
+
+// A RemoteError says that the handler of a request has returned an error or an answer over [MaxAnswer], or that the
+// recipient has no handler for the subject.
+type RemoteError struct {
+	Message string // at most 1,024 bytes, chosen by the recipient
+}
+
+func (e *RemoteError) Error() string { return fmt.Sprintf("service: remote error: %q", e.Message) }
+
+// A result is what a handler has returned.
+type result struct {
+	body []byte
+	err  error
+}
+
+func encodeAnswer(request [16]byte, body []byte, err error) []byte {
+	if err == nil && len(body) > MaxAnswer {
+		err = fmt.Errorf("the answer has %d bytes, but the limit is %d; use a stored file", len(body), MaxAnswer)
+	}
+	if err != nil {
+		return slices.Concat([]byte{kindError}, request[:], []byte(errorText(err.Error())))
+	}
+	return slices.Concat([]byte{kindBody}, request[:], body)
+}
+
+func decodeAnswer(b []byte) (request [16]byte, r result, ok bool) {
+	if len(b) < answerHead {
+		return request, r, false
+	}
+	switch b[0] {
+	case kindBody:
+		r.body = b[answerHead:]
+	case kindError:
+		r.err = &RemoteError{Message: errorText(string(b[answerHead:]))}
+	default:
+		return request, r, false
+	}
+	return [16]byte(b[1:]), r, true
+}
+
+func errorText(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+}

@@ -1,0 +1,141 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+)
+
+// The bounds on the answers that have not been delivered. A small answer counts as minAnswerCost.
+const (
+	maxWaitingBytes       = 128 << 20
+	maxWaitingBytesPerKey = 32 << 20
+	minAnswerCost         = 8 << 10
+)
+
+// The pauses between attempts to deliver an answer.
+const (
+	firstPause = 100 * time.Millisecond
+	maxPause   = 64 * firstPause
+)
+
+// A process that has ended looks like one that is reconnecting. After these times without success, its answers no longer
+// hold up a shutdown, or keep other requests from starting.
+const (
+	patienceAtShutdown = 10 * time.Second
+	patienceWhenFull   = 2 * time.Minute
+)
+
+// A destination is the process that waits for an answer.
+type destination struct {
+	key      crypto.PublicKey
+	address  address
+	deadline time.Time
+}
+
+// An answerer delivers answers in the background, so that a caller who is slow or absent holds up no handler.
+type answerer struct {
+	client  *client.Client
+	mux     *channel.Mux
+	work    *drain.Work
+	logger  *slog.Logger
+	started time.Time
+
+	mu          sync.Mutex
+	bytes       int
+	bytesPerKey map[crypto.PublicKey]int
+}
+
+func newAnswerer(c *client.Client, mux *channel.Mux) *answerer {
+	parts := extension.PartsOf(c)
+	return &answerer{
+		client:      c,
+		mux:         mux,
+		work:        parts.Work,
+		logger:      parts.Logger,
+		started:     time.Now(),
+		bytesPerKey: make(map[crypto.PublicKey]int),
+	}
+}
+
+// isFull reports whether so many answers wait that no request of key may start.
+func (a *answerer) isFull(key crypto.PublicKey) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.bytes >= maxWaitingBytes || a.bytesPerKey[key] >= maxWaitingBytesPerKey
+}
+
+func (a *answerer) count(key crypto.PublicKey, bytes int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.bytes += bytes
+	a.bytesPerKey[key] += bytes
+	if a.bytesPerKey[key] == 0 {
+		delete(a.bytesPerKey, key)
+	}
+}
+
+// send must be called in the handler of the request, so that Shutdown waits for the answer.
+func (a *answerer) send(to destination, answer []byte) {
+	cost := max(len(answer), minAnswerCost)
+	a.count(to.key, cost)
+	a.work.Callers.Enter()
+	go func() {
+		defer a.work.Callers.Leave()
+		defer a.count(to.key, -cost)
+		if err := a.deliver(to, answer); err != nil {
+			a.logger.Warn("service: dropping an answer that cannot be delivered", "to", to.key, "err", err)
+		}
+	}()
+}
+
+// deliver returns nil once the answer has arrived, or nobody waits for it.
+func (a *answerer) deliver(to destination, answer []byte) error {
+	ctx, cancel := context.WithDeadline(context.Background(), to.deadline)
+	defer cancel()
+	begun := time.Now()
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+		_, err := a.mux.Call(ctx, to.key, serviceName(to.address.process), answer)
+		// A first attempt may share the fate of a dial that is older than the request.
+		hasStoppedWaiting := errors.Is(err, channel.ErrRefused) && pause > firstPause
+		switch {
+		case err == nil, ctx.Err() != nil, hasStoppedWaiting, hasEnded(err):
+			return nil
+		case a.isHopeless(to.key, err, time.Since(begun)):
+			return err
+		}
+		// All answers wake at multiples of their pause, so that those for one process share a dial.
+		select {
+		case <-time.After(pause - time.Since(a.started)%pause):
+		case <-ctx.Done():
+			return nil
+		case <-a.client.Done():
+			return a.client.Err()
+		}
+	}
+}
+
+// hasEnded reports whether the asking process has closed the channel, which it does only when its client ends.
+func hasEnded(err error) bool {
+	return errors.Is(err, channel.ErrPeerClosed) || errors.Is(err, channel.ErrAborted) && !errors.Is(err, channel.ErrRestarted)
+}
+
+func (a *answerer) isHopeless(key crypto.PublicKey, err error, tried time.Duration) bool {
+	if errors.Is(err, client.ErrDenied) || errors.Is(err, channel.ErrUnsupported) {
+		return true
+	}
+	select {
+	case <-a.work.Handlers.Closed():
+		return tried >= patienceAtShutdown
+	default:
+		return tried >= patienceWhenFull && a.isFull(key)
+	}
+}

@@ -1,0 +1,96 @@
+package service
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+)
+
+// awaitedAnswers listens for the answers to the requests of a Service.
+type awaitedAnswers struct {
+	mux     *channel.Mux
+	process [16]byte
+
+	starting  chan struct{} // a lock, held while the listener is being started
+	listening bool          // guarded by starting
+
+	mu    sync.Mutex
+	byKey map[crypto.PublicKey]map[[16]byte]func(result) // by the key that was asked, and the id of the request
+}
+
+func newAwaitedAnswers(mux *channel.Mux) *awaitedAnswers {
+	return &awaitedAnswers{
+		mux:      mux,
+		process:  randomID(),
+		starting: make(chan struct{}, 1),
+		byKey:    make(map[crypto.PublicKey]map[[16]byte]func(result)),
+	}
+}
+
+func randomID() (id [16]byte) {
+	_, _ = rand.Read(id[:]) // never fails
+	return id
+}
+
+// listen returns once answers can arrive. The listener lasts as long as the client.
+func (w *awaitedAnswers) listen(ctx context.Context) error {
+	select {
+	case w.starting <- struct{}{}:
+		defer func() { <-w.starting }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if w.listening {
+		return nil
+	}
+	l, err := w.mux.Listen(ctx, serviceName(w.process), w.isAsked)
+	if err != nil {
+		return err
+	}
+	w.listening = true
+	go l.Serve(w.receive)
+	return nil
+}
+
+// add has the first answer that key gives to a request passed to f, until remove is called.
+func (w *awaitedAnswers) add(key crypto.PublicKey, request [16]byte, f func(result)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byKey[key] == nil {
+		w.byKey[key] = make(map[[16]byte]func(result))
+	}
+	w.byKey[key][request] = f
+}
+
+// remove returns the function of add, or nil if it has been removed before.
+func (w *awaitedAnswers) remove(key crypto.PublicKey, request [16]byte) func(result) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f := w.byKey[key][request]
+	delete(w.byKey[key], request)
+	if len(w.byKey[key]) == 0 {
+		delete(w.byKey, key)
+	}
+	return f
+}
+
+func (w *awaitedAnswers) isAsked(key crypto.PublicKey) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.byKey[key] != nil
+}
+
+// receive confirms every answer, since sending one again would not change its fate.
+func (w *awaitedAnswers) receive(_ context.Context, from crypto.PublicKey, answer []byte) ([]byte, error) {
+	request, r, ok := decodeAnswer(answer)
+	if !ok {
+		return nil, nil
+	}
+	if f := w.remove(from, request); f != nil {
+		f(r)
+	}
+	return nil, nil
+}

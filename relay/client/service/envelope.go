@@ -1,0 +1,154 @@
+package service
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client"
+)
+
+// An envelope is the raw content of a sealed letter (spec services.md, "Envelopes"):
+//
+//	marker ‖ version u8 ‖ length u16 ‖ head, in JSON ‖ body
+const (
+	envelopeMarker  = "sotto-envelope\x00"
+	envelopeVersion = 1
+
+	maxSubject = 255
+)
+
+var (
+	errNoEnvelope    = errors.New("service: the letter is neither a request nor a job; Options.Other handles such letters")
+	errNewerEnvelope = errors.New("service: the request or job needs a newer version of this package")
+	errMalformed     = fmt.Errorf("service: invalid request or job: %w", crypto.ErrMalformed)
+)
+
+type head struct {
+	Subject  string      `json:"subject"`
+	Header   http.Header `json:"header,omitempty"`
+	AnswerTo *address    `json:"answer_to,omitempty"` // nil for a job
+}
+
+// An address says where the answer to a request goes. Both parts are random.
+type address struct {
+	process [16]byte
+	request [16]byte
+}
+
+func (a *address) MarshalText() ([]byte, error) {
+	return hex.AppendEncode(nil, slices.Concat(a.process[:], a.request[:])), nil
+}
+
+func (a *address) UnmarshalText(text []byte) error {
+	b, err := hex.AppendDecode(nil, text)
+	if err != nil || len(b) != len(a.process)+len(a.request) {
+		return errMalformed
+	}
+	a.process = [16]byte(b)
+	a.request = [16]byte(b[len(a.process):])
+	return nil
+}
+
+// serviceName returns the name under which a process listens for its answers.
+func serviceName(process [16]byte) string { return "answers/" + hex.EncodeToString(process[:]) }
+
+func checkSubject(subject string) error {
+	if subject == "" || len(subject) > maxSubject || !utf8.ValidString(subject) {
+		return fmt.Errorf("service: invalid subject: it must have 1 to %d bytes of UTF-8", maxSubject)
+	}
+	return nil
+}
+
+// headerName matches a token of HTTP.
+var headerName = regexp.MustCompile("^[0-9A-Za-z!#$%&'*+.^_`|~-]+$")
+
+func (h *head) check() error {
+	for name, values := range h.Header {
+		if !headerName.MatchString(name) {
+			return fmt.Errorf("service: invalid header name %q: use letters, digits and hyphens, as in HTTP", name)
+		}
+		for _, value := range values {
+			if !utf8.ValidString(value) || strings.ContainsAny(value, "\x00\r\n") {
+				return fmt.Errorf("service: invalid value of the header %s: it must be UTF-8 without line breaks and NUL", name)
+			}
+		}
+	}
+	return checkSubject(h.Subject)
+}
+
+func encodeEnvelope(h head, body []byte) ([]byte, error) {
+	if err := h.check(); err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(h)
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > math.MaxUint16 {
+		return nil, fmt.Errorf("service: the headers take %d bytes, but the limit is 64 KiB; use the body", len(text))
+	}
+	start := binary.BigEndian.AppendUint16(append([]byte(envelopeMarker), envelopeVersion), uint16(len(text)))
+	return slices.Concat(start, text, body), nil
+}
+
+// decodeEnvelope returns a head whose header is not nil, and has canonical names.
+func decodeEnvelope(data []byte) (h head, body []byte, err error) {
+	rest, ok := bytes.CutPrefix(data, []byte(envelopeMarker))
+	switch {
+	case !ok:
+		return head{}, nil, errNoEnvelope
+	case len(rest) > 0 && rest[0] != envelopeVersion:
+		return head{}, nil, errNewerEnvelope
+	case len(rest) < 3:
+		return head{}, nil, errMalformed
+	}
+	length := int(binary.BigEndian.Uint16(rest[1:]))
+	rest = rest[3:]
+	if len(rest) < length {
+		return head{}, nil, errMalformed
+	}
+	text := rest[:length]
+	if !utf8.Valid(text) || json.Unmarshal(text, &h) != nil || h.check() != nil {
+		return head{}, nil, errMalformed
+	}
+	header := make(http.Header, len(h.Header))
+	for name, values := range h.Header {
+		for _, value := range values {
+			header.Add(name, value)
+		}
+	}
+	h.Header = header
+	return h, rest[length:], nil
+}
+
+// Parse returns the request or job in a letter, such as one of [client.Client.DeadLetters]. Its Body is a part of l.Data.
+func Parse(l *client.Letter) (*Request, error) {
+	r, _, err := parse(l)
+	return r, err
+}
+
+func parse(l *client.Letter) (r *Request, answerTo *address, err error) {
+	if l.Type != crypto.Raw || l.Protection != client.ProtectionSealed {
+		return nil, nil, errNoEnvelope
+	}
+	h, body, err := decodeEnvelope(l.Data)
+	if err != nil {
+		return nil, nil, err
+	}
+	if h.AnswerTo != nil && l.Deadline.IsZero() {
+		return nil, nil, errMalformed
+	}
+	r = &Request{From: l.From, Subject: h.Subject, Header: h.Header, Body: body, ID: l.ID, Attempt: l.Attempt}
+	return r, h.AnswerTo, nil
+}
