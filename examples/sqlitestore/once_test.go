@@ -9,11 +9,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/service"
 )
 
 // once does a job's work unless a replica has done it. The table's primary key is (sender, id).
-func once(ctx context.Context, db *sql.DB, job *client.Letter, work func(*sql.Tx) error) error {
+func once(ctx context.Context, db *sql.DB, job *service.Request, work func(*sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func once(ctx context.Context, db *sql.DB, job *client.Letter, work func(*sql.Tx
 	return tx.Commit()
 }
 
-// TestOnce runs that function of docs/services.md. It is in this module for the sake of the SQL driver.
+// TestOnce runs that function of docs/reference/delivery.md. It is in this module for the sake of the SQL driver.
 func TestOnce(t *testing.T) {
 	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "jobs.db"))
 	require.NoError(t, err)
@@ -43,7 +43,7 @@ func TestOnce(t *testing.T) {
 
 	runs := 0
 	run := func(id byte, result error) error {
-		return once(t.Context(), db, &client.Letter{ID: [16]byte{id}}, func(*sql.Tx) error {
+		return once(t.Context(), db, &service.Request{ID: [16]byte{id}}, func(*sql.Tx) error {
 			runs++
 			return result
 		})

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +18,9 @@ import (
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/service"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -54,47 +58,77 @@ func connect(name string, configure func(*client.Config)) *client.Client {
 }
 
 func Example() {
+	ctx := context.Background()
 	shop, warehouse := identity("shop"), identity("warehouse")
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	check(produce(ctx, shop, warehouse.Public(), []string{"order-1", "order-2"}))
-	check(produce(ctx, shop, warehouse.Public(), []string{"order-2", "order-3"}))
-
 	realShip := ship
 	var hasPanicked atomic.Bool
-	var shipped atomic.Int32
-	ship = func(ctx context.Context, order string) error {
+	shipped := make(chan struct{}, 4)
+	ship = func(ctx context.Context, job *service.Request) ([]byte, error) {
 		if !hasPanicked.Swap(true) {
-			panic("out of boxes")
+			panic("out of tape")
 		}
-		if shipped.Add(1) == 3 {
-			stop()
-		}
-		return realShip(ctx, order)
+		shipped <- struct{}{}
+		return realShip(ctx, job)
 	}
-	check(work(ctx, warehouse, shop.Public()))
+	working, stop := context.WithCancel(ctx)
+	var worker sync.WaitGroup
+	worker.Go(func() { check(work(working, warehouse, shop.Public())) })
+
+	check(sell(ctx, shop, warehouse.Public(), []string{"order-1", "order-2"}))
+	check(sell(ctx, shop, warehouse.Public(), []string{"order-2", "order-3"}))
+	for range 3 {
+		<-shipped
+	}
+	stop()
+	worker.Wait()
 	// Unordered output:
 	// shipped "order-1"
 	// shipped "order-2"
 	// shipped "order-3"
+	// 12 boxes are in stock
+	// 12 boxes are in stock
+}
+
+func Example_headers() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := connect("scanner", nil)
+	defer c.Close()
+	svc, agent := service.New(c, channel.Allow(c.Key()), nil), c.Key()
+	svc.Handle("scan", func(_ context.Context, r *service.Request) ([]byte, error) {
+		return []byte(r.Header.Get("Traceparent")), nil
+	})
+	go svc.Run(ctx)
+	traceparent := "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+
+	header := http.Header{}
+	header.Set("Traceparent", traceparent) // or let a propagator inject it
+	answer, err := svc.Request(ctx, agent, "scan", []byte("/home"), service.WithHeader(header))
+
+	check(err)
+	fmt.Println(string(answer) == traceparent)
+	// Output: true
 }
 
 func Example_deadLetters() {
 	ctx := context.Background()
 	c := connect("printer", func(c *client.Config) { c.Pool = true })
 	defer c.Close()
-	printed := make(chan string)
-	var hasPaper atomic.Bool
-	go c.Handle(ctx, func(_ context.Context, job *client.Letter) error {
-		if !hasPaper.Load() {
-			return errors.New("out of paper")
-		}
-		printed <- job.Text()
-		return nil
-	}, client.MaxAttempts(1))
 	office := connect("office", nil)
 	defer office.Close()
-	_, err := office.Send(ctx, c.Key(), client.Text("invoice"), client.Until(client.Read))
+	printed := make(chan []byte)
+	var hasPaper atomic.Bool
+	printer := service.New(c, channel.Allow(office.Key()), nil)
+	printer.Handle("print", func(_ context.Context, job *service.Request) ([]byte, error) {
+		if !hasPaper.Load() {
+			return nil, errors.New("out of paper")
+		}
+		printed <- job.Body
+		return nil, nil
+	})
+	go printer.Run(ctx, client.MaxAttempts(1))
+	untilDone := service.WithSendOptions(client.Until(client.Read))
+	err := service.New(office, nil, nil).Submit(ctx, c.Key(), "print", []byte("invoice"), untilDone)
 	fmt.Println(errors.Is(err, client.ErrDiscarded))
 	for stats := (relay.PoolStats{}); stats.Buried == 0; time.Sleep(time.Millisecond) { // the sender is told first
 		stats, err = n.Server().PoolStats(ctx)
@@ -104,14 +138,16 @@ func Example_deadLetters() {
 
 	for dead, err := range c.DeadLetters(ctx) {
 		check(err)
-		fmt.Printf("%q: %v\n", dead.Text(), dead.Cause)
+		if job, err := service.Parse(dead); err == nil {
+			fmt.Printf("%q %q: %v\n", job.Subject, job.Body, dead.Cause)
+		}
 		check(c.Revive(ctx, dead)) // or c.DeleteDead(ctx, dead)
 	}
 
-	fmt.Println("printed", <-printed)
+	fmt.Printf("printed %s\n", <-printed)
 	// Output:
 	// true
-	// "invoice": client: the job has failed at each of its attempts
+	// "print" "invoice": client: the job has failed at each of its attempts
 	// printed invoice
 }
 

@@ -13,7 +13,9 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/service"
 )
 
 var relayURL = "ws://127.0.0.1:8080"
@@ -29,38 +31,47 @@ func main() {
 	if len(os.Args) == 1 {
 		check(work(ctx, warehouse, shop.Public()))
 	} else {
-		check(produce(ctx, shop, warehouse.Public(), os.Args[1:]))
+		check(sell(ctx, shop, warehouse.Public(), os.Args[1:]))
 	}
 }
 
-func produce(ctx context.Context, id *crypto.Identity, pool crypto.PublicKey, orders []string) error {
-	// With SharedIdentity, several producers can use one key.
+func sell(ctx context.Context, id *crypto.Identity, warehouse crypto.PublicKey, orders []string) error {
+	// With SharedIdentity, several processes can use one key.
 	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(c *client.Config) { c.SharedIdentity = true }})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	svc := service.New(c, nil, nil) // it serves nobody
 	for _, order := range orders {
-		_, err := c.Send(ctx, pool, client.Text(order), client.IdempotencyKey(order))
+		err := svc.Submit(ctx, warehouse, "ship", []byte(order), service.WithSendOptions(client.IdempotencyKey(order)))
 		if err != nil {
-			return fmt.Errorf("send %s again later: %w", order, err)
+			return fmt.Errorf("submit %s again later: %w", order, err)
 		}
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // for this long, the request waits for a worker
+	defer cancel()
+	count, err := service.RequestJSON[int](ctx, svc, warehouse, "stock", "boxes")
+	if err != nil {
+		return err
+	}
+	fmt.Println(count, "boxes are in stock")
 	return nil
 }
 
-func work(ctx context.Context, id *crypto.Identity, producer crypto.PublicKey) error {
+func work(ctx context.Context, id *crypto.Identity, shop crypto.PublicKey) error {
 	c, err := dial.Connect(ctx, relayURL, id, &dial.Options{Configure: func(c *client.Config) { c.Pool = true }})
 	if err != nil {
 		return err
 	}
-	// This context outlasts a signal, so that Shutdown can let the running jobs finish.
-	go c.Handle(context.Background(), func(ctx context.Context, job *client.Letter) error {
-		if job.From != producer {
-			return client.ErrDiscarded
-		}
-		return ship(ctx, job.Text())
-	}, client.Concurrently(8))
+	svc := service.New(c, channel.Allow(shop), nil)
+	svc.Handle("ship", ship)
+	svc.Handle("stock", service.JSON(func(_ context.Context, _ *service.Request, item string) (int, error) {
+		return map[string]int{"boxes": 12}[item], nil
+	}))
+	// This context outlasts a signal, so that Shutdown can let the running handlers finish.
+	go svc.Run(context.Background(), client.Concurrently(8))
 
 	select {
 	case <-ctx.Done():
@@ -72,12 +83,12 @@ func work(ctx context.Context, id *crypto.Identity, producer crypto.PublicKey) e
 	return c.Shutdown(stopping)
 }
 
-var ship = func(_ context.Context, order string) error {
-	if order == "unicorn" {
-		return errors.New("out of stock")
+var ship = func(_ context.Context, job *service.Request) ([]byte, error) {
+	if string(job.Body) == "unicorn" {
+		return nil, errors.New("out of stock")
 	}
-	_, err := fmt.Printf("shipped %q\n", order)
-	return err
+	_, err := fmt.Printf("shipped %q\n", job.Body)
+	return nil, err
 }
 
 func check(err error) {
