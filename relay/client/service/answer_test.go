@@ -27,7 +27,9 @@ func slowEcho(ctx context.Context, r *service.Request) ([]byte, error) {
 
 // A client has room for 512 channels in each direction.
 func TestMoreAgentsThanChannels(t *testing.T) {
-	testenv.Long(t)
+	if testenv.Quick() {
+		t.Skip("run it with -long; package channel has the same test with fewer channels")
+	}
 	inRig(t, func(t *testing.T, r *rig) {
 		backend := r.start(r.backend).serve(echo)
 		var asking sync.WaitGroup
