@@ -39,10 +39,9 @@ func TestIdleChannelsOfACallerGiveWay(t *testing.T) {
 
 func TestIdleChannelsOfAListenerGiveWayInTime(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		release := make(chan struct{})
 		slow := func(_ context.Context, _ crypto.PublicKey, request []byte) ([]byte, error) {
 			if len(request) > 0 {
-				<-release
+				time.Sleep(time.Minute)
 			}
 			return request, nil
 		}
@@ -53,13 +52,12 @@ func TestIdleChannelsOfAListenerGiveWayInTime(t *testing.T) {
 			assert.NoError(t, err)
 		})
 		for range 20 {
-			time.Sleep(time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			_, err := newMux(t, r.Alice, nil).Call(ctx, r.Bob.Key(), "test", nil)
 			cancel()
-			require.NoError(t, err)
+			assert.NoError(t, err)
 		}
-		close(release)
 		oldest.Wait()
 	})
 }

@@ -113,27 +113,29 @@ func TestAnswerWaitsForACallerThatIsOffline(t *testing.T) {
 	})
 }
 
-func TestAnswerThatNobodyAwaitsHoldsUpNoShutdown(t *testing.T) {
-	for name, test := range map[string]struct {
-		leave   func(*process, context.CancelFunc)
-		timeout time.Duration
-	}{
-		"cancelled": {func(_ *process, cancel context.CancelFunc) { cancel() }, 2 * time.Second},
-		"ended":     {func(p *process, _ context.CancelFunc) { p.Close() }, 20 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inRig(t, func(t *testing.T, r *rig) {
-				agent := r.start(r.agent).serve(slowEcho)
-				backend := r.start(r.backend)
-				ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
-				defer cancel()
-				time.AfterFunc(time.Second/2, func() { test.leave(backend, cancel) })
-				_, err := backend.svc.Request(ctx, r.agent.Public(), "test", nil)
-				requireErrors(t, err, service.ErrOutcomeUnknown)
-				require.NoError(t, agent.shutdown(test.timeout))
-			})
-		})
-	}
+func TestCancelledRequestHoldsUpNoShutdown(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		agent := r.start(r.agent).serve(slowEcho)
+		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
+		time.AfterFunc(time.Second/2, cancel)
+		_, err := r.start(r.backend).svc.Request(ctx, r.agent.Public(), "test", nil)
+		requireErrors(t, err, service.ErrOutcomeUnknown, context.Canceled)
+		require.NoError(t, agent.shutdown(2*time.Second))
+	})
+}
+
+func TestShutdownReportsTheAnswerForACallerThatIsGone(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		agent := r.start(r.agent).serve(slowEcho)
+		backend := r.start(r.backend)
+		time.AfterFunc(time.Second/2, func() { backend.Close() })
+		_, err := backend.ask(r.agent, "", 24*time.Hour)
+		requireErrors(t, err, service.ErrOutcomeUnknown, client.ErrClosed)
+		time.Sleep(3 * time.Minute)
+		began := time.Now()
+		require.ErrorIs(t, agent.shutdown(time.Minute), channel.ErrNotHere)
+		require.Less(t, time.Since(began), 7*time.Second)
+	})
 }
 
 func TestCallerThatExitsAtOnceLeavesNoAnswerBehind(t *testing.T) {

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,12 +28,9 @@ const (
 	maxPause   = 64 * firstPause
 )
 
-// A process that has ended looks like one that is reconnecting. After these times without success, its answers no longer
-// hold up a shutdown, or keep other requests from starting.
-const (
-	patienceAtShutdown = 10 * time.Second
-	patienceWhenFull   = 2 * time.Minute
-)
+// patience is for how long an answer may hold up a shutdown, or keep other requests from starting. A process that has
+// ended looks like one that is reconnecting.
+const patience = 2 * time.Minute
 
 // A destination is the process that waits for an answer.
 type destination struct {
@@ -92,9 +90,17 @@ func (a *answerer) send(to destination, answer []byte) {
 		defer a.work.Callers.Leave()
 		defer a.count(to.key, -cost)
 		if err := a.deliver(to, answer); err != nil {
-			a.logger.Warn("service: dropping an answer that cannot be delivered", "to", to.key, "err", err)
+			a.reportLoss(to.key, err)
 		}
 	}()
+}
+
+// reportLoss also makes the next Flush or Shutdown fail, as a lost letter does.
+func (a *answerer) reportLoss(key crypto.PublicKey, err error) {
+	a.logger.Warn("service: dropping an answer that cannot be delivered", "to", key, "err", err)
+	item := new(drain.Item)
+	a.work.Queue.Add(item, drain.Kind{})
+	a.work.Queue.Done(item, fmt.Errorf("service: an answer was not delivered: %w", err))
 }
 
 // deliver returns nil once the answer has arrived, or nobody waits for it.
@@ -134,8 +140,8 @@ func (a *answerer) isHopeless(key crypto.PublicKey, err error, tried time.Durati
 	}
 	select {
 	case <-a.work.Handlers.Closed():
-		return tried >= patienceAtShutdown
+		return tried >= patience
 	default:
-		return tried >= patienceWhenFull && a.isFull(key)
+		return tried >= patience && a.isFull(key)
 	}
 }
