@@ -42,7 +42,7 @@ func TestEveryRow(t *testing.T) {
 	s.shareSize, s.shareFiles, s.shareText = 1<<20, 20, 300_000
 	s.logEntries, s.logWriters, s.liveReaders, s.historyEntries = 100, 4, 4, 1000
 	s.groupMembers, s.groups, s.deviceGroups = 4, 4, 4
-	s.invitations, s.chats, s.postponed = 4, 2, 100
+	s.invitations, s.chats, s.postponed, s.agents = 4, 2, 100, 3
 	s.crowd, s.postSize, s.chatMessages, s.silence = 5, 140_000, 5, 0
 	t.Setenv("SOTTO_LIMIT", "invalid") // must not reach the relay
 	var out strings.Builder

@@ -104,7 +104,7 @@ func (s *sottoChats) join(group int, received func(int, []byte)) (func(int, []by
 	logs := make([]*history.Log, chatMembers)
 	for member := range logs {
 		g := s.clients[t.chatUser(group, member)].Group(owners.Owner(), owners.ID())
-		logs[member], err = history.Open(t.ctx, g, service, nil)
+		logs[member], err = history.Open(t.ctx, g, benchName, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -62,20 +62,27 @@ func messages(open opener) measurement {
 	})
 }
 
-// calls measures round trips, one at a time.
-func calls(open opener) measurement {
+// calls measures small round trips, one at a time.
+func calls(open opener) measurement { return callsOf(messageSize, 1, open) }
+
+// callsOf measures round trips with size bytes each way. With several callers, the pair must allow concurrent calls.
+func callsOf(size, callers int, open opener) measurement {
 	return withPair(open, func(t *trial, p pair) (sample, error) {
 		call, err := p.calls()
 		if err != nil {
 			return sample{}, err
 		}
-		t.senders.Go(func() {
-			for m, n := newMessage(messageSize, 0), int64(0); t.running(); n = t.progress.Add(1) {
-				response, err := call(m.numbered(n))
-				t.check(err)
-				t.check(m.expect(response, n))
-			}
-		})
+		for caller := range callers {
+			t.senders.Go(func() {
+				m := newMessage(size, int64(caller))
+				for n := int64(0); t.running(); n++ {
+					response, err := call(m.numbered(n))
+					t.check(err)
+					t.check(m.expect(response, n))
+					t.progress.Add(1)
+				}
+			})
+		}
 		return t.steadyRate(1), nil
 	})
 }

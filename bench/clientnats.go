@@ -9,6 +9,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,7 @@ type natsPair struct {
 	t                *trial
 	sender, receiver *nats.Conn
 	aead             cipher.AEAD
+	concurrent       bool // the receiver handles messages on all cores, in any order
 }
 
 func openNATS(t *trial) (pair, error) { return connectNATS(t, "") }
@@ -58,6 +60,15 @@ func openXKeys(t *trial) (pair, error) {
 		}
 	}
 	return p, nil
+}
+
+// openConcurrentXKeys is openXKeys for many calls at a time.
+func openConcurrentXKeys(t *trial) (pair, error) {
+	p, err := openXKeys(t)
+	if err == nil {
+		p.(*xkeysPair).concurrent = true
+	}
+	return p, err
 }
 
 func (p *xkeysPair) messages(received func([]byte)) (func([]byte) error, error) {
@@ -133,15 +144,21 @@ func (p *natsPair) open(data []byte) ([]byte, error) {
 }
 
 func (p *natsPair) subscribe(open func([]byte) ([]byte, error), handle func(m *nats.Msg, plaintext []byte) error) error {
-	_, err := p.receiver.Subscribe(subject, func(m *nats.Msg) {
+	receive := func(m *nats.Msg) {
 		plaintext, err := open(m.Data)
 		if err == nil {
 			err = handle(m, plaintext)
 		}
 		p.t.check(err)
-	})
-	if err != nil {
-		return err
+	}
+	queue, subscriptions := "", 1
+	if p.concurrent { // each subscription has one goroutine
+		queue, subscriptions = subject, runtime.GOMAXPROCS(0)
+	}
+	for range subscriptions {
+		if _, err := p.receiver.QueueSubscribe(subject, queue, receive); err != nil {
+			return err
+		}
 	}
 	return p.receiver.Flush()
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/state"
 )
 
-const service = "bench"
+const benchName = "bench"
 
 // sottoClients selects how the relay and the two clients differ from their defaults.
 type sottoClients struct {
@@ -170,7 +170,7 @@ func (p topicPair) messages(received func([]byte)) (func([]byte) error, error) {
 		return nil, err
 	}
 	member := p.receiver.Group(group.Owner(), group.ID())
-	if _, err := history.Open(ctx, member, service, nil); err != nil { // which fetches the group's key
+	if _, err := history.Open(ctx, member, benchName, nil); err != nil { // which fetches the group's key
 		return nil, err
 	}
 	sub, err := member.Topics(client.NamesClear).Subscribe(ctx, topic)
@@ -198,7 +198,7 @@ func (p *sottoPair) files() (func(string, []byte) error, error) {
 }
 
 func (p *sottoPair) listen() (*channel.Listener, error) {
-	return channel.New(p.receiver, nil).Listen(p.t.ctx, service, channel.AllowAll)
+	return channel.New(p.receiver, nil).Listen(p.t.ctx, benchName, channel.AllowAll)
 }
 
 func (p *sottoPair) dial() (sender, receiver *channel.Channel, err error) {
@@ -206,7 +206,7 @@ func (p *sottoPair) dial() (sender, receiver *channel.Channel, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if sender, err = channel.New(p.sender, nil).Dial(p.t.ctx, p.to, service); err != nil {
+	if sender, err = channel.New(p.sender, nil).Dial(p.t.ctx, p.to, benchName); err != nil {
 		return nil, nil, err
 	}
 	receiver, err = listener.Accept(p.t.ctx)
@@ -261,5 +261,5 @@ func (p *sottoPair) calls() (func([]byte) ([]byte, error), error) {
 		}))
 	}()
 	caller := channel.New(p.sender, nil)
-	return func(request []byte) ([]byte, error) { return caller.Call(p.t.ctx, p.to, service, request) }, nil
+	return func(request []byte) ([]byte, error) { return caller.Call(p.t.ctx, p.to, benchName, request) }, nil
 }

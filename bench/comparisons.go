@@ -102,6 +102,14 @@ var comparisons = []comparison{
 	}},
 	{clientTable, "calls/s", calls(openXKeys), []row{
 		{"letters with replies, against xkeys", calls(sottoClients{}.openLetters)},
+		{"requests, against xkeys", calls(sottoClients{}.openService)},
+		{"requests to idle agents, against xkeys", idleAgents},
+	}},
+	{clientTable, "calls/s", callsOf(500_000, 1, openXKeys), []row{
+		{"requests of 500 KB, against xkeys", callsOf(500_000, 1, sottoClients{}.openService)},
+	}},
+	{clientTable, "calls/s", callsOf(messageSize, 64, openConcurrentXKeys), []row{
+		{"requests, 64 at a time, against xkeys", callsOf(messageSize, 64, sottoClients{}.openService)},
 	}},
 	{clientTable, "calls/s", calls(openNATS), []row{
 		{"channel calls", calls(sottoClients{}.open)},

@@ -62,13 +62,13 @@ func joinGroups(t *trial, member *client.Client) error {
 		if err != nil {
 			return err
 		}
-		log, err := history.Open(t.ctx, g, service, nil)
+		log, err := history.Open(t.ctx, g, benchName, nil)
 		if err != nil {
 			return err
 		}
 		t.check(log.Append(t.ctx, []byte("hello")))
 		t.check(g.Add(t.ctx, member.Key()))
-		_, err = history.Open(t.ctx, member.Group(g.Owner(), g.ID()), service, nil)
+		_, err = history.Open(t.ctx, member.Group(g.Owner(), g.ID()), benchName, nil)
 		return err
 	})
 	t.check(owner.SyncGroups(t.ctx))
@@ -88,7 +88,7 @@ func readLatestEntries(t *trial, member *client.Client) error {
 }
 
 func readLatestEntry(ctx context.Context, g *client.Group) error {
-	log, err := history.Open(ctx, g, service, nil)
+	log, err := history.Open(ctx, g, benchName, nil)
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func changeDownload(t *trial) (sample, error) {
 	t.check(owners.SetAdmins(t.ctx, keys[1]))
 	admins, members := clients[1].Group(owners.Owner(), owners.ID()), clients[2].Group(owners.Owner(), owners.ID())
 	for _, g := range []*client.Group{admins, members} {
-		if _, err := history.Open(t.ctx, g, service, nil); err != nil {
+		if _, err := history.Open(t.ctx, g, benchName, nil); err != nil {
 			return sample{}, err
 		}
 	}
@@ -154,10 +154,10 @@ func loginRequests(t *trial) (sample, error) {
 			err = g.Add(t.ctx, t.users[1].Public())
 		}
 		if err == nil {
-			_, err = history.Open(t.ctx, g, service, nil)
+			_, err = history.Open(t.ctx, g, benchName, nil)
 		}
 		if err == nil {
-			_, err = history.Open(t.ctx, member.Group(g.Owner(), g.ID()), service, nil)
+			_, err = history.Open(t.ctx, member.Group(g.Owner(), g.ID()), benchName, nil)
 		}
 		return err
 	})

@@ -93,7 +93,7 @@ func withHistory(multiple float64, measure func(t *trial, ready time.Duration) f
 		if err != nil {
 			return sample{}, err
 		}
-		log, err := history.Open(t.ctx, g, service, nil)
+		log, err := history.Open(t.ctx, g, benchName, nil)
 		for i := 0; i < historyAppends && err == nil; i++ {
 			err = log.Append(t.ctx, make([]byte, historyEntrySize))
 		}

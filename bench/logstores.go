@@ -57,7 +57,7 @@ func startGroupWith(t *trial, n int, flags []string) (g *sottoGroup, err error) 
 	if err := g.group.Add(t.ctx, keys...); err != nil {
 		return nil, err
 	}
-	g.log, err = history.Open(t.ctx, g.group, service, nil)
+	g.log, err = history.Open(t.ctx, g.group, benchName, nil)
 	return g, err
 }
 
@@ -69,7 +69,7 @@ func (g *sottoGroup) join(user int, secondary bool) (m member, err error) {
 		return m, err
 	}
 	m.group = m.client.Group(g.group.Owner(), g.group.ID())
-	m.log, err = history.Open(g.t.ctx, m.group, service, nil)
+	m.log, err = history.Open(g.t.ctx, m.group, benchName, nil)
 	return m, err
 }
 
@@ -92,7 +92,7 @@ func (g *sottoGroup) reader(int) (func(func([][]byte) bool) error, error) {
 func (g *sottoGroup) append(b []byte) error { return g.log.Append(g.t.ctx, b) }
 
 func (g *sottoGroup) publish(b []byte) error {
-	_, err := g.group.Topics(client.NamesClear).Publish(g.t.ctx, service, b)
+	_, err := g.group.Topics(client.NamesClear).Publish(g.t.ctx, benchName, b)
 	return err
 }
 
@@ -121,7 +121,7 @@ func followLog(t *trial, log *history.Log, received func([]byte)) error {
 }
 
 func (g *sottoGroup) followTopic(m member, received func([]byte)) error {
-	s, err := m.group.Topics(client.NamesClear).Subscribe(g.t.ctx, service)
+	s, err := m.group.Topics(client.NamesClear).Subscribe(g.t.ctx, benchName)
 	if err != nil {
 		return err
 	}

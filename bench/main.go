@@ -67,6 +67,7 @@ type settings struct {
 	invitations  int // that a stranger stores for one key
 
 	postponed int // jobs of a pool
+	agents    int // that are asked once each; fewer than a client keeps channels for
 
 	crowd    int // members who download the same posts
 	postSize int // over 128 KiB, so that each post has a reply of its own
@@ -93,7 +94,7 @@ func parseFlags(args []string) (*settings, error) {
 		logEntries: 100_000, logWriters: 64, liveReaders: subscribers, historyEntries: 5_000_000,
 		groupMembers: 250, groups: 500, deviceGroups: 100,
 		crowd: 200, postSize: 4_000_000, shareText: 200_000_000, chatMessages: 500, silence: 2 * time.Minute,
-		invitations: 512, postponed: 20_000, chats: 1000}
+		invitations: 512, postponed: 20_000, chats: 1000, agents: 300}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	filter := flags.String("run", "", "measure only the rows whose names match this `regexp`, such as fan-out")
 	flags.IntVar(&s.rounds, "rounds", 5, "how often to measure each row")

@@ -97,7 +97,7 @@ func latestDownload(g *sottoGroup, _ int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	log, err := history.Open(t.ctx, c.Group(g.group.Owner(), g.group.ID()), service, nil)
+	log, err := history.Open(t.ctx, c.Group(g.group.Owner(), g.group.ID()), benchName, nil)
 	if err == nil {
 		err = latestPage(t, log)
 	}
