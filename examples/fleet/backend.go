@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"path/filepath"
@@ -13,7 +12,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/client"
-	"github.com/sotto-relay/sotto/relay/client/state"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/service"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
@@ -33,6 +33,7 @@ type backend struct {
 	db      *database
 	node    *node.Node
 	client  *client.Client
+	service *service.Service
 	closers []io.Closer // in the order in which they were opened
 }
 
@@ -40,7 +41,7 @@ func startBackend(ctx context.Context, cfg backendConfig, dir string) (*backend,
 	b := &backend{db: cfg.db}
 	err := b.startRelay(ctx, cfg, dir)
 	if err == nil {
-		err = b.startClient(ctx, cfg.identity, dir)
+		err = b.startClient(ctx, cfg.identity)
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.close())
@@ -74,39 +75,33 @@ func (b *backend) startRelay(ctx context.Context, cfg backendConfig, dir string)
 	return nil
 }
 
-func (b *backend) startClient(ctx context.Context, id *crypto.Identity, dir string) error {
-	store, err := state.Open(filepath.Join(dir, "client")) // for the commands that are queued
-	if err != nil {
-		return err
-	}
-	b.closers = append(b.closers, store)
-	b.client, err = client.New(ctx, &client.Config{Identity: id, Dial: b.node.Dialer("brep"), Store: store, Pool: true})
+func (b *backend) startClient(ctx context.Context, id *crypto.Identity) (err error) {
+	b.client, err = client.New(ctx, &client.Config{Identity: id, Dial: b.node.Dialer("brep"), Pool: true})
 	if err != nil {
 		return err
 	}
 	b.closers = append(b.closers, b.client)
-	go b.client.Handle(ctx, b.saveReading, client.Concurrently(8)) // which logs why it stops
+	b.service = service.New(b.client, channel.AllowAll, nil) // the relay admits only enrolled devices
+	b.service.Handle("reading", service.JSON(b.saveReading))
+	go b.service.Run(ctx, client.Concurrently(8)) // which logs why it stops
 	return nil
 }
 
 // saveReading fails while the database is down. The relay then gives the reading to any replica again, after a pause.
-func (b *backend) saveReading(_ context.Context, letter *client.Letter) error {
-	var r reading
-	err := json.Unmarshal(letter.Data, &r)
-	if err != nil {
-		return client.ErrDiscarded
-	}
-	err = b.db.insert(letter.From, r)
+func (b *backend) saveReading(_ context.Context, job *service.Request, r reading) (any, error) {
+	err := b.db.insert(job.From, r)
 	if errors.Is(err, errUnknownDevice) {
-		return client.ErrDiscarded
+		return nil, client.ErrDiscarded
 	}
-	return err
+	return nil, err
 }
 
-// sendCommand returns when the command is on disk. The device need not be online.
-func (b *backend) sendCommand(ctx context.Context, device crypto.PublicKey, command string) error {
-	_, err := b.client.Send(ctx, device, client.Text(command), client.Deadline(time.Now().Add(commandLifetime)), client.NoWait())
-	return err
+// setThermostat returns the device's settings so far, and waits for a device that is offline. The answer is not stored,
+// so a crash of the device or of this replica can lose it although the command has run.
+func (b *backend) setThermostat(ctx context.Context, device crypto.PublicKey, celsius int) ([]int, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandLifetime)
+	defer cancel()
+	return service.RequestJSON[[]int](ctx, b.service, device, "set-thermostat", celsius)
 }
 
 // revoke disconnects a device, at whichever replica it is. Soon after an outage, the replicas may not reach each other yet.
@@ -125,7 +120,7 @@ func (b *backend) revoke(ctx context.Context, device crypto.PublicKey) error {
 	}
 }
 
-// shutdown stops the client first, which needs the relay to finish its work, and the stores last.
+// shutdown stops the client first, which needs the relay to finish its jobs and requests, and the store last.
 func (b *backend) shutdown(ctx context.Context) error {
 	return errors.Join(b.client.Shutdown(ctx), b.node.Shutdown(ctx), b.close())
 }

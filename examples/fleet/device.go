@@ -5,12 +5,12 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
-	"slices"
-	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/dial"
+	"github.com/sotto-relay/sotto/relay/client/service"
 	"github.com/sotto-relay/sotto/relay/client/state"
 )
 
@@ -27,36 +27,40 @@ type deviceConfig struct {
 	backend    crypto.PublicKey
 }
 
-// A device sends readings and gets commands.
+// A device submits readings and answers commands.
 type device struct {
-	client  *client.Client
-	store   io.Closer
-	backend crypto.PublicKey
-	sent    []reading
-
-	mu       sync.Mutex
-	commands []string
+	deviceConfig
+	dir      string
+	client   *client.Client
+	service  *service.Service
+	store    io.Closer
+	sent     []reading
+	settings []int // needs no lock, since the backend's commands run one at a time
 }
 
-func startDevice(ctx context.Context, cfg deviceConfig, dir string) (*device, error) {
-	store, err := state.Open(dir)
+// start may be called again after shutdown.
+func (d *device) start(ctx context.Context) error {
+	store, err := state.Open(d.dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	options := &dial.Options{Token: cfg.token, Configure: func(c *client.Config) { c.Store = store }}
-	c, err := dial.Connect(ctx, cfg.url, cfg.identity, options)
+	options := &dial.Options{Token: d.token, Configure: func(c *client.Config) { c.Store = store }}
+	c, err := dial.Connect(ctx, d.url, d.identity, options)
 	if err != nil {
-		return nil, errors.Join(err, store.Close())
+		return errors.Join(err, store.Close())
 	}
-	d := &device{client: c, store: store, backend: cfg.backend}
-	go c.Handle(ctx, d.runCommand) // which logs why it stops
-	return d, nil
+	d.client = c
+	d.store = store
+	d.service = service.New(c, channel.Allow(d.backend), nil)
+	d.service.Handle("set-thermostat", service.JSON(d.setThermostat))
+	go d.service.Run(ctx) // which logs why it stops
+	return nil
 }
 
 // sendReading returns when the reading is on disk. The client delivers it as soon as it can.
 func (d *device) sendReading(ctx context.Context) error {
 	r := reading{Number: len(d.sent) + 1, Celsius: 20 + rand.NormFloat64()}
-	_, err := d.client.Send(ctx, d.backend, client.JSON(r), client.NoWait())
+	err := service.SubmitJSON(ctx, d.service, d.backend, "reading", r, service.WithSendOptions(client.NoWait()))
 	if err != nil {
 		return err
 	}
@@ -64,20 +68,10 @@ func (d *device) sendReading(ctx context.Context) error {
 	return nil
 }
 
-func (d *device) runCommand(_ context.Context, letter *client.Letter) error {
-	if letter.From != d.backend {
-		return client.ErrDiscarded
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.commands = append(d.commands, letter.Text())
-	return nil
-}
-
-func (d *device) commandsRun() []string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Clone(d.commands)
+// setThermostat answers with all settings so far.
+func (d *device) setThermostat(_ context.Context, _ *service.Request, celsius int) ([]int, error) {
+	d.settings = append(d.settings, celsius)
+	return d.settings, nil
 }
 
 func (d *device) shutdown(ctx context.Context) error {

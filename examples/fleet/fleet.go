@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/service"
 )
 
 // A fleet runs in one process what would be many machines: replicas, a load balancer in front of them, and devices.
@@ -48,7 +49,8 @@ func (f *fleet) start(ctx context.Context, replicas, devices int) error {
 		}
 		key := id.Public()
 		cfg := deviceConfig{identity: id, url: url, token: f.config.db.enroll(key), backend: f.config.identity.Public()}
-		d, err := startDevice(ctx, cfg, filepath.Join(f.dir, fmt.Sprint("device-", i)))
+		d := &device{deviceConfig: cfg, dir: filepath.Join(f.dir, fmt.Sprint("device-", i))}
+		err = d.start(ctx)
 		if err != nil {
 			return err
 		}
@@ -66,6 +68,20 @@ func (f *fleet) balance(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b.node.Handler().ServeHTTP(w, r)
+}
+
+// setThermostat tries the replicas in turn, from first on, until one is running and has sent the command.
+func (f *fleet) setThermostat(ctx context.Context, first int, device crypto.PublicKey, celsius int) ([]int, error) {
+	for turn := first; ctx.Err() == nil; turn++ {
+		if b := f.replicas[turn%len(f.replicas)].Load(); b != nil {
+			settings, err := b.setThermostat(ctx, device, celsius)
+			if !errors.Is(err, service.ErrNotDelivered) { // after any other error, the command may have run
+				return settings, err
+			}
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	return nil, ctx.Err()
 }
 
 func (f *fleet) startReplica(ctx context.Context, i int) error {

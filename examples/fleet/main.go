@@ -1,13 +1,14 @@
-// Fleet is a backend with an embedded relay behind its own login, and devices that send readings and get commands.
-// It restarts the backend, fails its database and revokes a device, and checks that nothing is lost. What a service
-// would copy is in backend.go, access.go and device.go.
+// Fleet is a backend with an embedded relay behind its own login, and devices. With package service, the devices submit
+// readings as jobs, and the backend sends commands as requests. The program switches a device off, restarts the backend,
+// fails its database and revokes a device. It checks that every reading is saved and every command answered, though a crash
+// of a device or a replica could lose an answer. What a service would copy is in backend.go, access.go and device.go.
 //
 //	go run ./examples/fleet
 //	go run ./examples/fleet -postgres postgres://localhost/test
 //
-// With PostgreSQL it runs two replicas. They are the workers of one pool, so either takes any reading. The program then
-// creates the schema sotto_fleet, and the file fleet-relay.key in the current directory, because a cluster must keep
-// its identity.
+// With PostgreSQL it runs two replicas. They are the workers of one pool, so either takes any reading, while an answer
+// returns to the one that has asked. The program then creates the schema sotto_fleet, and the file fleet-relay.key in
+// the current directory, because a cluster must keep its identity.
 package main
 
 import (

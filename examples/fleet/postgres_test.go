@@ -26,5 +26,5 @@ func TestReplicasOnPostgres(t *testing.T) {
 	require.NoError(t, run(t.Context(), &out, options{devices: 4, postgresURL: server.URL(), outage: crash}))
 	require.Contains(t, out.String(), "replicas: 2")
 	require.Contains(t, out.String(), "replica 1 is down: the other has done its work")
-	require.Contains(t, out.String(), "(readings: 30, commands: 4, for each of 3 devices)")
+	require.Contains(t, out.String(), "(readings: 30, commands: 5, for each of 3 devices)")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,15 +14,20 @@ type scenario struct {
 	*fleet
 	out      io.Writer
 	outage   func()
-	commands []string // sent to each device so far
+	commands []int      // the settings that were sent to each device so far
+	answers  chan error // gets the outcome of each of the latest commands
+	pending  int        // how many of those are still to be received
 }
 
 func (s *scenario) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // or after a failure, the replicas' shutdown would wait for answers
 	steps := []struct {
 		name string
 		run  func(context.Context) error
 	}{
 		{"all is well", s.exchange},
+		{"a device is offline", s.switchOffDevice},
 		{"the backend restarts", s.restart},
 		{"the database fails", s.failDatabase},
 		{"a device is revoked", s.revokeDevice},
@@ -40,17 +46,35 @@ func (s *scenario) run(ctx context.Context) error {
 	return nil
 }
 
-// exchange queues readings and a command for each device.
+// exchange begins to send readings and a command for each device.
 func (s *scenario) exchange(ctx context.Context) error {
-	command := fmt.Sprintf("set the thermostat to %d", 18+len(s.commands))
-	s.commands = append(s.commands, command)
-	for _, d := range s.devices {
-		err := s.replicas[0].Load().sendCommand(ctx, d.client.Key(), command)
-		if err != nil {
-			return err
-		}
-	}
+	s.sendCommands(ctx)
 	return s.sendReadings(ctx)
+}
+
+// sendCommands checks in the background that each device answers, and has run every command once and in order.
+func (s *scenario) sendCommands(ctx context.Context) {
+	celsius := 18 + len(s.commands)
+	s.commands = append(s.commands, celsius)
+	s.answers = make(chan error, len(s.devices))
+	s.pending = len(s.devices)
+	for i, d := range s.devices {
+		go func() {
+			settings, err := s.setThermostat(ctx, i, d.identity.Public(), celsius)
+			if err == nil && !slices.Equal(settings, s.commands) {
+				err = fmt.Errorf("a device has the settings %v instead of %v", settings, s.commands)
+			}
+			s.answers <- err
+		}()
+	}
+}
+
+// awaitAnswers waits until only so many commands are left.
+func (s *scenario) awaitAnswers(left int) (err error) {
+	for ; s.pending > left && err == nil; s.pending-- {
+		err = <-s.answers
+	}
+	return err
 }
 
 func (s *scenario) sendReadings(ctx context.Context) error {
@@ -63,6 +87,17 @@ func (s *scenario) sendReadings(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// switchOffDevice has the command for one device wait at the relay until the others have answered theirs.
+func (s *scenario) switchOffDevice(ctx context.Context) error {
+	d := s.devices[0]
+	err := d.shutdown(ctx)
+	if err != nil {
+		return err
+	}
+	s.sendCommands(ctx)
+	return errors.Join(s.awaitAnswers(1), d.start(ctx))
 }
 
 // restart stops and starts one replica after another, while letters are on their way.
@@ -123,20 +158,19 @@ func (s *scenario) revokeDevice(ctx context.Context) error {
 	return s.exchange(ctx)
 }
 
-// awaitArrival waits until the database has exactly the readings that were sent, and each device has run all commands.
+// awaitArrival waits until the database has exactly the readings that were sent, and all commands have been answered.
 func (s *scenario) awaitArrival(ctx context.Context) error {
 	for _, d := range s.devices {
 		for {
 			readings := s.config.db.readingsOf(d.client.Key())
-			commands := d.commandsRun()
-			if slices.Equal(readings, d.sent) && slices.Equal(commands, s.commands) {
+			if slices.Equal(readings, d.sent) {
 				break
 			}
 			if ctx.Err() != nil {
-				return fmt.Errorf("only the readings %v and the commands %q have arrived: %w", readings, commands, ctx.Err())
+				return fmt.Errorf("only the readings %v have arrived: %w", readings, ctx.Err())
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	return nil
+	return s.awaitAnswers(0)
 }
