@@ -13,7 +13,8 @@
 //
 // The parts are separate:
 //
-//   - scenario_test.go, jobs_test.go, pool_test.go and move_test.go are what the people do, through public packages only;
+//   - scenario_test.go, jobs_test.go, pool_test.go, service_test.go and move_test.go are what the people do, through
+//     public packages only;
 //   - world_test.go starts and stops the relay and the clients;
 //   - promises_test.go records what was accepted and what has arrived, and compares the two;
 //   - faults_test.go decides which calls fail, and package faulty and hooks_test.go apply that;

@@ -69,6 +69,7 @@ var steps = []struct {
 	{"readers", (*scenario).promoteAndDemote},
 	{"move", (*scenario).moveAndReturn},
 	{"pool", (*scenario).usePool},
+	{"service", (*scenario).useService},
 	{"idle", (*scenario).idle},
 	{"clearing", (*scenario).clearRecords},
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/channel"
+	"github.com/sotto-relay/sotto/relay/client/service"
 )
 
 var poolIdentity, producerIdentity = testenv.NumberedIdentity(210), testenv.NumberedIdentity(211)
@@ -43,16 +45,19 @@ func (p *pool) mayWork() time.Duration {
 	return time.Since(began)
 }
 
-// workShift takes up the jobs that the last shift has left: a waiting, a postponed and a dead one. It then leaves three more.
+// workShift takes up the jobs that the last shift has left: a waiting, a postponed and a dead one, and one with a subject.
+// It then leaves four more, and a request that must never run.
 func (p *pool) workShift() {
 	w := p.world
 	w.note("the pool works a shift")
 	p.host.start()
 	defer p.host.stop()
 	worker := p.connect(poolIdentity)
+	served := service.New(worker, channel.Allow(producerIdentity.Public()), &service.Options{Other: p.handle})
+	served.Handle("echo", p.echo)
 	var handling sync.WaitGroup
 	handling.Go(func() {
-		err := worker.Handle(context.Background(), p.handle, client.MaxAttempts(2))
+		err := served.Run(context.Background(), client.MaxAttempts(2))
 		w.check(errors.Is(err, client.ErrClosed), "the worker has ended: %v", err)
 	})
 	producer := p.connect(producerIdentity)
@@ -65,11 +70,23 @@ func (p *pool) workShift() {
 	p.send(producer, "done", client.Read, nil)
 	p.send(producer, "dead", client.Read, client.ErrDiscarded)
 	p.send(producer, "postponed", client.Stored, nil)
-	p.checkRuns("done/1", "dead/1", "dead/2", "postponed/1")
+	caller := service.New(producer, nil, nil)
+	answer, err := caller.Request(w.ctx(), poolIdentity.Public(), "echo", []byte("asked"))
+	w.check(err == nil && string(answer) == "asked", "the request has got the answer %q, with error %v", answer, err)
+	p.checkRuns("done/1", "dead/1", "dead/2", "postponed/1", "asked/1")
 	w.must("close the worker", worker.Close())
 	handling.Wait()
 	p.send(producer, "waiting", client.Stored, nil)
+	w.must("submit a job", caller.Submit(w.ctx(), poolIdentity.Public(), "echo", []byte("submitted")))
+	p.askInVain(caller)
 	w.must("close the producer", producer.Close())
+}
+
+func (p *pool) askInVain(caller *service.Service) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_, err := caller.Request(ctx, poolIdentity.Public(), "echo", []byte("late"))
+	p.world.check(errors.Is(err, service.ErrOutcomeUnknown), "a request without a worker has ended with error %v", err)
 }
 
 func (p *pool) takeUp(worker, producer *client.Client) {
@@ -82,7 +99,7 @@ func (p *pool) takeUp(worker, producer *client.Client) {
 	switch {
 	case within(p.lastShift, w.lifetimes.letter):
 		p.send(producer, "done", client.Read, nil) // a repeat
-		p.checkRuns("waiting/1", "postponed/2", "dead/1")
+		p.checkRuns("waiting/1", "postponed/2", "dead/1", "submitted/1")
 	case time.Since(p.lastShift) > w.lifetimes.letter+time.Hour:
 		p.checkRuns()
 	default:
@@ -92,9 +109,7 @@ func (p *pool) takeUp(worker, producer *client.Client) {
 
 // handle does every job of an earlier shift.
 func (p *pool) handle(_ context.Context, job *client.Letter) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.runs = append(p.runs, fmt.Sprintf("%s/%d", job.Text(), job.Attempt))
+	p.record(job.Text(), job.Attempt)
 	switch {
 	case job.Text() == "done" || time.Since(job.Time) > day:
 		return nil
@@ -102,6 +117,17 @@ func (p *pool) handle(_ context.Context, job *client.Letter) error {
 		return client.RetryAfter(shiftInterval)
 	}
 	return client.RetryAfter(0)
+}
+
+func (p *pool) echo(_ context.Context, r *service.Request) ([]byte, error) {
+	p.record(string(r.Body), r.Attempt)
+	return r.Body, nil
+}
+
+func (p *pool) record(text string, attempt int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.runs = append(p.runs, fmt.Sprintf("%s/%d", text, attempt))
 }
 
 func (p *pool) connect(identity *crypto.Identity) *client.Client {
@@ -144,7 +170,7 @@ func (p *pool) checkStore() {
 	entries, items := p.host.count()
 	var keptEntries, keptCounts int
 	if w.lifetimes == defaultLifetimes {
-		keptEntries = 4 * p.shifts
+		keptEntries = 6 * p.shifts
 		keptCounts = 1 // of the postponed job
 	}
 	w.check(entries <= keptEntries, "the pool's relay has %d entries instead of at most %d", entries, keptEntries)
