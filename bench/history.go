@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
@@ -42,7 +43,8 @@ func historyData(t *trial, multiple float64) (dir string, entries int, err error
 		return "", 0, err
 	}
 	fillLogs(t, db.Inbox(), entries)
-	return dir, entries, errors.Join(db.Close(), context.Cause(t.ctx))
+	_, err = crypto.LoadOrCreateIdentity(filepath.Join(dir, "identity")) // a relay refuses data without one
+	return dir, entries, errors.Join(err, db.Close(), context.Cause(t.ctx))
 }
 
 // fillLogs adds random entries to historyLogs feeds in turn. It bypasses the relay, where signatures and rate
