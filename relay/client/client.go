@@ -128,6 +128,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.links = exchange.NewTable()
 	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
 	parts.Standby = cfg.Standby
+	parts.Pool = cfg.Pool
 	parts.Work = &c.work
 	parts.Retry = cfg.retryPolicy()
 	parts.RetryQueued = cfg.queuedRetryPolicy()
@@ -167,6 +168,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		return nil, err
 	}
 	directory := &cardDirectory{requests: c.requests, out: c.out, traffic: c.link.connector.traffic}
+	directory.lookups = make(map[crypto.PublicKey]*cardLookup)
 	keys, sealer, err := openKeys(ctx, cfg, s, directory)
 	if err != nil {
 		return nil, err

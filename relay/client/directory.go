@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -25,6 +26,17 @@ type cardDirectory struct {
 	requests *request.Table
 	out      *outbox.Outbox
 	traffic  func() int64 // bytes moved on the current connection
+
+	mu      sync.Mutex
+	lookups map[crypto.PublicKey]*cardLookup // those that have no answer yet
+}
+
+// A cardLookup lasts for patience longer than the context of the call that began it, so that the next call can join it.
+// Otherwise overlapping letters with short deadlines would each begin anew, and none would be sent.
+type cardLookup struct {
+	done   chan struct{} // closed when the rest is set
+	answer *frame.Response
+	err    error
 }
 
 // Online implements e2ee.Directory.
@@ -105,7 +117,39 @@ func (d *cardDirectory) isLegacy(ctx context.Context, contact crypto.PublicKey) 
 
 // lookUp asks for a contact's card or, if it has none, whether it uses only handshake v1.
 func (d *cardDirectory) lookUp(ctx context.Context, contact crypto.PublicKey) (*frame.Response, error) {
-	return d.requests.Do(ctx, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
+	for ctx.Err() == nil {
+		l := d.joinLookup(ctx, contact)
+		select {
+		case <-l.done:
+			if l.err != context.Canceled {
+				return l.answer, l.err
+			}
+		case <-ctx.Done():
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func (d *cardDirectory) joinLookup(ctx context.Context, contact crypto.PublicKey) *cardLookup {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if l := d.lookups[contact]; l != nil {
+		return l
+	}
+	l := &cardLookup{done: make(chan struct{})}
+	d.lookups[contact] = l
+	go func() {
+		lasting, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		stop := context.AfterFunc(ctx, func() { time.AfterFunc(patience, cancel) })
+		defer stop()
+		l.answer, l.err = d.requests.Do(lasting, withText(`{"t":"get_card","legacy":true,"key":`, contact.String()))
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.lookups, contact)
+		close(l.done)
+	}()
+	return l
 }
 
 // isKnownLegacy is isLegacy, but returns false if the relay does not say.

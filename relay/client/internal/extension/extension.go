@@ -39,6 +39,9 @@ type Parts struct {
 	// Standby is Config.Standby, which suggests that the identity has other devices.
 	Standby bool
 
+	// Pool is Config.Pool.
+	Pool bool
+
 	// IsOffline reports whether the client is running but not logged in.
 	IsOffline func() bool
 

@@ -12,7 +12,8 @@ const (
 	// readingTime is how long senders wait for a recipient that acknowledges nothing. After that, the relay's quota decides.
 	readingTime = 10 * time.Second
 
-	caughtUp = 16 // unread letters
+	caughtUp  = 16 // unread letters
+	maxPassed = 1024
 
 	// DefaultQuotaMessages applies at a relay that does not tell its quota.
 	DefaultQuotaMessages = 1000
@@ -34,6 +35,9 @@ type backlog struct {
 	addedAt time.Time      // of the newest
 	handed  bool           // the newest is in a relay's queue, which holds less than an inbox
 
+	// passed has the latest letters that a later one has overtaken, as is usual in a pool. They no longer count as unread.
+	passed []unreadLetter
+
 	// uncounted says that the inbox has more than the estimate, from an earlier run or other senders. That lasts until the
 	// recipient has nearly caught up.
 	uncounted bool
@@ -49,15 +53,15 @@ type unreadLetter struct {
 }
 
 // add counts a letter that the relay has accepted.
-func (b *backlog) add(m *Message, s Status, quota Load) {
-	if !b.load.fits(m, quota) { // so the estimate was too high
+func (b *backlog) add(t transmission, s Status, quota Load) {
+	if !b.load.fitsSize(t.size, quota) { // so the estimate was too high
 		b.drop(len(b.unread))
 	}
-	b.unread = append(b.unread, unreadLetter{m.Frame.ID, m.Frame.Size()})
-	b.load.Add(m.Frame.Size(), 1)
+	b.unread = append(b.unread, unreadLetter{t.id, t.size})
+	b.load.Add(t.size, 1)
 	b.addedAt = time.Now()
 	b.handed = s == Handed
-	if b.handed && m.isSealed() { // only a connected recipient that acknowledges is handed such a letter
+	if b.handed && t.isSealed { // only a connected recipient that acknowledges is handed such a letter
 		b.notePresence(false)
 	}
 }
@@ -74,9 +78,18 @@ func (b *backlog) drop(n int) {
 // lost. It returns what is no longer unread.
 func (b *backlog) read(id [16]byte, quota Load) Load {
 	before := b.load
-	i := slices.IndexFunc(b.unread, func(u unreadLetter) bool { return u.id == id })
-	b.drop(i + 1)
-	b.uncounted = i < 0 || b.uncounted && b.load.Messages > min(caughtUp, quota.Messages/4)
+	hasID := func(u unreadLetter) bool { return u.id == id }
+	isKnown := true
+	if i := slices.IndexFunc(b.unread, hasID); i >= 0 {
+		b.passed = append(b.passed, b.unread[:i]...)
+		b.passed = b.passed[max(len(b.passed)-maxPassed, 0):]
+		b.drop(i + 1)
+	} else if i := slices.IndexFunc(b.passed, hasID); i >= 0 {
+		b.passed = slices.Delete(b.passed, i, i+1)
+	} else {
+		isKnown = false
+	}
+	b.uncounted = !isKnown || b.uncounted && b.load.Messages > min(caughtUp, quota.Messages/4)
 	b.notePresence(true)
 	return Load{before.Messages - b.load.Messages, before.Bytes - b.load.Bytes}
 }

@@ -180,6 +180,8 @@ func (l *Load) Add(size, sign int) {
 }
 
 // fits reports whether m can be added within a limit. A single message may have any size.
-func (l *Load) fits(m *Message, limit Load) bool {
-	return l.Messages == 0 || l.Messages < limit.Messages && l.Bytes+m.Frame.Size() <= limit.Bytes
+func (l *Load) fits(m *Message, limit Load) bool { return l.fitsSize(m.Frame.Size(), limit) }
+
+func (l *Load) fitsSize(size int, limit Load) bool {
+	return l.Messages == 0 || l.Messages < limit.Messages && l.Bytes+size <= limit.Bytes
 }

@@ -102,6 +102,7 @@ type Outbox struct {
 	durable     bool // the relay's inbox survives a restart
 	quota       Load
 	share       share
+	abandoned   *ttlcache.Cache[[16]byte, transmission] // of the messages that have ended in flight
 	budget      waitBudget
 
 	unread   originals
@@ -128,6 +129,7 @@ func New(cfg Config) *Outbox {
 		lanes:    make(map[laneKey]*lane),
 		outcomes: ttlcache.New[letterID, error](maxOutcomes),
 	}
+	o.forgetAbandoned()
 	o.life, o.end = context.WithCancelCause(context.Background())
 	return o
 }
@@ -239,6 +241,9 @@ func (o *Outbox) fail(m *Message, err error) {
 	err = m.qualify(err)
 	if err != ErrCancelled && !o.cfg.IsHarmless(m.Frame.ID, err) {
 		o.cfg.Queue.Done(m.item, err)
+	}
+	if m.stage == inFlight {
+		o.noteAbandoned(m)
 	}
 	o.report(m, err)
 	o.remove(m)

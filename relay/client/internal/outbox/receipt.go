@@ -12,6 +12,8 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 	o.update(func() {
 		if m := o.find(id); m != nil {
 			o.confirm(m, s)
+		} else {
+			o.confirmAbandoned(id, s)
 		}
 	})
 }
@@ -19,7 +21,7 @@ func (o *Outbox) Confirm(id [16]byte, s Status) {
 func (o *Outbox) confirm(m *Message, s Status) {
 	l := m.lane
 	if l.key.class == letters && m.best == Queued && (s == Handed || s == Stored) {
-		l.backlog.add(m, s, o.quota)
+		l.backlog.add(transmissionOf(m), s, o.quota)
 	}
 	if s == Read && (m.Keyed || m.isResealed()) {
 		o.noteOutcome(letterID{m.To, m.Frame.ID}, nil)

@@ -121,6 +121,7 @@ func (o *Outbox) Rewind(durable bool) {
 	}
 	o.budget = newWaitBudget()
 	o.share = share{}
+	o.forgetAbandoned()
 	o.unsent = o.all.Front()
 	o.signal()
 }
