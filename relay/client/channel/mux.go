@@ -121,6 +121,7 @@ func (m *Mux) run() {
 	})
 
 	<-m.life.Done()
+	hadChannels := m.dialed.count()+m.accepted.count() > 0
 	reachable := writing
 	if m.router != nil && m.router.hasLinks() {
 		reachable = context.Background()
@@ -133,11 +134,16 @@ func (m *Mux) run() {
 	}
 	tables.Wait()
 	m.writer.finish()
-	defer time.AfterFunc(farewellTimeout, stopWriting).Stop()
+	farewell, endFarewell := context.WithTimeout(context.Background(), farewellTimeout)
+	defer endFarewell()
+	context.AfterFunc(farewell, stopWriting)
 	if m.router != nil {
 		m.router.close()
 	}
 	writer.Wait()
+	if hadChannels {
+		m.endpoints.AwaitRelay(farewell)
+	}
 }
 
 // write runs the writer on one connection after another. It takes no new one once the Mux has ended.

@@ -108,6 +108,14 @@ func (t *Table) Unbind(endpoint [16]byte) {
 	}
 }
 
+// AwaitRelay waits until the relay has read the frames that were sent, if there is a connection. A relay that fails to write
+// to a closed connection may not read the rest of it.
+func (t *Table) AwaitRelay(ctx context.Context) {
+	if t.Connected() {
+		_, _ = t.requests.Do(ctx, body("unbind", [16]byte{})) // any request would do
+	}
+}
+
 // InUse reports whether any endpoint is bound.
 func (t *Table) InUse() bool {
 	t.mu.Lock()
