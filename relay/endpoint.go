@@ -57,7 +57,8 @@ func (p *Port) SendToEndpoint(e Endpoint, m *Message) Outcome {
 	if !p.identity.maySendTo(m.To) {
 		s.warnNoChannel.Do(func() {
 			s.log.Warn("a client may not open a channel, because its token or permit lists other recipients; " +
-				"to pair by a code or to link a device, give both sides tokens without that list")
+				"to answer a request, add the caller to that list; " +
+				"to pair by a code or to link a device, give both sides tokens without it")
 		})
 		return s.refuse(errRecipientDenied)
 	}

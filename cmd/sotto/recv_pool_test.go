@@ -19,6 +19,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
+	jobs "github.com/sotto-relay/sotto/relay/client/service"
 )
 
 // A deadJob is a line of sotto dead --json.
@@ -93,6 +94,24 @@ func TestPoolBuriesWhatItCannotTake(t *testing.T) {
 		bob.succeeds("dead", "revive", "--all")
 		assert.Equal(t, 2, strings.Count(bob.works("recv", "--pool", "--unsealed", "--exec", "cat").out, "\n"))
 		bob.has("file", []byte("content"))
+	})
+}
+
+func TestDeadShowsTheSubjectOfAJob(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, ann, bob *user) {
+		c, err := client.New(t.Context(), &client.Config{Identity: testenv.Identity(t), Dial: ann.dial, Relay: &ann.relayKey})
+		require.NoError(t, err)
+		defer c.Close()
+		to, err := crypto.ParsePublicKey(bob.address)
+		require.NoError(t, err)
+		header := jobs.WithHeader(map[string][]string{"trace": {"1"}})
+		require.NoError(t, jobs.New(c, nil, nil).Submit(t.Context(), to, "ship\x1b", []byte("order-1"), header))
+		bob.works("recv", "--pool", "--max-attempts=1", "--exec", "false")
+		assert.Regexp(t, `: "ship\\x1b" order-1\n$`, bob.succeeds("dead").out)
+		listed := bob.succeeds("dead", "--json").out
+		assert.Contains(t, listed, `"text":"order-1"`)
+		assert.Contains(t, listed, `"subject":"ship\u001b","header":{"Trace":["1"]}`)
 	})
 }
 

@@ -175,6 +175,25 @@ func TestUndeliveredAnswersAreBounded(t *testing.T) {
 	})
 }
 
+func TestRequestsWaitForRoomWithoutFailing(t *testing.T) {
+	testenv.Medium(t)
+	inRig(t, func(t *testing.T, r *rig) {
+		r.start(r.agent, asWorker).serve(func(context.Context, *service.Request) ([]byte, error) {
+			return make([]byte, service.MaxAnswer), nil
+		}, client.MaxAttempts(1))
+		backend := r.start(r.backend)
+		backend.network.Set(relaytest.Faults{}, relaytest.Faults{Bandwidth: 2 << 20})
+		var asking sync.WaitGroup
+		for range 40 {
+			asking.Go(func() {
+				_, err := backend.ask(r.agent, "", 30*time.Second)
+				assert.NoError(t, err)
+			})
+		}
+		asking.Wait()
+	})
+}
+
 func TestOnlyTheAskedKeyCanAnswer(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		backend := r.start(r.backend)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -13,13 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
-)
-
-// The bounds on the answers that have not been delivered. A small answer counts as minAnswerCost.
-const (
-	maxWaitingBytes       = 128 << 20
-	maxWaitingBytesPerKey = 32 << 20
-	minAnswerCost         = 8 << 10
 )
 
 // The pauses between attempts to deliver an answer.
@@ -46,49 +38,28 @@ type answerer struct {
 	work    *drain.Work
 	logger  *slog.Logger
 	started time.Time
-
-	mu          sync.Mutex
-	bytes       int
-	bytesPerKey map[crypto.PublicKey]int
+	room    room
 }
 
 func newAnswerer(c *client.Client, mux *channel.Mux) *answerer {
 	parts := extension.PartsOf(c)
 	return &answerer{
-		client:      c,
-		mux:         mux,
-		work:        parts.Work,
-		logger:      parts.Logger,
-		started:     time.Now(),
-		bytesPerKey: make(map[crypto.PublicKey]int),
-	}
-}
-
-// isFull reports whether so many answers wait that no request of key may start.
-func (a *answerer) isFull(key crypto.PublicKey) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.bytes >= maxWaitingBytes || a.bytesPerKey[key] >= maxWaitingBytesPerKey
-}
-
-func (a *answerer) count(key crypto.PublicKey, bytes int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.bytes += bytes
-	a.bytesPerKey[key] += bytes
-	if a.bytesPerKey[key] == 0 {
-		delete(a.bytesPerKey, key)
+		client:  c,
+		mux:     mux,
+		work:    parts.Work,
+		logger:  parts.Logger,
+		started: time.Now(),
+		room:    room{perKey: make(map[crypto.PublicKey]load)},
 	}
 }
 
 // send must be called in the handler of the request, so that Shutdown waits for the answer.
 func (a *answerer) send(to destination, answer []byte) {
-	cost := max(len(answer), minAnswerCost)
-	a.count(to.key, cost)
+	a.room.add(to.key, answer, 1)
 	a.work.Callers.Enter()
 	go func() {
 		defer a.work.Callers.Leave()
-		defer a.count(to.key, -cost)
+		defer a.room.add(to.key, answer, -1)
 		if err := a.deliver(to, answer); err != nil {
 			a.reportLoss(to.key, err)
 		}
@@ -142,6 +113,6 @@ func (a *answerer) isHopeless(key crypto.PublicKey, err error, tried time.Durati
 	case <-a.work.Handlers.Closed():
 		return tried >= patience
 	default:
-		return tried >= patience && a.isFull(key)
+		return tried >= patience && a.room.isFull(key)
 	}
 }

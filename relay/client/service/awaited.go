@@ -14,19 +14,16 @@ type awaitedAnswers struct {
 	mux     *channel.Mux
 	process [16]byte
 
-	starting  chan struct{} // a lock, held while the listener is being started
-	listening bool          // guarded by starting
-
 	mu    sync.Mutex
+	start *listenerStart                                 // nil before the first request, and after a failure
 	byKey map[crypto.PublicKey]map[[16]byte]func(result) // by the key that was asked, and the id of the request
 }
 
 func newAwaitedAnswers(mux *channel.Mux) *awaitedAnswers {
 	return &awaitedAnswers{
-		mux:      mux,
-		process:  randomID(),
-		starting: make(chan struct{}, 1),
-		byKey:    make(map[crypto.PublicKey]map[[16]byte]func(result)),
+		mux:     mux,
+		process: randomID(),
+		byKey:   make(map[crypto.PublicKey]map[[16]byte]func(result)),
 	}
 }
 
@@ -35,24 +32,41 @@ func randomID() (id [16]byte) {
 	return id
 }
 
+// A listenerStart is an attempt to start the listener. It outlasts the request that began it, whose time may be too short.
+type listenerStart struct {
+	done chan struct{} // closed when err is set
+	err  error
+}
+
 // listen returns once answers can arrive. The listener lasts as long as the client.
 func (w *awaitedAnswers) listen(ctx context.Context) error {
+	w.mu.Lock()
+	if w.start == nil {
+		w.start = &listenerStart{done: make(chan struct{})}
+		go w.serve(w.start)
+	}
+	start := w.start
+	w.mu.Unlock()
 	select {
-	case w.starting <- struct{}{}:
-		defer func() { <-w.starting }()
+	case <-start.done:
+		return start.err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if w.listening {
-		return nil
-	}
-	l, err := w.mux.Listen(ctx, serviceName(w.process), w.isAsked)
+}
+
+func (w *awaitedAnswers) serve(start *listenerStart) {
+	l, err := w.mux.Listen(context.Background(), serviceName(w.process), w.isAsked)
 	if err != nil {
-		return err
+		w.mu.Lock()
+		w.start = nil
+		w.mu.Unlock()
 	}
-	w.listening = true
-	go l.Serve(w.receive)
-	return nil
+	start.err = err
+	close(start.done)
+	if err == nil {
+		_ = l.Serve(w.receive) // which ends with the client
+	}
 }
 
 // add has the first answer that key gives to a request passed to f, until remove is called.

@@ -152,7 +152,7 @@ func TestStrangerIsToldAtOnce(t *testing.T) {
 		for _, replica := range []*process{r.start(stranger, asWorker), r.start(stranger, asWorker)} {
 			began := time.Now()
 			_, err := replica.ask(r.agent, "", time.Hour)
-			require.ErrorContains(t, err, "check that it serves this key")
+			require.ErrorContains(t, err, "does not allow this key")
 			require.NotErrorIs(t, err, client.ErrDiscarded, "a handler that returns it would discard its own job")
 			require.Less(t, time.Since(began), time.Second)
 		}

@@ -27,7 +27,7 @@ var (
 	errFoundLate  = errors.New("the recipient found it late although it was not; check both clocks")
 
 	// It does not wrap client.ErrDiscarded, or a handler that returns the error of Request would discard its own job.
-	errDiscarded = errors.New("the recipient has discarded it, or its pool has given it up; check that it serves this key")
+	errDiscarded = errors.New("its recipient does not allow this key, or has discarded it or given it up; see the recipient's log")
 )
 
 // An Option changes how one request or job is sent.
@@ -56,7 +56,7 @@ func WithSendOptions(options ...client.SendOption) Option {
 }
 
 // Submit sends a job, which has no answer. Like [client.Client.Send], whose errors it has, it returns once the relay has
-// stored the job. The body may have almost 4 MiB.
+// stored the job. The body may have 4 MB.
 func (s *Service) Submit(ctx context.Context, to crypto.PublicKey, subject string, body []byte, opts ...Option) error {
 	o := sendOptionsOf(opts)
 	envelope, err := encodeEnvelope(head{Subject: subject, Header: o.header}, body)
@@ -67,7 +67,7 @@ func (s *Service) Submit(ctx context.Context, to crypto.PublicKey, subject strin
 	return err
 }
 
-// Request sends a request, and waits for the answer of the key that it has asked. The body may have almost 4 MiB.
+// Request sends a request, and waits for the answer of the key that it has asked. The body may have 4 MB.
 //
 // ctx must have a deadline. Until then the request waits at the relay for a recipient that is offline, and after that no
 // handler begins. Cancelling ctx earlier ends only the wait: a request that the relay has may still run.

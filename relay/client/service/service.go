@@ -15,11 +15,13 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
@@ -66,7 +68,7 @@ type Service struct {
 	awaited  *awaitedAnswers
 	answerer *answerer
 
-	warnedOfSkip sync.Once
+	warnedOfKey, warnedOfSkip sync.Once
 
 	mu       sync.Mutex
 	handlers map[string]Handler
@@ -123,6 +125,9 @@ func (s *Service) Run(ctx context.Context, options ...client.HandleOption) error
 
 func (s *Service) handleLetter(ctx context.Context, l *client.Letter) error {
 	if !s.allow(l.From) {
+		s.warnedOfKey.Do(func() {
+			s.parts.Logger.Warn("service: discarding the letters of keys that are not allowed", "first", l.From)
+		})
 		return client.ErrDiscarded
 	}
 	r, answerTo, err := parse(l)
@@ -144,19 +149,21 @@ func (s *Service) handleLetter(ctx context.Context, l *client.Letter) error {
 
 func (s *Service) runJob(ctx context.Context, r *Request) error {
 	_, err := s.call(ctx, r)
-	if !s.parts.IsFailure(err) || ctx.Err() != nil {
+	if s.parts.Pool || !s.parts.IsFailure(err) || ctx.Err() != nil {
 		return err
 	}
-	s.parts.Logger.Warn("service: a job has failed", "from", r.From, "subject", r.Subject, "attempt", r.Attempt, "err", err)
-	return client.RetryAfter(poolwire.Backoff(r.Attempt))
+	delay := poolwire.Backoff(r.Attempt)
+	s.parts.Logger.Warn("service: a job has failed, and its sender's later letters wait until it has been tried again",
+		"from", r.From, "subject", r.Subject, "attempt", r.Attempt, "retry_in", delay, "err", err)
+	return client.RetryAfter(delay)
 }
 
 func (s *Service) runRequest(ctx context.Context, r *Request, to destination) error {
-	if s.answerer.isFull(to.key) {
-		return client.RetryAfter(poolwire.Backoff(r.Attempt))
-	}
 	timed, cancel := context.WithDeadline(ctx, to.deadline)
 	defer cancel()
+	if !s.answerer.room.await(timed, to.key) {
+		return cmp.Or(ctx.Err(), s.postponement())
+	}
 	body, err := s.call(timed, r)
 	isVerdict := err != nil && !s.parts.IsFailure(err)
 	isInterrupted := err != nil && ctx.Err() != nil // the letter comes again, here or at another worker
@@ -165,6 +172,14 @@ func (s *Service) runRequest(ctx context.Context, r *Request, to destination) er
 	}
 	s.answerer.send(to, encodeAnswer(to.address.request, body, err))
 	return nil
+}
+
+// postponement returns the verdict for a request that cannot start yet, and must not die of that.
+func (s *Service) postponement() error {
+	if s.parts.Pool {
+		return client.ErrLater
+	}
+	return client.RetryAfter(time.Second)
 }
 
 func (s *Service) call(ctx context.Context, r *Request) ([]byte, error) {

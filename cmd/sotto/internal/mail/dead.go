@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/client/service"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -127,8 +128,15 @@ func (o *DeadOptions) find(ctx context.Context, c *client.Client) (jobs []*clien
 }
 
 func (o *DeadOptions) show(l *client.Letter) error {
+	var job service.Request
+	if parsed, err := service.Parse(l); err == nil {
+		job = *parsed
+		l.Data = job.Body
+	}
 	if o.JSON {
 		rec := recordOf(o.Book, l, "")
+		rec.Subject = job.Subject
+		rec.Header = job.Header
 		rec.Cause = causeOf(l)
 		if l.Type == crypto.File { // it has no path
 			rec.Data = l.Data
@@ -142,6 +150,9 @@ func (o *DeadOptions) show(l *client.Letter) error {
 		text = fmt.Sprintf("file of %d bytes, %s", len(l.Data), console.Quote(l.Name))
 	case utf8.RuneCount(l.Data) > shown:
 		text += fmt.Sprintf("… (%d bytes)", len(l.Data))
+	}
+	if job.Subject != "" {
+		text = console.Quote(job.Subject) + " " + text
 	}
 	origin := senderOf(o.Book, l) + l.Time.Format(timeLabel)
 	_, err := fmt.Fprintf(o.Console.Stdout, "%x %s %s: %s\n", l.ID, causeOf(l), origin, text)

@@ -319,6 +319,10 @@ type record struct {
 	Deadline time.Time    `json:"deadline,omitzero"`
 	Attempt  int          `json:"attempt,omitempty"` // only for a Program
 	Cause    string       `json:"cause,omitempty"`   // only for a dead job
+
+	// These are only for a dead job of package service.
+	Subject string              `json:"subject,omitempty"`
+	Header  map[string][]string `json:"header,omitempty"`
 }
 
 // recordOf is newRecord with the name of the contact, if that is known to be the sender.
