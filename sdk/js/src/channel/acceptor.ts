@@ -5,6 +5,7 @@ import type { Key } from '../crypto/identity.js';
 import { asError, type SottoError } from '../errors.js';
 import { callerGrace } from './callwire.js';
 import type { Connection } from './connection.js';
+import { type Dismissible, makeRoom } from './giveway.js';
 import { answerQuery, ListenerHandshake } from './handshake.js';
 import { Opener, Sealer } from './keys.js';
 import { Quota, RateLimit } from './limits.js';
@@ -41,6 +42,8 @@ interface Unfinished {
 /** Holds the channels that others dial. */
 export class Acceptor {
   readonly endpoint: RandomEndpoint;
+  /** The channels on which calls are being served. */
+  readonly served = new Set<Dismissible>();
   private readonly table: Table;
   private readonly unfinished = new Map<string, Unfinished>(); // the oldest first
   private readonly quota: Quota; // of unfinished handshakes
@@ -65,7 +68,7 @@ export class Acceptor {
       return;
     }
     const handshake = await ListenerHandshake.start(this.link.port.identity, f, service.name, this.endpoint.name);
-    if (handshake === undefined || this.closed || this.link.port.work.handlers.closed.aborted) return;
+    if (handshake === undefined || this.closed || this.settings.work.handlers.closed.aborted) return;
     const peer = hex(f.sender);
     if (!this.quota.fitsPeer(peer)) return this.reject(handshake, RejectReason.busy);
     const entry = { peer, service, handshake, timer: startTimer(() => this.drop(name), this.settings.timeout) };
@@ -79,7 +82,7 @@ export class Acceptor {
   /** Delays a shutdown if a handshake is unfinished, since a dialer sends its first request as soon as it has ACCEPT. */
   expectCallers(): void {
     if (this.unfinished.size === 0) return;
-    void this.link.port.work.callers.run(() => new Promise<void>((resolve) => startTimer(resolve, callerGrace)));
+    void this.settings.work.callers.run(() => new Promise<void>((resolve) => startTimer(resolve, callerGrace)));
   }
 
   reconnected(): void {
@@ -107,8 +110,11 @@ export class Acceptor {
     const dropped = () => this.unfinished.get(name) !== entry;
     const allowed = await this.isAllowed(entry);
     if (dropped()) return;
+    const count = this.table.quota.total + this.unfinished.size;
+    const isMakingRoom = allowed && makeRoom(this.served, count, this.settings.maxChannels);
     if (!allowed || service.full || !this.table.quota.fits(peer)) {
       this.drop(name);
+      if (isMakingRoom) return; // the dialer sends OPEN again
       return this.reject(handshake, allowed ? RejectReason.busy : RejectReason.notAllowed);
     }
     const accept = await handshake.accept();

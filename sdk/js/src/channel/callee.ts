@@ -12,6 +12,7 @@ import {
 } from './callwire.js';
 import { checkedBytes } from './channel.js';
 import type { Connection } from './connection.js';
+import type { Dismissible } from './giveway.js';
 import { Quota } from './limits.js';
 import { startTimer } from './waiting.js';
 import { AbortReason } from './wire.js';
@@ -30,6 +31,41 @@ export type Handler = (body: Bytes, context: CallContext) => Uint8Array | string
 /** The running calls of a channel, by id. */
 type Running = Map<number, { stop: AbortController; done: Promise<void> }>;
 
+/** A channel on which calls are served, as far as giving way is concerned. */
+class Served implements Dismissible {
+  readonly running: Running = new Map();
+  private lastUsed = performance.now();
+  private isGivingWay = false;
+
+  constructor(private readonly connection: Connection, private readonly ended: AbortSignal) {}
+
+  get idleSince(): number | undefined {
+    return this.running.size === 0 ? this.lastUsed : undefined;
+  }
+
+  finish(id: number): void {
+    this.running.delete(id);
+    this.lastUsed = performance.now();
+  }
+
+  giveWay(): void {
+    if (!this.isGivingWay) this.askToEnd().catch(() => undefined); // it fails when the channel has ended
+    this.isGivingWay = true;
+  }
+
+  /** Requests that still come are answered. If the caller does not react, the channel is aborted once it is idle. */
+  private async askToEnd(): Promise<void> {
+    const { connection } = this;
+    await connection.delivered();
+    await connection.send(encodeCallHead(CallKind.refusal, allCalls));
+    for (;; await connection.delivered()) {
+      const since = this.idleSince;
+      await sleep(callerGrace, this.ended);
+      if (since !== undefined && since === this.idleSince) return connection.abort(AbortReason.busy);
+    }
+  }
+}
+
 const none = new Uint8Array(0);
 
 /** Runs one handler for the calls on any number of channels. */
@@ -37,17 +73,19 @@ export class Callee {
   private readonly calls = new Quota(4096, 256);
   private readonly bytes = new Quota(128 << 20, 32 << 20);
 
-  constructor(private readonly handler: Handler, private readonly handlers: Gate) {}
+  constructor(private readonly handler: Handler, private readonly handlers: Gate, private readonly served: Set<Dismissible>) {}
 
   /** Answers the calls on a channel until it ends. It never rejects. */
   async serve(connection: Connection): Promise<void> {
-    const running: Running = new Map();
     const ended = new AbortController();
+    const served = new Served(connection, ended.signal);
+    this.served.add(served);
     const { closed } = this.handlers;
-    const goAway = (): void => void this.goAway(connection, running, ended.signal);
+    const goAway = (): void => void this.goAway(connection, served.running, ended.signal);
     const unwatch = onAbort(closed, goAway);
     if (closed.aborted) goAway();
-    await this.readCalls(connection, running);
+    await this.readCalls(connection, served);
+    this.served.delete(served);
     unwatch();
     ended.abort();
   }
@@ -63,7 +101,8 @@ export class Callee {
     await sleep(callerGrace, ended).then(() => connection.abort(AbortReason.application), () => undefined);
   }
 
-  private async readCalls(connection: Connection, running: Running): Promise<void> {
+  private async readCalls(connection: Connection, served: Served): Promise<void> {
+    const { running } = served;
     connection.onChange = () => {
       if (connection.error !== undefined) for (const { stop } of running.values()) stop.abort(connection.error);
     };
@@ -81,7 +120,7 @@ export class Callee {
         const fits = this.calls.fits(connection.peer) && this.bytes.fits(connection.peer, m.body.length);
         if (fits && !this.handlers.closed.aborted) {
           const stop = new AbortController();
-          running.set(m.id, { stop, done: this.run(connection, m, stop).then(() => void running.delete(m.id)) });
+          running.set(m.id, { stop, done: this.run(connection, m, stop).then(() => served.finish(m.id)) });
         } else await connection.send(encodeCallHead(CallKind.refusal, m.id));
       }
     } catch {

@@ -6,6 +6,7 @@ import { asError, SottoError } from '../errors.js';
 import { CallError } from './callerror.js';
 import { allCalls, CallKind, type CallMessage, decodeCall, encodeCallHead } from './callwire.js';
 import type { Connection } from './connection.js';
+import type { Dismissible } from './giveway.js';
 import { startTimer, type Timer } from './waiting.js';
 import { AbortReason } from './wire.js';
 
@@ -28,13 +29,21 @@ export class GoingAway extends CallError {
 }
 
 /** Makes the calls to one service of one peer. It dials as needed, and reuses the channel. */
-export class Caller {
+export class Caller implements Dismissible {
   private readonly waiting = new Set<Call>(); // for a channel, or for room on it
   private line: Line | undefined;
   private dialing: AbortController | undefined;
 
   /** `onIdle` is called when the caller has neither a channel for new calls nor calls that wait for one. */
   constructor(private readonly dial: (signal: AbortSignal) => Promise<Connection>, private readonly onIdle: () => void) {}
+
+  get idleSince(): number | undefined {
+    return this.waiting.size === 0 ? this.line?.idleSince : undefined;
+  }
+
+  giveWay(): void {
+    this.line?.abort();
+  }
 
   /** The body must not change until the call has ended. */
   call(body: Uint8Array, timeout: number, signal: AbortSignal | undefined): Promise<Bytes> {
@@ -106,6 +115,7 @@ class Line {
   private retired = false;
   private isGoingAway = false;
   private idleTimer: Timer | undefined;
+  private lastUsed = performance.now();
 
   constructor(private readonly connection: Connection, private readonly onChange: () => void) {
     connection.onChange = onChange;
@@ -122,6 +132,14 @@ class Line {
 
   get hasRoom(): boolean {
     return this.open.size < maxOpenCalls && this.connection.hasRoom;
+  }
+
+  get idleSince(): number | undefined {
+    return this.open.size === 0 ? this.lastUsed : undefined;
+  }
+
+  abort(): void {
+    this.connection.abort(AbortReason.application);
   }
 
   start(call: Call): void {
@@ -146,6 +164,7 @@ class Line {
 
   private finish(id: number): void {
     this.open.delete(id);
+    this.lastUsed = performance.now();
     if (this.retired) return this.retire();
     if (this.open.size === 0) this.idleTimer = startTimer(() => this.end(), idleTime);
     this.onChange();

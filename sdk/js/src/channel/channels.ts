@@ -13,15 +13,20 @@ import { maxCallBody } from './callwire.js';
 import { Channel, checkedBytes } from './channel.js';
 import type { Connection } from './connection.js';
 import { Dialer } from './dialer.js';
+import { makeRoom } from './giveway.js';
 import { serviceEndpoint } from './handshake.js';
 import { Link, type Observer, type Receiver } from './link.js';
 import { type Allow, Backlog, Listener } from './listener.js';
 import type { Settings } from './table.js';
+import { Work } from '../work.js';
 
 export interface ChannelsOptions {
   /** After how many ms without an answer a channel, or an attempt to dial, fails. Default: 2 minutes. */
   timeout?: number;
-  /** The limit on dialed channels, and separately on accepted ones and on their unfinished handshakes. Default: 512. */
+  /**
+   * The limit on dialed channels, and separately on accepted ones and on their unfinished handshakes. Near it, idle channels
+   * for calls give way to new ones. Default: 512.
+   */
   maxChannels?: number;
   /** The same limits for each peer. Default: 128. */
   maxChannelsPerPeer?: number;
@@ -30,6 +35,12 @@ export interface ChannelsOptions {
    * listening, and up to `timeout` while either side has too many channels. Dialing then takes two round trips.
    */
   dialWait?: number;
+}
+
+/** @internal */
+export interface InternalOptions extends ChannelsOptions {
+  /** Calls are taken and made until the client has ended, and a shutdown does not wait for them. */
+  ignoresShutdown?: boolean;
 }
 
 export interface CallOptions {
@@ -67,6 +78,7 @@ export class Channels {
       maxChannels: options.maxChannels ?? 512,
       maxChannelsPerPeer: options.maxChannelsPerPeer ?? 128,
       dialWait: options.dialWait ?? 0,
+      work: (options as InternalOptions).ignoresShutdown ? new Work() : client.channelPort.work,
     });
     const link = (this.#link = Link.of(client.channelPort));
     this.#dialer = new Dialer(link, settings);
@@ -101,7 +113,7 @@ export class Channels {
     checkSignal(signal);
     signal?.throwIfAborted();
     if (this.#error !== undefined) throw this.#error;
-    const { work } = this.#link.port;
+    const { work } = this.#settings;
     const backlog = new Backlog(name, allow, this.#settings.maxChannels);
     const { stopped } = backlog;
     const receiver: Receiver = { receive: (f) => this.#acceptor.open(f, backlog), unbound: (err) => backlog.stop(err) };
@@ -123,7 +135,7 @@ export class Channels {
       backlog.started = performance.now();
       const probing = setInterval(() => this.#link.port.login?.session.probe(), probeInterval);
       onAbort(stopped.signal, () => clearInterval(probing));
-      return new Listener(backlog, work);
+      return new Listener(backlog, work, this.#acceptor.served);
     } catch (err) {
       backlog.stop(asError(err));
       throw err;
@@ -148,7 +160,7 @@ export class Channels {
     if (bytes.length > maxCallBody) {
       throw new CallError('not-delivered', new SottoError('too-large', `the request exceeds ${maxCallBody} bytes; use a channel`));
     }
-    const { sends } = this.#link.port.work;
+    const { sends } = this.#settings.work;
     if (sends.closed.aborted) throw new CallError('not-delivered', asError(sends.closed.reason));
     const request = typeof body === 'string' ? bytes : new Uint8Array(bytes); // the application may reuse its buffer
     const deadline = performance.now() + (options.timeout ?? Infinity);
@@ -168,7 +180,11 @@ export class Channels {
   #callerOf(id: string, peer: Key, service: Bytes): Caller {
     const known = this.#callers.get(id);
     if (known !== undefined) return known;
-    const caller = new Caller((signal) => this.#dial(peer, service, signal), () => {
+    const dial = (signal: AbortSignal): Promise<Connection> => {
+      makeRoom(this.#callers.values(), this.#dialer.count + 1, this.#settings.maxChannels);
+      return this.#dial(peer, service, signal);
+    };
+    const caller = new Caller(dial, () => {
       if (this.#callers.get(id) === caller) this.#callers.delete(id);
     });
     this.#callers.set(id, caller);

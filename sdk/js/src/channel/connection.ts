@@ -18,6 +18,13 @@ const maxUnacknowledged = 2 << 20;
 const closeTime = 5000;
 const queryInterval = 200;
 
+/** The listener has stated that it does not know the channel. */
+export class Restarted extends SottoError {
+  constructor() {
+    super('aborted', 'the listener has restarted; dial again');
+  }
+}
+
 export interface ConnectionOptions {
   peer: Key;
   link: Link;
@@ -28,6 +35,8 @@ export interface ConnectionOptions {
   newQuery?: () => Query;
   remote: Remote;
   timeout: number;
+  /** Called when the channel has ended, possibly more than once. */
+  onEnded(): void;
   /** Called once, when the channel has no more records to seal. `abort` is its last one, if it ended here. */
   onGone(abort: Bytes | undefined): void;
 }
@@ -54,6 +63,7 @@ export class Connection implements Source {
   private readonly sends = new Set<WaitingSend>();
   private keys: { sealer: Sealer; opener: Opener } | undefined;
   private readonly link: Link;
+  private readonly onEnded: () => void;
   private readonly onGone: ConnectionOptions['onGone'];
   private readonly remote: Remote;
   private readonly newQuery: ConnectionOptions['newQuery'];
@@ -63,10 +73,11 @@ export class Connection implements Source {
   private timer: Timer | undefined;
   private timerAt = Infinity;
 
-  constructor({ peer, link, sealer, opener, confirmation, newQuery, remote, timeout, onGone }: ConnectionOptions) {
+  constructor({ peer, link, sealer, opener, confirmation, newQuery, remote, timeout, onEnded, onGone }: ConnectionOptions) {
     this.peer = peer;
     this.link = link;
     this.keys = { sealer, opener };
+    this.onEnded = onEnded;
     this.onGone = onGone;
     this.newQuery = newQuery;
     this.remote = remote;
@@ -247,7 +258,7 @@ export class Connection implements Source {
     if (age === undefined || this.error !== undefined) return;
     if (hex(f.from) !== remote.endpoint && age > remote.silence + this.records.outgoing.congestion.roundTrip) return;
     remote.markReplaced();
-    this.abort(AbortReason.timeout, new SottoError('aborted', 'the listener has restarted; dial again'));
+    this.abort(AbortReason.timeout, new Restarted());
   }
 
   private update(): void {
@@ -256,6 +267,7 @@ export class Connection implements Source {
     else {
       this.error ??= errorOf(records.ending);
       this.remote.leave(this);
+      this.onEnded();
       for (const waiting of this.sends) waiting.settle(this.error);
       if (records.ending.byPeer) this.release(undefined);
     }

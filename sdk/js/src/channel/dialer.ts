@@ -40,6 +40,11 @@ export class Dialer {
     this.endpoint = new RandomEndpoint(link, (f) => this.receive(f), (err) => this.failAll(err));
   }
 
+  /** How many channels are open, or being dialed. */
+  get count(): number {
+    return this.table.quota.total;
+  }
+
   async dial(peer: Bytes, service: Bytes, signal: AbortSignal | undefined): Promise<Connection> {
     signal?.throwIfAborted();
     if (this.settings.dialWait === 0) return this.attempt(peer, service, signal);

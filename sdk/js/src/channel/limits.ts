@@ -7,7 +7,7 @@ export function listenerBusy(): SottoError {
 
 /** Counts something that is limited in total and for each peer. */
 export class Quota {
-  private total = 0;
+  total = 0;
   private readonly byPeer = new Map<Key, number>();
 
   constructor(private readonly max: number, private readonly maxPerPeer: number) {}

@@ -8,6 +8,7 @@ import type { Service } from './acceptor.js';
 import { Callee, type Handler } from './callee.js';
 import { Channel } from './channel.js';
 import type { Connection } from './connection.js';
+import type { Dismissible } from './giveway.js';
 import { Condition } from './waiting.js';
 import { AbortReason } from './wire.js';
 
@@ -69,10 +70,12 @@ export class Backlog implements Service {
 export class Listener implements AsyncIterable<Channel> {
   readonly #backlog: Backlog;
   readonly #work: Work;
+  readonly #served: Set<Dismissible>;
 
   /** @internal */
-  constructor(backlog: Backlog, work: Work) {
+  constructor(backlog: Backlog, work: Work, served: Set<Dismissible>) {
     this.#work = work;
+    this.#served = served;
     this.#backlog = backlog;
   }
 
@@ -94,7 +97,7 @@ export class Listener implements AsyncIterable<Channel> {
    */
   async serve(handler: Handler): Promise<void> {
     check('the handler', handler, aFunction);
-    const callee = new Callee(handler, this.#work.handlers);
+    const callee = new Callee(handler, this.#work.handlers, this.#served);
     const served = new Set<Connection>();
     try {
       for await (const connection of this.#connections()) {

@@ -9,6 +9,7 @@ import type { Link } from './link.js';
 import { Remote } from './remote.js';
 import { startTimer, type Timer } from './waiting.js';
 import { AbortReason, type ChannelFrame, decodeRecordHeader, encodeNotHere, Kind } from './wire.js';
+import type { Work } from '../work.js';
 
 /** The options of Channels, with their defaults applied. */
 export interface Settings {
@@ -16,6 +17,8 @@ export interface Settings {
   maxChannels: number;
   maxChannelsPerPeer: number;
   dialWait: number;
+  /** What a shutdown waits for. */
+  work: Work;
 }
 
 /** Names a channel within a table. */
@@ -52,12 +55,17 @@ export class Table {
     const remoteName = peer + hex(endpoint);
     const remote = this.remotes.get(remoteName) ?? new Remote(hex(endpoint), () => this.remotes.delete(remoteName));
     this.remotes.set(remoteName, remote);
+    let hasPlace = true;
+    const onEnded = (): void => {
+      if (hasPlace) this.quota.add(peer, -1);
+      hasPlace = false;
+    };
     const onGone = (abort: Bytes | undefined): void => {
       this.open.delete(name);
-      this.quota.add(peer, -1);
       if (abort !== undefined && !this.closed) this.remember(name, abort);
     };
-    const connection = new Connection({ ...keys, peer, remote, link: this.link, timeout: this.settings.timeout, onGone });
+    const { link, settings: { timeout } } = this;
+    const connection = new Connection({ ...keys, peer, remote, link, timeout, onEnded, onGone });
     this.forget(name);
     this.open.set(name, connection);
     this.quota.add(peer, 1);

@@ -2,13 +2,13 @@
 // "Choice"): with the card's X-Wing key, or, where there is no card and never was one,
 // with the key derived from the identity.
 
-import { anySignal, untilAborted } from '../util/abort.js';
+import { anySignal, onAbort, untilAborted } from '../util/abort.js';
 import { type Bytes, equal, fromBase64, view } from '../util/bytes.js';
 import type { ClockSkew } from '../session/capabilities.js';
 import { type Card, claimsExpiry, decodeCard } from '../crypto/card.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
-import { type Requests, textField } from '../session/requests.js';
+import { type Answer, type Requests, textField } from '../session/requests.js';
 import type { Storage } from '../store/storage.js';
 import { exclusively } from '../session/tabs.js';
 import { Recent } from '../util/recent.js';
@@ -33,6 +33,12 @@ const leastAbsence = 44 * 24 * 3600 * 1000;
 /** How many contacts are cached, and how many cards a client without storage keeps beside those. */
 const maxCards = 4096;
 
+/**
+ * A lookup lasts so much longer than the call that began it, so that the next call can join it. Otherwise overlapping letters
+ * with short deadlines would each begin anew, and none would be sent.
+ */
+const lookupGrace = 10_000;
+
 const pruneInterval = 24 * 3600 * 1000;
 
 interface StoredContact {
@@ -47,6 +53,7 @@ interface Contact {
   took?: number; // how long it took to answer that there is no card, in ms
   opensLetterKeys?: Bytes; // the id of the card, if the relay has said that letter keys may be used with it
   isLegacy?: boolean; // the latest answer was that the contact has logged in only with handshake v1
+  lookup?: Promise<Answer | undefined>; // while the relay is being asked; undefined if that is given up
 }
 
 /** The relay has no card, or an older one than is known. An absence, a restore and a move cause that as well as an attack. */
@@ -251,8 +258,12 @@ export class Contacts {
   /** Gets the contact's card from the relay. */
   private async ask(who: Key, k: Contact, signal: AbortSignal): Promise<Card> {
     k.isLegacy = false;
-    const lookUp = () => this.options.requests.ask('get_card', { key: who, legacy: true }, signal);
-    const answer = await untilAborted(this.lookups.run(who.slice(0, 2), lookUp), signal);
+    let answer: Answer | undefined;
+    while (answer === undefined) {
+      signal.throwIfAborted();
+      k.lookup ??= this.lookUp(who, signal).finally(() => delete k.lookup);
+      answer = await untilAborted(k.lookup, signal);
+    }
     k.isLegacy = answer.legacy === true;
     if (k.isLegacy) throw new SottoError('not-found', 'the contact has no card', true);
     const card = await this.verified(who, fromBase64(textField(answer, 'card')));
@@ -261,6 +272,22 @@ export class Contacts {
     k.asked = Date.now();
     k.opensLetterKeys = answer.letter_keys === true ? card.id : undefined;
     return card;
+  }
+
+  private async lookUp(who: Key, signal: AbortSignal): Promise<Answer | undefined> {
+    const late = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const unwatch = onAbort(signal, () => (timer = setTimeout(() => late.abort(), lookupGrace)));
+    const ask = () => this.options.requests.ask('get_card', { key: who, legacy: true }, late.signal);
+    try {
+      return await untilAborted(this.lookups.run(who.slice(0, 2), ask), late.signal);
+    } catch (err) {
+      if (late.signal.aborted) return undefined;
+      throw err;
+    } finally {
+      unwatch();
+      clearTimeout(timer);
+    }
   }
 
   /** Decodes a card, and checks that it is the contact's and valid now. */

@@ -45,15 +45,21 @@ export class LetterShare {
     this.bytes += size;
   }
 
-  /** Notes a receipt. The share grows while receipts are prompt, and shrinks otherwise. */
+  /** Notes a receipt. */
   confirmed(p: Pending, now: number): void {
     const letter = this.flight.get(p);
     if (letter === undefined) return;
-    const took = now - letter.sentAt;
-    this.fastest = Math.min(this.fastest, took);
-    if (took > Math.min(2 * this.fastest, maxRoundTrip) + queueAllowance) this.share = Math.max(minShare, this.share - letter.size / 2);
-    else if (this.bytes >= this.share / 2) this.share += letter.size;
     this.remove(p);
+    this.adjust(letter.size, now - letter.sentAt);
+  }
+
+  /** Takes the receipt of a letter that no longer counts. The share grows while receipts are prompt, and shrinks otherwise. */
+  adjust(size: number, took: number): void {
+    this.fastest = Math.min(this.fastest, took);
+    const isSlow = took > Math.min(2 * this.fastest, maxRoundTrip) + queueAllowance;
+    if (isSlow) this.share = Math.max(minShare, this.share - size / 2);
+    else if (this.bytes + size >= this.share / 2) this.share += size;
+    this.wake?.();
   }
 
   private remove(p: Pending): void {

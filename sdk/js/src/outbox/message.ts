@@ -75,6 +75,7 @@ export interface Pending extends Traits {
   place: number; // in the order of sending
   stage: Stage;
   transmissions: number; // how often it may have arrived, also from an earlier client
+  sentAt?: number; // its latest transmission, by performance.now
   wasRefused?: boolean; // and has not been accepted since
   wasDeferred?: boolean; // it was refused out of turn on this connection, which a relay does only once
   followsOwnCopy?: boolean; // it was sealed again while in flight, so its first receipt may be about the earlier frame

@@ -37,6 +37,8 @@ export class Outbox {
   onRestored: ((p: Pending) => void) | undefined;
   /** Gets the messages that are still to be sent at their deadline. */
   onDeadline: ((p: Pending) => void) | undefined;
+  /** Gets the messages that end while they are in flight. */
+  onAbandoned: ((p: Pending) => void) | undefined;
   /** Called once, when a message first waits for room behind one that is kept until its recipient reads it. */
   onFullOfUnread: (() => void) | undefined;
   readonly outcomes = new Outcomes();
@@ -349,6 +351,7 @@ export class Outbox {
 
   /** Ends a message. */
   fail(p: Pending, err: SottoError): void {
+    if (p.stage === 'inFlight') this.onAbandoned?.(p);
     if (!this.remove(p) && !this.forget(p)) return;
     p.error = err;
     endReceiptWait(p);

@@ -84,6 +84,8 @@ export interface Receipt {
 export interface Handling {
   /** Whether the storage keeps the message while it is pending; see `Outbox.add`. Default: unless it is ephemeral. */
   keep?: boolean | 'later';
+  /** It is a letter that is of no use once the client has ended, so the storage does not get it. */
+  isMemoryOnly?: boolean;
   /** Sends it as a reply, to the recipient's secondary sessions. */
   reply?: boolean;
   /** Seals it to the key derived from the recipient's identity, which needs no card. */
@@ -94,6 +96,8 @@ export interface Handling {
   isInBatch?: boolean;
   /** Default: random. */
   id?: Promise<Bytes>;
+  /** Called when it is in the outbox. */
+  onAdded?(p: Pending): void;
   /** Called when the status or the error changes, also after `send` has resolved. */
   watch?(p: Pick<Pending, 'status' | 'error'>): void;
 }
@@ -220,11 +224,12 @@ export class Sender {
     const isRepeat = (known !== undefined && outbox.has(known)) || outbox.outcomes.find(to, id) !== undefined;
     if (kind === 'letter' && !reported) admission.admitAboutGroup(to);
     if (kind === 'letter' && reported && !isRepeat) await admission.admit(to, sizeOf(frame), turn, o.signal);
-    const added = await outbox.add(frame, keep, o.signal, {
+    const added = await outbox.add(frame, !how.isMemoryOnly && keep, o.signal, {
       kind, sealing, reported, deadline, expendable: how.expendable ?? content.type === ContentType.notice,
       isAwaited, awaitedBy: isAwaited ? turn.caller : undefined,
       isKeyed: Boolean(o.idempotencyKey), awaitsRead: o.until === 'read', awaitsStored: isAwaited && o.until !== 'read',
     }, (room) => admission.waitForRoom(room, turn, o.signal));
+    how.onAdded?.(added);
     if (how.watch !== undefined) added.watchers.add(how.watch.bind(undefined, added));
     if (o.until === 'queued' && added.isOnTrial) await this.awaitTrial(added, turn, o.signal);
     if (o.signal?.aborted) this.giveUp(added);
@@ -242,7 +247,8 @@ export class Sender {
     if (o.until === 'read') this.options.outbox.endReadWait(p);
   }
 
-  private giveUp(p: Pending): void {
+  /** Stops sending a message, unless another call shares it. */
+  giveUp(p: Pending): void {
     if (!p.isShared) this.options.outbox.fail(p, new SottoError('aborted', 'sending was aborted'));
   }
 

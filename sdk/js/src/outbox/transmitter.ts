@@ -1,6 +1,7 @@
 // Writes the messages of the outbox to the connection, and takes the relay's receipts for them.
 
 import { untilAborted } from '../util/abort.js';
+import { Abandoned } from './abandoned.js';
 import type { Admission } from './admission.js';
 import { type Bytes, equal, hex, isZero } from '../util/bytes.js';
 import { limitOf } from '../session/capabilities.js';
@@ -47,8 +48,12 @@ export class Transmitter {
   private setCapabilities: ((answer: Answer) => void) | undefined;
   private readonly handed = new Map<Pending, number>(); // unsealed letters with only that receipt, and its time; oldest first
   private quietTimer: ReturnType<typeof setTimeout> | undefined;
+  private readonly abandoned: Abandoned;
 
-  constructor(private readonly options: TransmitterOptions) {}
+  constructor(private readonly options: TransmitterOptions) {
+    this.abandoned = new Abandoned(options.outbox.schedule, options.channels.letters);
+    options.outbox.onAbandoned = (p) => this.abandoned.add(p);
+  }
 
   /** Takes the session's answer to `capabilities`. */
   adopt(answer: Answer): void {
@@ -106,11 +111,12 @@ export class Transmitter {
     const flags = frame.flags | sessionFlags(p, session);
     session.send(flags === frame.flags ? frame : { ...frame, flags });
     p.transmissions++;
+    p.sentAt = performance.now();
     if (session.legacy || (frame.flags & Flag.receipt) === 0) {
       outbox.advance(p, 'written');
       outbox.settle(p);
     } else if (channels.user !== undefined) {
-      channels.letters.sent(p, performance.now());
+      channels.letters.sent(p, p.sentAt);
     }
   }
 
@@ -147,6 +153,8 @@ export class Transmitter {
       this.options.contacts.heardFrom(recipient);
     }
     const p = outbox.find(id);
+    const isAccepted = r.status === ReceiptStatus.handed || r.status === ReceiptStatus.stored;
+    if (p === undefined && isAccepted) this.abandoned.confirm(id, r.status === ReceiptStatus.handed, admission.quota);
     if (p === undefined) return;
     this.options.channels.letters.confirmed(p, performance.now());
     if (f.flags & Flag.recipientConnected) p.lane!.backlog.notePresence((f.flags & Flag.recipientReading) !== 0);
