@@ -9,6 +9,7 @@ const client = "export { Client, IndexedDBStorage, loadOrCreateIdentity } from '
 const imports = {
   '`Client`, with a storage and an identity': client,
   'the same with `Channels`': `${client} export * from './src/channel/index.ts';`,
+  'the same with `Service`': `${client} export * from './src/service/index.ts';`,
   'the same with pairing by a code': `${client} export * from './src/pairing/index.ts';`,
   'the same with `openLog`': `${client} export * from './src/history/index.ts';`,
   'the same with `putFile` and `openFile`': `${client} export * from './src/files/index.ts';`,

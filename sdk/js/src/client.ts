@@ -98,7 +98,8 @@ export class Client extends Emitter<ClientEvents> {
   private readonly inbox: Inbox;
   private readonly outbox: Outbox;
   private readonly letterKeys: LetterKeys;
-  private readonly sender: Sender;
+  /** @internal */
+  readonly sender: Sender;
   private readonly transmitter: Transmitter;
   private readonly publications: Publications;
   private readonly matches: Matches;
@@ -107,7 +108,8 @@ export class Client extends Emitter<ClientEvents> {
   private readonly acks: Acks;
   /** @internal */
   readonly receiver: Receiver;
-  private readonly worker: Worker | undefined;
+  /** @internal */
+  readonly worker: Worker | undefined;
   private readonly role: Role;
   private readonly pacer = new Pacer();
   private readonly work = new Work();
@@ -1132,8 +1134,8 @@ export class Client extends Emitter<ClientEvents> {
     else console.warn(`sotto: ${warning.message}`);
   }
 
-  /** Emits an `error` that whoever runs the client should see, even without a listener. */
-  private advise(err: SottoError): void {
+  /** @internal Emits an `error` that whoever runs the client should see, even without a listener. */
+  advise(err: SottoError): void {
     this.logIfUnheard('error', err.message);
     this.emit('error', err);
   }

@@ -28,6 +28,8 @@ import { decodeLogReply } from '../src/session/loglinks.js';
 import { formatPairing, parseExact } from '../src/e2ee/pairing.js';
 import { decodeContact, encodeContact } from '../src/pairing/contact.js';
 import { parseCode } from '../src/pairing/index.js';
+import { decodeAnswer, encodeAnswer } from '../src/service/answer.js';
+import { decodeEnvelope, encodeEnvelope } from '../src/service/envelope.js';
 import { decodeServers } from '../src/wire/nodeinfo.js';
 import {
   decodeError, decodeGoAway, decodePublication, decodeReceipt, decodeSealed, encodePublication,
@@ -63,6 +65,11 @@ const decoders: Record<string, Decoder> = {
     decode: decodeReceipt,
   },
   error: { seeds: [concat(u16(7), utf8('é'), id)], decode: (b) => [decodeError(0, b), decodeError(1, b)] },
+  envelope: {
+    seeds: [encodeEnvelope({ subject: 'é', headers: { a: 'b' }, answerTo: { process: hex(id), request: hex(id) }, body: id })],
+    decode: decodeEnvelope,
+  },
+  answer: { seeds: [encodeAnswer(hex(id), id), encodeAnswer(hex(id), 'é')], decode: decodeAnswer },
   sharedMap: {
     seeds: [utf8('[1,["a",7,{"b":[1,"é"]}],["gone",9]]')],
     decode: (b) => {

@@ -5,6 +5,7 @@ import { after, before, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
 import { Client, type ClientOptions, deadLetters, deleteDead, Identity, revive, type WebSocketClass } from '../src/index.js';
+import { allow, parse, Service } from '../src/service/index.js';
 import { newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
 const sdk = new URL('../../', import.meta.url);
@@ -126,17 +127,18 @@ test('the examples of jobs do what they say', async (t) => {
   const blocks = [...readFileSync(new URL('docs/jobs.md', sdk), 'utf8').matchAll(/```js\n([^]*?)```/g)];
   const [shipped, said]: [unknown[], unknown[][]] = [[], []];
   const scope = {
-    Client: Closing, deadLetters, deleteDead, revive, url: relay.url, identity, producer,
+    Client: Closing, deadLetters, deleteDead, revive, allow, parse, Service, url: relay.url, identity, producer, traceparent: '00',
     orders: [{ id: 1 }, { id: 1 }, { id: 2 }], ship: (order: { id: number }) => shipped.push(order.id),
     console: { log: (...words: unknown[]) => said.push(words) },
   };
   const run = async (n: number): Promise<void> => {
-    const module = `export default async ({ ${Object.keys(scope)} }) => {${blocks[n]![1]!.replace(/^import .*/, '')}};`;
+    const module = `export default async ({ ${Object.keys(scope)} }) => {${blocks[n]![1]!.replace(/^import .*/gm, '')}};`;
     await (await import(`data:text/javascript,${encodeURIComponent(module)}`)).default(scope);
   };
   await run(0);
   await until(() => shipped.length >= 2);
   assert.deepEqual(shipped.toSorted(), [1, 2]);
+  assert.deepEqual(said.splice(0), [[12]]);
 
   const warned = t.mock.method(console, 'warn', () => undefined);
   await producer.send(identity.key, 'signed', { protection: 'signed' });

@@ -172,6 +172,6 @@ function keyOf({ name, frame }: PoolJob): string {
 }
 
 /** Returns the ms until the attempt after a failed one. */
-function backoffAfter(attempt: number): number {
+export function backoffAfter(attempt: number): number {
   return Math.min(1000 * 4 ** (attempt - 1), maxBackoff);
 }

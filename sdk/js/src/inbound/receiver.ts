@@ -350,6 +350,11 @@ export class Receiver {
     this.handlingOf(letter, choice).choice = choice;
   }
 
+  /** Reports whether a listener has called one of these methods. */
+  hasChoice(letter: Letter): boolean {
+    return this.handlings.get(letter)?.choice !== 'take';
+  }
+
   retryAfter(letter: Letter, delay: number): void {
     this.handlingOf(letter, 'retryAfter').choice = { retryAfter: delay };
   }

@@ -1,6 +1,6 @@
-// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, jobsgo.test.ts, links.test.ts, pool.test.ts, putfile.test.ts and
-// shutdown.test.ts. Its arguments are the URL of a relay and the only key that it allows, and optionally its seed in hex. It
-// prints its own key, and runs until its standard input ends.
+// Peer is the Go side of channelgo.test.ts, groupgo.test.ts, jobsgo.test.ts, links.test.ts, pool.test.ts, putfile.test.ts,
+// service.test.ts and shutdown.test.ts. Its arguments are the URL of a relay and the only key that it allows, and optionally
+// its seed in hex. It prints its own key, and runs until its standard input ends.
 package main
 
 import (
@@ -82,6 +82,9 @@ func (p peer) handle(ctx context.Context, from crypto.PublicKey, request []byte)
 		return sendJob(ctx, p.client, argument)
 	case "work":
 		go work(p.client)
+		return nil, nil
+	case "serve":
+		serve(p.client, argument)
 		return nil, nil
 	case "pool":
 		joinPool(os.Args[1], argument)
