@@ -38,6 +38,7 @@ var (
 	storeTable   = &table{"", "The client's store", "clients", "inbox/disk"}
 	jobTable     = &table{"jobs", "Jobs", "clients", "JetStream"}
 	poolTable    = &table{"pools", "Pools", "server", "baseline"}
+	requestTable = &table{"requests", "Requests", "clients", "nats.go"}
 	jobCostTable = &table{"", "What stores cost a sender of batches", "clients", "storeless"}
 	deviceTable  = &table{"", "Devices and scripts", "", "baseline"}
 	ntfyTable    = &table{"", "Posting from a script", "", "ntfy"}
@@ -47,7 +48,8 @@ var (
 	directTable  = &table{"", "Direct paths", "", "relay"}
 
 	tables = []*table{
-		clientTable, storeTable, jobTable, poolTable, jobCostTable, shareTable, fileTable, pushTable, directTable,
+		clientTable, storeTable, jobTable, poolTable, requestTable, jobCostTable,
+		shareTable, fileTable, pushTable, directTable,
 		routingTable, memoryTable, logTable, chatTable, logCostTable, pageTable, peakTable, groupTable,
 		deviceTable, ntfyTable, postTable, privateTable, newsTable,
 	}
@@ -102,13 +104,15 @@ var comparisons = []comparison{
 	}},
 	{clientTable, "calls/s", calls(openXKeys), []row{
 		{"letters with replies, against xkeys", calls(sottoClients{}.openLetters)},
+	}},
+	{requestTable, "calls/s", calls(openXKeys), []row{
 		{"requests, against xkeys", calls(sottoClients{}.openService)},
 		{"requests to idle agents, against xkeys", idleAgents},
 	}},
-	{clientTable, "calls/s", callsOf(500_000, 1, openXKeys), []row{
+	{requestTable, "calls/s", callsOf(500_000, 1, openXKeys), []row{
 		{"requests of 500 KB, against xkeys", callsOf(500_000, 1, sottoClients{}.openService)},
 	}},
-	{clientTable, "calls/s", callsOf(messageSize, 64, openConcurrentXKeys), []row{
+	{requestTable, "calls/s", callsOf(messageSize, 64, openConcurrentXKeys), []row{
 		{"requests, 64 at a time, against xkeys", callsOf(messageSize, 64, sottoClients{}.openService)},
 	}},
 	{clientTable, "calls/s", calls(openNATS), []row{
