@@ -47,6 +47,7 @@ func (o *Options) withDefaults() Options {
 		return all
 	}
 	all.DialWait, all.Direct = o.DialWait, o.Direct
+	all.internalOptions = o.internalOptions
 	if o.Timeout > 0 {
 		all.Timeout = o.Timeout
 	}
@@ -89,7 +90,7 @@ type Mux struct {
 func New(c *client.Client, o *Options) *Mux {
 	m := &Mux{options: o.withDefaults(), endpoints: extension.PartsOf(c).Endpoints, writer: newWriter(), done: make(chan struct{})}
 	m.work = extension.PartsOf(c).Work
-	if o != nil && extension.IgnoresShutdown(o) {
+	if extension.IgnoresShutdown(&m.options) {
 		m.work = new(drain.Work)
 	}
 	parent, release := m.endpoints.Hold()
