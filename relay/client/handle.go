@@ -229,6 +229,7 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 	}()
 	if a.Late {
 		c.count.drop(a.Frame.Sender, ErrDeadline)
+		c.worker.setAside(a) // or late jobs would go more slowly than others, and a backlog of them might never end
 		finish = func(a *inbound.Arrival) {
 			c.in.Discard(a, inbound.WindowLetters) // after a crash it would be late again
 			c.notices.discard(a, notice{id: a.Frame.ID, late: true})

@@ -19,7 +19,7 @@ type poolWorker struct {
 	mu      sync.Mutex
 	conn    *brepclient.Client // the latest, or nil
 	wanted  int
-	aside   int // letters of conn that are not for the application, and have not been answered
+	aside   int // letters of conn that no handler gets, and that have not been answered
 	stopped bool
 }
 
@@ -37,8 +37,8 @@ func (w *poolWorker) want(n int) (end func()) {
 	return sync.OnceFunc(func() { w.update(func() { w.wanted -= n }) })
 }
 
-// setAside asks for one more job until a letter that is not for the application has been answered. A stranger can make such
-// a letter take long.
+// setAside asks for one more job until a letter that no handler gets has been answered. That can take long: a stranger can
+// cause it, and a late job waits for its notice.
 func (w *poolWorker) setAside(a *inbound.Arrival) {
 	if !a.IsJob() {
 		return

@@ -68,3 +68,13 @@ func TestJobsThatFinishOutOfOrderDoNotSlowTheirSender(t *testing.T) {
 		asking.Wait()
 	})
 }
+
+// The worker can do 6.7 requests a second. It must get rid of the late ones at least as fast.
+func TestWorkerCatchesUpWithLateRequests(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		worker := r.start(r.agent, asWorker)
+		worker.setFaults(farAway)
+		time.AfterFunc(5*time.Second, func() { worker.serve(echo, client.Concurrently(4)) })
+		require.NoError(t, r.start(r.backend).askSteadily(r, 150, 200*time.Millisecond, 2*time.Second))
+	})
+}
