@@ -66,10 +66,27 @@ const decoders: Record<string, Decoder> = {
   },
   error: { seeds: [concat(u16(7), utf8('é'), id)], decode: (b) => [decodeError(0, b), decodeError(1, b)] },
   envelope: {
-    seeds: [encodeEnvelope({ subject: 'é', headers: { a: 'b' }, answerTo: { process: hex(id), request: hex(id) }, body: id })],
-    decode: decodeEnvelope,
+    seeds: [hex(id), 'AB'.repeat(16)].map((part) => {
+      return encodeEnvelope({ subject: 'é', headers: { a: 'b' }, answerTo: { process: part, request: part }, body: id });
+    }),
+    decode: (b) => {
+      const envelope = decodeEnvelope(b);
+      if (typeof envelope === 'string') throw new SottoError('malformed', envelope);
+      assert.deepEqual(decodeEnvelope(encodeEnvelope(envelope)), envelope);
+      const request = envelope.answerTo?.request;
+      if (request !== undefined) assert.equal(decodeAnswer(encodeAnswer(request, id))?.request, request, 'it can be answered');
+    },
   },
-  answer: { seeds: [encodeAnswer(hex(id), id), encodeAnswer(hex(id), 'é')], decode: decodeAnswer },
+  answer: {
+    seeds: [encodeAnswer(hex(id), id), encodeAnswer(hex(id), 'é')],
+    decode: (b) => {
+      if (decodeAnswer(b) === undefined) throw new SottoError('malformed', 'not an answer');
+    },
+    encode: (b) => {
+      const { request, result } = decodeAnswer(b)!;
+      return typeof result === 'string' ? undefined : encodeAnswer(request, result); // invalid UTF-8 in a text is replaced
+    },
+  },
   sharedMap: {
     seeds: [utf8('[1,["a",7,{"b":[1,"é"]}],["gone",9]]')],
     decode: (b) => {

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { ref } from '@vue/reactivity';
 import { WebSocket as Socket } from 'ws';
-import { hex, random } from '../src/util/bytes.js';
+import { hex, random, utf8 } from '../src/util/bytes.js';
 import { Channels } from '../src/channel/index.js';
-import { type ClientOptions, deadLetters, Identity, type Letter, type WebSocketClass } from '../src/index.js';
+import { type ClientOptions, deadLetters, Identity, type Letter, SottoError, type WebSocketClass } from '../src/index.js';
 import { decodeAnswer, encodeAnswer } from '../src/service/answer.js';
-import { decodeEnvelope, type Envelope, serviceName } from '../src/service/envelope.js';
+import { decodeEnvelope, type Envelope, envelopeIn, Payload, serviceName } from '../src/service/envelope.js';
 import { allow, allowAll, type Handler, maxAnswer, parse, type Request, Service } from '../src/service/index.js';
 import { goClient } from './gomember.js';
 import { collect, Disk, gate } from './helpers.js';
@@ -124,6 +124,9 @@ test('errors say whether the handler may have run', async () => {
   for (const options of [undefined, { timeout: Infinity }, { timeout, headers: new Map() }, { timeout, headers: { a: 'b\n' } }]) {
     await assert.rejects(service.request(agent.key, 'test', '', options as never), { code: 'malformed' });
   }
+  for (const body of [{ name: 'a', bytes: utf8('b') }, new Payload(utf8('b'))]) {
+    await assert.rejects(service.submit(agent.key, 'test', body as never), { code: 'malformed', message: /use its bytes/ });
+  }
   assert.throws(() => new Service(client).run(), /allowAll/);
 });
 
@@ -142,6 +145,61 @@ test('a request that is never sent is not delivered, and the next client does no
   await unsent;
   assert.equal(await (await start(undefined, options)).ask(agent.key, 'next'), 'next');
   assert.deepEqual(letters.map((letter) => parse(letter)!.text), ['next']);
+});
+
+test('only the key that was asked can answer', async () => {
+  const [agent, other, stranger] = [await newClient(relay), await newClient(relay), await newClient(relay)];
+  const letters = collect(agent, 'message');
+  const caller = await start();
+  caller.ask(other.key, '').catch(() => undefined); // so that the listener allows this key
+  const answer = caller.ask(agent.key, '');
+  await until(() => letters.length === 1);
+  const { process, request } = (envelopeIn(letters[0]!) as Envelope).answerTo!;
+  const answerAs = (from: typeof agent, text: string) => {
+    return new Channels(from).call(caller.key, serviceName(process), encodeAnswer(request, utf8(text)));
+  };
+  await assert.rejects(answerAs(stranger, 'a stranger'), { code: 'refused' });
+  await answerAs(other, 'another agent');
+  await answerAs(agent, 'the agent');
+  assert.equal(await answer, 'the agent');
+});
+
+test('a request can wait for longer than a timer, and its signal ends the wait', async () => {
+  const agent = await start(echo);
+  const { client, service, ask } = await start();
+  assert.equal(await ask(agent.key, 'patient', 2 ** 32), 'patient');
+
+  await agent.client.disconnect();
+  const receipts = collect(client, 'receipt');
+  const stop = new AbortController();
+  const request = () => service.request(agent.key, 'test', '', { timeout, signal: stop.signal });
+  const waiting = request();
+  await until(() => receipts.some(({ status }) => status === 'stored'));
+  stop.abort();
+  await assert.rejects(waiting, { outcome: 'unknown', code: 'aborted' });
+  await assert.rejects(request(), { outcome: 'not-delivered', code: 'aborted' });
+});
+
+test('the next login restores a listener for answers that the relay has refused', async (t) => {
+  const identity = await Identity.generate();
+  const { client, ask, errors } = await start();
+  const receipts = collect(client, 'receipt');
+  const answer = ask(identity.key, 'still awaited');
+  await until(() => receipts.length === 1);
+
+  const { requests } = client.channelPort;
+  const askRelay = requests.ask.bind(requests);
+  const refusing = t.mock.method(requests, 'ask', (...args: Parameters<typeof askRelay>) => {
+    return args[0] === 'bind' ? Promise.reject(new SottoError('denied', 'no endpoints')) : askRelay(...args);
+  });
+  await client.disconnect();
+  await client.connect();
+  await until(() => errors.some(({ message }) => message.includes('no endpoints')));
+  await client.disconnect();
+  refusing.mock.restore();
+  await client.connect();
+  await start(echo, { identity });
+  assert.equal(await answer, 'still awaited');
 });
 
 test('a single worker retries a job in order, and a pool gives it up', async (t) => {
@@ -259,6 +317,17 @@ test('idle channels for calls give way on both sides', async () => {
 
   void (await new Channels(bob, { maxChannels: 16 }).listen('narrow', allowAll)).serve((body) => body);
   for (let i = 0; i < 20; i++) assert.equal((await new Channels(ann).call(bob.key, 'narrow', random(i))).length, i);
+});
+
+test('a backend and more agents than it has channels ask each other', { skip: !process.env.TEST_FULL_SIZE }, async () => {
+  const backend = await start(echo);
+  const agents = [];
+  while (agents.length < 600) agents.push(await start(echo));
+  // The agents connect first, and the timeouts are short, because a channel that has been idle for a minute ends anyway.
+  for (const agent of agents) {
+    const answers = await Promise.all([backend.ask(agent.key, 'to', 10_000), agent.ask(backend.key, 'from', 10_000)]);
+    assert.deepEqual(answers, ['to', 'from']);
+  }
 });
 
 test('on a slow link, requests with short timeouts get through, also after a cut', async () => {

@@ -1,6 +1,7 @@
 // The raw content of a request or a job (docs/spec/services.md, "Envelopes"): marker ‖ version u8 ‖ length u16 ‖ head ‖ body.
 
 import { type Bytes, concat, equal, fromUTF8, u16, utf8, view } from '../util/bytes.js';
+import { anObject, check, optional, type Rule } from '../util/check.js';
 import { isWellFormed } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed } from '../errors.js';
@@ -86,7 +87,17 @@ export type Defect = 'other' | 'newer' | 'malformed';
 /** Returns the name under which a process listens for its answers. */
 export const serviceName = (process: string): string => `answers/${process}`;
 
+/** It is stricter than `contentOf`, which would take a file too, and the method `json` of a Payload for a value. */
+const aBody: Rule = {
+  wanted: 'a string, a Uint8Array or { json: value }; to pass on a request or an answer, use its bytes',
+  test: (value) => {
+    if (typeof value === 'string' || value instanceof Uint8Array) return true;
+    return anObject.test(value) && 'json' in (value as object) && !(value instanceof Payload);
+  },
+};
+
 export function bytesOfBody(body: ServiceBody | void): Bytes {
+  check('the body', body, optional(aBody));
   return contentOf(body ?? '').data;
 }
 
@@ -133,7 +144,8 @@ export function decodeEnvelope(data: Bytes): Envelope | Defect {
   const envelope = { subject, headers, answerTo: undefined, body: rest.slice(end) };
   if (to === undefined || to === null) return envelope;
   if (typeof to !== 'string' || !/^[0-9a-f]{64}$/i.test(to)) return 'malformed';
-  return { ...envelope, answerTo: { process: to.slice(0, 32).toLowerCase(), request: to.slice(32) } };
+  const address = to.toLowerCase();
+  return { ...envelope, answerTo: { process: address.slice(0, 32), request: address.slice(32) } };
 }
 
 /** Returns no fields if the head is not JSON. */
