@@ -110,7 +110,7 @@ type ShutdownError struct {
 }
 
 func (e *ShutdownError) Error() string {
-	return fmt.Sprintf("client: incomplete shutdown (handlers and calls running: %d, "+
+	return fmt.Sprintf("client: incomplete shutdown (unfinished handlers, calls and answers: %d, "+
 		"messages left in the Store: %d, dropped: %d): %v",
 		e.Running, e.Stored, e.Dropped, e.Err)
 }

@@ -153,25 +153,36 @@ func TestCallerThatExitsAtOnceLeavesNoAnswerBehind(t *testing.T) {
 func TestUndeliveredAnswersAreBounded(t *testing.T) {
 	testenv.Medium(t)
 	inRig(t, func(t *testing.T, r *rig) {
-		gone := r.start(r.backend, asWorker)
-		for range 40 {
-			go gone.ask(r.agent, "large", 24*time.Hour)
-		}
-		synctest.Wait()
-		require.NoError(t, gone.Close())
-
 		var large atomic.Int32
-		r.start(r.agent).serve(func(ctx context.Context, got *service.Request) ([]byte, error) {
+		r.start(r.agent, asWorker).serve(func(ctx context.Context, got *service.Request) ([]byte, error) {
 			if string(got.Body) != "large" {
 				return echo(ctx, got)
 			}
 			large.Add(1)
 			return make([]byte, service.MaxAnswer), nil
 		})
-		time.Sleep(time.Minute)
-		require.EqualValues(t, 33, large.Load())
+		askAndVanish := func() {
+			gone := r.start(r.backend, asWorker)
+			gone.expectEcho(t, r.agent, "", time.Second)
+			gone.network.Set(relaytest.Faults{}, relaytest.Faults{BlackHole: true})
+			for range 18 {
+				go gone.ask(r.agent, "large", 24*time.Hour)
+			}
+			time.Sleep(time.Second)
+			gone.unplug()
+			time.Sleep(10 * time.Second)
+		}
+
+		askAndVanish()
+		require.EqualValues(t, 17, large.Load())
+		twin := r.start(r.backend, asWorker)
+		twin.expectEcho(t, r.agent, "another replica", time.Second)
+
+		askAndVanish()
+		askAndVanish()
+		require.EqualValues(t, 49, large.Load())
 		r.start(testenv.Identity(t)).expectEcho(t, r.agent, "another key", time.Second)
-		r.start(r.backend, asWorker).expectEcho(t, r.agent, "its successor", 10*time.Minute)
+		twin.expectEcho(t, r.agent, "when old answers have given way", 10*time.Minute)
 	})
 }
 
@@ -184,7 +195,7 @@ func TestRequestsWaitForRoomWithoutFailing(t *testing.T) {
 		backend := r.start(r.backend)
 		backend.network.Set(relaytest.Faults{}, relaytest.Faults{Bandwidth: 2 << 20})
 		var asking sync.WaitGroup
-		for range 40 {
+		for range 24 {
 			asking.Go(func() {
 				_, err := backend.ask(r.agent, "", 30*time.Second)
 				assert.NoError(t, err)

@@ -49,17 +49,17 @@ func newAnswerer(c *client.Client, mux *channel.Mux) *answerer {
 		work:    parts.Work,
 		logger:  parts.Logger,
 		started: time.Now(),
-		room:    room{perKey: make(map[crypto.PublicKey]load)},
+		room:    room{loads: make(map[account]load)},
 	}
 }
 
 // send must be called in the handler of the request, so that Shutdown waits for the answer.
 func (a *answerer) send(to destination, answer []byte) {
-	a.room.add(to.key, answer, 1)
+	a.room.add(to, answer, 1)
 	a.work.Callers.Enter()
 	go func() {
 		defer a.work.Callers.Leave()
-		defer a.room.add(to.key, answer, -1)
+		defer a.room.add(to, answer, -1)
 		if err := a.deliver(to, answer); err != nil {
 			a.reportLoss(to.key, err)
 		}
@@ -86,7 +86,7 @@ func (a *answerer) deliver(to destination, answer []byte) error {
 		switch {
 		case err == nil, ctx.Err() != nil, hasStoppedWaiting, hasEnded(err):
 			return nil
-		case a.isHopeless(to.key, err, time.Since(begun)):
+		case a.isHopeless(to, err, time.Since(begun)):
 			return err
 		}
 		// All answers wake at multiples of their pause, so that those for one process share a dial.
@@ -105,7 +105,7 @@ func hasEnded(err error) bool {
 	return errors.Is(err, channel.ErrPeerClosed) || errors.Is(err, channel.ErrAborted) && !errors.Is(err, channel.ErrRestarted)
 }
 
-func (a *answerer) isHopeless(key crypto.PublicKey, err error, tried time.Duration) bool {
+func (a *answerer) isHopeless(to destination, err error, tried time.Duration) bool {
 	if errors.Is(err, client.ErrDenied) || errors.Is(err, channel.ErrUnsupported) {
 		return true
 	}
@@ -113,6 +113,6 @@ func (a *answerer) isHopeless(key crypto.PublicKey, err error, tried time.Durati
 	case <-a.work.Handlers.Closed():
 		return tried >= patience
 	default:
-		return tried >= patience && a.room.isFull(key)
+		return tried >= patience && a.room.isFull(to)
 	}
 }

@@ -8,17 +8,29 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// The bounds on the answers that have not been delivered. A small answer counts as minAnswerCost.
-const (
-	maxWaitingBytes       = 128 << 20
-	maxWaitingBytesPerKey = 32 << 20
-	minAnswerCost         = 8 << 10
-)
+// minAnswerCost is how much a small answer counts.
+const minAnswerCost = 8 << 10
 
 // stallTime is how long a request waits for room while no answer is delivered. It holds up other keys' requests meanwhile.
-const stallTime = 2 * time.Second
+const stallTime = 5 * time.Second
 
-// A load is the size of some undelivered answers.
+// An account is a bound on some of the answers that have not been delivered.
+type account struct {
+	key     crypto.PublicKey // zero for all
+	process [16]byte         // zero for all
+	limit   int              // in bytes
+}
+
+// accountsOf returns the accounts of an answer. A process that has crashed leaves room for the other replicas of its key.
+func accountsOf(to destination) [3]account {
+	return [3]account{
+		{key: to.key, process: to.address.process, limit: 16 << 20},
+		{key: to.key, limit: 48 << 20},
+		{limit: 128 << 20},
+	}
+}
+
+// A load is the size of the answers of an account.
 type load struct {
 	bytes   int
 	changed time.Time
@@ -26,21 +38,21 @@ type load struct {
 
 // A room counts the undelivered answers of a Service, and decides whether a request may start.
 type room struct {
-	mu     sync.Mutex
-	total  load
-	perKey map[crypto.PublicKey]load
-	wake   chan struct{} // closed at the next change; nil if nobody waits
+	mu    sync.Mutex
+	loads map[account]load
+	wake  chan struct{} // closed at the next change; nil if nobody waits
 }
 
-// add counts an answer for key, or with a sign of -1 subtracts it.
-func (r *room) add(key crypto.PublicKey, answer []byte, sign int) {
+// add counts an answer, or with a sign of -1 subtracts it.
+func (r *room) add(to destination, answer []byte, sign int) {
 	bytes, now := sign*max(len(answer), minAnswerCost), time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.total = load{bytes: r.total.bytes + bytes, changed: now}
-	r.perKey[key] = load{bytes: r.perKey[key].bytes + bytes, changed: now}
-	if r.perKey[key].bytes == 0 {
-		delete(r.perKey, key)
+	for _, a := range accountsOf(to) {
+		r.loads[a] = load{bytes: r.loads[a].bytes + bytes, changed: now}
+		if r.loads[a].bytes == 0 {
+			delete(r.loads, a)
+		}
 	}
 	if r.wake != nil {
 		close(r.wake)
@@ -48,34 +60,32 @@ func (r *room) add(key crypto.PublicKey, answer []byte, sign int) {
 	}
 }
 
-// obstacle returns the load that keeps the requests of key from starting, and a channel that is closed at the next
-// change. The channel is nil if they may start.
-func (r *room) obstacle(key crypto.PublicKey) (full load, changed <-chan struct{}) {
+// obstacle returns the load that keeps a request from starting, and a channel that is closed at the next change. The
+// channel is nil if it may start.
+func (r *room) obstacle(to destination) (full load, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch {
-	case r.perKey[key].bytes >= maxWaitingBytesPerKey:
-		full = r.perKey[key]
-	case r.total.bytes >= maxWaitingBytes:
-		full = r.total
-	default:
-		return load{}, nil
+	for _, a := range accountsOf(to) {
+		if r.loads[a].bytes < a.limit {
+			continue
+		}
+		if r.wake == nil {
+			r.wake = make(chan struct{})
+		}
+		return r.loads[a], r.wake
 	}
-	if r.wake == nil {
-		r.wake = make(chan struct{})
-	}
-	return full, r.wake
+	return load{}, nil
 }
 
-func (r *room) isFull(key crypto.PublicKey) bool {
-	_, changed := r.obstacle(key)
+func (r *room) isFull(to destination) bool {
+	_, changed := r.obstacle(to)
 	return changed != nil
 }
 
-// await reports whether a request of key may start. It waits for as long as the answers in its way make progress.
-func (r *room) await(ctx context.Context, key crypto.PublicKey) bool {
+// await reports whether a request may start. It waits for as long as the answers in its way make progress.
+func (r *room) await(ctx context.Context, to destination) bool {
 	for ctx.Err() == nil {
-		full, changed := r.obstacle(key)
+		full, changed := r.obstacle(to)
 		if changed == nil {
 			return true
 		}

@@ -161,7 +161,7 @@ func (s *Service) runJob(ctx context.Context, r *Request) error {
 func (s *Service) runRequest(ctx context.Context, r *Request, to destination) error {
 	timed, cancel := context.WithDeadline(ctx, to.deadline)
 	defer cancel()
-	if !s.answerer.room.await(timed, to.key) {
+	if !s.answerer.room.await(timed, to) {
 		return cmp.Or(ctx.Err(), s.postponement())
 	}
 	body, err := s.call(timed, r)
