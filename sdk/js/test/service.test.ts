@@ -10,6 +10,7 @@ import { type ClientOptions, deadLetters, Identity, type Letter, SottoError, typ
 import { decodeAnswer, encodeAnswer } from '../src/service/answer.js';
 import { decodeEnvelope, type Envelope, envelopeIn, Payload, serviceName } from '../src/service/envelope.js';
 import { allow, allowAll, type Handler, maxAnswer, parse, type Request, Service } from '../src/service/index.js';
+import { type Destination, Room } from '../src/service/room.js';
 import { goClient } from './gomember.js';
 import { collect, Disk, gate } from './helpers.js';
 import { buildPeer, closeClients, newClient, type Relay, scratch, startRelay, until } from './relay.js';
@@ -289,21 +290,41 @@ test('answers that a caller does not take are bounded, and hold up no other key'
   const { service, client } = await start();
   const identity = await Identity.generate();
   const receipts = collect(client, 'receipt');
-  for (let i = 0; i < 35; i++) service.request(identity.key, 'test', `${maxAnswer}`, { timeout }).catch(() => undefined);
-  await until(() => receipts.length === 35);
+  for (let i = 0; i < 19; i++) service.request(identity.key, 'test', `${maxAnswer}`, { timeout: 600_000 }).catch(() => undefined);
+  await until(() => receipts.length === 19);
   await client.close();
+  const now = performance.now.bind(performance);
+  let skipped = 0;
+  t.mock.method(performance, 'now', () => now() + skipped);
+  const wait = Room.prototype.await;
+  t.mock.method(Room.prototype, 'await', function (this: Room, to: Destination, signal: AbortSignal) {
+    if (this.obstacle(to) !== undefined) skipped = 5000; // the wait for room
+    return wait.call(this, to, signal);
+  });
   let runs = 0;
   const agent = await start(({ text }) => {
     runs++;
     return new Uint8Array(Number(text));
   }, { identity });
-  await until(() => runs === 33);
+  await until(() => runs >= 17);
   assert.equal(await (await start()).ask(agent.key, '1'), '\0');
-  assert.equal(runs, 34);
+  assert.equal(runs, 18);
 
-  const now = performance.now.bind(performance);
-  t.mock.method(performance, 'now', () => now() + 120_000);
-  await assert.rejects(agent.client.shutdown(), { dropped: 33 });
+  skipped += 120_000;
+  await assert.rejects(agent.client.shutdown(), { dropped: 17 });
+});
+
+test('undelivered answers are bounded for each process, for each key and in all', () => {
+  const room = new Room();
+  const answer = new Uint8Array(1 << 20);
+  const fill = (key: string, process: string): number => {
+    const to = { key, process, deadline: 0 };
+    let count = 0;
+    for (; room.obstacle(to) === undefined; count++) room.add(to, answer, 1);
+    return count;
+  };
+  const counts = [...'abc'].map((key) => [...'0123'].map((process) => fill(key, process)));
+  assert.deepEqual(counts, [[16, 16, 16, 0], [16, 16, 16, 0], [16, 16, 0, 0]]);
 });
 
 test('idle channels for calls give way on both sides', async () => {

@@ -9,7 +9,7 @@ import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
 import { sleep } from '../session/pacer.js';
 import { serviceName } from './envelope.js';
-import { Room } from './room.js';
+import { type Destination, Room } from './room.js';
 
 // The pauses between attempts, in ms.
 const firstPause = 100;
@@ -21,13 +21,6 @@ const maxPause = 64 * firstPause;
  */
 const patience = 120_000;
 
-/** The process that waits for an answer. */
-export interface Destination {
-  key: Key;
-  process: string;
-  deadline: number;
-}
-
 export class Answerer {
   readonly room = new Room();
 
@@ -36,16 +29,17 @@ export class Answerer {
 
   /** Must be called in the listener of the request, so that a shutdown waits for the answer. */
   send(to: Destination, answer: Bytes): void {
-    this.room.add(to.key, answer, 1);
+    this.room.add(to, answer, 1);
     void this.client.channelPort.work.callers.run(async () => {
       const failure = await this.deliver(to, answer);
-      this.room.add(to.key, answer, -1);
+      this.room.add(to, answer, -1);
       if (failure !== undefined) this.reportLoss(to.key, failure);
     });
   }
 
   /** Returns no error once the answer has arrived, or nobody waits for it. */
-  private async deliver({ key, process, deadline }: Destination, answer: Bytes): Promise<CallError | undefined> {
+  private async deliver(to: Destination, answer: Bytes): Promise<CallError | undefined> {
+    const { key, process, deadline } = to;
     const begun = performance.now();
     for (let pause = firstPause; !this.ended.aborted; pause = Math.min(2 * pause, maxPause)) {
       const timeout = deadline - Date.now();
@@ -55,16 +49,16 @@ export class Answerer {
       // A first attempt may share the fate of a dial that is older than the request.
       const hasStoppedWaiting = err?.code === 'refused' && pause > firstPause;
       if (err === undefined || Date.now() >= deadline || hasStoppedWaiting || hasEnded(err)) break;
-      if (this.isHopeless(key, err, performance.now() - begun)) return err;
+      if (this.isHopeless(to, err, performance.now() - begun)) return err;
       // All answers wake at multiples of their pause, so that those for one process share a dial.
       await sleep(pause - (performance.now() % pause), this.ended).catch(() => undefined);
     }
     return undefined;
   }
 
-  private isHopeless(key: Key, { code }: CallError, tried: number): boolean {
+  private isHopeless(to: Destination, { code }: CallError, tried: number): boolean {
     if (code === 'denied' || code === 'unsupported-version') return true;
-    const isInTheWay = this.client.channelPort.work.handlers.closed.aborted || this.room.obstacle(key) !== undefined;
+    const isInTheWay = this.client.channelPort.work.handlers.closed.aborted || this.room.obstacle(to) !== undefined;
     return isInTheWay && tried >= patience;
   }
 

@@ -3,12 +3,32 @@
 import { Condition } from '../channel/waiting.js';
 import type { Key } from '../crypto/identity.js';
 
-const maxWaitingBytes = 128 << 20;
-const maxWaitingBytesPerKey = 32 << 20;
 const minAnswerCost = 8 << 10;
 
 /** For so many ms a request waits for room while no answer is delivered. It holds up other keys' requests meanwhile. */
-const stallTime = 2000;
+const stallTime = 5000;
+
+/** The process that waits for an answer. */
+export interface Destination {
+  key: Key;
+  process: string;
+  deadline: number;
+}
+
+/** A bound on some of the answers that have not been delivered. */
+interface Account {
+  name: string;
+  limit: number; // in bytes
+}
+
+/** Returns the accounts of an answer. A process that has crashed leaves room for the other replicas of its key. */
+function accountsOf({ key, process }: Destination): Account[] {
+  return [
+    { name: key + process, limit: 16 << 20 },
+    { name: key, limit: 48 << 20 },
+    { name: 'all', limit: 128 << 20 },
+  ];
+}
 
 interface Load {
   bytes: number;
@@ -16,31 +36,33 @@ interface Load {
 }
 
 export class Room {
-  private total: Load = { bytes: 0, changed: 0 };
-  private readonly perKey = new Map<Key, Load>();
+  private readonly loads = new Map<string, Load>(); // by account
   private readonly changed = new Condition();
 
-  /** Counts an answer for a key, or with a sign of -1 subtracts it. */
-  add(key: Key, answer: Uint8Array, sign: 1 | -1): void {
+  /** Counts an answer, or with a sign of -1 subtracts it. */
+  add(to: Destination, answer: Uint8Array, sign: 1 | -1): void {
     const cost = sign * Math.max(answer.length, minAnswerCost);
     const changed = performance.now();
-    const bytes = (this.perKey.get(key)?.bytes ?? 0) + cost;
-    this.total = { bytes: this.total.bytes + cost, changed };
-    if (bytes === 0) this.perKey.delete(key);
-    else this.perKey.set(key, { bytes, changed });
+    for (const { name } of accountsOf(to)) {
+      const bytes = (this.loads.get(name)?.bytes ?? 0) + cost;
+      if (bytes === 0) this.loads.delete(name);
+      else this.loads.set(name, { bytes, changed });
+    }
     this.changed.notify();
   }
 
-  /** Returns the load that keeps the requests of a key from starting. */
-  obstacle(key: Key): Load | undefined {
-    const own = this.perKey.get(key);
-    if (own !== undefined && own.bytes >= maxWaitingBytesPerKey) return own;
-    return this.total.bytes >= maxWaitingBytes ? this.total : undefined;
+  /** Returns the load that keeps a request from starting. */
+  obstacle(to: Destination): Load | undefined {
+    for (const { name, limit } of accountsOf(to)) {
+      const load = this.loads.get(name);
+      if (load !== undefined && load.bytes >= limit) return load;
+    }
+    return undefined;
   }
 
-  /** Reports whether a request of a key may start. It waits for as long as the answers in its way make progress. */
-  async await(key: Key, signal: AbortSignal): Promise<boolean> {
-    for (let full = this.obstacle(key); full !== undefined && !signal.aborted; full = this.obstacle(key)) {
+  /** Reports whether a request may start. It waits for as long as the answers in its way make progress. */
+  async await(to: Destination, signal: AbortSignal): Promise<boolean> {
+    for (let full = this.obstacle(to); full !== undefined && !signal.aborted; full = this.obstacle(to)) {
       const left = full.changed + stallTime - performance.now();
       if (left <= 0) return false;
       await this.changed.wait(signal, left).catch(() => undefined);

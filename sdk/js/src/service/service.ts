@@ -179,12 +179,13 @@ export class Service {
   async #runRequest(letter: Letter, envelope: Envelope, { process, request }: Address): Promise<void> {
     letter.signal.throwIfAborted();
     const deadline = letter.deadline!.getTime();
+    const to = { key: letter.from, process, deadline };
     const stop = new AbortController();
     const cancelDeadline = atDeadline(deadline, () => stop.abort(new SottoError('timeout', 'the caller no longer waits')));
     const unwatch = onAbort(letter.signal, () => stop.abort(letter.signal.reason));
     let result: Result;
     try {
-      if (!(await this.#answerer.room.await(letter.from, stop.signal))) return this.#postpone(letter);
+      if (!(await this.#answerer.room.await(to, stop.signal))) return this.#postpone(letter);
       result = bytesOfBody(await this.#call(new Request(envelope, letter, stop.signal)));
     } catch (err) {
       if (letter.signal.aborted) throw err; // the letter comes again, here or at another worker
@@ -194,7 +195,7 @@ export class Service {
       unwatch();
     }
     if (this.#client.receiver.hasChoice(letter)) return;
-    this.#answerer.send({ key: letter.from, process, deadline }, encodeAnswer(request, result));
+    this.#answerer.send(to, encodeAnswer(request, result));
   }
 
   /** A request that cannot start yet must not die of that. */
