@@ -191,6 +191,19 @@ test('a delay ends at the deadline, and a late job is discarded', async (t) => {
   assert.equal(await notice(conn), 'late');
 });
 
+test('a late job takes no place while it waits for the receipt of its notice', async (t) => {
+  const { client, conn, give, notices } = await connected(t);
+  client.on('message', () => undefined);
+  notices.answer = () => undefined;
+  const late = await give(encodeDeadline(Date.now() - 1, text('late')));
+  await takes(conn, 2);
+  assert.equal(await answerTo(conn, await give('in time')), 'done');
+  assert.deepEqual(said(conn, late.id), []);
+  conn.receipt((await conn.frame(Type.sealed)).id, 2);
+  await answerTo(conn, late);
+  assert.deepEqual(said(conn).slice(-2), ['take 1', 'discard 0']);
+});
+
 for (const ending of ['returns', 'throws']) {
   test(`a listener that ${ending} after its connection has ended`, async (t) => {
     const { relay, client, conn, errors, give } = await connected(t, { concurrency: 2, maxAttempts: 1 });

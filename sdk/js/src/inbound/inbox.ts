@@ -52,6 +52,8 @@ export interface Delivery {
   isUnhandled?: boolean;
   /** Set this before discarding the letter. It is acknowledged when this resolves with true, and otherwise skipped. */
   notice?: Promise<boolean>;
+  /** Set with `notice` if the letter's deadline has passed. */
+  isLate?: boolean;
 }
 
 /**

@@ -70,10 +70,10 @@ export class JobRunner {
     if (earlier === 'take') return acks.add(frame, session, opened.token);
     if (earlier === 'discard') return this.discard(job, frame.type === Type.sealed ? await receiver.discardAgain(frame) : {});
     if (job.attempt > maxAttempts) return this.giveUp(job, opened);
-    return this.runLetter(job, opened);
+    return this.runLetter(job, opened, setAside);
   }
 
-  private async runLetter(job: PoolJob, opened: Opened): Promise<void> {
+  private async runLetter(job: PoolJob, opened: Opened, setAside: SetAside): Promise<void> {
     const { inbox, receiver, onError } = this.options;
     const delivery = deliveryOf(job);
     try {
@@ -81,7 +81,15 @@ export class JobRunner {
     } catch (err) {
       onError(asError(err));
     }
+    if (delivery.isLate) return void inbox.track(this.discardLate(job, delivery.notice!, setAside));
     await inbox.track(this.report(job, opened, delivery));
+  }
+
+  /** If a late job kept its place, it would take longer than others, and a backlog of them might never end. */
+  private async discardLate(job: PoolJob, notice: Promise<boolean>, setAside: SetAside): Promise<void> {
+    this.finished.set(keyOf(job), 'discard');
+    await setAside(awaitNotice(job, notice));
+    answer(job, Operation.discard);
   }
 
   private async report(job: PoolJob, opened: Opened, delivery: JobDelivery): Promise<void> {

@@ -332,6 +332,7 @@ export class Receiver {
 
   private discardLate(delivery: Delivery, { id, from }: Letter): Promise<void> {
     delivery.notice = this.options.notices.sendBeforeAck(from, delivery.frame.id, 'late', wantsReply(delivery.frame));
+    delivery.isLate = true;
     this.options.onError(deadlineError(`the message ${id} from ${from} was discarded, because its deadline has passed`));
     return delivery.settle('discard');
   }

@@ -31,7 +31,7 @@ export class Worker {
   private asked = 0; // the number of jobs that this session takes
   private announced = new Recent<string, JobInfo>(maxJobs);
   private readonly waiting: PoolJob[] = [];
-  private readonly aside = new Set<PoolJob>(); // this session's unanswered letters that are not the application's
+  private readonly aside = new Set<PoolJob>(); // this session's unanswered letters that no listener gets
   private readonly running = new Map<string, PoolJob>(); // by name; some may be from earlier sessions
 
   constructor(private readonly options: WorkerOptions) {}
