@@ -118,18 +118,34 @@ func decodeEnvelope(data []byte) (h head, body []byte, err error) {
 	if len(rest) < length {
 		return head{}, nil, errMalformed
 	}
-	text := rest[:length]
-	if !utf8.Valid(text) || json.Unmarshal(text, &h) != nil || h.check() != nil {
+	h, ok = decodeHead(rest[:length])
+	if !ok {
 		return head{}, nil, errMalformed
 	}
-	header := make(http.Header, len(h.Header))
-	for name, values := range h.Header {
+	return h, rest[length:], nil
+}
+
+// decodeHead takes the fields from a map, since encoding/json would ignore the case of their names in a struct.
+func decodeHead(text []byte) (h head, ok bool) {
+	var fields map[string]json.RawMessage
+	if !utf8.Valid(text) || json.Unmarshal(text, &fields) != nil {
+		return head{}, false
+	}
+	decode := func(name string, v any) bool { return fields[name] == nil || json.Unmarshal(fields[name], v) == nil }
+	var header map[string][]*string
+	if !decode("subject", &h.Subject) || !decode("header", &header) || !decode("answer_to", &h.AnswerTo) {
+		return head{}, false
+	}
+	h.Header = make(http.Header, len(header))
+	for name, values := range header {
+		if !headerName.MatchString(name) || slices.Contains(values, nil) {
+			return head{}, false
+		}
 		for _, value := range values {
-			header.Add(name, value)
+			h.Header.Add(name, *value)
 		}
 	}
-	h.Header = header
-	return h, rest[length:], nil
+	return h, h.check() == nil
 }
 
 // Parse returns the request or job in a letter, such as one of [client.Client.DeadLetters]. Its Body is a part of l.Data.

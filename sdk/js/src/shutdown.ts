@@ -19,7 +19,8 @@ export class ShutdownError extends SottoError {
 
   /** @internal */
   constructor({ running, stored, dropped }: Left, cause: unknown) {
-    const counts = `listeners and calls running: ${running}, messages left in the storage: ${stored}, dropped: ${dropped}`;
+    const unfinished = `unfinished listeners, calls and answers: ${running}`;
+    const counts = `${unfinished}, messages left in the storage: ${stored}, dropped: ${dropped}`;
     super(cause instanceof SottoError ? cause.code : 'aborted', `incomplete shutdown (${counts}): ${asError(cause).message}`);
     this.running = running;
     this.stored = stored;

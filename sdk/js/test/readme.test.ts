@@ -128,7 +128,7 @@ test('the examples of jobs do what they say', async (t) => {
   const [shipped, said]: [unknown[], unknown[][]] = [[], []];
   const scope = {
     Client: Closing, deadLetters, deleteDead, revive, allow, parse, Service, url: relay.url, identity, producer, traceparent: '00',
-    orders: [{ id: 1 }, { id: 1 }, { id: 2 }], ship: (order: { id: number }) => shipped.push(order.id),
+    orders: ['1', '1', '2'], ship: (order: string) => void shipped.push(Number(order)),
     console: { log: (...words: unknown[]) => said.push(words) },
   };
   const run = async (n: number): Promise<void> => {

@@ -78,7 +78,7 @@ test('Go and this client ask each other, and submit jobs', async (t) => {
     return { json: [request.json(), request.headers.traceparent] };
   });
   await go.call(`serve ${key}`);
-  const headers = { Subject: 'test', traceparent: 'größe' };
+  const headers = { Subject: 'test', traceparent: 'größe', baggage: undefined };
   assert.deepEqual((await service.request(go.key, 'ask', { json: 7 }, { timeout, headers })).json(), [7, 'größe']);
   await assert.rejects(service.request(go.key, 'ask', '', { timeout, headers: { subject: 'tset' } }), {
     outcome: 'remote-error', remoteMessage: 'service: remote error: "no handler for the subject \\"tset\\""',

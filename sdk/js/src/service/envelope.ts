@@ -21,6 +21,9 @@ export type ServiceBody = string | Uint8Array | JSONBody;
 /** Headers by name, as OpenTelemetry's propagators read and write them. */
 export type Headers = Record<string, string>;
 
+/** Those whose value is undefined are left out. */
+export type OutgoingHeaders = Partial<Headers>;
+
 /** An incoming body. */
 export class Payload {
   constructor(readonly bytes: Bytes) {}
@@ -113,9 +116,10 @@ function isHeaderValue(value: unknown): value is string {
   return typeof value === 'string' && !value.includes('\0') && !/[\r\n]/.test(value);
 }
 
-export function encodeEnvelope({ subject, headers, answerTo, body }: Envelope): Bytes {
+export function encodeEnvelope(envelope: Omit<Envelope, 'headers'> & { headers: OutgoingHeaders }): Bytes {
+  const { subject, headers, answerTo, body } = envelope;
   checkSubject(subject);
-  const entries = Object.entries(headers).map(([name, value]) => {
+  const entries = Object.entries(headers).filter(([, value]) => value !== undefined).map(([name, value]) => {
     if (!headerName.test(name)) throw malformed(`invalid header name ${JSON.stringify(name)}; use letters, digits and hyphens`);
     if (!isHeaderValue(value) || !isWellFormed(value)) {
       throw malformed(`the header ${name} must be a well-formed string without line breaks and NUL`);

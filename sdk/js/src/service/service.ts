@@ -18,8 +18,8 @@ import { encodeAnswer, type Result } from './answer.js';
 import { Answerer } from './answerer.js';
 import { Asker } from './asker.js';
 import {
-  type Address, bytesOfBody, checkSubject, encodeEnvelope, type Envelope, envelopeIn, type Headers, type Payload, Request,
-  type ServiceBody,
+  type Address, bytesOfBody, checkSubject, encodeEnvelope, type Envelope, envelopeIn, type OutgoingHeaders, type Payload,
+  Request, type ServiceBody,
 } from './envelope.js';
 
 /**
@@ -38,13 +38,13 @@ export interface RequestOptions {
   /** For so many ms the request waits for its recipient and its answer. After that, no handler begins. */
   timeout: number;
   /** Names are tokens whose case does not matter, and values have no line breaks. All of them may take up to 64 KiB. */
-  headers?: Headers;
+  headers?: OutgoingHeaders;
   /** Aborting ends only the wait: a request that the relay has may still run. */
   signal?: AbortSignal;
 }
 
 export interface SubmitOptions extends Pick<SendOptions, 'until' | 'quiet' | 'deadline' | 'idempotencyKey' | 'signal'> {
-  headers?: Headers;
+  headers?: OutgoingHeaders;
 }
 
 const maxTimeout = 100 * 365 * 24 * 3600_000;
