@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -83,6 +84,10 @@ type noticeWorker struct {
 
 	work chan struct{} // with a capacity of one; signaled when the queue has jobs
 
+	// These gates are never closed.
+	discarding drain.Gate // the calls of discard, whose notices may arrive before their jobs are posted
+	reporting  drain.Gate // an incoming notice of a discard, from its report until its acknowledgement
+
 	mu    sync.Mutex
 	queue []func(context.Context)
 
@@ -100,8 +105,9 @@ func (w *noticeWorker) post(job func(context.Context)) bool {
 	return true
 }
 
-// flush waits for what has been posted so far, or until ctx is done.
+// flush waits for what has been posted or is being discarded, or until ctx is done.
 func (w *noticeWorker) flush(ctx context.Context) {
+	_ = w.discarding.Wait(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if w.post(func(context.Context) { cancel() }) {
@@ -157,6 +163,8 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 // discard deletes a letter at the relay, and closes done then. It first waits until the relay has the notice for the letter's
 // sender. If the Client ends before that, the letter comes again, and the next Client sends the notice.
 func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}) {
+	w.discarding.Enter()
+	defer w.discarding.Leave()
 	done = make(chan struct{})
 	answer := func(err error) {
 		switch {
@@ -249,6 +257,10 @@ func (w *noticeWorker) receive(a *inbound.Arrival, overheard bool) {
 			w.count.repeats.Add(1)
 			a.Acknowledge()
 			return
+		}
+		if n.card == nil {
+			w.reporting.Enter()
+			defer w.reporting.Leave()
 		}
 		switch known := w.handle(ctx, from, n, overheard); {
 		case !a.Kept, overheard && !known:
