@@ -74,7 +74,7 @@ func (c *Client) leavePool(ctx context.Context) {
 
 // closeNow ends the Client without waiting for queued messages, and reports whether it was still running.
 func (c *Client) closeNow() bool {
-	_ = c.consumer.notices.reporting.Wait(c.life) // or the next Client would take that notice for the result of a repeat
+	c.consumer.notices.awaitReport()
 	c.recordGroups()
 	c.channels.Close(ErrClosed)
 	c.channels.Wait() // channels need the connection to tell their peers

@@ -115,6 +115,17 @@ func (w *noticeWorker) flush(ctx context.Context) {
 	}
 }
 
+// reportPatience limits the wait of awaitReport, since a report calls the application's hooks.
+const reportPatience = 100 * time.Millisecond
+
+// awaitReport waits until a notice that is being reported has been acknowledged. Otherwise the next Client would get it too, and
+// take it for the result of a repeat.
+func (w *noticeWorker) awaitReport() {
+	ctx, cancel := context.WithTimeout(w.life, reportPatience)
+	defer cancel()
+	_ = w.reporting.Wait(ctx)
+}
+
 func (w *noticeWorker) run() {
 	ctx := w.life
 	for {
