@@ -41,7 +41,7 @@ func TestNames(t *testing.T) {
 	recv := startIn(t, bob, "recv", "--follow")
 	recv.wants(&recv.out, `^`+aliceKey[:8]+` \([a-z ]+\): one\n`)
 	succeeds(t, nil, "contact", "add", "Alice Ü", aliceKey)
-	assert.Contains(t, succeeds(t, alice, "send", bobKey, "-m", "two").out, "stored for "+bobKey[:8], "as scripts expect")
+	assert.Contains(t, succeeds(t, alice, "send", bobKey, "--until", "read", "-m", "two").out, "read by "+bobKey[:8], "as scripts expect")
 	recv.wants(&recv.out, `\n`+label+`: two\n`)
 	succeeds(t, alice, "send", "bob", "--clear", "-m", "three")
 	recv.wants(&recv.out, `\n`+aliceKey[:8]+` \([a-z ]+\) \[clear, unverified, in the name of Alice Ü\]: three\n`)

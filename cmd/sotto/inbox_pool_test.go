@@ -30,9 +30,9 @@ func newUsedPool(t *testing.T) usedPool {
 	sender, _ := person(t)
 	send := func(text string) { succeeds(t, env, "send", "--identity", sender, address, "-m", text) }
 
-	worker := startIn(t, env, recvFailingOn(`*'"bad"'*`, "--pool", "--max-attempts=1")...)
 	send("good")
-	send("bad")
+	send("bad") // before there is a worker, whose discard could overtake the relay's receipt
+	worker := startIn(t, env, recvFailingOn(`*'"bad"'*`, "--pool", "--max-attempts=1")...)
 	require.Eventually(t, func() bool { return succeeds(t, env, "dead").out != "" }, wait, tick)
 	worker.end()
 	worker = startIn(t, env, "recv", "--pool", "--exec", "false")

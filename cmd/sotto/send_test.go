@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -24,8 +26,11 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -321,11 +326,28 @@ func TestUntil(t *testing.T) {
 	got = sotto(t, "send", "--relay", r.url, "--until", "read", "-m", "x", to)
 	require.Zero(t, got.code, got.errOut)
 	assert.Contains(t, got.out, "read by "+to[:8])
+}
 
-	got = sotto(t, "send", "--relay", r.url, "--until", "handed", "-m", "x", to)
-	assert.Contains(t, got.out, "stored for "+to[:8], "although the recipient is online")
-	got = sotto(t, "send", "--relay", r.url, "--signed", "-m", "x", to)
-	assert.Contains(t, got.out, "handed to a connection of "+to[:8], "a relay in memory is not asked to store it")
+func TestReceiptsOfARelayInMemory(t *testing.T) {
+	t.Parallel()
+	home(t)
+	synctest.Test(t, func(t *testing.T) {
+		srv := &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
+		t.Cleanup(func() {
+			_ = srv.Close()
+			time.Sleep(time.Minute) // for connections that linger
+		})
+		handler := ws.Handler(srv.Speak(brep.Dialect{Identity: testenv.Identity(t)}), nil)
+		ann, bob := newUser(t, handler), newUser(t, handler)
+		bob.start("", "recv", "--follow")
+		time.Sleep(time.Second)
+		defer bob.net.Suspend()() // so that no read receipt overtakes the relay's
+
+		got := ann.succeeds("send", "--signed", "-m", "x", bob.address)
+		assert.Contains(t, got.out, "handed to a connection of "+bob.address[:8], "a relay in memory is not asked to store it")
+		got = ann.succeeds("send", "--until", "handed", "-m", "x", bob.address)
+		assert.Contains(t, got.out, "stored for "+bob.address[:8], "although the recipient is online")
+	})
 }
 
 func TestSendToPairing(t *testing.T) {

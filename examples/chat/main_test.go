@@ -89,6 +89,9 @@ func (p *process) end() {
 	require.NoError(p.t, p.cmd.Wait(), "%s\n%s", strings.Join(p.lines, "\n"), p.cmd.Stderr)
 }
 
+// storedOrRead is the receipt of a line whose recipient is online. Their read receipt can overtake the relay's.
+const storedOrRead = "^  (stored|read)$"
+
 func TestConversation(t *testing.T) {
 	home := t.TempDir()
 	host := start(t, home, "-wait=0")
@@ -100,11 +103,11 @@ func TestConversation(t *testing.T) {
 	guest := start(t, home, append([]string{"-wait=0"}, strings.Fields(command[0])...)...)
 	guest.expect(": is there somebody")
 	guest.write("hello host")
-	guest.expect("^  stored$")
+	guest.expect(storedOrRead)
 	address := host.expect(`a guest has joined.* ([0-9a-f]{64})$`)[0]
 	host.expect("^" + address[:8] + ": hello host$")
 	host.write("hello guest")
-	host.expect("^  stored$")
+	host.expect(storedOrRead)
 	guest.expect(": hello guest$")
 	guest.write("/quit")
 	guest.end()
@@ -116,7 +119,7 @@ func TestConversation(t *testing.T) {
 	guest.expect(": are you away\\?$")
 	guest.write("back")
 	host.expect("^" + address[:8] + ": back$")
-	guest.expect("^  stored$")
+	guest.expect(storedOrRead)
 	guest.end()
 
 	host.write("nobody will read this")
