@@ -30,7 +30,7 @@ test('letters are quiet on request, and notices and all of a file but its offer 
   const refused = collect(ann, 'refused');
   await ann.send(bob.key, 'hush', { quiet: true, until: 'read' });
   await ann.send(bob.key, 'hush', { quiet: true, protection: 'signed', until: 'read' });
-  await ann.send(bob.key, 'unwanted');
+  await ann.send(bob.key, 'unwanted', { until: 'queued' }); // the discard can overtake the relay's receipt
   await until(() => refused.length === 1);
   await ann.sendFile(bob.key, new Blob([new Uint8Array(300_000)]), { name: 'zeros' });
   assert.deepEqual(letters(a.sent).map(isLoud), [false, false, true, true, false, false]);
