@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	jobs "github.com/sotto-relay/sotto/relay/client/service"
+	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
 // A deadJob is a line of sotto dead --json.
@@ -118,6 +119,8 @@ func TestDeadShowsTheSubjectOfAJob(t *testing.T) {
 func TestDeadChangesOnlyWhatIsNamed(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {
+		slow := relaytest.Faults{Delay: 10 * time.Millisecond} // so that no discard overtakes the relay's receipt
+		bob.net.Set(slow, slow)
 		worker := bob.start("", "recv", "--pool", "--max-attempts=1", "--exec", "false")
 		time.Sleep(time.Second)
 		to, err := crypto.ParsePublicKey(bob.address)
@@ -129,6 +132,7 @@ func TestDeadChangesOnlyWhatIsNamed(t *testing.T) {
 		for _, text := range []string{"a", "b", "c"} {
 			ann.succeeds("send", bob.address, "-m", text)
 		}
+		time.Sleep(time.Second) // a pool serves waiting senders in turn
 		_, err = stranger.Send(t.Context(), to, client.Text("d"))
 		require.NoError(t, err)
 		time.Sleep(time.Second)

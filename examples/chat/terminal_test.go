@@ -44,7 +44,7 @@ func TestHostSpeaksFirstOnTerminal(t *testing.T) {
 	go func() { ended <- run(t.Context(), options{join: join[1], to: join[2]}, &room{in: in, out: io.Discard}) }()
 	expect("a guest has joined.*\n.*\n> hel")
 	fmt.Fprint(keyboard, "lo\r")
-	expect("  stored")
+	expect("  (stored|read)") // the guest's read receipt can overtake the relay's
 	require.NoError(t, say.Close())
 	require.NoError(t, <-ended)
 

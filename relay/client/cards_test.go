@@ -259,7 +259,8 @@ func TestEvilRelay(t *testing.T) {
 				a := r.client(alice, set)
 
 				p.answer(answer())
-				_, err := a.Send(t.Context(), bob.Public(), Text("first"))
+				_, err := a.Send(t.Context(), bob.Public(), Text("first"), NoWait()) // Bob may be unable to open it
+				synctest.Wait()
 				if o.first == nil {
 					require.NoError(t, err)
 					require.NoError(t, a.Forget(t.Context(), bob.Public()))
