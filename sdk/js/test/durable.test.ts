@@ -132,6 +132,21 @@ test('letters go one at a time while those of an earlier run are being read', as
   await settled(() => arrived.length === 2);
 });
 
+test('a read receipt that overtakes stored keeps the pace, even after the deadline of its letter', async (t) => {
+  const { inbox, client } = await producer(t);
+  const arrived: Frame[] = [];
+  const { onFrame } = inbox;
+  inbox.onFrame = (f, conn) => (f.type === Type.sealed ? void arrived.push(f) : onFrame.call(inbox, f, conn));
+  await client.send(worker.key, 'job', { until: 'queued', deadline: new Date(Date.now() + 1000) });
+  await settled(() => arrived.length === 1);
+  await pass(2);
+  const [late] = arrived;
+  inbox.conn.receipt(late!.id, ReceiptStatus.acknowledged, worker.public, await worker.sign(ackToSign(late!.sender, late!.id)));
+  await inbox.conn.seen();
+  await queue(client, 2);
+  await settled(() => arrived.length === 3);
+});
+
 test('a held letter ends at its deadline', async (t) => {
   const { inbox, client } = await producer(t);
   inbox.refusal = () => codes.quota;

@@ -75,8 +75,9 @@ func (b *backlog) drop(n int) {
 }
 
 // read records that a letter was consumed. The recipient has then passed the earlier ones too, whose receipts may have been
-// lost. It returns what is no longer unread.
-func (b *backlog) read(id [16]byte, quota Load) Load {
+// lost. It returns what is no longer unread. isPending says that the letter is still in the Outbox, so it is no sign of
+// uncounted ones even if this receipt has overtaken the relay's.
+func (b *backlog) read(id [16]byte, isPending bool, quota Load) Load {
 	before := b.load
 	hasID := func(u unreadLetter) bool { return u.id == id }
 	isKnown := true
@@ -87,7 +88,7 @@ func (b *backlog) read(id [16]byte, quota Load) Load {
 	} else if i := slices.IndexFunc(b.passed, hasID); i >= 0 {
 		b.passed = slices.Delete(b.passed, i, i+1)
 	} else {
-		isKnown = false
+		isKnown = isPending
 	}
 	b.uncounted = !isKnown || b.uncounted && b.load.Messages > min(caughtUp, quota.Messages/4)
 	b.notePresence(true)
@@ -158,12 +159,14 @@ func (o *Outbox) NoteConnected(id [16]byte, isReading bool) {
 func (o *Outbox) NoteConsumed(to crypto.PublicKey, id [16]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if m := o.find(id); m != nil && m.lane.key.class == transient {
+	m := o.find(id)
+	if m != nil && m.lane.key.class == transient {
 		return
 	}
+	o.confirmAbandoned(id, Stored) // in case this is its first receipt
 	l := o.useLane(laneKey{to: to, class: letters})
 	defer o.leaveLane(l)
-	o.budget.credit(to, l.backlog.read(id, o.quota), time.Now())
+	o.budget.credit(to, l.backlog.read(id, m != nil, o.quota), time.Now())
 	if l.setback.lacksRoom() {
 		o.noteProgress(l)
 		l.setback.endPause()

@@ -138,6 +138,21 @@ func TestOneLetterPassesAfterAReconnect(t *testing.T) {
 	require.Equal(t, 1, storeUntilBlocked(o, Stored, true))
 }
 
+func TestReadReceiptThatOvertakesStoredKeepsThePace(t *testing.T) {
+	for _, isAbandoned := range []bool{false, true} {
+		o, letters := inFlightToReader(t)
+		first := letters[0]
+		if isAbandoned {
+			o.Fail(first.Frame.ID, ErrDeadline)
+		}
+		o.NoteConsumed(first.To, first.Frame.ID)
+		o.Confirm(first.Frame.ID, Read)
+		next := message(4, 0)
+		require.NoError(t, o.Enqueue(t.Context(), next))
+		require.Same(t, next, o.pop(), "it does not wait for the receipts of the other two; abandoned: %v", isAbandoned)
+	}
+}
+
 func TestOnlyTheNextSenderIsWoken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const senders = 200

@@ -149,6 +149,7 @@ export class Transmitter {
     if (f.flags & Flag.uncharged) this.options.pacer.refund();
     if (r.status === ReceiptStatus.acknowledged) { // unverified, since it only sets the pace and may cause a lookup
       const recipient = hex(r.recipient!);
+      this.abandoned.confirm(id, false, admission.quota); // in case this is its first receipt
       admission.consumed(recipient, id);
       this.options.contacts.heardFrom(recipient);
     }
