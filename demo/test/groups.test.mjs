@@ -199,6 +199,8 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await log.append([claim, 'null', '{"name":"\\u202eEve","text":{}}', 'y'.repeat(1 << 20), 'the end']);
     await ann.sees('the end', 'Eve');
     const lines = await said(ann);
+    const distance = await ann.page.locator('.messages').evaluate((list) => list.scrollHeight - list.scrollTop - list.clientHeight);
+    assert.ok(distance < 60, 'the list follows its end while its oldest rows are dropped');
     assert.equal(lines.length, 1000);
     assert.deepEqual(lines.slice(-5), ['spam', 'claim', 'null', 'y'.repeat(32 << 10), 'the end']);
     assert.equal(await ann.page.locator('.talk h2').textContent(), title);

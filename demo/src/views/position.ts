@@ -56,6 +56,7 @@ export class Position {
       if (previous.nextElementSibling !== row) previous.after(row);
       previous = row;
     }
+    if (this.atEnd) this.top = this.scroll.scrollTop; // the browser scrolls up when earlier rows go, and that is not the user
   }
 
   /** Moves the divider up to a new row that has arrived after later ones. */
