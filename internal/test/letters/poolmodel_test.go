@@ -3,6 +3,7 @@
 package letters
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -203,6 +204,20 @@ func (w *world) wasSentSince(j *job, m moment) bool {
 	})
 }
 
+// wasRevokedAndRepeated reports whether a job's sender was told that the relay had dropped it, and has sent it again before the
+// result of a handling was written.
+func (w *world) wasRevokedAndRepeated(h *handling) bool {
+	for _, r := range w.results(h.job) {
+		isDropped := r.hook == "Revoked" && !errors.Is(r.err, client.ErrDiscarded)
+		for _, c := range h.job.calls {
+			if isDropped && r.at.before(c.began) && (h.ended.number == 0 || c.began.time.Before(w.recordedBy(h))) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 var repeatRules = []rule{staysFinished, staysDead, failuresCount, waitsItsDelay}
 
 // poolExceptions lists all that pools.md and the contract in services.md allow in spite of the rules for pools.
@@ -252,6 +267,12 @@ var poolExceptions = []exception{
 		[]rule{isListed, runsWhenRevived, staysDead, failuresCount, waitsItsDelay}, func(w *world, b breach) bool {
 			mayBeGone := w.mayVanish() || b.job.isLate(time.Now())
 			return mayBeGone && (b.later == nil || w.wasSentSince(b.job, w.earliestHandover(b.earlier)))
+		},
+	},
+	{
+		"in a cluster, a job has expired or was evicted while it ran, and its repeat has gone to another node",
+		[]rule{oneAtATime, staysFinished}, func(w *world, b breach) bool {
+			return w.layout == aCluster && b.earlier.run != b.later.run && w.wasRevokedAndRepeated(b.earlier)
 		},
 	},
 }
