@@ -84,8 +84,8 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole(), shared: shared})
 			return x.checkTurn(m, n, s, mustWait)
 		}
-		// The sender of such a letter would not give it up, and later ones would pass a refusal that is only repeated.
-		isNew := s.requests.ordered && h.entry(n).storeFirst && h.detail(n).isRetriable()
+		// The sender of a letter or a notice would not give it up, and later ones would pass a refusal that is only repeated.
+		isNew := s.requests.ordered && isStorable(m) && h.detail(n).isRetriable()
 		if status, d := h.entry(n).status, h.detail(n); !isNew && (d.told == 0 || d.told != s.number) {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
 			d.shared = shared

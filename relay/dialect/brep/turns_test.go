@@ -269,3 +269,28 @@ func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
 		alice.hears(3, frame.ReceiptStored)
 	})
 }
+
+// A notice that is refused for ever leaves its recipient believing that a discarded letter is still stored.
+func TestControlThatWasDroppedAfterItsHandoverCanBeRepeated(t *testing.T) {
+	bubble(t, withHeldStore, func(t *testing.T, r *rig) {
+		store, alice, bob := r.server.Inbox.(*heldStore), r.loginOrdered(1), r.loginOrdered(2)
+		alice.toBob(1, asControl, 10)
+		alice.hears(1, frame.ReceiptHandedOver)
+		bob.leave()
+		for put := range 2 { // the relay repeats a put once
+			store.decide(put, errors.New("the disk is on fire"))
+		}
+		alice.isRefused(1, relay.CodeInternal, false)
+		alice.toBob(2, asLetter, 10)
+		alice.isOutOfTurn(2)
+		alice.toBob(2, asLetter, 10)
+		store.decide(2, nil)
+		alice.hears(2, frame.ReceiptStored)
+
+		alice.toBob(1, asControl, 10)
+		synctest.Wait()
+		require.Len(t, store.puts, 4, "the repeat is a new message")
+		store.decide(3, nil)
+		alice.hears(1, frame.ReceiptStored)
+	})
+}
