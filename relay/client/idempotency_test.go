@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,6 +30,21 @@ func TestKeyedIDs(t *testing.T) {
 		require.NotEqual(t, id, send(t, a, dan, "x", key).ID)
 		require.NotEqual(t, id, send(t, b, cat, "x", key).ID)
 		require.True(t, wire.IsQuiet(send(t, a, cat, "x", key, Quiet()).ID))
+	})
+}
+
+func TestDiscardIsReportedWhateverTheID(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		const key = "8s4jk" // found by search
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		derived := alice.LetterID(bob.Public(), key)
+		require.Equal(t, "grup", string(derived[:4]))
+		var failed atomic.Int32
+		id := send(t, r.client(alice, countFailures(&failed)), bob, "x", IdempotencyKey(key)).ID
+		handleWith(t, r.client(bob, nil), ErrDiscarded)
+		synctest.Wait()
+		assert.EqualValues(t, 1, failed.Load())
+		assert.Equal(t, "007275708d41302cb9e6f2067365616c", fmt.Sprintf("%x", id), "as in the SDK")
 	})
 }
 

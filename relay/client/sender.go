@@ -94,7 +94,8 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	}
 	f := frame.Brep{Type: o.frameType, Flags: frame.FlagReceipt, ID: newMessageID(o.idPrefix, o.quiet), Sender: s.cfg.Identity.Public()}
 	if o.key != "" {
-		f.ID = wire.MarkSealed(wire.MarkQuiet(s.cfg.Identity.LetterID(to, o.key), o.quiet))
+		derived := wire.ClearGroupMarker(s.cfg.Identity.LetterID(to, o.key))
+		f.ID = wire.MarkSealed(wire.MarkQuiet(derived, o.quiet))
 	}
 	if o.ephemeral {
 		f.Flags |= frame.FlagEphemeral
@@ -223,7 +224,7 @@ func randomID() (id [16]byte) {
 
 // newMessageID returns the ID of a sealed message, which begins with prefix.
 func newMessageID(prefix string, quiet bool) [16]byte {
-	id := randomID()
+	id := wire.ClearGroupMarker(randomID())
 	if quiet && prefix != "" { // so few bytes are left that random ones could repeat
 		binary.BigEndian.PutUint64(id[1:], idCounterStart+idCounter.Add(1))
 	}

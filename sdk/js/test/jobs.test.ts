@@ -421,3 +421,15 @@ test('the sender of a discarded letter is told again when it repeats the key', a
   await assert.rejects(send('unwanted'), /discarded/);
   assert.deepEqual(letters.map((l) => l.text), ['unwanted', 'wanted']);
 });
+
+test('a letter whose id would begin like that of a signal still reports its discard', async () => {
+  const [ann, bob] = await Promise.all([1, 2].map((n) => Identity.fromSeed(new Uint8Array(32).fill(n))));
+  const producer = await newClient(real, { identity: ann! });
+  const refused = collect(producer, 'refused');
+  const { id } = await producer.send(bob!.key, 'job', { idempotencyKey: '8s4jk' }); // which derives "grup"
+  assert.equal(id, '007275708d41302cb9e6f2067365616c', 'as in Go');
+  const worker = idleClient(real, { identity: bob! });
+  worker.on('message', (letter) => worker.discard(letter));
+  await worker.connect();
+  await until(() => refused.length === 1);
+});

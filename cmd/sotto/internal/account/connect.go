@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire"
-	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -283,7 +281,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 
 // isHousekeeping reports whether a message is the client's own, and not the user's (spec groups.md, "Telling members").
 func isHousekeeping(id [16]byte) bool {
-	return wire.IsQuiet(id) || slices.Contains([]string{roster.Marker, "grup", "join"}, string(id[:4]))
+	return wire.IsQuiet(id) || wire.HasGroupMarker(id)
 }
 
 // isUnauthorized reports whether an HTTP status 401 or 403 is final. It is not for a client that has got

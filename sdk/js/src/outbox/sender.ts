@@ -25,7 +25,7 @@ import type { Patience } from '../util/patience.js';
 import { pauseIfBusy } from '../util/pause.js';
 import { SendQueues } from './sendqueues.js';
 import type { Turn } from './waitbudget.js';
-import { Flag, type Frame, isLetter, markQuiet, maxPayload, newFrame, Type } from '../wire/frame.js';
+import { clearGroupMarker, Flag, type Frame, isLetter, markQuiet, maxPayload, newFrame, Type } from '../wire/frame.js';
 import { encodePublication, frameToSign } from '../wire/payload.js';
 import type { Queued, Work } from '../work.js';
 
@@ -212,8 +212,9 @@ export class Sender {
     const { outbox, admission } = this.options;
     await pauseIfBusy();
     o.signal?.throwIfAborted();
-    const chosen = await (o.idempotencyKey ? this.ids.derive(recipient, utf8(o.idempotencyKey)) : how.id);
-    const id = markID(markQuiet(chosen ?? newID(), o.quiet ?? isControl(content)), true);
+    const derived = o.idempotencyKey ? this.ids.derive(recipient, utf8(o.idempotencyKey)).then(clearGroupMarker) : undefined;
+    const chosen = await (derived ?? how.id);
+    const id = markID(markQuiet(chosen ?? clearGroupMarker(newID()), o.quiet ?? isControl(content)), true);
     const wrapped = deadline === undefined ? content : encodeDeadline(deadline, content);
     const { frame, sealing } = await this.prepare(to, recipient, wrapped, id, o, how);
     const reported = content.type <= ContentType.file;

@@ -11,7 +11,7 @@
 //       24    32  sender, an Ed25519 public key
 //       56    64  signature, Ed25519, or zero
 
-import { type Bytes, concat, equal, own, u32, view } from '../util/bytes.js';
+import { type Bytes, concat, equal, own, u32, utf8, view } from '../util/bytes.js';
 import { SottoError, malformed } from '../errors.js';
 
 export const headerSize = 120;
@@ -144,6 +144,13 @@ export function markQuiet(id: Bytes, quiet: boolean): Bytes {
   if (quiet) marked.set(quietMarker, 9);
   else if (isQuiet(id)) marked[9] = 0;
   return marked;
+}
+
+/** Returns a random or derived id without the marker of a letter about a group, if it has one by chance. */
+export function clearGroupMarker(id: Bytes): Bytes {
+  const cleared = id.slice();
+  if (['rost', 'grup', 'join'].some((marker) => equal(id.subarray(0, 4), utf8(marker)))) cleared[0] = 0;
+  return cleared;
 }
 
 export function isStoredFirst(f: Frame): boolean {

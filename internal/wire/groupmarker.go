@@ -1,0 +1,19 @@
+package wire
+
+// HasGroupMarker reports whether id begins like those of the clients' own letters about groups: rosters, signals and requests to
+// join (docs/spec/groups.md, "Telling members"). Their failures are not reported to the application.
+func HasGroupMarker(id [16]byte) bool {
+	switch string(id[:4]) {
+	case "rost", "grup", "join":
+		return true
+	}
+	return false
+}
+
+// ClearGroupMarker returns a random or derived id without a marker that it has by chance.
+func ClearGroupMarker(id [16]byte) [16]byte {
+	if HasGroupMarker(id) {
+		id[0] = 0
+	}
+	return id
+}
