@@ -62,7 +62,8 @@ class Decoder {
     const { witnesses = [], joined = [], overtaken = [], ...ledger } = s.ledger ?? {};
     const [additions, zeros] = [(list: any[]) => list.map((a) => ({ since: 0, serial: 0, ...a })), { ended: 0, endedAdmins: 0, retryAt: 0, retryPause: 0 }];
     return {
-      members: [], untold: [], asked: [], invited: [], retained: [], blockDue: 0, signedAdmins: 0, signedEpoch: 0, signedSerial: 0, ...zeros, ...s,
+      members: [], untold: [], asked: [], invited: [], retained: [], blockDue: 0, signedAdmins: 0, signedEpoch: 0, signedSerial: 0,
+      lacksLogKeys: false, ...zeros, ...s,
       roster: this.roster(s.roster), logKeys: this.logKeys(s.logKeys), keys: (s.keys ?? []).map((k: any) => ({ key: this.key(k.key), replaced: k.replaced ?? 0 })),
       ledger: { removed: [], missed: 0, ...ledger, witnesses: witnesses.map((w: string) => this.roster(w)), joined: additions(joined), overtaken: additions(overtaken) },
     };
