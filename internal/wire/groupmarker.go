@@ -1,7 +1,7 @@
 package wire
 
 // HasGroupMarker reports whether id begins like those of the clients' own letters about groups: rosters, signals and requests to
-// join (docs/spec/groups.md, "Telling members"). Their failures are not reported to the application.
+// join (docs/spec/groups.md, "Telling members"). Clients hide most failures of such letters from the application.
 func HasGroupMarker(id [16]byte) bool {
 	switch string(id[:4]) {
 	case "rost", "grup", "join":

@@ -8,6 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -84,8 +85,10 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole(), shared: shared})
 			return x.checkTurn(m, n, s, mustWait)
 		}
-		// The sender of a letter or a notice would not give it up, and later ones would pass a refusal that is only repeated.
-		isNew := s.requests.ordered && isStorable(m) && h.detail(n).isRetriable()
+		// Clients never give up a letter that is stored first, or a notice, which is quiet. Later messages would pass a
+		// refusal that is only repeated.
+		isPersistent := h.entry(n).storeFirst || isStorable(m) && wire.IsQuiet(m.ID)
+		isNew := s.requests.ordered && isPersistent && h.detail(n).isRetriable()
 		if status, d := h.entry(n).status, h.detail(n); !isNew && (d.told == 0 || d.told != s.number) {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
 			d.shared = shared

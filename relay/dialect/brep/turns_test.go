@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -270,27 +271,43 @@ func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
 	})
 }
 
-// A notice that is refused for ever leaves its recipient believing that a discarded letter is still stored.
-func TestControlThatWasDroppedAfterItsHandoverCanBeRepeated(t *testing.T) {
-	bubble(t, withHeldStore, func(t *testing.T, r *rig) {
-		store, alice, bob := r.server.Inbox.(*heldStore), r.loginOrdered(1), r.loginOrdered(2)
-		alice.toBob(1, asControl, 10)
-		alice.hears(1, frame.ReceiptHandedOver)
-		bob.leave()
-		for put := range 2 { // the relay repeats a put once
-			store.decide(put, errors.New("the disk is on fire"))
-		}
-		alice.isRefused(1, relay.CodeInternal, false)
-		alice.toBob(2, asLetter, 10)
-		alice.isOutOfTurn(2)
-		alice.toBob(2, asLetter, 10)
-		store.decide(2, nil)
-		alice.hears(2, frame.ReceiptStored)
+// A notice that is refused for ever leaves its recipient believing that a discarded letter is still stored. But a client that
+// does not ask to store its letters first expects one that was overtaken to fail.
+func TestRepeatOfAMessageThatWasDroppedAfterItsHandover(t *testing.T) {
+	for _, isNotice := range []bool{true, false} {
+		bubble(t, withHeldStore, func(t *testing.T, r *rig) {
+			store, alice, bob := r.server.Inbox.(*heldStore), r.loginOrdered(1), r.loginOrdered(2)
+			first := alice.sealed(bob.id, 1, asControl, "first")
+			first.ID = wire.MarkQuiet(first.ID, isNotice)
+			expect := func(status frame.ReceiptStatus) {
+				t.Helper()
+				receipt, err := frame.DecodeReceipt(alice.next().Payload)
+				require.NoError(t, err)
+				require.Equal(t, first.ID, receipt.ID)
+				require.Equal(t, status, receipt.Status)
+			}
+			alice.send(first)
+			expect(frame.ReceiptHandedOver)
+			bob.leave()
+			for put := range 2 { // the relay repeats a put once
+				store.decide(put, errors.New("the disk is on fire"))
+			}
+			expect(frame.ReceiptRefused)
+			alice.toBob(2, asLetter, 10)
+			alice.isOutOfTurn(2)
+			alice.toBob(2, asLetter, 10)
+			store.decide(2, nil)
+			alice.hears(2, frame.ReceiptStored)
 
-		alice.toBob(1, asControl, 10)
-		synctest.Wait()
-		require.Len(t, store.puts, 4, "the repeat is a new message")
-		store.decide(3, nil)
-		alice.hears(1, frame.ReceiptStored)
-	})
+			alice.send(first)
+			synctest.Wait()
+			require.Equal(t, isNotice, len(store.puts) == 4, "whether the repeat is a new message")
+			if isNotice {
+				store.decide(3, nil)
+				expect(frame.ReceiptStored)
+			} else {
+				expect(frame.ReceiptRefused)
+			}
+		})
+	}
 }
