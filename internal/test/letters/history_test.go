@@ -82,6 +82,7 @@ type handling struct {
 	step
 	job          *job
 	run          *run
+	host         *host // to which the run was connected
 	attempt      int
 	began, ended moment
 }
@@ -225,6 +226,7 @@ func (h *history) beginHandling(r *run, l *client.Letter) *handling {
 	}
 	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, attempt: l.Attempt, began: h.now()}
 	j.handlings = append(j.handlings, started)
+	started.host = r.program.dialed.Load()
 	h.trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
 	return started
 }

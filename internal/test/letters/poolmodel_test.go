@@ -208,7 +208,8 @@ func (w *world) wasSentSince(j *job, m moment) bool {
 // result of a handling was written.
 func (w *world) wasRevokedAndRepeated(h *handling) bool {
 	for _, r := range w.results(h.job) {
-		isDropped := r.hook == "Revoked" && !errors.Is(r.err, client.ErrDiscarded)
+		hasExpired := errors.Is(r.err, client.ErrUnread) || errors.Is(r.err, client.ErrDeadline)
+		isDropped := r.hook == "Revoked" && (hasExpired || errors.Is(r.err, client.ErrQuota))
 		for _, c := range h.job.calls {
 			if isDropped && r.at.before(c.began) && (h.ended.number == 0 || c.began.time.Before(w.recordedBy(h))) {
 				return true
@@ -272,7 +273,7 @@ var poolExceptions = []exception{
 	{
 		"in a cluster, a job has expired or was evicted while it ran, and its repeat has gone to another node",
 		[]rule{oneAtATime, staysFinished}, func(w *world, b breach) bool {
-			return w.layout == aCluster && b.earlier.run != b.later.run && w.wasRevokedAndRepeated(b.earlier)
+			return w.layout == aCluster && b.earlier.host != b.later.host && w.wasRevokedAndRepeated(b.earlier)
 		},
 	},
 }
