@@ -106,3 +106,8 @@ func AppendCard(dst []byte, card string) []byte {
 func AppendGap(dst []byte, filter string) []byte {
 	return appendNamed(dst, `{"t":"gap","topic":`, filter)
 }
+
+// AppendRoomGap appends {"t":"room_gap","room":…}: messages to that room were dropped.
+func AppendRoomGap(dst []byte, room string) []byte {
+	return appendNamed(dst, `{"t":"room_gap","room":`, room)
+}

@@ -113,6 +113,7 @@ const (
 	FlagHops      = 0xf << 4 // how many relay links the frame has crossed; at 15 it goes no further
 
 	FlagErrorID = 1 << 0 // of an ERROR frame: the payload ends with an id
+	FlagRetains = 1 << 3 // of a live MESSAGE: it has replaced or cleared the retained value of its topic
 
 	// Flags of a RECEIPT (spec native.md, "Flow control").
 	FlagRecipientConnected = 1 << 0

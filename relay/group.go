@@ -74,7 +74,7 @@ func (o *PublishOptions) eachMember(m *fanout.Member) { o.Each(m.Conn.(*portEven
 
 // Publish sends m to the other members of the group m.To and returns the number of
 // recipients. Nothing is stored. A member whose outbox is full loses its oldest
-// publications, which are counted in [Stats].
+// publications, which are counted in [Stats], and gets a NoticeGroupGap.
 //
 // Publish sets m.From. If the group has members, it also sets m.To to the group's current
 // name (see [Port.Move]), which the caller may retain. The error is a [*Refusal] from the

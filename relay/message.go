@@ -55,6 +55,7 @@ const (
 	NoticeWaiting      = msg.NoticeWaiting
 	NoticeMatched      = msg.NoticeMatched
 	NoticeGap          = msg.NoticeGap
+	NoticeGroupGap     = msg.NoticeGroupGap
 	NoticeAcknowledged = msg.NoticeAcknowledged
 	NoticeStored       = msg.NoticeStored
 	NoticeExpired      = msg.NoticeExpired

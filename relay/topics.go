@@ -47,6 +47,7 @@ func (p *Port) Unsubscribe(filter Address) { p.server.topics.Unsubscribe(p.membe
 // this session, and returns their number. Nothing is stored for offline clients. A
 // subscriber whose outbox is full loses its oldest publications, first those that matched
 // by a wildcard. They are counted in [Stats], and it gets a NoticeGap for each affected filter.
+// A retained value that it has lost is sent again when the outbox has drained.
 // Changes to the retained value, selected by r, are written to Server.State asynchronously.
 // For a cluster, see [Port.Publish].
 //

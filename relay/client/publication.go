@@ -17,7 +17,7 @@ import (
 // for a gap. The application may keep and modify it.
 type Publication struct {
 	// Gap indicates that publications may be missing at this point: the connection was lost,
-	// the relay dropped some to a topic, the buffer overflowed, or a Group's blinded names
+	// the relay dropped some, the buffer overflowed, or a Group's blinded names
 	// changed. If it is set, all other fields are zero.
 	Gap bool
 

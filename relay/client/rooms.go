@@ -60,8 +60,6 @@ func (r *Room) Send(ctx context.Context, data []byte, options ...SendOption) (Re
 }
 
 // Messages returns an iterator over what other members send, like [Subscription.Messages].
-// However, no gap marks room messages that the relay drops for a slow connection: the protocol
-// reports that only for topics.
 func (r *Room) Messages(ctx context.Context) iter.Seq2[*Publication, error] {
 	return r.publications(ctx)
 }

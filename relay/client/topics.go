@@ -43,7 +43,8 @@ func subscribeOptionsOf(options []SubscribeOption) subscribeOptions {
 // then yields each topic's retained value, if any, before its live publications.
 //
 // A publication is delivered once to each matching Subscription. Retained values are delivered
-// again after a reconnect, and when the Client makes another Subscription that matches them.
+// again after a reconnect. A retained value that a slow subscriber has lost follows the gap, once
+// the subscriber has caught up.
 //
 // The error is a [*RefusedError], for example for an invalid filter or too many subscriptions,
 // [ErrLegacySession], ctx.Err(), or the error of [Client.Err].

@@ -31,7 +31,7 @@ type NoticeKind uint8
 const (
 	NoticeWaiting NoticeKind = iota // the session is queued for a game
 	NoticeMatched                   // the session was matched with Peer
-	NoticeGap                       // publications were dropped
+	NoticeGap                       // publications that matched the filter Name were dropped
 
 	// These kinds concern a message whose Outcome was Delivered or Stored.
 	NoticeAcknowledged // the recipient acknowledged it
@@ -42,4 +42,6 @@ const (
 	NoticeOnline  // the watched address Peer has become visible
 	NoticeOffline // it is no longer visible
 	NoticeRoster  // the members of the group Name have changed
+
+	NoticeGroupGap // publications to the group Name were dropped
 )

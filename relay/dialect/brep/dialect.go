@@ -195,6 +195,8 @@ func (Dialect) Render(buf []byte, form uint8, m *relay.Message) (transport.Kind,
 		*flags = m.Flags & frame.FlagHops
 		if m.Retained {
 			*flags |= frame.FlagRetain
+		} else if typ == frame.TypePublish && m.Flags&frame.FlagRetain != 0 {
+			*flags |= frame.FlagRetains
 		}
 	case form == formExtended:
 		*flags = m.Flags

@@ -172,6 +172,8 @@ func (s *session) Notify(n relay.Notice) {
 		s.handler().notifyMatch(&n)
 	case relay.NoticeGap:
 		s.gap(&n)
+	case relay.NoticeGroupGap:
+		s.reply(frame.TypeResponse, 0, frame.AppendRoomGap(nil, n.Name.Name))
 	case relay.NoticeOnline, relay.NoticeOffline, relay.NoticeRoster:
 		s.presence(&n)
 	default:

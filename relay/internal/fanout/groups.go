@@ -89,6 +89,7 @@ func (gs *Groups) JoinWith(m *Member, name msg.Address, elsewhere Summary, watch
 	if confirm != nil {
 		confirm(g.size())
 	}
+	m.Queue.RenewGaps()
 	return nil
 }
 

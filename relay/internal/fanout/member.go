@@ -60,6 +60,7 @@ type Member struct {
 	groups  map[*group]struct{}           // guarded by Groups.moving
 	aliases *int                          // unexpired ones that it made; guarded by Groups.moving
 	games   map[msg.Address]*list.Element // guarded by Games.mu
+	topics  *Topics                       // set before its first subscription
 	spaces  []*space                      // in which it has had subscriptions
 	short   int                           // how many of its subscriptions have a short filter
 	replays replayQueue

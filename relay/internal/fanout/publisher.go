@@ -39,9 +39,7 @@ func (p *Publisher) push(to *Member, filter msg.Address, o *Options) {
 	p.dropped += dropped
 	if dropped > 0 || result == sendq.Full {
 		to.Conn.Limited("OutboxMessages,OutboxBytes")
-		for _, filter := range to.Queue.NewGaps() {
-			to.Conn.Notify(msg.Notice{Kind: msg.NoticeGap, Name: filter}, p.Flusher)
-		}
+		p.reportLosses(to)
 	}
 	switch result {
 	case sendq.NeedsFlush:
@@ -58,6 +56,21 @@ func (p *Publisher) push(to *Member, filter msg.Address, o *Options) {
 		if o.Lossless {
 			to.Conn.End(&msg.Refusal{Code: msg.CodeOverloaded, Reason: "too slow"})
 		}
+	}
+}
+
+// reportLosses tells a member what the last push has dropped, and has the retained values among that sent again.
+func (p *Publisher) reportLosses(to *Member) {
+	for _, gap := range to.Queue.NewGaps() {
+		n := msg.Notice{Kind: msg.NoticeGap, Name: gap.Name}
+		if gap.IsGroup {
+			n.Kind = msg.NoticeGroupGap
+		}
+		to.Conn.Notify(n, p.Flusher)
+	}
+	if lost := p.publication.Lost; len(lost) > 0 {
+		p.publication.Lost = nil
+		to.topics.replayLost(to, lost)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 
 // A replay is the task of sending the retained values that match a new subscription.
 type replay struct {
-	space   *space
 	filter  msg.Address
 	version uint64 // of the tree, with the subscription
 	next    string // the first topic not examined yet; owned by the replayer
@@ -20,14 +19,15 @@ type replay struct {
 // A replayQueue holds a member's replays, at most one per filter. It is safe for concurrent use.
 type replayQueue struct {
 	mu      sync.Mutex
-	replays []*replay // the first one is in progress
-	running bool      // there is a replayer
+	replays []*replay   // the first one is in progress
+	lost    *lostValues // nil if there are none
+	running bool        // there is a replayer
 }
 
 // add queues a replay, or restarts it. It reports whether the caller must start a replayer.
-func (q *replayQueue) add(sp *space, filter msg.Address, version uint64) (start bool) {
+func (q *replayQueue) add(filter msg.Address, version uint64) (start bool) {
 	filter.Name = strings.Clone(filter.Name) // it may point into a read buffer
-	r := &replay{space: sp, filter: filter, version: version}
+	r := &replay{filter: filter, version: version}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if i := slices.IndexFunc(q.replays, func(r *replay) bool { return r.filter == filter }); i >= 0 {
@@ -49,15 +49,18 @@ func (q *replayQueue) remove(selected func(*replay) bool) {
 	q.replays = slices.DeleteFunc(q.replays, selected)
 }
 
-// current returns the replay in progress. If it returns nil, the replayer must end.
-func (q *replayQueue) current() *replay {
+// next returns the replay in progress or, if there is none, takes the lost values. If there are none
+// either, the replayer must end.
+func (q *replayQueue) next() (r *replay, lost *lostValues) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.replays) == 0 {
-		q.replays, q.running = nil, false
-		return nil
+	if len(q.replays) > 0 {
+		return q.replays[0], nil
 	}
-	return q.replays[0]
+	lost = q.lost
+	q.replays, q.lost = nil, nil
+	q.running = lost != nil
+	return nil, lost
 }
 
 // Replaying reports whether retained values are being sent to m.
@@ -68,33 +71,48 @@ func (m *Member) Replaying() bool {
 }
 
 // A replayer is the goroutine that works through a member's replays, as fast as the peer reads.
-type replayer struct {
-	member *Member
-	config *TopicsConfig
-}
+type replayer struct{ member *Member }
 
 func (p replayer) run() {
-	queue := &p.member.replays
-	var topics []string
-	for r := queue.current(); r != nil; r = queue.current() {
-		topics, r.next = r.space.scan(topics[:0], r.filter.Name, r.next)
-		if !p.send(r, topics) {
-			return
-		}
-		if r.next == "" {
-			queue.remove(func(other *replay) bool { return other == r })
+	for more := true; more; {
+		switch r, lost := p.member.replays.next(); {
+		case r != nil:
+			more = p.advance(r)
+		case lost != nil:
+			more = p.sendLost(lost)
+		default:
+			more = false
 		}
 	}
 }
 
-// send queues the values of topics, waiting for room. It returns false if the connection ends.
-func (p replayer) send(r *replay, topics []string) bool {
+// advance sends the next batch of a replay. It returns false if the connection ends.
+func (p replayer) advance(r *replay) bool {
+	sp := p.member.topics.spaces.get(r.filter.Realm)
+	var topics []string
+	topics, r.next = sp.scan(nil, r.filter.Name, r.next)
+	if !p.send(topics, func(topic string) sendq.Result { return p.push(sp, r, topic) }) {
+		return false
+	}
+	if r.next == "" {
+		p.member.replays.remove(func(other *replay) bool { return other == r })
+	}
+	return true
+}
+
+// send calls push for each topic when the queue has room. push returns Unfit if there is nothing to send.
+// send returns false if the connection ends.
+func (p replayer) send(topics []string, push func(topic string) sendq.Result) bool {
 	queue, ctx := p.member.Queue, p.member.Conn.Context()
 	progress := queue.Progress(sendq.ReplayWaiter)
 	defer queue.EndProgress(sendq.ReplayWaiter)
 	mustFlush := false
 	for len(topics) > 0 && ctx.Err() == nil {
-		switch result := p.push(r, topics[0]); {
+		result := sendq.Full
+		if p.hasRoom() {
+			result = push(topics[0])
+		}
+		switch {
 		case result == sendq.Stopped:
 			return false
 		case result != sendq.Full && result != sendq.NoCredit:
@@ -116,16 +134,18 @@ func (p replayer) send(r *replay, topics []string) bool {
 	return ctx.Err() == nil
 }
 
-// push queues the value of a topic. It returns Unfit if there is nothing to send.
-func (p replayer) push(r *replay, topic string) sendq.Result {
-	// Half of the queue is left for live messages.
-	if s := p.member.Queue.Status(); s.Messages > 0 && (s.HalfFull || s.Bytes >= p.config.FlushBytes) {
-		return sendq.Full
-	}
-	lock := r.space.topicLock(topic)
+// hasRoom leaves half of the queue for live messages.
+func (p replayer) hasRoom() bool {
+	s := p.member.Queue.Status()
+	return s.Messages == 0 || !s.HalfFull && s.Bytes < p.member.topics.config.FlushBytes
+}
+
+// push queues the value of a topic, unless a live publication has superseded it.
+func (p replayer) push(sp *space, r *replay, topic string) sendq.Result {
+	lock := sp.topicLock(topic)
 	lock.Lock()
 	defer lock.Unlock()
-	v, ok := r.space.values.Get(topic)
+	v, ok := sp.values.Get(topic)
 	if !ok || v.liveVersion >= r.version {
 		return sendq.Unfit
 	}
@@ -135,8 +155,13 @@ func (p replayer) push(r *replay, topic string) sendq.Result {
 	if !slices.Contains(queue.replays, r) {
 		return sendq.Unfit
 	}
+	return p.pushValue(sp, topic, v)
+}
+
+// pushValue queues the current value of a topic. The caller holds the topic's lock.
+func (p replayer) pushValue(sp *space, topic string, v *value) sendq.Result {
 	return p.member.Queue.PushRetained(&msg.Message{
-		To: msg.Address{Realm: r.space.realm, Name: topic}, From: v.from, ID: v.id,
+		To: msg.Address{Realm: sp.realm, Name: topic}, From: v.from, ID: v.id,
 		Form: v.form, Flags: v.flags, Data: v.data, Retained: true,
 	})
 }

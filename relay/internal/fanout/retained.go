@@ -18,6 +18,8 @@ type value struct {
 	flags uint8
 	data  []byte
 
+	serial uint64 // numbers the values of all topics in the order in which they were set
+
 	// liveVersion is the version of the subscription tree that the topic's newest publication was
 	// matched against. It is guarded by the topic's lock.
 	liveVersion uint64
@@ -30,6 +32,7 @@ type retainedValues struct {
 	share  fairshare.Guard
 
 	mu          sync.Mutex // taken before the store's
+	lastSerial  uint64
 	total       usage
 	byPublisher map[msg.Address]usage
 }
@@ -125,6 +128,8 @@ func (r *retainedValues) set(sp *space, topic string, v *value) {
 		r.account(topic, old, -1)
 	}
 	r.account(topic, v, 1)
+	r.lastSerial++
+	v.serial = r.lastSerial
 	sp.values.Set(topic, v)
 }
 

@@ -39,7 +39,7 @@ type TopicsConfig struct {
 // its topic's retained value the version of the subscription tree that it was matched against, and a
 // replay skips the values whose version includes its own subscription. Both hold the topic's lock,
 // which also makes all subscribers see the same order, ending with the retained value. Topics
-// without a retained value are not locked.
+// without a retained value are not locked. A value that a full queue drops is replayed; see lostvalues.go.
 //
 // The locks are taken in this order: a topic's lock, then one of the tree, retainedValues.mu and
 // replayQueue.mu.
@@ -92,12 +92,20 @@ func (t *Topics) Subscribe(m *Member, filter msg.Address, confirm func()) error 
 	if !slices.Contains(m.spaces, sp) {
 		m.spaces = append(m.spaces, sp)
 	}
-	version := sp.tree.Subscribe(m, filter.Name, confirm)
+	if m.topics == nil {
+		m.topics = t
+	}
+	version := sp.tree.Subscribe(m, filter.Name, func() {
+		if confirm != nil {
+			confirm()
+		}
+		m.Queue.RenewGaps()
+	})
 	if found, next := sp.values.Topics(nil, filter.Name, "", scanBatch); len(found) == 0 && next == "" {
 		return nil
 	}
-	if m.replays.add(sp, filter, version) {
-		t.config.Tasks.Go(replayer{m, &t.config}.run)
+	if m.replays.add(filter, version) {
+		t.config.Tasks.Go(replayer{m}.run)
 	}
 	return nil
 }
@@ -176,6 +184,9 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 		v.liveVersion = version
 	}
 	p.begin(m)
+	if isRetained && retain == RetainValue {
+		p.publication.Serial = v.serial
+	}
 	p.Meter.add(steps - len(hits) - 1) // push counts the recipients, and every match visits the root
 	for _, hit := range hits {
 		p.push(hit.Subscriber, msg.Address{Realm: sp.realm, Name: hit.Filter}, &Options{})

@@ -27,10 +27,10 @@ const (
 type slot struct {
 	shared   *sharedBuffer // if nil, the bytes are in the batch's buffer
 	copy     *inboxCopy
-	from     msg.Address // for a publication, the filter that it matched
+	from     msg.Address // for a publication, the filter that it matched, or its group
 	received time.Duration
 	ttl      time.Duration
-	seq      uint64
+	seq      uint64 // for a publication, its Serial
 	id       msg.ID
 	size     int32
 	class    class
@@ -47,6 +47,7 @@ type slot struct {
 	announces  bool // it concerns the next slot, so no turn ends between them
 	prefixed   bool // the message goes on in shared.page
 	wildcard   bool // see Publication.MatchedByWildcard
+	toGroup    bool // it is a publication to a group
 }
 
 func (s *slot) isDirect() bool    { return s.class == direct || s.class == unacked }

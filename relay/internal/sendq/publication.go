@@ -14,8 +14,19 @@ const minSharedBytes = 128
 // A Publication is a message for many queues. It is encoded once for each dialect and form. It is
 // not safe for concurrent use.
 type Publication struct {
-	Message   *msg.Message
+	Message *msg.Message
+	Serial  uint64 // of the retained value that the message has become, or zero
+
+	// Lost collects the retained values that [Queue.PushPublication] drops. The caller empties it after each push.
+	Lost []LostValue
+
 	encodings []encoding
+}
+
+// A LostValue is a dropped publication that had become the retained value of its topic.
+type LostValue struct {
+	Filter msg.Address
+	Serial uint64
 }
 
 type encoding struct {
@@ -33,12 +44,20 @@ func (p *Publication) Reset() {
 		}
 	}
 	clear(p.encodings)
-	p.Message, p.encodings = nil, p.encodings[:0]
+	p.Message, p.Serial, p.encodings = nil, 0, p.encodings[:0]
 }
 
 // MatchedByWildcard reports whether the filter that p has matched, which is zero for a group, is not p's own topic.
 func (p *Publication) MatchedByWildcard(filter msg.Address) bool {
 	return filter.Name != "" && filter.Name != p.Message.To.Name
+}
+
+// gap returns what the loss of p is reported for, after it has matched a filter, which is zero for a group.
+func (p *Publication) gap(filter msg.Address) Gap {
+	if filter.Name == "" {
+		return Gap{Name: p.Message.To, IsGroup: true}
+	}
+	return Gap{Name: filter}
 }
 
 func (p *Publication) encodeFor(q *Queue) *encoding {
@@ -64,45 +83,63 @@ func (p *Publication) encodeFor(q *Queue) *encoding {
 	return &p.encodings[len(p.encodings)-1]
 }
 
-// gaps lists the filters that have lost publications from the pending batch. It exists from the first loss
+// A Gap names a filter or a group that has lost publications.
+type Gap struct {
+	Name    msg.Address
+	IsGroup bool
+}
+
+// gaps lists what has lost publications from the pending batch. It exists from the first loss
 // until the queue is empty.
 type gaps struct {
-	filters  []msg.Address
-	reported int // the number of filters that NewGaps has returned
+	list     []Gap
+	reported int // the number that NewGaps has returned
+}
+
+// RenewGaps makes the next loss get a notice of its own. It must follow the confirmation of a subscription or
+// a membership, to which the peer does not apply the notices that are already queued.
+func (q *Queue) RenewGaps() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.forgetReportedGaps()
 }
 
 // forgetReportedGaps is called when the notices of those gaps have left the pending batch. They can then
 // reach the peer before the next loss, which therefore needs a notice of its own.
 func (q *Queue) forgetReportedGaps() {
 	if g := q.gaps; g != nil {
-		g.filters, g.reported = g.filters[g.reported:], 0
-		if len(g.filters) == 0 && q.usage.slots == 0 {
+		g.list, g.reported = g.list[g.reported:], 0
+		if len(g.list) == 0 && q.usage.slots == 0 {
 			q.gaps = nil
 		}
 	}
 }
 
-func (q *Queue) addGap(filter msg.Address) {
-	if filter == (msg.Address{}) {
+// recordLoss notes that a publication has been dropped in the course of pushing p.
+func (q *Queue) recordLoss(p *Publication, gap Gap, serial uint64) {
+	if gap.Name == (msg.Address{}) { // see PushCopy
 		return
+	}
+	if serial != 0 {
+		p.Lost = append(p.Lost, LostValue{gap.Name, serial})
 	}
 	if q.gaps == nil {
 		q.gaps = new(gaps)
 	}
-	if !slices.Contains(q.gaps.filters, filter) {
-		q.gaps.filters = append(q.gaps.filters, filter)
+	if !slices.Contains(q.gaps.list, gap) {
+		q.gaps.list = append(q.gaps.list, gap)
 	}
 }
 
-// NewGaps returns the filters that have lost publications. Each is returned only once until the
+// NewGaps returns the filters and groups that have lost publications. Each is returned only once until the
 // writer takes the next batch.
-func (q *Queue) NewGaps() []msg.Address {
+func (q *Queue) NewGaps() []Gap {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gaps == nil {
 		return nil
 	}
-	filters := q.gaps.filters[q.gaps.reported:]
-	q.gaps.reported = len(q.gaps.filters)
-	return filters
+	list := q.gaps.list[q.gaps.reported:]
+	q.gaps.reported = len(q.gaps.list)
+	return list
 }

@@ -138,13 +138,14 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n, wildcard := len(e.buffer.data), p.MatchedByWildcard(filter)
+	gap := p.gap(filter)
 	for r = q.reservePublication(n, wildcard); r == Full; r = q.reservePublication(n, wildcard) {
 		if lossless {
 			q.controlOnly = true
 			return Full, 0
 		}
-		if !q.dropOldestPublication(wildcard) {
-			q.addGap(filter)
+		if !q.dropOldestPublication(p, wildcard) {
+			q.recordLoss(p, gap, p.Serial)
 			return Full, dropped
 		}
 		dropped++
@@ -153,7 +154,8 @@ func (q *Queue) PushPublication(p *Publication, filter msg.Address, lossless boo
 		return r, dropped
 	}
 	s := q.pending.newSlot(publication, e.kind)
-	s.size, s.from, s.wildcard = int32(n), filter, wildcard
+	s.size, s.seq, s.wildcard = int32(n), p.Serial, wildcard
+	s.from, s.toGroup = gap.Name, gap.IsGroup
 	if n >= minSharedBytes {
 		e.buffer.refs.Add(1)
 		s.shared = e.buffer
@@ -242,8 +244,8 @@ func (q *Queue) added(s *slot) Result {
 	return result
 }
 
-// dropOldestPublication drops a pending publication, and reports whether there was one.
-func (q *Queue) dropOldestPublication(wildcardOnly bool) bool {
+// dropOldestPublication drops a pending publication in favour of p, and reports whether there was one.
+func (q *Queue) dropOldestPublication(p *Publication, wildcardOnly bool) bool {
 	b := q.pending
 	if b == nil {
 		return false
@@ -255,7 +257,7 @@ func (q *Queue) dropOldestPublication(wildcardOnly bool) bool {
 	if s == nil {
 		return false
 	}
-	q.addGap(s.from)
+	q.recordLoss(p, Gap{Name: s.from, IsGroup: s.toGroup}, s.seq)
 	q.drop(s)
 	if b.removed > len(b.slots)/2 || b.removedBytes > len(b.buf)/2 {
 		q.compact()

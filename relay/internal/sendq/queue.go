@@ -173,7 +173,7 @@ type Status struct {
 	HeldBytes         int  // that the peer must read or acknowledge to free the memory budget
 	PageBytes         int  // the part of HeldBytes in pages that have a budget.Hold
 	HalfFull          bool // by the number of messages
-	HasGaps           bool // a subscription has lost publications since the queue was last empty
+	HasGaps           bool // publications have been lost since the queue was last empty
 	RepliesBacklogged bool // they use over a quarter of their limit
 	Acks, Unproven    bool
 	Stopped           bool

@@ -144,7 +144,7 @@ func TestOldestPublicationsAreDropped(t *testing.T) {
 			f.PushPublication(&p, filter, false)
 			p.Reset()
 		}
-		assert.Equal(t, []msg.Address{filter}, f.NewGaps())
+		assert.Equal(t, []Gap{{Name: filter}}, f.NewGaps())
 		assert.Empty(t, f.NewGaps())
 		assert.Equal(t, []string{"direct", "2", "3", "4"}, f.received())
 	})

@@ -81,6 +81,7 @@ type Feed struct {
 	bytes     int
 	late      lateQueue
 	ahead     lookahead
+	values    knownValues
 	live      bool // the relay has confirmed it in this session
 	confirmed bool // in any session
 	members   int  // of a room
@@ -116,6 +117,7 @@ func (f *Feed) start(members int) {
 		close(f.settled)
 	}
 	f.live, f.confirmed, f.members = true, true, members
+	f.values.reset()
 }
 
 // Members returns the number of members of a room.
@@ -144,7 +146,7 @@ func (f *Feed) pause() {
 func (f *Feed) push(b *frame.Brep) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.live {
+	if !f.live || !f.values.admit(b) {
 		return
 	}
 	f.count.queued.Add(1)
@@ -189,6 +191,7 @@ func (f *Feed) dropOldest() {
 		f.queue = f.queue[1:]
 	}
 	f.bytes -= feedSize(f.queue[0])
+	f.values.drop(&f.queue[0].Brep)
 	f.queue[0] = new(arrival)
 	f.count.missed.Add(1)
 	if len(f.queue) > 1 && f.queue[1].Type == 0 {
@@ -232,6 +235,9 @@ func (f *Feed) pop() (b *arrival, ok bool, err error) {
 		if ok = !needsKey(b, isLate); !ok {
 			f.hold(b)
 		}
+	}
+	if len(f.queue) == 0 {
+		f.values.requestDropped()
 	}
 	if !ok {
 		return nil, false, f.err
@@ -297,6 +303,7 @@ func (f *Feed) end(err error, discard bool) {
 	if discard {
 		f.queue, f.bytes = nil, 0
 	}
+	f.values.reset()
 	for len(f.late.held) > 0 {
 		f.late.remove(0)
 	}

@@ -168,6 +168,7 @@ func (s *Set) subscribe(ctx context.Context, f *Feed) (*Feed, error) {
 	if _, err := f.currentKey(); err != nil {
 		return nil, err
 	}
+	f.values.request = func() { s.requestValues(f) }
 	release, err := s.requests.Reserve(ctx)
 	if err != nil {
 		return nil, err
@@ -416,6 +417,10 @@ func (s *Set) Notify(r *frame.Response) {
 	switch r.Type {
 	case "gap":
 		s.reportGap(r.Text("topic"))
+	case "room_gap":
+		for _, f := range s.feeds[Key{Room, r.Text("room")}] {
+			f.gap()
+		}
 	case "presence":
 		for _, f := range s.feeds[Key{Watch, r.Text("key")}] {
 			f.present.applyPresence(f.requested.Name, r)
