@@ -178,6 +178,7 @@ func (s *Server) build() {
 	topics := fanout.TopicsConfig{
 		Context: s.ctx, State: s.State, Tasks: s.tasks, Log: s.log, Limited: limited, Failed: s.counters.ignore,
 		RetainedValues: s.limits.RetainedValues, RetainedBytes: s.limits.RetainedBytes, FlushBytes: s.limits.FlushBytes,
+		Resending: RealmBrep,
 	}
 	newBackend := localBackend
 	var marks wake.Marks = new(wake.LocalMarks)

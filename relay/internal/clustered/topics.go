@@ -16,9 +16,16 @@ type Topics struct{ *env }
 
 func newTopics(e *env) *Topics {
 	e.bus.Handle(membership.KindTopic, func(in *membership.Incoming) {
+		m, retain := decodeMessage(in), fanout.Retain(in.Uint())
 		// A repeat that the publisher's node did not know has been written to the State, and must be applied.
-		if m, retain := decodeMessage(in), fanout.Retain(in.Uint()); in.OK() && (e.repeats.add(m) || retain != fanout.RetainNo) {
-			e.Topics.Publish(&fanout.Publisher{Ledger: e.Ledger, Flusher: in.Flusher}, m, retain)
+		if !in.OK() || !e.repeats.add(m) && retain == fanout.RetainNo {
+			return
+		}
+		e.Topics.Publish(&fanout.Publisher{Ledger: e.Ledger, Flusher: in.Flusher}, m, retain)
+		if retain != fanout.RetainNo {
+			for _, w := range e.Topics.HistoryWrites(m.To, in.Own) {
+				e.bus.Write(w)
+			}
 		}
 	})
 	e.bus.Handle(membership.KindErase, func(in *membership.Incoming) {
@@ -41,7 +48,7 @@ func (ts *Topics) Publish(s *Session, m *msg.Message, retain fanout.Retain) (int
 	if err != nil {
 		return 0, &msg.Refusal{Code: msg.CodeGoingAway, Err: err}
 	}
-	if ts.repeats.has(m) {
+	if ts.repeats.has(m) || retain != fanout.RetainNo && ts.Topics.IsResend(m) {
 		return 0, nil
 	}
 	writes, refusal := ts.Topics.Prepare(m, retain, fairshare.SourceOf(s.Member.Conn))

@@ -39,6 +39,20 @@ func (t *Topics) Prepare(m *msg.Message, retain Retain, source netip.Prefix) ([]
 	return []cluster.Write{write}, nil
 }
 
+// IsResend reports whether m is among the last publications that have changed the retained value of its topic.
+func (t *Topics) IsResend(m *msg.Message) bool { return t.histories.has(m.To, t.histories.digestOf(m)) }
+
+// HistoryWrites must follow the Publish of a change to a retained value. It returns the writes that let IsResend
+// outlast the servers. own is true on the server that has prepared the change. Prepare cannot return these
+// writes, because it does not know which changes will come before its own.
+func (t *Topics) HistoryWrites(topic msg.Address, own bool) []cluster.Write {
+	writes := t.histories.takeEvicted() // the servers may have evicted different ones
+	if own {
+		writes = append(writes, t.histories.write(topic)...)
+	}
+	return writes
+}
+
 // RetainedBy returns the topics whose retained value is from a publisher.
 func (t *Topics) RetainedBy(publisher msg.Address) (topics []msg.Address) {
 	for _, sp := range t.spaces.byRealm.Range {

@@ -27,9 +27,10 @@ type value struct {
 
 // retainedValues changes retained values within their limits.
 type retainedValues struct {
-	config *TopicsConfig
-	store  *valueStore // nil if values are not persisted
-	share  fairshare.Guard
+	config    *TopicsConfig
+	histories *histories
+	store     *valueStore // nil if values are not persisted
+	share     fairshare.Guard
 
 	mu          sync.Mutex // taken before the store's
 	lastSerial  uint64
@@ -58,7 +59,7 @@ func (u usage) fraction(values int, bytes int64) float64 {
 }
 
 // change sets or clears the value of the topic m.To. The caller holds the topic's lock.
-func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain, source netip.Prefix) *msg.Refusal {
+func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain, digest uint64, source netip.Prefix) *msg.Refusal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.store != nil && !r.store.hasRoomFor(m.To) {
@@ -66,14 +67,18 @@ func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain, source
 	}
 	if retain == RetainClear {
 		r.clear(sp, m.To.Name)
-		return nil
+	} else {
+		v := valueOf(m)
+		if !r.config.Shared && !r.admits(sp, m.To.Name, v, source) { // a shared value has passed Prepare
+			return r.full()
+		}
+		v.data = bytes.Clone(v.data)
+		r.set(sp, m.To.Name, v)
 	}
-	v := valueOf(m)
-	if !r.config.Shared && !r.admits(sp, m.To.Name, v, source) { // a shared value has passed Prepare
-		return r.full()
+	if retain == RetainClear && digest == 0 {
+		return nil // clear has persisted all that has changed
 	}
-	v.data = bytes.Clone(v.data)
-	r.set(sp, m.To.Name, v)
+	r.histories.add(historyKey(m.To), digest)
 	r.persist(m.To)
 	return nil
 }

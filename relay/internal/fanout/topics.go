@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"container/list"
 	"context"
 	"log/slog"
 	"slices"
@@ -27,6 +28,8 @@ type TopicsConfig struct {
 	// cannot be refused any more. State must be nil. See replica.go.
 	Shared bool
 
+	Resending msg.Realm // of the clients that resend a publication until they have its receipt
+
 	// See relay.Limits.
 	RetainedValues int
 	RetainedBytes  int64
@@ -44,10 +47,11 @@ type TopicsConfig struct {
 // The locks are taken in this order: a topic's lock, then one of the tree, retainedValues.mu and
 // replayQueue.mu.
 type Topics struct {
-	config   TopicsConfig
-	spaces   spaces
-	retained retainedValues
-	hits     sync.Pool // of *[]pubsub.Hit[*Member]
+	config    TopicsConfig
+	spaces    spaces
+	retained  retainedValues
+	histories histories
+	hits      sync.Pool // of *[]pubsub.Hit[*Member]
 }
 
 // NewTopics returns topics without retained values; see Load.
@@ -55,8 +59,11 @@ func NewTopics(config TopicsConfig) *Topics {
 	t := &Topics{config: config}
 	t.hits.New = func() any { return new([]pubsub.Hit[*Member]) }
 	t.retained.config = &t.config
+	t.retained.histories = &t.histories
+	t.histories.config = &t.config
+	t.histories.byKey = make(map[string]*list.Element)
 	if config.State != nil {
-		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces}
+		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces, histories: &t.histories}
 	}
 	return t
 }
@@ -157,7 +164,8 @@ const (
 	RetainClear
 )
 
-// Publish sends m to the subscribers of the valid topic m.To, and returns their number.
+// Publish sends m to the subscribers of the valid topic m.To, and returns their number. It drops the resend
+// of a change to the retained value.
 func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg.Refusal) {
 	if p.Flusher.Hold() {
 		defer p.Flusher.Release()
@@ -165,9 +173,13 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 	sp, topic := t.spaces.get(m.To.Realm), m.To.Name
 	lock := sp.topicLock(topic)
 	if retain != RetainNo {
+		digest := t.histories.digestOf(m)
 		lock.Lock()
 		defer lock.Unlock()
-		if refusal := t.retained.change(sp, m, retain, fairshare.SourceOf(p.Conn)); refusal != nil {
+		if !t.config.Shared && t.histories.has(m.To, digest) { // a shared change has been stored already
+			return 0, nil
+		}
+		if refusal := t.retained.change(sp, m, retain, digest, fairshare.SourceOf(p.Conn)); refusal != nil {
 			return 0, refusal
 		}
 	}

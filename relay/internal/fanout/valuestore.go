@@ -57,7 +57,11 @@ func valueKey(topic msg.Address) string { return string([]byte{byte(topic.Realm)
 
 // load sets the retained values that a State holds, as far as there is room.
 func (t *Topics) load(state inbox.State) error {
-	damaged, tooMany := 0, 0
+	damaged, err := t.histories.load(state)
+	if err != nil {
+		return err
+	}
+	tooMany := 0
 	defer func() {
 		if damaged > 0 || tooMany > 0 {
 			t.config.Log.Error("retained values: some were left out", "damaged", damaged, "over_the_limits", tooMany)
@@ -79,8 +83,9 @@ func (t *Topics) load(state inbox.State) error {
 // A valueStore writes retained values to the State in the background, so that no publisher waits for
 // it. Changes to one topic are coalesced. It is safe for concurrent use.
 type valueStore struct {
-	config *TopicsConfig
-	spaces *spaces
+	config    *TopicsConfig
+	spaces    *spaces
+	histories *histories
 
 	mu      sync.Mutex
 	dirty   map[msg.Address]struct{}
@@ -208,7 +213,28 @@ func (s *valueStore) writeAll(topics map[msg.Address]struct{}) (failed []msg.Add
 	return failed, err
 }
 
+// write stores the value of a topic, and then its history. The history is read first, so that the State never
+// takes a publication for a resend without having its effect.
 func (s *valueStore) write(topic msg.Address) error {
+	history := s.histories.write(topic)
+	if err := s.writeValue(topic); err != nil {
+		return err
+	}
+	for _, w := range append(s.histories.takeEvicted(), history...) {
+		var err error
+		if w.Delete {
+			err = s.config.State.Delete(s.config.Context, w.Bucket, w.Key)
+		} else {
+			err = s.config.State.Put(s.config.Context, w.Bucket, w.Key, w.Value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *valueStore) writeValue(topic msg.Address) error {
 	key := valueKey(topic)
 	v, ok := s.spaces.get(topic.Realm).values.Get(topic.Name)
 	if !ok {

@@ -1,0 +1,169 @@
+package fanout
+
+import (
+	"container/list"
+	"encoding/binary"
+	"hash/crc32"
+	"hash/fnv"
+	"slices"
+	"sync"
+
+	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/msg"
+)
+
+// In the State, the key of a topic's history is a hash of 8 bytes, and the record is
+//
+//	version 1 | { digest 8 }...
+//
+// with the oldest digest first. It is apart from the value's record, because it outlives a cleared
+// value, and because the nodes of release 0536fc56 must still be able to load the values.
+const (
+	historyBucket  = "retained-ids-v1"
+	historyVersion = 1
+	historyLength  = 16
+)
+
+// A history has the digests of the last publications that set or cleared the retained value of a topic.
+//
+// It must not skip a publication. If a client's earlier resend were applied and its later one dropped,
+// the topic would end with the earlier value.
+type history struct {
+	key     string
+	digests []uint64
+}
+
+// histories recognizes a publication that a client resends because it has no receipt, also after a
+// restart. It covers the topics that have changed last. It is safe for concurrent use.
+type histories struct {
+	config *TopicsConfig
+
+	mu      sync.Mutex // nothing is locked under it
+	byKey   map[string]*list.Element
+	order   list.List // of *history, the longest unchanged first
+	evicted []string  // keys that must be deleted from the State
+}
+
+func historyKey(topic msg.Address) string {
+	h := fnv.New64a()
+	h.Write([]byte(valueKey(topic)))
+	return string(h.Sum(nil))
+}
+
+// digestOf identifies a publication by its publisher, ID and content. It returns zero if m cannot be a resend.
+func (hs *histories) digestOf(m *msg.Message) uint64 {
+	if m.From.Realm != hs.config.Resending || m.ID == (msg.ID{}) {
+		return 0
+	}
+	h := fnv.New64a()
+	h.Write([]byte(m.From.Name))
+	h.Write(m.ID[:])
+	h.Write(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(m.Data)))
+	return h.Sum64()
+}
+
+func (hs *histories) has(topic msg.Address, digest uint64) bool {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	e := hs.byKey[historyKey(topic)]
+	return e != nil && slices.Contains(e.Value.(*history).digests, digest)
+}
+
+// add appends a digest to the history with a key, unless the digest is zero.
+func (hs *histories) add(key string, digest uint64) {
+	if digest == 0 {
+		return
+	}
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	e := hs.byKey[key]
+	if e == nil {
+		hs.makeRoom()
+		e = hs.order.PushBack(&history{key: key})
+		hs.byKey[key] = e
+	}
+	hs.order.MoveToBack(e)
+	h := e.Value.(*history)
+	if len(h.digests) == historyLength {
+		h.digests = slices.Delete(h.digests, 0, 1)
+	}
+	h.digests = append(h.digests, digest)
+}
+
+// makeRoom evicts a history if the table is full. The caller holds mu.
+func (hs *histories) makeRoom() {
+	if hs.order.Len() < max(hs.config.RetainedValues, 1) {
+		return
+	}
+	oldest := hs.order.Remove(hs.order.Front()).(*history)
+	delete(hs.byKey, oldest.key)
+	if hs.config.State != nil || hs.config.Shared {
+		hs.evicted = append(hs.evicted, oldest.key)
+	}
+}
+
+// write returns the write that stores the history of a topic, or none if the topic has no history.
+func (hs *histories) write(topic msg.Address) []cluster.Write {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	e := hs.byKey[historyKey(topic)]
+	if e == nil {
+		return nil
+	}
+	h := e.Value.(*history)
+	return []cluster.Write{{Bucket: historyBucket, Key: h.key, Value: encodeHistory(h.digests), Lazy: true}}
+}
+
+// takeEvicted returns the writes that delete the evicted histories. If they fail, the next load evicts as many.
+func (hs *histories) takeEvicted() (writes []cluster.Write) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	for _, key := range hs.evicted {
+		if hs.byKey[key] == nil {
+			writes = append(writes, cluster.Write{Bucket: historyBucket, Key: key, Delete: true, Lazy: true})
+		}
+	}
+	hs.evicted = nil
+	return writes
+}
+
+// load replaces the histories with those of a State, and returns the number of damaged records.
+func (hs *histories) load(state inbox.State) (damaged int, err error) {
+	hs.mu.Lock()
+	clear(hs.byKey)
+	hs.order.Init()
+	hs.evicted = nil
+	hs.mu.Unlock()
+	for item, err := range state.Range(hs.config.Context, historyBucket, "") {
+		if err != nil {
+			return damaged, err
+		}
+		digests, ok := decodeHistory(item.Value)
+		if !ok {
+			damaged++
+		}
+		for _, digest := range digests {
+			hs.add(item.Key, digest)
+		}
+	}
+	return damaged, nil
+}
+
+func encodeHistory(digests []uint64) []byte {
+	b := append(make([]byte, 0, 1+8*len(digests)), historyVersion)
+	for _, digest := range digests {
+		b = binary.BigEndian.AppendUint64(b, digest)
+	}
+	return b
+}
+
+func decodeHistory(b []byte) (digests []uint64, ok bool) {
+	if len(b)%8 != 1 || b[0] != historyVersion {
+		return nil, false
+	}
+	for field := range slices.Chunk(b[1:], 8) {
+		digests = append(digests, binary.BigEndian.Uint64(field))
+	}
+	return digests, true
+}
