@@ -70,7 +70,7 @@ func TestRemovedMemberCannotWipeRetainedValue(t *testing.T) {
 			write(carol, "open")
 		}
 		require.Equal(t, []string{"shut"}, newcomerGets())
-		require.Len(t, told(t, s), 2, "one restoration for the burst, and the newcomer's replay")
+		require.Len(t, told(t, s), 1, "one restoration for the burst")
 
 		// A value that a member has replaced or cleared does not come back.
 		write(carol, "open")

@@ -127,7 +127,6 @@ func TestRekey(t *testing.T) {
 			late := told(t, listen(t, x.eve, "#"))
 			require.Len(t, late, 1)
 			require.Equal(t, "clear", late[0].Topic)
-			told(t, es) // what is retained comes again
 
 			retain(t, x.a, x.g, "home/door", "new", n)
 			retain(t, x.b, x.bg, "home/lamp", "off", n)

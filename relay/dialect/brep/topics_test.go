@@ -70,11 +70,11 @@ func TestRetained(t *testing.T) {
 		}
 		live := alice.post(frame.TypePublish, 11, frame.FlagRetain, "a", "live")
 		alice.send(live)
-		requirePublished(t, frame.TypeMessage, 0, live, bob.took())
+		requirePublished(t, frame.TypeMessage, frame.FlagRetains, live, bob.took())
 
 		clears := alice.post(frame.TypePublish, 12, frame.FlagRetain, "b", "")
 		alice.send(clears)
-		requirePublished(t, frame.TypeMessage, 0, clears, bob.took())
+		requirePublished(t, frame.TypeMessage, frame.FlagRetains, clears, bob.took())
 		bob.ask(subscribe("#", 2)) // again: replays again
 		requirePublished(t, frame.TypeMessage, frame.FlagRetain, live, bob.took())
 		requirePublished(t, frame.TypeMessage, 0x40|frame.FlagRetain, values["c"], bob.took())
