@@ -94,6 +94,7 @@ type topicBackend interface {
 
 type gameBackend interface {
 	match(p *Port, game Address) error
+	answered(p *Port) // see host.Conn.AnsweredMatchPing
 	cancel(p *Port, game Address)
 	cancelAll(p *Port)
 }

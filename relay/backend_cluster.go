@@ -193,6 +193,7 @@ func (clusterGames) match(p *Port, game Address) error {
 	return p.clustered.Games.Match(p.clustered, game)
 }
 
+func (clusterGames) answered(p *Port)             { p.clustered.Games.Answered(p.clustered) }
 func (clusterGames) cancel(p *Port, game Address) { p.clustered.Games.Cancel(p.clustered, game) }
 func (clusterGames) cancelAll(p *Port)            { p.clustered.Games.CancelAll(p.clustered) }
 

@@ -129,6 +129,7 @@ func (l localTopics) eraseRetained(p *Port) int { return l.topics.Erase(p.Addres
 type localGames struct{ games *fanout.Games }
 
 func (l localGames) match(p *Port, game Address) error { return l.games.Match(p.member(), game) }
+func (l localGames) answered(p *Port)                  { l.games.Answered(p.member()) }
 func (l localGames) cancel(p *Port, game Address)      { l.games.Cancel(p.member(), game) }
 func (l localGames) cancelAll(p *Port)                 { l.games.CancelAll(p.member()) }
 

@@ -34,6 +34,21 @@ func (c hostConn) WaitForSmallRoom() bool { return c.queue.WaitForPageRoom(c.ctx
 
 func (c hostConn) ClaimRole() error { return c.server.backend.claims.claimRole(c.port()) }
 
+func (c hostConn) PingBeforeMatches(ping func()) {
+	m := c.port().member()
+	if m.Ping != nil { // others may be reading it
+		return
+	}
+	m.Ping = func(f *sendq.Flusher) {
+		if c.flusher.Hold() {
+			defer c.flusher.HandOver(f)
+		}
+		ping()
+	}
+}
+
+func (c hostConn) AnsweredMatchPing() { c.server.backend.games.answered(c.port()) }
+
 func (c hostConn) Worker() *pool.Worker { return c.recipient.Worker() }
 
 func (c hostConn) MaySendTo(to Address) bool { return c.identity.maySendTo(to) }

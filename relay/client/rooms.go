@@ -69,8 +69,9 @@ func (r *Room) Messages(ctx context.Context) iter.Seq2[*Publication, error] {
 func (r *Room) Leave() { r.close() }
 
 // FindMatch waits for another client that is looking for a match in the same game, and returns
-// its key. Clients are paired in order of arrival. The relay could name any key; only the
-// peer's messages are authenticated. Game names follow the rules for room names.
+// its key. Clients are paired in order of arrival, but one that does not answer the relay's ping
+// is passed over. The relay could name any key; only the peer's messages are authenticated. Game
+// names follow the rules for room names.
 //
 // After a reconnect, the search continues at the end of the queue. It is cancelled when ctx is
 // done; a peer that was matched at that very moment is not notified.

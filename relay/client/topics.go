@@ -98,6 +98,7 @@ var (
 // Publications are queued and resent like the messages of [Client.Send], and in order with
 // them, but are never written to Config.Store. The relay drops duplicates. If it has
 // restarted, or the resend comes more than 10 minutes later, a publication may arrive twice.
+// With [Retain], that happens only if the topic's value has been changed 16 times since.
 // After a temporary failure (see Config.RetryTimeout), only the order within each topic is kept.
 func (c *Client) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
 	return c.publisher.publish(ctx, topicKey(topic), data, sendOptionsOf(options))

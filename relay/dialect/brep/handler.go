@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/internal/host"
 	"github.com/sotto-relay/sotto/relay/internal/standby"
 )
 
@@ -200,6 +201,8 @@ func (h requestHandler) findMatch(_ context.Context, q *request) error {
 	if err != nil {
 		return err
 	}
+	_, conn := host.Of(h.port)
+	conn.PingBeforeMatches(h.peerConn.pingForMatch)
 	h.state.asked = q
 	defer func() { h.state.asked = nil }()
 	return instead(h.port.Match(name(game)), errGames)

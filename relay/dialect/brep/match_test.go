@@ -11,8 +11,15 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// TestMatch: who asks is answered with the number of the question; who waits is
-// told unasked.
+// answerPing expects a PING, and answers it.
+func (p *peer) answerPing() {
+	p.t.Helper()
+	ping := p.took()
+	require.Equal(p.t, frame.TypePing, ping.Type)
+	p.send(&frame.Brep{Type: frame.TypePong, Sender: p.id.Public(), Payload: ping.Payload})
+}
+
+// TestMatch: both players are told unasked, once the first has answered a PING.
 func TestMatch(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
 		p := r.extended(3)
@@ -20,7 +27,10 @@ func TestMatch(t *testing.T) {
 		find := func(n int) string { return fmt.Sprintf(`{"t":"find_match","game":"pong","req":%d}`, n) }
 		require.Equal(t, `{"t":"waiting","game":"pong","req":1,"ok":true}`, alice.ask(find(1)))
 		require.Equal(t, `{"t":"waiting","game":"pong","req":2,"ok":true}`, alice.ask(find(2)), "asked again")
-		require.Equal(t, `{"t":"matched","game":"pong","peer":"`+alice.id.Public().String()+`","req":7,"ok":true}`, bob.ask(find(7)))
+		require.Equal(t, `{"t":"waiting","game":"pong","req":7,"ok":true}`, bob.ask(find(7)))
+		bob.nothing()
+		alice.answerPing()
+		require.Equal(t, `{"t":"matched","game":"pong","peer":"`+alice.id.Public().String()+`"}`, bob.response())
 		require.Equal(t, `{"t":"matched","game":"pong","peer":"`+bob.id.Public().String()+`"}`, alice.response())
 
 		// Who has gone, or has given up, is no ghost in the queue.
@@ -30,7 +40,9 @@ func TestMatch(t *testing.T) {
 		require.Contains(t, bob.ask(find(8)), "waiting")
 		bob.leave()
 		require.Contains(t, carol.ask(find(1)), "waiting")
-		require.Contains(t, alice.ask(find(6)), carol.id.Public().String())
+		require.Contains(t, alice.ask(find(6)), "waiting")
+		carol.answerPing()
+		require.Contains(t, alice.response(), carol.id.Public().String())
 		carol.response()
 	})
 }

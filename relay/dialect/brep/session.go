@@ -97,6 +97,7 @@ func (s *session) receiveExtended(ctx context.Context, f *frame.Brep, msg []byte
 	case frame.TypePong:
 		s.life.confirm(f.Payload)
 		s.confirmPush(f.Payload)
+		s.confirmMatch(f.Payload)
 	case frame.TypeAck:
 		return s.acknowledge(f.Payload)
 	case frame.TypeSkip:

@@ -14,7 +14,7 @@ import (
 // FuzzOtherNode checks that a node survives any event and any row of another.
 func FuzzOtherNode(f *testing.F) {
 	message := membership.Body{}.Address(address("bob")).Address(address("alice")).ID(id("id")).Uint(0).Uint(0).Uint(2)
-	for kind := range 17 {
+	for kind := range 21 {
 		f.Add(uint8(kind), []byte(message))
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, body []byte) {

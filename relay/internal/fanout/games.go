@@ -2,8 +2,11 @@ package fanout
 
 import (
 	"container/list"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -12,51 +15,95 @@ import (
 // value is empty.
 type Games struct {
 	mu     sync.Mutex
-	queues map[msg.Address]*list.List // of *Member, longest-waiting first; never empty
+	queues map[msg.Address]*list.List // of *waiter; never empty
 }
 
-// Match pairs m with the longest-waiting member that has another address, or else queues it. The
+// A waiter is a member in the queue for a game. It is guarded by Games.mu.
+type waiter struct {
+	member *Member
+	heard  time.Time // see Player
+	pinged bool      // and has not answered yet
+}
+
+func (w *waiter) player() Player {
+	if w.member.Conn.Context().Err() != nil {
+		return Player{}
+	}
+	return Player{Address: w.member.Conn.Address(), Heard: w.heard}
+}
+
+// Match pairs m with a member that has another address, or else queues it; see [Player.CanPair]. The
 // results are reported as notices.
 func (g *Games) Match(m *Member, game msg.Address) error {
-	opponent, err := g.pairOrQueue(m, game)
-	if opponent != nil {
-		opponent.Conn.Notify(msg.Notice{Kind: msg.NoticeMatched, Name: game, Peer: m.Conn.Address()}, m.Flusher)
-	}
-	return err
-}
-
-// pairOrQueue notifies m under the lock, since an opponent may arrive as soon as that is released.
-func (g *Games) pairOrQueue(m *Member, game msg.Address) (opponent *Member, err error) {
 	if m.Flusher.Hold() {
 		defer m.Flusher.Release()
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if m.games[game] == nil {
-		if opponent, address := g.findOpponent(m, game); opponent != nil {
-			g.remove(opponent, game)
-			m.Conn.Notify(msg.Notice{Kind: msg.NoticeMatched, Name: game, Peer: address, Asked: true}, m.Flusher)
-			return opponent, nil
+		if g.pair(m, game) {
+			return nil
 		}
 		if reached(len(m.games), m.Limits.Matches) {
-			return nil, m.exceeded("Matches", nil)
+			return m.exceeded("Matches", nil)
 		}
-		g.add(m, game)
+		g.wait(m, game)
 	}
 	m.Conn.Notify(msg.Notice{Kind: msg.NoticeWaiting, Name: game, Asked: true}, m.Flusher)
-	return nil, nil
+	return nil
 }
 
-func (g *Games) findOpponent(m *Member, game msg.Address) (*Member, msg.Address) {
-	if q := g.queues[game]; q != nil {
-		for e := q.Front(); e != nil; e = e.Next() {
-			other := e.Value.(*Member)
-			if a := other.Conn.Address(); other.Conn.Context().Err() == nil && a != (msg.Address{}) && a != m.Conn.Address() {
-				return other, a
-			}
+// Answered reports that the peer has answered a call of m.Ping.
+func (g *Games) Answered(m *Member) {
+	if m.Flusher.Hold() {
+		defer m.Flusher.Release()
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, game := range slices.Collect(maps.Keys(m.games)) {
+		if m.games[game].Value.(*waiter).pinged && !g.pair(m, game) {
+			g.remove(m, game)
+			g.wait(m, game)
 		}
 	}
-	return nil, msg.Address{}
+}
+
+// pair reports whether it has found an opponent for m, and has notified both. The caller holds mu.
+func (g *Games) pair(m *Member, game msg.Address) bool {
+	own, self, now := m.games[game], m.Conn.Address(), time.Now()
+	isBehind := false
+	for e := g.front(game); e != nil; e = e.Next() {
+		w := e.Value.(*waiter)
+		if e == own {
+			isBehind = true
+		} else if p := w.player(); p.CanPair(self, isBehind, now) {
+			g.remove(m, game)
+			g.remove(w.member, game)
+			m.Conn.Notify(msg.Notice{Kind: msg.NoticeMatched, Name: game, Peer: p.Address, Asked: own == nil}, m.Flusher)
+			w.member.Conn.Notify(msg.Notice{Kind: msg.NoticeMatched, Name: game, Peer: self}, m.Flusher)
+			return true
+		}
+	}
+	return false
+}
+
+// wait pings the opponents of m, and puts it at the end of the queue. The caller holds mu.
+func (g *Games) wait(m *Member, game msg.Address) {
+	self := m.Conn.Address()
+	for e := g.front(game); e != nil; e = e.Next() {
+		if w := e.Value.(*waiter); !w.pinged && !w.heard.IsZero() && w.player().IsOpponentOf(self) {
+			w.pinged = true
+			w.member.Ping(m.Flusher)
+		}
+	}
+	g.add(m, game)
+}
+
+func (g *Games) front(game msg.Address) *list.Element {
+	if q := g.queues[game]; q != nil {
+		return q.Front()
+	}
+	return nil
 }
 
 // Cancel removes m from the queue for a game, if it is there.
@@ -95,7 +142,11 @@ func (g *Games) add(m *Member, game msg.Address) {
 	if m.games == nil {
 		m.games = make(map[msg.Address]*list.Element)
 	}
-	m.games[game] = q.PushBack(m)
+	w := &waiter{member: m}
+	if m.Ping != nil {
+		w.heard = time.Now()
+	}
+	m.games[game] = q.PushBack(w)
 }
 
 func (g *Games) remove(m *Member, game msg.Address) {

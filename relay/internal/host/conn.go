@@ -37,6 +37,12 @@ type Conn interface {
 	// queued. It may be called only during Receive.
 	ClaimRole() error
 
+	// PingBeforeMatches has the session paired only after a sign of life, and must precede its first Port.Match. ping is
+	// called from any goroutine, under locks, and may only reply. The session calls AnsweredMatchPing when its
+	// peer has answered. Both methods may be called only during Receive.
+	PingBeforeMatches(ping func())
+	AnsweredMatchPing()
+
 	// Worker returns nil unless the session is a worker of a pool.
 	Worker() *pool.Worker
 

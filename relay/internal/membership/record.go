@@ -43,9 +43,10 @@ const (
 	kindQuestion Kind = 15 // see Surveys
 	kindAnswer   Kind = 16
 
-	KindLog  Kind = 17 // a log or roster has changed
-	KindPush Kind = 18 // a message needs a push, unless its recipient's session answers
-	KindJobs Kind = 19 // jobs of a pool have been leased or released
+	KindLog    Kind = 17 // a log or roster has changed
+	KindPush   Kind = 18 // a message needs a push, unless its recipient's session answers
+	KindJobs   Kind = 19 // jobs of a pool have been leased or released
+	KindPlayer Kind = 20 // a session has gone to the end of the queue for a game
 )
 
 // A Record is one message on the bus.
