@@ -19,7 +19,7 @@ func (r *run) checkDrain(method string, drain func() error) {
 	w.mu.Unlock()
 	err := drain()
 	time.Sleep(time.Microsecond) // a hook may be called just after the call that it has ended returns
-	w.trace("%s of %s returns %v", method, r.program.name, err)
+	w.Trace("%s of %s returns %v", method, r.program.name, err)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -6,11 +6,11 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing/synctest"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 )
 
 // faultyTime is for how long faults begin. The producers take about as long if nothing holds them up.
@@ -32,17 +32,17 @@ func (w *world) causeFaults() {
 	if w.hasPools {
 		kinds = append(kinds, w.crashRelay)
 	}
-	kinds = slices.DeleteFunc(kinds, func(func(*program) fault) bool { return w.dice.oneIn(2) })
-	pause := pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)
+	kinds = slices.DeleteFunc(kinds, func(func(*program) fault) bool { return w.dice.OneIn(2) })
+	pause := sim.Pick(w.dice, 3*time.Second, 10*time.Second, 30*time.Second)
 	var running sync.WaitGroup
 	for start := time.Now(); time.Since(start) < faultyTime && len(kinds) > 0; {
-		victim := pick(w.dice, w.programs...)
+		victim := sim.Pick(w.dice, w.programs...)
 		select {
 		case <-time.After(time.Duration(w.dice.Int64N(int64(2 * pause)))):
 		case victim = <-w.exposed:
 		}
 		synctest.Wait()
-		f := pick(w.dice, kinds...)(victim)
+		f := sim.Pick(w.dice, kinds...)(victim)
 		if f.cause != nil && f.lock.TryLock() {
 			running.Go(func() {
 				defer f.lock.Unlock()
@@ -51,23 +51,25 @@ func (w *world) causeFaults() {
 		}
 	}
 	running.Wait()
-	w.note("the faults are over")
+	w.Note("the faults are over")
 }
 
 // hostNear prefers the program's own relay.
-func (w *world) hostNear(p *program) *host { return pick(w.dice, p.home, pick(w.dice, w.hosts...)) }
+func (w *world) hostNear(p *program) *host {
+	return sim.Pick(w.dice, p.home, sim.Pick(w.dice, w.hosts...))
+}
 
 func (w *world) duration() time.Duration {
-	return pick(w.dice, 0, 100*time.Millisecond, 100*time.Millisecond, 5*time.Second, 5*time.Second, 20*time.Second, 3*time.Minute)
+	return sim.Pick(w.dice, 0, 100*time.Millisecond, 100*time.Millisecond, 5*time.Second, 5*time.Second, 20*time.Second, 3*time.Minute)
 }
 
 func (w *world) cutLink(p *program) fault {
 	name, network := "the mesh", w.meshLinks
-	if w.layout != aMesh || !w.dice.oneIn(3) {
+	if w.layout != aMesh || !w.dice.OneIn(3) {
 		name, network = p.name, p.network
 	}
 	return fault{new(sync.Mutex), func() {
-		w.note("the link of %s is cut", name)
+		w.Note("the link of %s is cut", name)
 		defer w.during(linkCut, name)()
 		network.Cut()
 	}}
@@ -77,7 +79,7 @@ func (w *world) cutLink(p *program) fault {
 func (w *world) stallLink(p *program) fault {
 	d := min(w.duration(), 20*time.Second)
 	return fault{new(sync.Mutex), func() {
-		w.note("the link of %s stalls for %v", p.name, d)
+		w.Note("the link of %s stalls for %v", p.name, d)
 		defer w.during(linkStalls, p.name)()
 		if d > 10*time.Second {
 			defer w.during(longSilence, p.name)()
@@ -90,18 +92,18 @@ func (w *world) stallLink(p *program) fault {
 }
 
 func (w *world) failRelayStore(p *program) fault {
-	h, d, mode := w.hostNear(p), w.duration(), pick(w.dice, faulty.Once, faulty.Once, faulty.AfterEffect)
+	h, d, mode := w.hostNear(p), w.duration(), sim.Pick(w.dice, faulty.Once, faulty.Once, faulty.AfterEffect)
 	if w.layout == inMemory {
 		return fault{}
 	}
 	return fault{&h.faulting, func() {
-		w.note("the store of %s fails for %v (%s)", h.name, d, mode)
+		w.Note("the store of %s fails for %v (%s)", h.name, d, mode)
 		defer w.during(storeFails, h.name)()
 		if h.member == nil && mode == faulty.AfterEffect {
 			defer w.during(storeMisreports, h.name)()
 		}
 		if h.member == nil {
-			h.outage.last(d, mode)
+			h.outage.Last(d, mode)
 			return
 		}
 		h.member.Disconnect()
@@ -111,19 +113,19 @@ func (w *world) failRelayStore(p *program) fault {
 }
 
 func (w *world) failClientStore(p *program) fault {
-	d, mode := min(w.duration(), 20*time.Second), pick(w.dice, faulty.Once, faulty.AfterEffect)
+	d, mode := min(w.duration(), 20*time.Second), sim.Pick(w.dice, faulty.Once, faulty.AfterEffect)
 	if !p.hasStore {
 		return fault{}
 	}
 	return fault{&p.faulting, func() {
-		w.note("the store of %s fails for %v (%s)", p.name, d, mode)
+		w.Note("the store of %s fails for %v (%s)", p.name, d, mode)
 		defer w.during(storeFails, p.name)()
-		p.outage.last(d, mode)
+		p.outage.Last(d, mode)
 	}}
 }
 
 func (w *world) restartProgram(p *program) fault {
-	return p.restart(pick(w.dice, crash, closed, shutDown), w.duration())
+	return p.restart(sim.Pick(w.dice, crash, closed, shutDown), w.duration())
 }
 
 func (p *program) restart(how ending, d time.Duration) fault {
@@ -136,8 +138,8 @@ func (p *program) restart(how ending, d time.Duration) fault {
 
 // interruptSend stalls a producer's link just before a Send that waits, and ends the producer soon afterwards.
 func (w *world) interruptSend(*program) fault {
-	p := pick(w.dice, w.producers...)
-	how, delay := pick(w.dice, crash, closed), pick(w.dice, writeDelay/2, 3*writeDelay/2)
+	p := sim.Pick(w.dice, w.producers...)
+	how, delay := sim.Pick(w.dice, crash, closed), sim.Pick(w.dice, writeDelay/2, 3*writeDelay/2)
 	return fault{&p.faulting, func() {
 		stalled := make(chan func(), 1)
 		select {
@@ -146,7 +148,7 @@ func (w *world) interruptSend(*program) fault {
 			return
 		}
 		resume := <-stalled
-		w.note("the link of %s stalls", p.name)
+		w.Note("the link of %s stalls", p.name)
 		time.Sleep(delay)
 		p.stop(how)
 		p.network.Cut()
@@ -157,12 +159,12 @@ func (w *world) interruptSend(*program) fault {
 
 func (w *world) loseStore(p *program) fault {
 	d := w.duration()
-	if p.work == nil || !p.hasStore || !w.dice.oneIn(3) {
+	if p.work == nil || !p.hasStore || !w.dice.OneIn(3) {
 		return fault{}
 	}
 	return fault{&p.faulting, func() {
 		p.stop(crash)
-		w.note("%s loses its store", p.name)
+		w.Note("%s loses its store", p.name)
 		w.during(storeLost, p.name)()
 		p.store = faulty.NewState(p.outage, p.name)
 		time.Sleep(d)
@@ -171,54 +173,34 @@ func (w *world) loseStore(p *program) fault {
 }
 
 func (w *world) restartRelay(p *program) fault {
-	return w.hostNear(p).restart(w.dice.oneIn(2), min(w.duration(), 20*time.Second))
+	return w.hostNear(p).restart(w.dice.OneIn(2), min(w.duration(), 20*time.Second))
 }
 
 func (h *host) restart(gracefully bool, d time.Duration) fault {
 	w := h.world
 	return fault{&h.faulting, func() {
-		w.note("%s stops for %v; gracefully: %v", h.name, d, gracefully)
+		w.Note("%s stops for %v; gracefully: %v", h.name, d, gracefully)
 		defer w.during(relayDown, h.name)()
 		if !gracefully {
 			w.during(crashes, h.name)()
 		}
-		h.stop(gracefully)
+		h.Stop(gracefully)
 		time.Sleep(d)
 		h.start()
 	}}
 }
 
 func (w *world) claimRole(*program) fault {
-	worker := pick(w.dice, w.workers...)
-	p := pick(w.dice, worker.devices...)
+	worker := sim.Pick(w.dice, w.workers...)
+	p := sim.Pick(w.dice, worker.devices...)
 	run := p.current()
 	if len(worker.devices) == 1 || run == nil {
 		return fault{}
 	}
 	return fault{new(sync.Mutex), func() {
-		w.note("%s claims the role", p.name)
+		w.Note("%s claims the role", p.name)
 		ctx, cancel := context.WithTimeout(run.ctx, 10*time.Second)
 		defer cancel()
 		_ = run.client.ClaimPrimary(ctx)
 	}}
-}
-
-// An outage makes all calls of some stores fail while it lasts.
-type outage struct{ mode atomic.Pointer[faulty.Mode] }
-
-func (o *outage) last(d time.Duration, mode faulty.Mode) {
-	o.mode.Store(&mode)
-	time.Sleep(d)
-	o.mode.Store(nil)
-}
-
-// Enter implements faulty.Injector.
-func (o *outage) Enter(_ faulty.Site, special ...faulty.Mode) faulty.Mode {
-	switch mode := o.mode.Load(); {
-	case mode == nil:
-		return faulty.Works
-	case slices.Contains(special, *mode):
-		return *mode
-	}
-	return faulty.Once
 }

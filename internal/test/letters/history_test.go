@@ -13,18 +13,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
 // A history records what happens, without judging it. It is safe for concurrent use.
 type history struct {
+	*sim.Journal
 	test  *testing.T
-	began time.Time
 	ended atomic.Bool
 
 	mu       sync.Mutex
 	events   int
-	notes    []string
 	jobs     map[string]*job
 	reports  map[[16]byte][]report
 	sealings map[[16]byte]int
@@ -112,7 +112,7 @@ const (
 
 func (h *history) init(t *testing.T) {
 	h.test = t
-	h.began = time.Now()
+	h.Journal = sim.NewJournal(t, *trace)
 	h.jobs = make(map[string]*job)
 	h.reports = make(map[[16]byte][]report)
 	h.transmissions = make(map[[16]byte][]*transmission)
@@ -124,22 +124,6 @@ func (h *history) init(t *testing.T) {
 func (h *history) now() moment {
 	h.events++
 	return moment{h.events, time.Now()}
-}
-
-func (h *history) stamp(t time.Time) string { return fmt.Sprintf("%8.3f ", t.Sub(h.began).Seconds()) }
-
-// note adds a line to what every failure prints.
-func (h *history) note(format string, args ...any) {
-	h.trace(format, args...)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.notes = append(h.notes, h.stamp(time.Now())+fmt.Sprintf(format, args...))
-}
-
-func (h *history) trace(format string, args ...any) {
-	if *trace {
-		fmt.Fprintln(h.test.Output(), h.stamp(time.Now())+fmt.Sprintf(format, args...))
-	}
 }
 
 // during records a period, which lasts until end is called.
@@ -174,7 +158,7 @@ func (h *history) finish(s *stream) {
 }
 
 func (h *history) beginCall(r *run, j *job, letter client.Outgoing) *call {
-	h.trace("%s is sent: %+v", j.name, j.options)
+	h.Trace("%s is sent: %+v", j.name, j.options)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := &call{job: j, run: r, content: string(letter.Content.Data), began: h.now()}
@@ -183,12 +167,12 @@ func (h *history) beginCall(r *run, j *job, letter client.Outgoing) *call {
 }
 
 func (h *history) endCall(c *call, receipt client.Receipt, err error) {
-	h.trace("%s (%x) returns %v, %v", c.job.name, receipt.ID[:4], receipt.Status, err)
+	h.Trace("%s (%x) returns %v, %v", c.job.name, receipt.ID[:4], receipt.Status, err)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c.ended = h.now()
 	if c.run.ending == crash {
-		c.err = errCrashed
+		c.err = sim.ErrCrashed
 		return
 	}
 	c.status = receipt.Status
@@ -202,7 +186,7 @@ func (h *history) report(r *run, hook string, receipt client.Receipt, err error)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if r.ending != crash {
-		h.trace("%s: %s of %x: %v, %v", r.program.name, hook, receipt.ID[:4], receipt.Status, err)
+		h.Trace("%s: %s of %x: %v, %v", r.program.name, hook, receipt.ID[:4], receipt.Status, err)
 		h.reports[receipt.ID] = append(h.reports[receipt.ID], report{r, hook, h.now(), receipt.Status, err})
 	}
 }
@@ -227,7 +211,7 @@ func (h *history) beginHandling(r *run, l *client.Letter) *handling {
 	started := &handling{step: j.steps[min(len(j.handlings), len(j.steps)-1)], job: j, run: r, attempt: l.Attempt, began: h.now()}
 	j.handlings = append(j.handlings, started)
 	started.host = r.program.dialed.Load()
-	h.trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
+	h.Trace("%s handles %s (%x): %+v", r.program.name, j.name, l.ID[:4], started.step)
 	return started
 }
 
@@ -309,7 +293,7 @@ func (h *history) story(j *job) string {
 	var story strings.Builder
 	fmt.Fprintf(&story, "%s (%x) %+v", j.name, j.id[:4], j.options)
 	for _, l := range lines {
-		story.WriteString("\n" + h.stamp(l.at.time) + l.text)
+		story.WriteString("\n" + h.Stamp(l.at.time) + l.text)
 	}
 	return story.String()
 }

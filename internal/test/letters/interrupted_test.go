@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -57,7 +58,7 @@ func (j *job) lastInterrupted() *call {
 	return nil
 }
 
-func isInterruption(err error) bool { return err == errCrashed || errors.Is(err, client.ErrClosed) }
+func isInterruption(err error) bool { return err == sim.ErrCrashed || errors.Is(err, client.ErrClosed) }
 
 // mayBeUnwritten reports whether a crash may have come before the letter of a call was in the Store. It requires mu.
 func (w *world) mayBeUnwritten(c *call) bool {

@@ -5,7 +5,6 @@ package letters
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // A tally counts the jobs of all seeds, and how often each exception was used.
@@ -119,12 +118,12 @@ func (w *world) judge(used *tally) {
 				story += "\nwas overtaken by " + w.story(b.earlier.job)
 			}
 			if b.later != nil {
-				story += fmt.Sprintf("\nsee the runs at %s and %s", w.stamp(b.earlier.began.time), w.stamp(b.later.began.time))
+				story += fmt.Sprintf("\nsee the runs at %s and %s", w.Stamp(b.earlier.began.time), w.Stamp(b.later.began.time))
 			}
 			w.t.Errorf("broken: %s\n%s", b.rule, story)
 		}
 	}
 	if w.t.Failed() {
-		w.t.Logf("%d breaches in:\n%s", failures, strings.Join(w.notes, "\n"))
+		w.t.Logf("%d breaches in:\n%s", failures, w.Notes())
 	}
 }

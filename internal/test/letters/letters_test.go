@@ -4,13 +4,12 @@ package letters
 
 import (
 	"flag"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 )
 
 var (
@@ -38,23 +37,13 @@ func TestLetters(t *testing.T) {
 }
 
 func runSeed(t *testing.T, seed uint64, used *tally) {
-	t.Run(fmt.Sprint(seed), func(t *testing.T) {
-		t.Setenv("TEST_SEED", fmt.Sprint(seed))
-		testenv.SeedBackoff(t)
-		watchdog.Start(t, watchdog.DefaultLimit, "A goroutine that waits for a mutex stops the clock of a bubble.")
-		defer func() {
-			if t.Failed() {
-				t.Logf("to repeat: TEST_SEED=%d go test -tags long ./internal/test/letters -run TestLetters -seeds 1 -trace", seed)
-			}
-		}()
-		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, seed)
-			defer w.stop()
-			w.start()
-			w.causeFaults()
-			w.awaitRest()
-			w.judge(used)
-		})
+	sim.RunSeed(t, "./internal/test/letters", seed, func(t *testing.T) {
+		w := newWorld(t, seed)
+		defer w.stop()
+		w.start()
+		w.causeFaults()
+		w.awaitRest()
+		w.judge(used)
 	})
 }
 

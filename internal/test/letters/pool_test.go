@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -39,27 +40,27 @@ func hasPools(seed uint64) bool { return (seed+seed/3)%3 == 0 }
 func newPool(w *world, index int) *worker {
 	d, identity := w.dice, testenv.NumberedIdentity(byte(100+index))
 	k := &worker{
-		world: w, name: fmt.Sprint("w", index), key: identity.Public(), handlers: pick(d, 1, 4), mayRepeat: pick(d, 1, 1, 8),
-		results: []result{retried, failed, panics, later}, maxAttempts: pick(d, 1, 2, 4),
+		world: w, name: fmt.Sprint("w", index), key: identity.Public(), handlers: sim.Pick(d, 1, 4), mayRepeat: sim.Pick(d, 1, 1, 8),
+		results: []result{retried, failed, panics, later}, maxAttempts: sim.Pick(d, 1, 2, 4),
 	}
-	home := pick(d, w.hosts...)
+	home := sim.Pick(d, w.hosts...)
 	for i := range 2 + d.IntN(3) {
 		p := newProgram(w, fmt.Sprint("worker", index, string(rune('a'+i))), identity, home)
 		p.config.Pool = true
 		p.work = k.workInPool
 		k.devices = append(k.devices, p)
-		w.note("%s: store %v, %d handlers, may repeat %d, %d attempts", p.name, p.hasStore, k.handlers, k.mayRepeat, k.maxAttempts)
+		w.Note("%s: store %v, %d handlers, may repeat %d, %d attempts", p.name, p.hasStore, k.handlers, k.mayRepeat, k.maxAttempts)
 	}
 	return k
 }
 
 // planTrouble returns the first steps for one of so many jobs of a pool. A few do the same until they would be dead.
-func (k *worker) planTrouble(d dice, among int) []step {
+func (k *worker) planTrouble(d sim.Dice, among int) []step {
 	switch {
-	case d.oneIn(10 * among):
-		return slices.Repeat([]step{{result: pick(d, failed, panics)}}, k.maxAttempts)
-	case d.oneIn(40 * among):
-		return slices.Repeat([]step{{result: pick(d, killsWorker, closesWorker, restartsRelay)}}, freeLosses+k.maxAttempts)
+	case d.OneIn(10 * among):
+		return slices.Repeat([]step{{result: sim.Pick(d, failed, panics)}}, k.maxAttempts)
+	case d.OneIn(40 * among):
+		return slices.Repeat([]step{{result: sim.Pick(d, killsWorker, closesWorker, restartsRelay)}}, freeLosses+k.maxAttempts)
 	}
 	return nil
 }
@@ -100,17 +101,15 @@ func (w *world) disrupt(ctx context.Context, h *handling) error {
 func (w *world) crashRelay(p *program) fault {
 	h, d := w.hostNear(p), min(w.duration(), 20*time.Second)
 	return fault{&h.faulting, func() {
-		w.note("%s crashes for %v", h.name, d)
+		w.Note("%s crashes for %v", h.name, d)
 		defer w.during(relayDown, h.name)()
 		w.during(crashes, h.name)()
 		if h.member != nil {
 			h.member.Disconnect()
-			h.stop(false)
+			h.Stop(false)
 			h.member.Reconnect()
 		} else {
-			h.outage.mode.Store(new(faulty.Once))
-			h.stop(false)
-			h.outage.mode.Store(nil)
+			h.outage.During(faulty.Once, func() { h.Stop(false) })
 		}
 		time.Sleep(d)
 		h.start()
@@ -120,7 +119,7 @@ func (w *world) crashRelay(p *program) fault {
 // A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Those that revive
 // or delete a dead job must not be delayed: whoever closes their session waits for a mutex, which stops the bubble's clock.
 type slowStore struct {
-	*outage
+	*sim.Outage
 	delay time.Duration
 }
 
@@ -132,7 +131,7 @@ func (s slowStore) Enter(site faulty.Site, special ...faulty.Mode) faulty.Mode {
 	if isPools && s.delay > 0 && !bytes.Contains(debug.Stack(), []byte("(*session).Receive")) {
 		time.Sleep(s.delay)
 	}
-	return s.outage.Enter(site, special...)
+	return s.Outage.Enter(site, special...)
 }
 
 // A slowNode does the same for the counts in a cluster, which a node reads and writes while it has a job's lease.
@@ -173,10 +172,10 @@ type listing struct {
 func (l *listing) isRevived() bool { return l.revives && l.ended.number > 0 && l.err == nil }
 
 // operate revives or deletes the pool's dead jobs now and then, with the client of any worker.
-func (k *worker) operate(d dice) {
+func (k *worker) operate(d sim.Dice) {
 	w := k.world
-	for pause := pick(d, time.Second, 20*time.Second, time.Minute); !w.ended.Load(); time.Sleep(pause) {
-		r := pick(d, k.devices...).current()
+	for pause := sim.Pick(d, time.Second, 20*time.Second, time.Minute); !w.ended.Load(); time.Sleep(pause) {
+		r := sim.Pick(d, k.devices...).current()
 		if r == nil {
 			continue
 		}
@@ -184,7 +183,7 @@ func (k *worker) operate(d dice) {
 			if err != nil {
 				break
 			}
-			l := &listing{revives: !d.oneIn(3)}
+			l := &listing{revives: !d.OneIn(3)}
 			w.beginListing(r, dead, l)
 			if l.revives {
 				err = r.client.Revive(r.ctx, dead)
@@ -209,7 +208,7 @@ func (h *history) beginListing(r *run, dead *client.Letter, l *listing) {
 	if !errors.Is(dead.Cause, client.ErrAttempts) {
 		h.test.Errorf("%s is dead because of: %v", j.name, dead.Cause)
 	}
-	h.trace("%s is listed; revived: %v", j.name, l.revives)
+	h.Trace("%s is listed; revived: %v", j.name, l.revives)
 	l.at = h.now()
 	j.listings = append(j.listings, l)
 }
@@ -217,7 +216,7 @@ func (h *history) beginListing(r *run, dead *client.Letter, l *listing) {
 // leftovers returns how many jobs the relays have for the pools, waiting or dead.
 func (w *world) leftovers() (total int) {
 	for _, k := range w.workers {
-		n := k.devices[0].home.node.Load()
+		n := k.devices[0].home.Node()
 		if n == nil {
 			return -1
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -23,7 +24,7 @@ type stream struct {
 	name     string
 	producer *producer
 	worker   *worker
-	dice     dice
+	dice     sim.Dice
 
 	jobs     []*job // guarded by history.mu
 	finished bool   // likewise
@@ -31,15 +32,15 @@ type stream struct {
 
 func newProducer(w *world, index int) *producer {
 	d, identity := w.dice, testenv.NumberedIdentity(byte(1+index))
-	p := &producer{program: newProgram(w, fmt.Sprint("producer", index), identity, pick(d, w.hosts...))}
-	p.config.PendingMessages = pick(d, 0, 0, 8)
-	role := pick(d, "primary", "primary", "primary", "primary", "standby", "secondary")
+	p := &producer{program: newProgram(w, fmt.Sprint("producer", index), identity, sim.Pick(d, w.hosts...))}
+	p.config.PendingMessages = sim.Pick(d, 0, 0, 8)
+	role := sim.Pick(d, "primary", "primary", "primary", "primary", "standby", "secondary")
 	p.config.Standby = role == "standby"
 	p.config.Secondary = role == "secondary"
-	w.note("%s: store %v, pending %d, %s", p.name, p.hasStore, p.config.PendingMessages, role)
+	w.Note("%s: store %v, pending %d, %s", p.name, p.hasStore, p.config.PendingMessages, role)
 	for _, to := range w.workers {
-		for i := range pick(d, 1, 1, 1, 3) {
-			p.streams = append(p.streams, &stream{name: fmt.Sprint("p", index, to.name, "g", i), producer: p, worker: to, dice: d.split()})
+		for i := range sim.Pick(d, 1, 1, 1, 3) {
+			p.streams = append(p.streams, &stream{name: fmt.Sprint("p", index, to.name, "g", i), producer: p, worker: to, dice: d.Split()})
 		}
 	}
 	return p
@@ -58,8 +59,8 @@ func (s *stream) produce() {
 	for range 12 {
 		time.Sleep(time.Duration(d.Int64N(int64(faultyTime / 6))))
 		o := chooseOptions(d, w.unsealed)
-		count := pick(d, 1, 1, 1, 3, 3, 12)
-		if d.oneIn(150) {
+		count := sim.Pick(d, 1, 1, 1, 3, 3, 12)
+		if d.OneIn(150) {
 			count = 300 // more than a window
 		}
 		var jobs []*job
@@ -72,12 +73,12 @@ func (s *stream) produce() {
 		}
 		for _, j := range jobs {
 			s.send(j)
-			if o.keyed && d.oneIn(4) { // as after a crash, whatever the result was
-				time.Sleep(pick(d, 0, time.Second, 15*time.Second))
+			if o.keyed && d.OneIn(4) { // as after a crash, whatever the result was
+				time.Sleep(sim.Pick(d, 0, time.Second, 15*time.Second))
 				s.send(j)
 			}
 		}
-		if d.oneIn(4) {
+		if d.OneIn(4) {
 			s.flush()
 		}
 	}
@@ -95,21 +96,21 @@ type options struct {
 	timeout  time.Duration // of the call, or zero
 }
 
-func chooseOptions(d dice, mayBeUnsealed bool) options {
+func chooseOptions(d sim.Dice, mayBeUnsealed bool) options {
 	o := options{
-		until: pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.oneIn(2), unsealed: mayBeUnsealed && d.oneIn(5),
+		until: sim.Pick(d, client.Handed, client.Handed, client.Stored, client.Read), noWait: d.OneIn(2), unsealed: mayBeUnsealed && d.OneIn(5),
 	}
 	if o.unsealed && !o.noWait && o.until > client.Handed { // if it is discarded, the call could wait for 7 days
 		o.timeout = 30 * time.Second
 	}
-	o.padding = pick(d, 0, 0, 0, 100, 6000)
-	o.inBatch = o.noWait && d.oneIn(2)
-	o.keyed = !o.unsealed && d.oneIn(3)
-	if !o.unsealed && d.oneIn(5) {
-		o.lifetime = pick(d, time.Second, 20*time.Second, 10*time.Minute)
+	o.padding = sim.Pick(d, 0, 0, 0, 100, 6000)
+	o.inBatch = o.noWait && d.OneIn(2)
+	o.keyed = !o.unsealed && d.OneIn(3)
+	if !o.unsealed && d.OneIn(5) {
+		o.lifetime = sim.Pick(d, time.Second, 20*time.Second, 10*time.Minute)
 	}
-	if d.oneIn(5) {
-		o.timeout = pick(d, time.Millisecond, 100*time.Millisecond, 5*time.Second)
+	if d.OneIn(5) {
+		o.timeout = sim.Pick(d, time.Millisecond, 100*time.Millisecond, 5*time.Second)
 	}
 	return o
 }
@@ -199,7 +200,7 @@ func (s *stream) sendBatch(jobs []*job) {
 func (s *stream) flush() {
 	if r, ctx, cancel := s.begin(0); r != nil {
 		defer cancel()
-		s.producer.world.trace("%s calls Flush", s.name)
+		s.producer.world.Trace("%s calls Flush", s.name)
 		r.checkDrain("Flush", func() error { return r.client.Flush(ctx) })
 	}
 }

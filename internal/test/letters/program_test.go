@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
@@ -26,7 +27,7 @@ type program struct {
 	network  *relaytest.Network
 	hasStore bool
 	store    inbox.State
-	outage   *outage // of the store
+	outage   *sim.Outage // of the store
 	faulting sync.Mutex
 
 	beforeSend chan func() // passes a fault to the next Send that waits
@@ -63,12 +64,12 @@ const (
 )
 
 func newProgram(w *world, name string, identity *crypto.Identity, home *host) *program {
-	p := &program{world: w, name: name, home: home, network: w.newNetwork(), hasStore: !w.dice.oneIn(3), outage: new(outage)}
+	p := &program{world: w, name: name, home: home, network: w.newNetwork(), hasStore: !w.dice.OneIn(3), outage: new(sim.Outage)}
 	p.hasStore = p.hasStore || w.durable
 	p.beforeSend = make(chan func())
 	p.store = faulty.NewState(p.outage, name)
 	p.config = client.Config{
-		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(p))), StartOffline: true, Logger: w.logger(name),
+		Identity: identity, Dial: w.tapped(p.network.Dialer(w.dialer(p))), StartOffline: true, Logger: w.Logger(name),
 		Durable: w.durable, AcceptUnsealed: w.unsealed,
 	}
 	w.programs = append(w.programs, p)
@@ -83,12 +84,12 @@ func (p *program) current() *run {
 
 func (p *program) start() {
 	w := p.world
-	w.note("%s starts", p.name)
+	w.Note("%s starts", p.name)
 	r := &run{program: p, dropped: make(map[*job]bool), interrupted: make(map[*call]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	config := p.config
 	if p.hasStore {
-		config.Store = mortalStore{p.store, r}
+		config.Store = sim.MortalStore{State: p.store, IsDead: func() bool { return r.ctx.Err() != nil || w.hasCrashed(r) }}
 	}
 	config.Trace = &client.Trace{
 		Settled:      func(_ crypto.PublicKey, receipt client.Receipt, err error) { w.report(r, "Settled", receipt, err) },
@@ -121,7 +122,7 @@ func (p *program) stop(how ending) {
 	}
 	w := p.world
 	if !w.ended.Load() {
-		w.note("%s %s", p.name, how)
+		w.Note("%s %s", p.name, how)
 	}
 	if err := r.client.Err(); err != nil {
 		w.t.Errorf("the client of %s has ended by itself: %v", p.name, err)
@@ -134,10 +135,7 @@ func (p *program) stop(how ending) {
 	switch how {
 	case crash:
 		defer w.during(crashes, p.name)()
-		resume := p.network.Suspend() // so that Close sends nothing more
-		defer resume()
-		p.network.Cut()
-		defer p.network.Cut()
+		defer sim.Unplug(p.network)()
 	case shutDown:
 		ctx, cancel := context.WithTimeout(r.ctx, 30*time.Second)
 		defer cancel()
@@ -155,30 +153,4 @@ func (p *program) stop(how ending) {
 	}
 	_ = r.client.Close()
 	r.cancel()
-}
-
-var errCrashed = errors.New("the program has crashed")
-
-// A mortalStore takes no writes from a run that has crashed or is over.
-type mortalStore struct {
-	inbox.State
-	run *run
-}
-
-func (s mortalStore) isDead() bool {
-	return s.run.ctx.Err() != nil || s.run.program.world.hasCrashed(s.run)
-}
-
-func (s mortalStore) Put(ctx context.Context, bucket, key string, value []byte) error {
-	if s.isDead() {
-		return errCrashed
-	}
-	return s.State.Put(ctx, bucket, key, value)
-}
-
-func (s mortalStore) Delete(ctx context.Context, bucket, key string) error {
-	if s.isDead() {
-		return errCrashed
-	}
-	return s.State.Delete(ctx, bucket, key)
 }

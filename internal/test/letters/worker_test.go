@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -60,41 +61,41 @@ var errJobFailed = errors.New("the job has failed")
 func newWorker(w *world, index int) *worker {
 	d, identity := w.dice, testenv.NumberedIdentity(byte(100+index))
 	k := &worker{
-		world: w, name: fmt.Sprint("w", index), key: identity.Public(), handlers: pick(d, 1, 4), mayRepeat: pick(d, 1, 1, 8),
-		results: pick(d, nil, []result{retried}, []result{retried, failed}, []result{retried, failed, later}),
+		world: w, name: fmt.Sprint("w", index), key: identity.Public(), handlers: sim.Pick(d, 1, 4), mayRepeat: sim.Pick(d, 1, 1, 8),
+		results: sim.Pick(d, nil, []result{retried}, []result{retried, failed}, []result{retried, failed, later}),
 	}
-	home, devices := pick(d, w.hosts...), pick(d, 1, 1, 2)
+	home, devices := sim.Pick(d, w.hosts...), sim.Pick(d, 1, 1, 2)
 	for i := range devices {
 		p := newProgram(w, fmt.Sprint("worker", index, string(rune('a'+i))), identity, home)
 		p.config.SharedIdentity = devices > 1
 		p.work = k.work
 		k.devices = append(k.devices, p)
-		w.note("%s: store %v, %d handlers, may repeat %d", p.name, p.hasStore, k.handlers, k.mayRepeat)
+		w.Note("%s: store %v, %d handlers, may repeat %d", p.name, p.hasStore, k.handlers, k.mayRepeat)
 	}
 	return k
 }
 
 // plan returns the steps for one of so many jobs. The last step is final, and is repeated if the job is.
-func (k *worker) plan(d dice, among int) (steps []step) {
+func (k *worker) plan(d sim.Dice, among int) (steps []step) {
 	takes := func() time.Duration {
-		if d.oneIn(5 + among) {
-			return pick(d, time.Second, 3*time.Second, 15*time.Second)
+		if d.OneIn(5 + among) {
+			return sim.Pick(d, time.Second, 3*time.Second, 15*time.Second)
 		}
-		return pick(d, 0, 10*time.Millisecond)
+		return sim.Pick(d, 0, 10*time.Millisecond)
 	}
 	if k.world.hasPools {
 		steps = k.planTrouble(d, among)
 	}
-	for len(k.results) > 0 && d.oneIn(4+among) {
-		steps = append(steps, step{takes: takes(), result: pick(d, k.results...), delay: pick(d, 0, time.Second, 5*time.Second, 40*time.Second)})
+	for len(k.results) > 0 && d.OneIn(4+among) {
+		steps = append(steps, step{takes: takes(), result: sim.Pick(d, k.results...), delay: sim.Pick(d, 0, time.Second, 5*time.Second, 40*time.Second)})
 	}
 	final := done
-	if d.oneIn(10) {
+	if d.OneIn(10) {
 		final = discarded
 	}
 	last := step{takes: takes(), result: final}
-	if d.oneIn(5) {
-		last.sends = &options{until: client.Handed, noWait: d.oneIn(2)}
+	if d.OneIn(5) {
+		last.sends = &options{until: client.Handed, noWait: d.OneIn(2)}
 	}
 	return append(steps, last)
 }
@@ -130,7 +131,7 @@ func (k *worker) work(r *run) {
 func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
 	h := k.world.beginHandling(r, l)
 	if h == nil {
-		return errCrashed
+		return sim.ErrCrashed
 	}
 	select {
 	case <-time.After(h.takes):
@@ -151,7 +152,7 @@ func (k *worker) handle(ctx context.Context, r *run, l *client.Letter) error {
 		}
 	}
 	if !k.world.endHandling(h) {
-		return errCrashed
+		return sim.ErrCrashed
 	}
 	switch h.result {
 	case discarded:
@@ -178,7 +179,7 @@ func (k *worker) logInAgain(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	k.world.note("%s logs in again", k.name)
+	k.world.Note("%s logs in again", k.name)
 	for _, p := range k.devices {
 		p.network.Cut()
 	}

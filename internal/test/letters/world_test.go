@@ -5,15 +5,12 @@ package letters
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cluster/clustertest"
 	"github.com/sotto-relay/sotto/crypto"
@@ -21,20 +18,13 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/mesh"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/relay/relaytest"
 	"github.com/sotto-relay/sotto/transport"
 )
-
-// dice make the choices of one goroutine.
-type dice struct{ *rand.Rand }
-
-func (d dice) split() dice      { return dice{rand.New(rand.NewPCG(d.Uint64(), 0))} }
-func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
-
-func pick[T any](d dice, choices ...T) T { return choices[d.IntN(len(choices))] }
 
 type layout string
 
@@ -49,7 +39,7 @@ const (
 type world struct {
 	history
 	t    *testing.T
-	dice dice // of the test's goroutine
+	dice sim.Dice // of the test's goroutine
 
 	durable   bool // the clients have a Store and Config.Durable
 	unsealed  bool // some letters are not sealed, and the clients have Config.AcceptUnsealed
@@ -69,26 +59,26 @@ type world struct {
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	d := dice{rand.New(rand.NewPCG(seed, 0))}
-	w := &world{t: t, dice: d, exposed: make(chan *program), layout: pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
+	d := sim.NewDice(seed)
+	w := &world{t: t, dice: d, exposed: make(chan *program), layout: sim.Pick(d, oneRelay, oneRelay, inMemory, aCluster, aMesh)}
 	w.durable = seed%5 == 4
 	w.unsealed = seed%3 == 2
 	w.hasPools = hasPools(seed)
 	w.history.init(t)
-	if d.oneIn(3) {
-		w.limits.InboxPerSender = pick(d, 4, 20, 300)
+	if d.OneIn(3) {
+		w.limits.InboxPerSender = sim.Pick(d, 4, 20, 300)
 	}
-	if d.oneIn(6) {
-		w.limits.InboxMessages = pick(d, 10, 50)
-		w.limits.DropOldest = d.oneIn(2)
+	if d.OneIn(6) {
+		w.limits.InboxMessages = sim.Pick(d, 10, 50)
+		w.limits.DropOldest = d.OneIn(2)
 	}
-	if d.oneIn(5) {
-		w.limits.InboxSenderBytes = pick[int64](d, 16<<10, 200<<10)
+	if d.OneIn(5) {
+		w.limits.InboxSenderBytes = sim.Pick[int64](d, 16<<10, 200<<10)
 	}
-	if d.oneIn(6) {
+	if d.OneIn(6) {
 		w.limits.InboxTTL = time.Minute
 	}
-	w.note("%s; per sender %d and %d bytes, per inbox %d, evicts %v, lifetime %v; durable clients: %v", w.layout,
+	w.Note("%s; per sender %d and %d bytes, per inbox %d, evicts %v, lifetime %v; durable clients: %v", w.layout,
 		w.limits.InboxPerSender, w.limits.InboxSenderBytes, w.limits.InboxMessages, w.limits.DropOldest, w.limits.InboxTTL, w.durable)
 	w.addHosts()
 	for i := range 1 + d.IntN(2) {
@@ -119,7 +109,7 @@ func (w *world) start() {
 	}
 	if w.hasPools {
 		for _, k := range w.workers {
-			d := w.dice.split()
+			d := w.dice.Split()
 			w.background.Go(func() { k.operate(d) })
 		}
 	}
@@ -133,39 +123,25 @@ func (w *world) stop() {
 	}
 	w.background.Wait()
 	for _, h := range w.hosts {
-		h.stop(false)
+		h.Stop(false)
 	}
-}
-
-func (w *world) logger(who string) *slog.Logger {
-	if !*trace {
-		return slog.New(slog.DiscardHandler)
-	}
-	return slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("who", who)
 }
 
 func (w *world) newNetwork() *relaytest.Network {
-	n := relaytest.NewNetwork(quiet{w.t}, 1+w.dice.Uint64()/2)
-	delay := relaytest.Faults{Delay: pick(w.dice, 0, time.Millisecond, 40*time.Millisecond, 400*time.Millisecond)}
-	n.Set(delay, delay)
+	n, _ := sim.NewNetwork(w.t, w.dice)
 	return n
 }
 
-// quiet hides the seeds of networks, which follow from that of the test.
-type quiet struct{ testing.TB }
-
-func (quiet) Logf(string, ...any) {}
-
 // A host runs a relay, or a node of a cluster.
 type host struct {
+	sim.Relay
 	world    *world
 	name     string
 	identity *crypto.Identity
-	outage   *outage           // of its database
+	outage   *sim.Outage       // of its database
 	delay    time.Duration     // of a pool's calls of it
 	database node.Store        // nil if that is in memory, or a cluster's
 	member   *clustertest.Node // nil outside a cluster
-	node     atomic.Pointer[node.Node]
 	faulting sync.Mutex
 	stored   sync.Map // in a mesh, the IDs of the letters that it has stored, as keys
 }
@@ -178,9 +154,9 @@ func (w *world) addHosts() {
 	w.meshLinks = w.newNetwork()
 	shared := clustertest.New()
 	for i := range count {
-		h := &host{world: w, name: fmt.Sprint("relay", i), identity: testenv.NumberedIdentity(200), outage: new(outage)}
+		h := &host{world: w, name: fmt.Sprint("relay", i), identity: testenv.NumberedIdentity(200), outage: new(sim.Outage)}
 		if w.hasPools {
-			h.delay = pick(w.dice, 0, time.Millisecond, 3*time.Millisecond)
+			h.delay = sim.Pick(w.dice, 0, time.Millisecond, 3*time.Millisecond)
 		}
 		switch w.layout {
 		case aCluster:
@@ -217,7 +193,7 @@ func (h *host) url() string { return "ws://" + h.name + ".example" }
 
 func (h *host) start() {
 	w := h.world
-	config := node.Config{Identity: h.identity, Store: h.database, Logger: w.logger(h.name)}
+	config := node.Config{Identity: h.identity, Store: h.database, Logger: w.Logger(h.name)}
 	config.Limits.Dialects = map[string]relay.DialectLimits{"brep": w.limits}
 	if h.member != nil {
 		config.Cluster = slowNode{h.member, h.delay}
@@ -231,34 +207,13 @@ func (h *host) start() {
 			}
 		}
 	}
-	n, err := node.New(config)
-	require.NoError(w.t, err)
-	h.node.Store(n)
-}
-
-func (h *host) stop(gracefully bool) {
-	n := h.node.Swap(nil)
-	if n == nil {
-		return
-	}
-	if gracefully {
-		_ = n.Shutdown(context.Background())
-	}
-	_ = n.Close()
-}
-
-func (h *host) dial(ctx context.Context) (transport.Conn, error) {
-	n := h.node.Load()
-	if n == nil {
-		return nil, net.ErrClosed
-	}
-	return n.Dialer("brep")(ctx)
+	h.Start(w.t, config)
 }
 
 func (w *world) dialPeer(ctx context.Context, address string, _ *net.Dialer) (transport.Conn, error) {
 	for _, h := range w.hosts {
 		if h.url() == address {
-			return w.meshLinks.Dialer(h.dial)(ctx)
+			return w.meshLinks.Dialer(h.Dial)(ctx)
 		}
 	}
 	return nil, net.ErrClosed
@@ -268,13 +223,13 @@ func (w *world) dialPeer(ctx context.Context, address string, _ *net.Dialer) (tr
 func (w *world) dialer(p *program) transport.Dialer {
 	p.dialed.Store(p.home)
 	if w.layout != aCluster {
-		return p.home.dial
+		return p.home.Dial
 	}
 	var turn atomic.Int64
 	turn.Store(w.dice.Int64N(6))
 	return func(ctx context.Context) (transport.Conn, error) {
 		h := w.hosts[int(turn.Add(1))%len(w.hosts)]
 		p.dialed.Store(h)
-		return h.dial(ctx)
+		return h.Dial(ctx)
 	}
 }

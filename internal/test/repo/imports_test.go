@@ -32,6 +32,7 @@ var allowed = []struct {
 	{[]string{"internal/testenv"}, []string{"crypto"}},
 	{[]string{"internal/test/scenario"}, []string{"crypto", "inbox", "transport", "relay", "relay/"}},
 	{[]string{"internal/testenv/faulty"}, []string{"blob", "inbox", "relay"}},
+	{[]string{"internal/testenv/sim"}, []string{"inbox", "relay/node", "relay/relaytest", "transport"}},
 	{[]string{"internal/testenv/storetest"}, []string{"frame"}},
 	{[]string{"internal/testenv/cardflag"}, []string{"frame", "transport"}},
 	{[]string{"internal/testenv/pushcount"}, []string{"crypto", "relay", "relay/webpush"}},

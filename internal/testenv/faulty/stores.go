@@ -32,6 +32,9 @@ func (d Database) Inbox() inbox.Store { return d.inbox }
 func (d Database) State() inbox.State { return d.state }
 func (d Database) Files() blob.Store  { return d.files }
 
+// ReliableInbox returns the same entries as Inbox, but never fails.
+func (d Database) ReliableInbox() inbox.Store { return d.inbox.Memory }
+
 type inboxStore struct {
 	*inbox.Memory
 	in Injector

@@ -1,0 +1,13 @@
+//go:build long || medium
+
+package groups
+
+// An exception allows some breaches of a rule.
+type exception struct {
+	name    string
+	rule    rule
+	applies func(*world, breach) bool
+}
+
+// exceptions lists all that the specification allows in spite of the rules. An entry should be no wider than the sentence there.
+var exceptions = []exception{}

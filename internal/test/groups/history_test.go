@@ -1,0 +1,260 @@
+//go:build long || medium
+
+package groups
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv/sim"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/transport"
+)
+
+// A record has what has happened, without judging it. It is safe for concurrent use.
+type record struct {
+	*sim.Journal
+	stored  inbox.Store  // what the relay has stored, without its failures
+	calling chan *device // gets those that begin a call; see causeFaults
+
+	mu            sync.Mutex
+	clock         moment
+	rosterAddress inbox.Address
+	rosterSeq     uint64
+	rosters       []*era
+	calls         []*call
+	links         []*link
+	listeners     []*listener
+	outages       []*period         // of a relay or its store
+	calm          moment            // when all was at rest after the faults
+	retained      map[string]string // what a new subscriber gets at the end, by topic
+}
+
+// A moment numbers the events in their order.
+type moment int
+
+const never moment = math.MaxInt
+
+// A period lasts until never while it has not ended.
+type period struct{ began, ended moment }
+
+func (p period) overlaps(other period) bool { return p.began < other.ended && other.began < p.ended }
+
+// An era is the period in which the relay had a roster.
+type era struct {
+	period
+	*roster.Roster
+}
+
+type verb string
+
+const (
+	adds      verb = "adds"
+	removes   verb = "removes"
+	leaves    verb = "leaves"
+	promotes  verb = "sets the admins"
+	invites   verb = "makes a link"
+	revokes   verb = "revokes"
+	asks      verb = "asks to join by"
+	waits     verb = "waits to join by"
+	posts     verb = "posts"
+	publishes verb = "publishes"
+)
+
+// A call is one of the public API, or for a post or publication that is queued, the time until its result.
+type call struct {
+	period
+	run  *run
+	verb verb
+	text string // says what it is about; for a post or publication, its unique content
+	err  error
+
+	person  *person   // who is added or removed, leaves or asks
+	admins  []*person // of promotes
+	epoch   uint32    // the caller's, when it began
+	link    *link
+	after   *call  // a post or publication that was queued just before it; may be nil
+	place   string // the topic or room
+	retains bool
+	members []*person // whom the sender of a message to the group's room took for members
+}
+
+func (c *call) String() string {
+	return fmt.Sprintf("#%d %s %s %s", c.began, c.run.name, c.verb, c.text)
+}
+
+// A link is one that somebody has made and passed on.
+type link struct {
+	*client.Link
+	made *call
+}
+
+// A reading is an entry that a device has read.
+type reading struct {
+	at   moment
+	text string
+	gap  bool
+}
+
+// A listener is a subscription or a room of one run.
+type listener struct {
+	period // from its confirmation
+	run    *run
+	name   string
+	places []string
+	heard  []hearing
+}
+
+// A hearing is a publication or a gap that a listener has got.
+type hearing struct {
+	at    moment
+	place string
+	text  string
+	gap   bool
+}
+
+// now requires mu.
+func (r *record) now() moment {
+	r.noteRoster()
+	r.clock++
+	return r.clock
+}
+
+func (r *record) watchRosters(group logs.Group) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	id := group.Roster()
+	r.rosterAddress = inbox.Address{Realm: relay.RealmLog, Name: string(id[:])}
+	r.noteRoster()
+}
+
+// noteRoster starts an era if the relay has stored another roster. It requires mu.
+func (r *record) noteRoster() {
+	if r.rosterAddress.Name == "" {
+		return
+	}
+	for e, err := range r.stored.Entries(context.Background(), r.rosterAddress, r.rosterSeq+1) {
+		if err != nil {
+			panic(err)
+		}
+		r.rosterSeq = e.Seq
+		f, _ := frame.DecodeBrep(e.Data)
+		next, err := roster.Parse(f.Payload[1:])
+		if err != nil {
+			panic(err)
+		}
+		r.clock++
+		if len(r.rosters) > 0 {
+			r.lastEra().ended = r.clock
+		}
+		r.rosters = append(r.rosters, &era{period{r.clock, never}, next})
+		r.Note("#%d %s", r.clock, describe(next))
+	}
+}
+
+func describe(r *roster.Roster) string {
+	text := fmt.Sprintf("ROSTER of epoch %d by %x:", r.Epoch%1000, r.Signer[:4])
+	for _, m := range r.Members {
+		text += fmt.Sprintf(" %x since %d", m.Key[:4], m.Since%1000)
+		if r.IsAdmin(m.Key) {
+			text += " (admin)"
+		}
+	}
+	return text
+}
+
+func (r *record) lastEra() *era { return r.rosters[len(r.rosters)-1] }
+
+// A tap looks for a new roster whenever the relay has sent something, so that none is missed.
+type tap struct {
+	transport.Conn
+	record *record
+}
+
+func (c tap) Read() (transport.Kind, []byte, error) {
+	kind, message, err := c.Conn.Read()
+	c.record.mu.Lock()
+	defer c.record.mu.Unlock()
+	c.record.noteRoster()
+	return kind, message, err
+}
+
+func (r *record) noteOutage() (end func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := &period{r.now(), never}
+	r.outages = append(r.outages, p)
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		p.ended = r.now()
+	}
+}
+
+// begin records the start of a call. A post or publication is given its text.
+func (r *run) begin(c *call) *call {
+	w := r.world
+	c.run = r
+	c.epoch, _ = r.group.Epoch()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c.period = period{w.now(), never}
+	if c.verb == posts || c.verb == publishes {
+		c.text = fmt.Sprint(r.name, "-", c.began)
+		w.Trace("%v %s", c, c.place)
+	} else {
+		w.Note("%v", c)
+	}
+	w.calls = append(w.calls, c)
+	select {
+	case w.calling <- r.device:
+	default:
+	}
+	return c
+}
+
+// end records the result of a call.
+func (c *call) end(err error) {
+	w := c.run.world
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c.ended = w.now()
+	c.err = err
+	if c.run.hasCrashed() {
+		c.err = sim.ErrCrashed
+	}
+	if c.verb == posts || c.verb == publishes {
+		w.Trace("#%d ends %v: %v", c.ended, c, c.err)
+	} else {
+		w.Note("#%d ends %v: %v", c.ended, c, c.err)
+	}
+}
+
+func (c *call) succeeded() bool { return c.ended != never && c.err == nil }
+
+// callsOf returns the calls with one of the verbs. It requires mu.
+func (r *record) callsOf(verbs ...verb) (found []*call) {
+	for _, c := range r.calls {
+		if slices.Contains(verbs, c.verb) {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// within returns a context for a call of the run, which ends with the run or after d, unless that is zero.
+func (r *run) within(d time.Duration) (context.Context, context.CancelFunc) {
+	if d == 0 {
+		return context.WithCancel(r.ctx)
+	}
+	return context.WithTimeout(r.ctx, d)
+}
