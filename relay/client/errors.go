@@ -60,6 +60,11 @@ var (
 	ErrEphemeral = errors.New("client: an ephemeral message is neither stored nor acknowledged")
 )
 
+// ErrOutcomeUnknown accompanies the error of a log entry, a publication, a message to a room or a change of a group's members
+// that may have taken effect all the same, as when the relay's confirmation was lost. The error also matches its cause.
+// It does not apply to letters; docs/reference/delivery.md says after which errors a letter may have arrived.
+var ErrOutcomeUnknown = cause.ErrOutcomeUnknown
+
 // ErrUnreadable means that the recipient of an authentic message cannot open it, usually because
 // it was sealed to a card whose keys are in a Store that was lost or is on another machine, or because
 // a device of release 0536fc56 has taken over from a newer one. The message stays at the relay

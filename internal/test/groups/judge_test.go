@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/sotto-relay/sotto/internal/testenv/sim"
+	"github.com/sotto-relay/sotto/relay/client"
 )
 
 type rule string
@@ -42,7 +42,7 @@ func (w *world) breaches() []breach {
 
 // isUnknown reports whether a call may or may not have taken effect, for all that its caller was told.
 func (c *call) isUnknown() bool {
-	return c.ended == never || errors.Is(c.err, sim.ErrCrashed) || c.err != nil && strings.Contains(c.err.Error(), "outcome is unknown")
+	return c.ended == never || errors.Is(c.err, sim.ErrCrashed) || errors.Is(c.err, client.ErrOutcomeUnknown)
 }
 
 // hasFailed reports whether the caller was told that a call has had no effect.

@@ -4,6 +4,7 @@ package cause
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/sotto-relay/sotto/frame"
@@ -85,6 +86,10 @@ func IsLostConnection(text string) bool {
 // ErrNoPools means that a relay does not know workers or dead jobs.
 var ErrNoPools = errors.New("client: the relay has no pools; upgrade it, or give it an inbox")
 
-// ErrMayBeStored accompanies the refusal of a log entry if an earlier transmission may have succeeded.
-var ErrMayBeStored = errors.New("the outcome is unknown, because the relay may have stored the entry earlier; " +
-	"look for it in the log")
+// ErrOutcomeUnknown accompanies the error of a call that may have taken effect all the same.
+var ErrOutcomeUnknown = errors.New("the outcome is unknown")
+
+// WithUnknownOutcome adds ErrOutcomeUnknown to an error, and the reason for it.
+func WithUnknownOutcome(err error, reason string) error {
+	return fmt.Errorf("%w; %w, because %s", err, ErrOutcomeUnknown, reason)
+}

@@ -141,7 +141,7 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 //
 // If ctx is done first, the entry is withdrawn, unless it is already on its way. If the client or the
 // program ends first, the entry waits in the client's Store, and the next Open of this log sends it. Either
-// way, readers get it at most once.
+// way, readers get it at most once. Whenever they may get it in spite of an error, the error matches [client.ErrOutcomeUnknown].
 func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 	p, err := l.writer.post(ctx, items, nil, 0, true)
 	if err != nil {

@@ -114,6 +114,8 @@ type faultyStore struct {
 	slow   atomic.Bool                                     // a put reports its result a second late
 	tamper atomic.Pointer[func(*inbox.Entry) *inbox.Entry] // nil hides the entry
 
+	misreports atomic.Bool // a put takes effect, and reports a failure
+
 	mu        sync.Mutex
 	addresses map[inbox.Address]bool
 }
@@ -131,6 +133,10 @@ func (s *faultyStore) Put(ctx context.Context, e *inbox.Entry, q inbox.Quota, do
 	if s.slow.Load() {
 		report := done
 		done = func(r inbox.Result) { time.AfterFunc(time.Second, func() { report(r) }) }
+	}
+	if s.misreports.Load() {
+		report := done
+		done = func(inbox.Result) { report(inbox.Result{Err: inbox.ErrClosed}) }
 	}
 	s.Memory.Put(ctx, e, q, done)
 }

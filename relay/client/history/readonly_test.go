@@ -11,7 +11,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -83,7 +82,7 @@ func TestUnawareSessionIsPromotedAndDemoted(t *testing.T) {
 		require.True(w, bob.group().CanWrite())
 		err := log.Append(w.Context(), []byte("refused"))
 		require.ErrorIs(w, err, client.ErrReadOnly)
-		require.NotErrorIs(w, err, cause.ErrMayBeStored)
+		require.NotErrorIs(w, err, client.ErrOutcomeUnknown)
 		require.False(w, bob.group().CanWrite())
 		<-changed
 		require.ErrorIs(w, log.Delete(w.Context(), id), client.ErrReadOnly)
@@ -284,6 +283,6 @@ func TestAConfirmationIsLostBeforeADemotion(t *testing.T) {
 
 		err := stored.Wait(w.Context())
 		require.ErrorIs(w, err, client.ErrReadOnly)
-		require.ErrorIs(w, err, cause.ErrMayBeStored)
+		require.ErrorIs(w, err, client.ErrOutcomeUnknown)
 	})
 }

@@ -22,7 +22,11 @@ func (w *writer) send() {
 	}
 	w.update(func() {
 		for _, p := range w.queue {
-			p.end(err)
+			if p.mayBeStored() || w.log.parts.Appends.Keeps() {
+				p.end(withUnknownOutcome(err))
+			} else {
+				p.end(err)
+			}
 		}
 		w.queue = nil
 		w.ended = err
@@ -197,7 +201,11 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	w.mu.Lock()
 	p.inDoubt++
 	w.mu.Unlock()
-	return link.Send(link.Context, f, func(r *logs.Reply) { w.answer(link, p, r) })
+	err = link.Send(link.Context, f, func(r *logs.Reply) { w.answer(link, p, r) })
+	if errors.Is(err, client.ErrTooLarge) || errors.Is(err, ErrUnsupported) { // nothing was written
+		w.update(func() { p.inDoubt-- })
+	}
+	return err
 }
 
 // begin reports whether an entry may be sent under an epoch now. If not, next returns it again later.

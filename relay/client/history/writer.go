@@ -89,6 +89,13 @@ func (p *pending) target() []byte {
 	return nil
 }
 
+// mayBeStored reports whether a relay may have stored the entry without confirming it.
+func (p *pending) mayBeStored() bool { return p.inherited || p.inDoubt > 0 }
+
+func withUnknownOutcome(err error) error {
+	return cause.WithUnknownOutcome(err, "the entry may be stored all the same; look for it in the log")
+}
+
 // end gives the entry its result, unless it has one. The caller holds writer.mu.
 func (p *pending) end(err error) {
 	select {
@@ -161,11 +168,15 @@ func (w *writer) post(ctx context.Context, items [][]byte, target []byte, flags 
 
 // await waits for an entry's end, and withdraws it if ctx is done first.
 func (w *writer) await(ctx context.Context, p *pending) error {
-	err := p.wait(ctx)
-	if err != nil {
-		w.withdraw(p, nil)
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
 	}
-	return err
+	if w.withdraw(p, nil) {
+		return ctx.Err()
+	}
+	return withUnknownOutcome(ctx.Err())
 }
 
 // enqueue waits for room, and gives p its place and number.
@@ -261,6 +272,9 @@ func (w *writer) reject(p *pending, err error) {
 		isFollowed = i >= 0 && i < len(w.queue)-1 && p.err == nil
 		if isFollowed {
 			p.err = err
+			if p.mayBeStored() {
+				p.err = withUnknownOutcome(err)
+			}
 			p.link = nil
 			p.sent = false
 		} else {
@@ -315,8 +329,8 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	if i < 0 {
 		return
 	}
-	if errors.Is(err, client.ErrReadOnly) && (p.inherited || p.inDoubt > 0) {
-		err = fmt.Errorf("%w; %w", err, cause.ErrMayBeStored)
+	if err != nil && p.mayBeStored() {
+		err = withUnknownOutcome(err)
 	}
 	w.queue = slices.Delete(w.queue, i, i+1)
 	w.bytes -= len(p.Body)

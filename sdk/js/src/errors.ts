@@ -42,6 +42,9 @@ export class SottoError extends Error {
   /** Tells apart some causes that share a code. Use it instead of the message, which may change. */
   declare readonly detail?: ErrorDetail;
 
+  /** Is `unknown` if a post, a publication or a change of a group may have taken effect in spite of this error. */
+  declare readonly outcome?: 'unknown' | 'not-delivered' | 'remote-error';
+
   /** `byRelay` is true if the error came from the relay. */
   constructor(readonly code: RelayCode | OwnCode, message: string, readonly byRelay = false, detail?: ErrorDetail) {
     super(message === code ? code : `${code}: ${message}`);
@@ -94,4 +97,11 @@ export function severalLinks(): SottoError {
 export function asError(err: unknown): SottoError {
   if (err instanceof SottoError) return err;
   return new SottoError('internal', err instanceof Error ? err.message : String(err));
+}
+
+/** Returns a copy of an error, for a call that may have taken effect all the same. */
+export function withUnknownOutcome(cause: unknown, reason: string): SottoError {
+  const err = asError(cause);
+  const copy = err instanceof MovedError ? new MovedError(err.url, err.relayKey) : new SottoError(err.code, '', err.byRelay, err.detail);
+  return Object.assign(copy, { message: `${err.message}; the outcome is unknown, because ${reason}`, outcome: 'unknown' });
 }

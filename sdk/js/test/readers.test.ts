@@ -251,3 +251,22 @@ test('an entry whose confirmation was lost before a demotion has an unknown outc
   await failed;
   await assert.rejects(log.append('4'), { ...readOnly, message: /in this group$/ });
 });
+
+test('an entry whose confirmation was lost before a removal has an unknown outcome', async () => {
+  let isDeaf = false;
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann, { WebSocket: filtered((f, pass) => isDeaf || pass(f)) });
+  await setWriters(ann, bob);
+  const log = await open(bob);
+  await log.append('1');
+  await log.append('2');
+  isDeaf = true;
+  const failed = assert.rejects(log.append('3'), { code: 'not-in-room', outcome: 'unknown' });
+  for await (const entry of (await open(ann)).read('', AbortSignal.timeout(60_000))) if (entry.texts[0] === '3') break;
+  await ann.client.expel(ann.group, bob.client.key);
+  bob.client.disconnect();
+  isDeaf = false;
+  await bob.client.connect();
+  await failed;
+  await assert.rejects(log.append('4'), (err: SottoError) => err.code === 'not-in-room' && err.outcome === undefined);
+});

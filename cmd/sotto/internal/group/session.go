@@ -18,7 +18,6 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
@@ -354,12 +353,15 @@ func (s *session) explain(ctx context.Context, err error) error {
 	switch {
 	case err == nil, errors.Is(err, console.ErrIncomplete), hasMoved(err), err == errNeedsLetters:
 		return err
+	case errors.Is(err, client.ErrRemoved) && errors.Is(err, client.ErrOutcomeUnknown):
+		return errors.New("you are no longer a member of this group, " +
+			"and it is unknown whether the command took effect before that; ask a member")
 	case errors.Is(err, client.ErrRemoved):
 		return errors.New("you are no longer a member of this group, because you were removed or have left it on another device; " +
 			"ask for a new invitation, or forget the group with sotto group leave")
 	case errors.Is(err, client.ErrGroupElsewhere):
 		return s.explainElsewhere()
-	case errors.Is(err, cause.ErrMayBeStored):
+	case errors.Is(err, client.ErrReadOnly) && errors.Is(err, client.ErrOutcomeUnknown):
 		return errors.New("you have become a reader of this group, " +
 			"and it is unknown whether the message was posted before that; check with sotto read")
 	case errors.Is(err, client.ErrReadOnly):

@@ -324,7 +324,7 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 	case groups.Sign:
 		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, link, e)) })
 	case groups.Submit:
-		d.Tasks.Start(func() { answer(groups.Submitted{Err: d.Rosters.Submit(link, e)}) })
+		d.submit(g, link, e)
 	case groups.Send:
 		ctx := d.cfg.Client.WithHandlers(d.life, &g.handlers)
 		isHosted := g.State.IsHosted()
@@ -404,7 +404,7 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 	case done := <-result:
 		return errorOf(done)
 	case <-d.life.Done():
-		return d.life.Reason()
+		return interrupted(call.Op, d.life.Reason())
 	case <-ctx.Done():
 	}
 	d.Tasks.Start(func() {
@@ -413,7 +413,7 @@ func (d *Driver) Call(ctx context.Context, n Name, call groups.Call) error {
 			d.step(g, groups.Cancel{Token: call.Token})
 		})
 	})
-	return ctx.Err()
+	return interrupted(call.Op, ctx.Err())
 }
 
 func errorOf(done groups.Done) error {

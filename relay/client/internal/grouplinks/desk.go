@@ -120,7 +120,7 @@ func (d *Desk) run() {
 			case err == errTooEarly:
 				time.AfterFunc(time.Until(d.lookupsAfter), func() { d.queue(l) })
 				continue
-			case !l.isSecondTry && (err == errInDoubt || err == groups.ErrNewEpoch):
+			case !l.isSecondTry && (err == errInDoubt || errors.Is(err, groups.ErrNewEpoch)):
 				l.isSecondTry = true
 				time.AfterFunc(departureWait, func() { d.queue(l) })
 				continue
@@ -288,7 +288,7 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 	}
 	n := NameOf(&o.Link)
 	err = d.driver.Call(ctx, n, groups.Call{Op: groups.Add, Keys: []crypto.PublicKey{key}, Epoch: o.LastEpoch()})
-	if !d.driver.Table.Get(n).Has(key) || err == groups.ErrNewEpoch {
+	if !d.driver.Table.Get(n).Has(key) || errors.Is(err, groups.ErrNewEpoch) {
 		return cmp.Or(err, groups.ErrNewEpoch)
 	}
 	d.driver.Report(err)                             // of telling the members, which is repeated

@@ -145,6 +145,9 @@ const (
 	hostOnRequest
 )
 
+// IsChange reports whether an Op is one of the application's changes to the members, the admins or the relay.
+func (o Op) IsChange() bool { return o == Add || o == Remove || o == SetAdmins || o == Move }
+
 // A Failure is a member that could not be given something.
 type Failure struct {
 	Peer crypto.PublicKey

@@ -141,6 +141,14 @@ func (m *Machine) IsIdle() bool {
 	return m.job == nil && len(m.calls)+len(m.waiting) == 0 && !m.invite.deciding && !m.mail.busy
 }
 
+// Changing returns the token of the change that is being signed or submitted, or zero.
+func (m *Machine) Changing() int {
+	if m.job == nil || m.job.call == nil || !m.job.call.op.IsChange() {
+		return 0
+	}
+	return m.job.call.token
+}
+
 func (m *Machine) owns() bool { return m.Owner == m.Self }
 
 // edit returns the State for modification. Its slices must be replaced, not changed.

@@ -109,6 +109,8 @@ func (m *Message) isSealed() bool { return m.Frame.Type == frame.TypeSealed }
 // isLetter reports whether m is worth keeping for days.
 func (m *Message) isLetter() bool { return !m.IsEphemeral() && !m.Transient }
 
+func (m *Message) isPublication() bool { return m.Topic != "" }
+
 // AsksToStore reports whether m is sent with frame.FlagStore to a relay that is durable, or is not. What a relay stores only in
 // memory is sent again until it is read. The recipient of an unsealed message may be a legacy client, which would never say so.
 func (m *Message) AsksToStore(durable bool) bool {

@@ -198,7 +198,7 @@ func (o *Outbox) Close(err error, revoke bool) {
 		for e := o.all.Front(); e != nil; e = e.Next() {
 			m := e.Value.(*Message)
 			if m.isAwaited() || m.number == 0 && (!m.reported || revoke && m.isLetter() && !m.safe) {
-				o.report(m, err)
+				o.report(m, m.qualify(err))
 			}
 			o.setStage(m, absent)
 		}

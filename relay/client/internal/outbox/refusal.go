@@ -94,6 +94,8 @@ func (o *Outbox) refuse(m *Message, err error) {
 	if m.stage == inFlight && lacksRoom(err) {
 		m.transmissions--
 		l.backlog.uncounted = l.key.class == letters
+	} else if m.stage == inFlight && m.isPublication() && !errors.Is(err, cause.ErrTemporary) {
+		m.transmissions--
 	}
 	giveUp := o.giveUpAt(m, err, since)
 	if !now.Before(giveUp) {
@@ -213,12 +215,17 @@ func (o *Outbox) noteProgress(l *lane) {
 	}
 }
 
-// qualify adds to the failure of a letter that an earlier transmission may have been handled.
+// qualify adds to the failure of a letter or a publication that an earlier transmission may have arrived.
 func (m *Message) qualify(err error) error {
-	if m.transmissions == 0 || !m.isLetter() || err != ErrDeadline && !lacksRoom(err) {
+	switch {
+	case m.transmissions == 0 || err == ErrCancelled:
 		return err
+	case m.isPublication():
+		return cause.WithUnknownOutcome(err, "the relay may have passed the publication on")
+	case m.isLetter() && (err == ErrDeadline || lacksRoom(err)):
+		return fmt.Errorf("%w; the outcome is unknown, because the letter may have reached its recipient earlier", err)
 	}
-	return fmt.Errorf("%w; the outcome is unknown, because the letter may have reached its recipient earlier", err)
+	return err
 }
 
 // MayHaveArrived reports whether the recipient may have got a message that was passed to Enqueue, and has failed with err.

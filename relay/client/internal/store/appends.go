@@ -74,9 +74,12 @@ func (a *Appends) Next() uint64 {
 	return a.journal.Next()
 }
 
+// Keeps reports whether the entries of Put are left for the next client.
+func (a *Appends) Keeps() bool { return a != nil && a.keeps }
+
 // Put writes an entry, or reports the error. After Close it does nothing.
 func (a *Appends) Put(log logs.ID, e Append) {
-	if a != nil && a.keeps && !a.closed.Load() {
+	if a.Keeps() && !a.closed.Load() {
 		putAppend(a.bucket, log, e)
 	}
 }

@@ -13,7 +13,7 @@ const remarks = { 'not-delivered': 'the call was not delivered', unknown: 'the o
 
 /** The error of a call. Its `code` says why it failed, and is `internal` for a remote error. */
 export class CallError extends SottoError {
-  readonly outcome: CallOutcome;
+  override readonly outcome: CallOutcome;
   /** The text of a remote error. It comes from the peer. */
   readonly remoteMessage: string | undefined;
 

@@ -6,12 +6,14 @@ import { asError, type MovedError, type SottoError } from '../errors.js';
 import type { LogLink } from '../logport.js';
 import type { Storage } from '../store/storage.js';
 import { exclusively } from '../session/tabs.js';
+import { mayPass } from '../util/patience.js';
 import { Turns } from '../util/turns.js';
 import type { Consent } from './consent.js';
 import type { Invitations } from './invitations.js';
 import { nameOf } from './letters.js';
+import { doubted, reasonOf } from './machine/errors.js';
 import type {
-  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Output, Received, Send, Sign,
+  Call, Departed, Done, Effect, Env, Event, Failure, Fetch, Fetched, Letter, Noticed, Output, Received, Send, Sign, Submit,
 } from './machine/events.js';
 import { Machine } from './machine/machine.js';
 import { moved } from './machine/move.js';
@@ -276,14 +278,14 @@ export class Driver {
   }
 
   private perform(effect: Effect, link: LogLink): void {
-    const { rosters, onError } = this.around;
+    const { onError } = this.around;
     switch (effect.type) {
       case 'fetch':
         return effect.invitation ? this.fetchInvitation(link, effect) : this.answer(this.fetch(link, effect));
       case 'sign':
         return this.answer(this.sign(link, effect));
       case 'submit':
-        return this.answer(rosters.submit(link, effect));
+        return this.answer(this.submit(link, effect));
       case 'send':
         return this.answer(this.send(link, effect));
       case 'done':
@@ -323,6 +325,18 @@ export class Driver {
   private async sign(link: LogLink, sign: Sign): Promise<Event> {
     const signed = await this.around.rosters.sign(link, this.name!, sign);
     return { ...signed, unsealed: markUntold(signed.unsealed, this.around.onError) };
+  }
+
+  /** Unless the relay refuses a roster, a later failure of its call says that the outcome is unknown. */
+  private async submit(link: LogLink, submit: Submit): Promise<Event> {
+    const token = this.machine.changing();
+    const finish = this.pending.get(token);
+    if (finish !== undefined) this.pending.set(token, (done) => finish({ ...done, err: done.err && doubted(done.err) }));
+    const submitted = await this.around.rosters.submit(link, submit);
+    const { err } = submitted;
+    const isRefused = err !== undefined && reasonOf(err) !== 'disconnected' && !mayPass(err);
+    if (isRefused && this.pending.has(token)) this.pending.set(token, finish!);
+    return submitted;
   }
 
   private async send(link: LogLink | undefined, { letters, left }: Send): Promise<Event> {

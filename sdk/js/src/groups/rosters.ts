@@ -70,7 +70,7 @@ export class Rosters {
     return { type: 'fetched', logKeys: [], ...found };
   }
 
-  async submit(link: LogLink, { roster, repair, basis }: Submit): Promise<Event> {
+  async submit(link: LogLink, { roster, repair, basis }: Submit): Promise<Extract<Event, { type: 'submitted' }>> {
     const payload = concat(Uint8Array.of(repair ? 1 : 0), roster.encoded, roster.keyBlock);
     const header = basis ? { flags: basedFlag, id: concat(u32(basis), random(12)) } : { id: newID() };
     // After `outrun`, the next comparison fetches the move.

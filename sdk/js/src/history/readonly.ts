@@ -9,12 +9,6 @@ export function readOnlyError(): SottoError {
   return new SottoError('denied', readOnlyReason, false, 'read-only');
 }
 
-/** Is readOnlyError for an entry of which an earlier transmission may have succeeded. */
-export function unknownOutcomeError(): SottoError {
-  const doubt = 'the outcome is unknown, because the relay may have stored the entry earlier; look for it in the log';
-  return new SottoError('denied', `${readOnlyReason}; ${doubt}`, false, 'read-only');
-}
-
 /** Reports whether an error says that the client is a reader. */
 export function isReadOnly(err: unknown): boolean {
   return asError(err).detail === 'read-only';

@@ -1,5 +1,5 @@
 import { base64url, type Bytes, equal, hex, random } from '../util/bytes.js';
-import { asError, MovedError, SottoError } from '../errors.js';
+import { asError, MovedError, SottoError, withUnknownOutcome } from '../errors.js';
 import type { LogLink, LogPort, LogReply, RosterView } from '../logport.js';
 import { untilAborted } from '../util/abort.js';
 import { type Backoff, mayPass } from '../util/patience.js';
@@ -11,7 +11,7 @@ import { encodeItems, entryHeadSize, linkSize, seal, setEntryFlags, setEntryHead
 import { entryID, frameID, nameRun } from './id.js';
 import { LastEntry } from './lastentry.js';
 import { windowEntries } from './progress.js';
-import { isReader, isReadOnly, unknownOutcomeError, writerView } from './readonly.js';
+import { isReader, isReadOnly, writerView } from './readonly.js';
 import { checkAccess, checkConnected, type Source, Wakeup } from './source.js';
 
 /** A writer has at most this many bytes in unconfirmed entries. */
@@ -54,6 +54,15 @@ function newPending(body: Bytes, queue: Queue): Pending {
   p.stored = new Promise((resolve, reject) => Object.assign(p, { resolve, reject }));
   p.stored.then(() => queue.end(p.item), (err: unknown) => queue.end(p.item, asError(err))); // the caller of `post` need not wait
   return p;
+}
+
+/** Reports whether a relay may have stored an entry without confirming it. */
+function mayBeStored(p: Pending): boolean {
+  return p.inherited === true || p.inDoubt > 0;
+}
+
+function doubted(err: unknown): SottoError {
+  return withUnknownOutcome(err, 'the entry may be stored all the same; look for it in the log');
 }
 
 /** The logs whose stored entries each client has taken over. */
@@ -245,7 +254,8 @@ export class Writer {
     try {
       while (this.queue.size > 0) await this.source.port.retry((link) => this.sendOn(link));
     } catch (err) {
-      for (const p of [...this.queue, ...this.waiting]) p.reject(err);
+      for (const p of this.queue) p.reject(mayBeStored(p) || this.stores ? doubted(err) : err);
+      for (const p of this.waiting) p.reject(err);
       this.queue.clear();
       this.waiting.clear();
       this.bytes = 0;
@@ -319,7 +329,10 @@ export class Writer {
       if (this.held === link) return; // an earlier entry has been refused meanwhile
       if (this.follows(p)) frame.flags |= flagFollows;
       p.inDoubt++;
-      await link.send(markCurrent(frame), (reply) => this.answer(link, p, reply));
+      await link.send(markCurrent(frame), (reply) => this.answer(link, p, reply)).catch((err: unknown) => {
+        p.inDoubt--; // nothing was written
+        throw err;
+      });
       p.link = link;
     } catch (err) {
       checkConnected(link);
@@ -394,7 +407,8 @@ export class Writer {
   /** Fails an entry that cannot be sent. If later ones have their numbers, it is sent as a withdrawn one first. */
   private reject(p: Pending, err: unknown): void {
     if (p.rejection !== undefined || p === [...this.queue].at(-1)) return this.settle(p, err);
-    [p.rejection, p.sealed] = [err, false];
+    p.rejection = mayBeStored(p) ? doubted(err) : err;
+    p.sealed = false;
     this.withdraw(p);
   }
 
@@ -410,7 +424,7 @@ export class Writer {
       p.resolve();
     } else {
       this.number = 0;
-      p.reject(isReadOnly(err) && (p.inherited || p.inDoubt > 0) ? unknownOutcomeError() : err);
+      p.reject(mayBeStored(p) ? doubted(err) : err);
     }
     this.save(p, false);
     this.admit();

@@ -111,6 +111,10 @@ export const recipientOf = (f: Frame): string => hex(f.payload.subarray(0, 32));
 /** Returns the size of a frame as a relay's quota counts it. */
 export const sizeOf = (f: Frame): number => headerSize + f.payload.length;
 
+export function isPublication(p: Pending): boolean {
+  return !isLetter(p.frame.type);
+}
+
 /**
  * Names a message's lane. For a letter that is its recipient, except that a resealed one has a lane of its own: it replaces an
  * unreadable copy, and so may make the room that others wait for.

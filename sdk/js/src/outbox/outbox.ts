@@ -6,9 +6,9 @@ import { fits } from './backlog.js';
 import { builtinModule } from '../util/builtin.js';
 import { hex } from '../util/bytes.js';
 import { atDeadline } from '../util/deadline.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, SottoError, withUnknownOutcome } from '../errors.js';
 import { Line } from '../util/line.js';
-import { newPending, type Pending, recipientOf, type Sealing, type Status, statuses, type Traits } from './message.js';
+import { isPublication, newPending, type Pending, recipientOf, type Sealing, type Status, statuses, type Traits } from './message.js';
 import { Outcomes } from './outcomes.js';
 import { OutboxStore, type StoredMessage } from '../store/outboxstore.js';
 import { retryTime } from '../util/patience.js';
@@ -353,7 +353,8 @@ export class Outbox {
   fail(p: Pending, err: SottoError): void {
     if (p.stage === 'inFlight') this.onAbandoned?.(p);
     if (!this.remove(p) && !this.forget(p)) return;
-    p.error = err;
+    const mayHaveArrived = isPublication(p) && p.transmissions > 0;
+    p.error = mayHaveArrived ? withUnknownOutcome(err, 'the relay may have passed the publication on') : err;
     endReceiptWait(p);
     for (const watch of [...p.watchers]) watch();
   }

@@ -4,7 +4,8 @@
 import { SottoError } from '../errors.js';
 import { Type } from '../wire/frame.js';
 import type { Lane, Setback } from './lane.js';
-import { type Pending, recipientOf } from './message.js';
+import { mayPass } from '../util/patience.js';
+import { isPublication, type Pending, recipientOf } from './message.js';
 import type { Outbox } from './outbox.js';
 import type { Patience } from '../util/patience.js';
 import { decodePublication } from '../wire/payload.js';
@@ -74,6 +75,8 @@ export class Refusals {
     if (p.stage === 'inFlight' && lacksRoom) {
       p.transmissions--;
       lane.backlog.hasUncounted = p.kind === 'letter';
+    } else if (p.stage === 'inFlight' && isPublication(p) && !mayPass(refusal)) {
+      p.transmissions--;
     }
     const giveUp = this.giveUpAt(p, refusal, known?.since ?? Date.now());
     if (Date.now() >= giveUp) {

@@ -2,7 +2,7 @@
 
 import type { Key } from '../../crypto/identity.js';
 import { maxMembers } from '../../crypto/roster.js';
-import { SottoError } from '../../errors.js';
+import { SottoError, withUnknownOutcome } from '../../errors.js';
 import { unsupported } from '../../session/unsupported.js';
 
 const errors = {
@@ -63,4 +63,12 @@ export function conflictError(key: Key): SottoError {
 export function epochError(epoch: number): SottoError {
   return withReason('epoch', new SottoError('denied',
     `the group's key was made under a clock that showed ${new Date(epoch * 1000).toISOString()}, and no relay accepts its roster until a day before that; create a new group`));
+}
+
+/** Returns the error of a change whose roster the relay may have stored all the same. */
+export function doubted(err: SottoError): SottoError {
+  if (err.outcome !== undefined) return err;
+  const copy = withUnknownOutcome(err, 'the group may be changed all the same; repeat the call to be sure');
+  const reason = reasonOf(err);
+  return reason === undefined ? copy : withReason(reason, copy);
 }

@@ -66,6 +66,12 @@ export class Machine extends Core {
     return this.job === undefined && this.calls.length + this.waiting.length === 0 && !this.invite.deciding && !this.mail.busy;
   }
 
+  /** Returns the token of the application's change that is being signed or submitted, or zero. */
+  changing(): number {
+    const current = this.job?.call;
+    return current !== undefined && ['add', 'remove', 'setAdmins', 'move'].includes(current.op) ? current.token : 0;
+  }
+
   private record(e: Event): void {
     switch (e.type) {
       case 'call':
