@@ -210,12 +210,16 @@ func (cs *Contacts) checkNoCard(ctx context.Context, who crypto.PublicKey) error
 }
 
 // HasNoCard reports whether a message to a contact would be sealed without a card.
-func (cs *Contacts) HasNoCard(ctx context.Context, who crypto.PublicKey) bool {
-	if cs.checkNoCard(ctx, who) != nil {
-		return false
+func (cs *Contacts) HasNoCard(ctx context.Context, who crypto.PublicKey) (bool, error) {
+	err := cs.checkNoCard(ctx, who)
+	if err == ErrCardUnused {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
 	}
 	card, err := cs.cardFor(ctx, who)
-	return card == nil && err == nil
+	return card == nil && err == nil, err
 }
 
 // cardFor returns the card to seal to (spec native.md, "Choice"), or nil if the contact has never

@@ -2,6 +2,7 @@ package groupdriver
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -40,19 +41,21 @@ func (l *lastingCards) known(ctx context.Context, keys []crypto.PublicKey) cardS
 	return found
 }
 
-// find is known, but asks the relay for the missing cards, and stores them. A failure only leaves cards out, since
-// the relay could as well withhold them. link may be nil.
-func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []crypto.PublicKey) cardSet {
+// find is known, but asks the relay for the missing cards, and stores them. After an error, it returns the cards that it has
+// found so far. link may be nil.
+func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []crypto.PublicKey) (cardSet, error) {
 	found := l.known(ctx, keys)
 	if link == nil || !link.Supported {
-		return found
+		return found, nil
 	}
 	missing := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return found[k] != nil })
 	for batch := range slices.Chunk(missing, logs.MaxLastingKeys) {
 		cards, err := l.fetch(link, batch)
+		if err != nil && link.Context.Err() != nil {
+			return found, exchange.ErrDisconnected
+		}
 		if err != nil {
-			l.cfg.Logger.Debug("client: could not look up lasting cards", "err", err)
-			break
+			return found, fmt.Errorf("client: looking up the cards of a group's members: %w", err)
 		}
 		var storing sync.WaitGroup // concurrently, so that they share one disk write
 		for _, card := range cards {
@@ -61,7 +64,7 @@ func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []cry
 		}
 		storing.Wait()
 	}
-	return found
+	return found, nil
 }
 
 // fetch returns the valid cards that the relay has of some keys.

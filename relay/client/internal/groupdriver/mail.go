@@ -56,7 +56,11 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 	if isHosted {
 		ctx = e2ee.Quietly(ctx)
 		out.IDPrefix = roster.HostedMarker
-		if m.wouldWeakenKey(ctx, l) {
+		wouldWeaken, err := m.wouldWeakenKey(ctx, l)
+		if err != nil {
+			return err
+		}
+		if wouldWeaken {
 			l = groups.Letter{Kind: groups.ChangedSignal, Peer: l.Peer, Epoch: l.Key.Epoch()}
 		}
 	}
@@ -93,14 +97,16 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 
 // wouldWeakenKey reports whether a letter would seal a key without a card, although its recipient can take that key from
 // the key block. This happens when a device first writes to a member whose card has expired.
-func (m *Mailer) wouldWeakenKey(ctx context.Context, l groups.Letter) bool {
+func (m *Mailer) wouldWeakenKey(ctx context.Context, l groups.Letter) (bool, error) {
 	if l.Kind != groups.KeyLetter && l.Kind != groups.RosterLetter {
-		return false
+		return false, nil
 	}
-	if !m.cfg.Sealer.Contacts.HasNoCard(ctx, l.Peer) {
-		return false
+	hasNoCard, err := m.cfg.Sealer.Contacts.HasNoCard(ctx, l.Peer)
+	if !hasNoCard {
+		return false, err
 	}
-	return len(m.cards.find(ctx, m.cfg.Connections.Current(), []crypto.PublicKey{l.Peer})) > 0
+	lasting, err := m.cards.find(ctx, m.cfg.Connections.Current(), []crypto.PublicKey{l.Peer})
+	return len(lasting) > 0, err
 }
 
 // forEachMember calls f concurrently, and returns the members for which it has failed.

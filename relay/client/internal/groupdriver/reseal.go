@@ -175,7 +175,16 @@ func (r *resealer) pass(link *exchange.Link, names []Name) time.Duration {
 			wanted[k] = true
 		}
 	}
-	cards := r.cards.find(link.Context, link, slices.Collect(maps.Keys(wanted)))
+	cards, err := r.cards.find(link.Context, link, slices.Collect(maps.Keys(wanted)))
+	if err != nil {
+		d.cfg.Logger.Debug("client: could not look up lasting cards", "err", err)
+	}
+	if d.cfg.IsTemporary(err) {
+		pause = rosterPause
+		for _, n := range names {
+			r.markDue(n)
+		}
+	}
 	for _, n := range names {
 		for attempt := 0; attempt < resealAttempts && len(cards) > 0; attempt++ {
 			v := d.Table.Get(n)

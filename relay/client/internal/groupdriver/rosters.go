@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
@@ -252,7 +253,10 @@ func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.
 		r.Admins = roster.SignAdmins(s.cfg.Identity, r.Admins.Group, r.Admins.Serial, r.Admins.Keys)
 	}
 	if r.IsHosted() {
-		r.KeyBlock, signed.Unsealed, signed.Err = s.sealBlock(ctx, link, &r, signed.Key, e)
+		signed.Err = s.cfg.Requests.Retry.Do(ctx, new(retry.Outage), nil, func() (err error) {
+			r.KeyBlock, signed.Unsealed, err = s.sealBlock(ctx, link, &r, signed.Key, e)
+			return err
+		})
 	}
 	if signed.Err == nil {
 		signed.Roster, signed.Err = roster.Sign(s.cfg.Identity, r)
@@ -260,8 +264,8 @@ func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.
 	return signed
 }
 
-// sealBlock returns the key block of r, and the members that have no frame in it. It fails if the client lacks a
-// frame itself, since a crash could then lose the key.
+// sealBlock returns the key block of r, and the members that have no frame in it because they have no usable card. It fails if
+// a lookup does, or if the client lacks a frame itself, since a crash could then lose the key.
 func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (
 	_ []byte, unsealed []groups.Failure, fatal error,
 ) {
@@ -284,7 +288,10 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 			ordinary = append(ordinary, to)
 		}
 	}
-	cards := s.cards.find(ctx, link, stale)
+	cards, err := s.cards.find(ctx, link, stale)
+	if err != nil {
+		return nil, nil, err
+	}
 	for to, card := range s.cards.known(ctx, ordinary) {
 		cards[to], stale = card, append(stale, to)
 	}
@@ -299,23 +306,28 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 		} else {
 			_, err = s.cfg.Sealer.Protect(e2ee.Quietly(ctx), &f, to, roster.Content(key, nil), false)
 		}
-		if err != nil {
+		isLeftOut := err != nil && to != self && lacksCard(to, err)
+		if isLeftOut { // the member asks the others for the key
 			s.cfg.Client.NotTold(to, err)
+			return dispensableError{err}
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil && f.Type == frame.TypeSealed {
 			block.Frames[to] = f.Append(nil)
 		}
-		if to == self {
-			fatal = err
-		}
-		if err != nil { // the member asks the others for the key
-			return dispensableError{err}
+		if err != nil {
+			fatal = fmt.Errorf("client: sealing the group's key to %v: %w", to, err)
 		}
 		return nil
 	})
 	return block.Encode(), unsealed, fatal
+}
+
+// lacksCard reports whether sealing has failed with err because the member has nothing to seal to. Any other error says
+// nothing about the member.
+func lacksCard(member crypto.PublicKey, err error) bool {
+	return e2ee.IsCardError(err) || errors.Is(err, e2ee.ErrNoCard) || member.Check() != nil
 }
 
 // recipientsOf returns the owner and the members of r.

@@ -260,6 +260,7 @@ func (m *Machine) start(c *call, ch change) {
 func (m *Machine) signed(j *job, e Signed) {
 	s := m.State
 	switch j.signed = e; {
+	case e.Err == ErrDisconnected: // during a lookup of cards
 	case e.Err != nil:
 		m.finish(j.call, e.Err)
 	case j.call.op == Create:

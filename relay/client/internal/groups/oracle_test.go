@@ -191,7 +191,10 @@ func (o *oracle) noticing(c *client, r *roster.Roster, e Noticed) {
 }
 
 // checkResult fails if a call ends with an error that only a fault of the relay or of a storage can explain.
-func (o *oracle) checkResult(c *client, err error) {
+func (o *oracle) checkResult(c *client, op Op, err error) {
+	if err == ErrDisconnected && op != Compare && op != Leave {
+		fail(8, "a change of %v does not wait for the next connection", c.key)
+	}
 	if o.wasHostile || o.lostRosters || o.lostStorage {
 		return
 	}

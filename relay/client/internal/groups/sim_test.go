@@ -164,7 +164,7 @@ func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
 	}
 	s.calls = append(s.calls, made)
 	s.world.call(c, Call{Op: op, Keys: keys, AcceptsLoss: s.acceptsLoss}, func(d Done) {
-		s.oracle.checkResult(c, d.Err)
+		s.oracle.checkResult(c, op, d.Err)
 		if made.end = s.next(); d.Err == nil && c.machine.State.IsJoined() {
 			made.result = s.oracle.rosters[idOf(c.machine.State.Roster)]
 		}

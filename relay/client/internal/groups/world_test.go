@@ -249,7 +249,12 @@ func (w *world) perform(c *client, effect Effect) {
 	case Sign:
 		signed := w.sign(c.key, e)
 		w.oracle.signed(c, e, signed)
-		later(func() { answer(signed) })
+		later(func() {
+			if e.Draft.IsHosted() && !isConnected() && w.chance(50) { // it was looking up cards
+				signed = Signed{Err: ErrDisconnected}
+			}
+			answer(signed)
+		})
 	case Send:
 		w.oracle.sending(c, e.Letters)
 		lastFetch := c.lastFetch

@@ -6,6 +6,7 @@ import { lastingCardSize, lastingSealKey, newLastingCard, verifyLastingCard } fr
 import type { OpenKey } from '../crypto/seal.js';
 import type { LogLink } from '../logport.js';
 import type { Storage } from '../store/storage.js';
+import { mayPass } from '../util/patience.js';
 import type { AskRelay } from './leaving.js';
 
 /** The most keys in one request. */
@@ -19,7 +20,6 @@ export interface LastingCardsOptions {
   ask: AskRelay;
 }
 
-/** No method rejects. A failure only leaves cards out, since the relay could as well withhold them. */
 export class LastingCards {
   private made: Promise<{ card: Bytes; key: OpenKey }> | undefined;
 
@@ -30,10 +30,12 @@ export class LastingCards {
     return (this.made ??= newLastingCard(this.options.identity));
   }
 
-  /** Stores the client's card at the relay, and reports whether that did not have it. */
+  /** Stores the client's card at the relay, and reports whether that did not have it. It rejects after a failure that may pass. */
   async publish(signal: AbortSignal): Promise<boolean> {
     const { card } = await this.own;
-    const answer = await this.options.ask('put_lasting_card', { card: base64(card) }, signal).catch(() => undefined);
+    const answer = await this.options.ask('put_lasting_card', { card: base64(card) }, signal).catch((err: unknown) => {
+      if (mayPass(err)) throw err;
+    });
     return answer?.new === true;
   }
 
@@ -49,15 +51,14 @@ export class LastingCards {
     return found;
   }
 
-  /** Like `known`, but asks the relay for the missing cards, and stores them. */
+  /** Like `known`, but asks the relay for the missing cards, and stores them. It rejects if a request fails. */
   async find(link: LogLink | undefined, keys: Key[]): Promise<Map<Key, Bytes>> {
     const { storage, cardPrefix } = this.options;
     const found = await this.known(keys);
     if (!link?.offers('logs')) return found;
     const missing = keys.filter((key) => !found.has(key));
     for (let i = 0; i < missing.length; i += batchSize) {
-      const cards = await this.fetch(link, missing.slice(i, i + batchSize)).catch(() => undefined);
-      if (cards === undefined) break;
+      const cards = await this.fetch(link, missing.slice(i, i + batchSize));
       for (const [key, card] of cards) found.set(key, card);
       await Promise.allSettled([...cards].map(([key, card]) => storage.set(cardPrefix + key, { version: 1, card })));
     }

@@ -7,6 +7,7 @@ import { isLasting } from '../crypto/lastingcard.js';
 import { isAdminOf, type SignedRoster } from '../crypto/roster.js';
 import type { LogLink } from '../logport.js';
 import { sleep } from '../session/pacer.js';
+import { mayPass } from '../util/patience.js';
 import type { LastingCards } from './lasting.js';
 import { nameOf } from './letters.js';
 import type { Done } from './machine/events.js';
@@ -93,8 +94,15 @@ export class Resealer {
   private async pass(link: LogLink, groups: GroupName[]): Promise<number> {
     const stateOf = (group: GroupName) => this.options.table.get(group)?.state;
     const here = groups.filter((group) => stateOf(group)?.roster?.relay === link.relay);
-    const cards = await this.options.cards.find(link, [...new Set(here.flatMap((group) => this.unsealed(stateOf(group))))]);
+    const wanted = [...new Set(here.flatMap((group) => this.unsealed(stateOf(group))))];
     let pause = lookupPause;
+    const cards = await this.options.cards.find(link, wanted).catch((err: unknown) => {
+      if (mayPass(err)) {
+        pause = rosterPause;
+        for (const group of here) this.markDue(group);
+      }
+      return this.options.cards.known(wanted);
+    });
     for (const group of here) {
       for (let attempt = 0; attempt < maxAttempts && !link.signal.aborted; attempt++) {
         if (!this.unsealed(stateOf(group)).some((key) => cards.has(key))) break;

@@ -3,7 +3,7 @@
 import { type Bytes, concat, equal, hex, random, u32, u64 } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { GroupKey } from '../crypto/group.js';
-import { type Identity, type Key, newID } from '../crypto/identity.js';
+import { checkedKeyBytes, type Identity, type Key, newID } from '../crypto/identity.js';
 import { isLasting, lastingSealKey } from '../crypto/lastingcard.js';
 import { logKeyOf, openLogKeys, sealLogKeys } from '../crypto/logkeys.js';
 import {
@@ -13,6 +13,7 @@ import {
 import { openSealed, seal as sealTo } from '../crypto/seal.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import type { LogLink, LogReply } from '../logport.js';
+import type { Patience } from '../util/patience.js';
 import { Turns } from '../util/turns.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, newFrame, Type } from '../wire/frame.js';
 import { forEachMember } from './each.js';
@@ -37,6 +38,7 @@ const fetchOverhead = 400;
 export interface RostersOptions {
   identity: Identity;
   ask: AskRelay;
+  patience: Patience;
   /** Returns a content as a frame, without sending it. */
   seal(to: Key, content: Content, id: Bytes): Promise<Frame>;
   open(f: Frame): Promise<Content>;
@@ -87,10 +89,11 @@ export class Rosters {
       const signed: Signed = { type: 'signed', key, logKeys: await logKeyOf(key), unsealed: [] };
       if (draft.members.size > maxMembers) return signed;
       const admins = base?.admins.serial === draft.admins.serial ? base.admins : await signAdmins(identity, group.id, draft.admins.serial, draft.admins.keys);
-      const { keyBlock, unsealed } = draft.relay ? await this.sealBlock(link, group, key, sign) : { keyBlock: new Uint8Array(0), unsealed: [] };
+      const sealBlock = () => this.options.patience.repeat(() => this.sealBlock(link, group, key, sign));
+      const { keyBlock, unsealed } = draft.relay ? await sealBlock() : { keyBlock: new Uint8Array(0), unsealed: [] };
       return { ...signed, unsealed, roster: await signRoster(identity, { ...draft, admins, keyBlock }) };
     } catch (err) {
-      return { type: 'signed', logKeys: [], unsealed: [], err: asError(err) };
+      return { type: 'signed', logKeys: [], unsealed: [], err: errorFor(err) };
     }
   }
 
@@ -174,7 +177,10 @@ export class Rosters {
     return newFrame(Type.sealed, { id, sender: identity.public, ...(await sealTo(identity, lastingSealKey(card), id, content)) });
   }
 
-  /** It fails if this client lacks a frame itself, since a crash could then lose the key. */
+  /**
+   * Leaves out only members without a usable card. It fails if a lookup does, or if this client lacks a frame itself, since a
+   * crash could then lose the key.
+   */
   private async sealBlock(
     link: LogLink | undefined, group: GroupName, key: GroupKey, sign: Sign,
   ): Promise<{ keyBlock: Bytes; unsealed: Failure[] }> {
@@ -195,7 +201,7 @@ export class Rosters {
       const frame = await (lasting.has(to) ? this.sealLasting(lasting.get(to)!, content, id) : seal(to, content, id));
       if (frame.type === Type.sealed) frames.set(to, encodeFrame(frame));
     });
-    const fatal = unsealed.find(({ peer }) => peer === identity.key);
+    const fatal = unsealed.find((failure) => failure.peer === identity.key || !lacksCard(failure));
     if (fatal !== undefined) throw fatal.err;
     const earlier = await sealLogKeys(key, await groupAddress(group.owner, group.id), sign.logKeys);
     return { keyBlock: encodeKeyBlock({ earlier, frames: [...frames.values()].filter((f) => f !== undefined) }), unsealed };
@@ -203,6 +209,16 @@ export class Rosters {
 }
 
 const errorFor = (err: unknown): SottoError => (asError(err).code === 'disconnected' ? groupError('disconnected') : asError(err));
+
+/** Reports whether sealing has failed because the member has nothing to seal to. Any other error says nothing about the member. */
+function lacksCard({ peer, err }: Failure): boolean {
+  try {
+    checkedKeyBytes(peer);
+  } catch {
+    return true;
+  }
+  return err.code === 'card';
+}
 
 const belongsTo = (key: GroupKey | undefined, roster: SignedRoster): key is GroupKey => key?.id === roster.group && key.epoch === roster.epoch;
 

@@ -207,6 +207,7 @@ function start(m: Core, c: QueuedCall, change: Change): void {
 export function signed(m: Core, j: Job, e: Signed): void {
   const [s, c, { base }] = [m.state, j.call!, j.sign!];
   j.signed = e;
+  if (reasonOf(e.err) === 'disconnected') return; // during a lookup of cards
   if (e.err !== undefined) return finish(m, c, e.err);
   if (c.op === 'create') {
     m.replace(newState(m.owner));
