@@ -242,7 +242,7 @@ func combine(first, second groups.Output) groups.Output {
 }
 
 func (d *Driver) show(g *runningGroup) {
-	now := status{err: g.Err(), moved: g.Moved(), holding: g.Holding()}
+	now := status{err: g.Err(), moved: g.Moved(), holding: g.Holding(), absence: g.Absence()}
 	if g.InSync() {
 		now.synced = d.link
 	}

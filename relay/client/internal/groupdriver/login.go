@@ -80,6 +80,9 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 		}
 		return true
 	})
+	if d.cfg.Secondary {
+		l.lookForReturns()
+	}
 	if lists {
 		d.Tasks.Start(func() {
 			err := l.list(link)
@@ -94,6 +97,16 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 			})
 			l.repeatList(link)
 		})
+	}
+}
+
+// lookForReturns compares the groups that did not list a secondary client, which may have been added again while it was offline.
+func (l Login) lookForReturns() {
+	names, _ := l.driver.Table.Names()
+	for _, n := range names {
+		if l.driver.Table.Get(n).absence != (absence{}) {
+			l.driver.feed(n, groups.Late{})
+		}
 	}
 }
 

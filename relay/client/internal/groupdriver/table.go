@@ -34,9 +34,33 @@ type View struct {
 	logKey     roster.EpochKey // that of its latest key
 	Holding    bool            // publications must wait
 	synced     *exchange.Link  // on which the relay has the same roster; may be nil
-	Membership int             // counts the times that the client has joined
+	Membership int             // counts the times that the client has joined or returned
+	absence    absence         // from the relay's roster, during which the client has kept its keys
 	ended      chan struct{}   // closed when the latest membership ends; may be nil
 	prompted   *sync.Map       // the keys of Driver.Prompt, in this epoch and pause
+}
+
+// An absence lasts from a comparison in which the relay did not list the client until one in which it does. A device that gets no
+// letters learns of a removal and a return only in this way.
+type absence struct {
+	isRemoval bool   // the application may have seen ErrRemoved
+	since     uint32 // the client's epoch of joining before it, or zero if there is no absence
+}
+
+// followAbsence counts a return as a new membership. A relay that had only lost the roster lists the client as before.
+func (v *View) followAbsence(self crypto.PublicKey, why error) {
+	since := max(1, v.State.Membership(self).Since)
+	switch {
+	case !v.IsJoined():
+		v.absence = absence{}
+	case why != nil:
+		v.absence = absence{isRemoval: v.absence.isRemoval || why == groups.ErrRemoved, since: since}
+	case v.absence.since != 0 && v.InSync():
+		if v.absence.isRemoval || since > v.absence.since {
+			v.Membership++
+		}
+		v.absence = absence{}
+	}
 }
 
 var unknownGroup = &View{Err: groups.ErrNoKey}
@@ -56,7 +80,7 @@ type Table struct {
 	mu      sync.Mutex
 	all     map[Name]*View
 	current map[Name]bool // see Names
-	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal or a move
+	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal, a return or a move
 }
 
 func newTable(cfg *Config) *Table {
@@ -83,6 +107,7 @@ func (t *Table) Get(n Name) *View {
 type status struct {
 	err     error
 	moved   error
+	absence error
 	holding bool
 	synced  *exchange.Link
 }
@@ -107,6 +132,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	} else if old.IsJoined() && !s.IsJoined() {
 		defer close(v.ended)
 	}
+	v.followAbsence(t.Self, now.absence)
 	if v.prompted == nil || s.Epoch() != old.Epoch() || v.Holding != old.Holding {
 		v.prompted = new(sync.Map)
 	}
@@ -117,7 +143,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	} else {
 		t.current[n] = true
 	}
-	if s != old.State || removalChanged || (v.Moved == nil) != (old.Moved == nil) {
+	if s != old.State || removalChanged || v.Membership != old.Membership || (v.Moved == nil) != (old.Moved == nil) {
 		close(t.changed)
 		t.changed = make(chan struct{})
 	}

@@ -136,6 +136,15 @@ func (m *Machine) Err() error {
 // InSync reports whether the relay had the client's roster when they were last compared on this connection.
 func (m *Machine) InSync() bool { return m.sync.verdict == same && !m.sync.isStale() }
 
+// Absence returns why the relay did not list the client when the rosters were last compared on this connection, or nil. It is
+// ErrRemoved, or ErrNotHosted if the relay may as well have lost the roster.
+func (m *Machine) Absence() error {
+	if !m.State.IsJoined() || !m.State.IsHosted() || !m.sync.isUnlisted && m.sync.verdict != missing {
+		return nil
+	}
+	return m.verdictError()
+}
+
 // IsIdle reports whether the machine waits for nothing. One without a State can then be discarded.
 func (m *Machine) IsIdle() bool {
 	return m.job == nil && len(m.calls)+len(m.waiting) == 0 && !m.invite.deciding && !m.mail.busy
