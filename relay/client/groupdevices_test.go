@@ -243,7 +243,7 @@ func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, laptop *teammate) {
 		bob, carol, dave := laptop.inviteAdmin(t, 2), laptop.inviteAdmin(t, 3), laptop.invite(t, 4)
 		rivals := make(chan func() error, 2)
-		rivals <- func() error { return bob.Add(t.Context(), dave.key) }
+		rivals <- func() error { return bob.Share(t.Context()) }
 		rivals <- func() error { return laptop.Remove(t.Context(), carol.key) }
 		phone := laptop.device(func(c *Config) { c.Secondary = true }, beforeRosters(func() {
 			if len(rivals) > 0 {

@@ -198,6 +198,7 @@ func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error
 
 // Add adds members and sends them the current key, which opens the group's logs but not publications of
 // earlier epochs. The owner and the admins may call it. Adding a member that may have left starts a new epoch.
+// Adding any other member again only repeats its invitation.
 //
 // It returns ErrNotOwner, ErrNoGroupKey (see [Group.AcceptingLoss]), an error for an invalid key, or an error of Config.Store.
 //

@@ -2,6 +2,7 @@ package groupdriver
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 // maxSharing is how many members a key is sent to at a time, so that one whose card is slow to
@@ -86,13 +88,28 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 	default:
 		idPrefix, content := roster.Signal{Kind: roster.SignalKind(l.Kind), Group: n.Address(), Epoch: l.Epoch}.Encode()
 		out.IDPrefix, out.Content = string(idPrefix), content
+		isMerged := l.Kind == groups.ChangedSignal && out.Quiet
+		if isMerged {
+			out.IDPrefix += mergingID(n, l.Peer)
+		}
 		flush, err := client.SendToIdentity(ctx, out)
+		if isMerged && errors.Is(err, outbox.ErrDuplicate) {
+			return nil
+		}
 		if err == nil && l.Kind == groups.LeaveSignal { // the program may exit next
 			flush()
 		}
 		return err
 	}
 	return client.Send(ctx, out)
+}
+
+// mergingID returns the part of an ID that is the same in all quiet "changed" signals of a group to one member. An outbox and an
+// inbox thus hold only one of them, which is enough, since the member then fetches the latest roster.
+func mergingID(n Name, member crypto.PublicKey) string {
+	address := n.Address()
+	sum := sha256.Sum256(slices.Concat(address[:], member[:]))
+	return string(sum[:4])
 }
 
 // wouldWeakenKey reports whether a letter would seal a key without a card, although its recipient can take that key from

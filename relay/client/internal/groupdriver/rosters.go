@@ -73,6 +73,7 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	fetched = s.open(link, address, f, reply)
 	if r := fetched.Roster; r != nil && r.IsAdmin(s.cfg.Identity.Public()) {
 		fetched.Left, fetched.Err = s.whoHasLeft(link, r, f.Adding)
+		fetched.Framed = whoHasFrame(r, f.Adding)
 	}
 	if reply.Flags&logs.Moved != 0 && fetched.Roster != nil && fetched.Err == nil && !f.Invitation {
 		fetched.Forward, fetched.Err = s.fetchMove(link, address)
@@ -105,6 +106,33 @@ func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys [
 		return nil, exchange.ErrDisconnected
 	}
 	return nil, fmt.Errorf("client: asking the relay whether a member has left: %w", failures[0].Err)
+}
+
+// whoHasFrame returns those of some keys whose frame in the key block of r their identity is enough to open. The keys of an
+// ordinary card may have been lost.
+func whoHasFrame(r *roster.Roster, keys []crypto.PublicKey) []crypto.PublicKey {
+	if len(keys) == 0 {
+		return nil
+	}
+	block, err := roster.ParseKeyBlock(r.KeyBlock)
+	if err != nil {
+		return nil
+	}
+	id := r.FrameID()
+	return slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool {
+		encoded := block.Frames[k]
+		return !r.Has(k) || !vouches(encoded, r, id) || !roster.IsLasting(encoded) && !needsNoCard(encoded)
+	})
+}
+
+// needsNoCard reports whether a frame is sealed to the key derived from its recipient's identity.
+func needsNoCard(encoded []byte) bool {
+	f, err := frame.DecodeBrep(encoded)
+	if err != nil {
+		return false
+	}
+	sealed, err := frame.DecodeSealed(f.Payload)
+	return err == nil && sealed.KeyID == [8]byte{}
 }
 
 // leave tells the relay that the client has left a group. If that fails, the next login repeats it.

@@ -135,6 +135,8 @@ func (m *Machine) serveCall() bool {
 		return m.awaitKey(c)
 	case c.op == Add && c.epoch != 0 && (s.KeyEpoch() != c.epoch || s.needsRepair()):
 		m.finish(c, ErrNewEpoch)
+	case c.op == Add && m.changesNothing(c, ch):
+		m.inviteAgain(c)
 	default:
 		m.start(c, ch)
 	}

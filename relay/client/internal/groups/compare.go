@@ -43,6 +43,7 @@ type comparison struct {
 	failedAt  int64              // when a fetch last did
 	isUsed    bool               // the relay has listed the group as one that the client's key uses
 	left      []crypto.PublicKey // see Fetched.Left
+	framed    []crypto.PublicKey // see Fetched.Framed
 	withheld  bool               // see Fetched.Withheld
 	forward   *Forward           // see Fetched.Forward
 
@@ -210,6 +211,7 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		return
 	}
 	c.answered, c.left = c.started, e.Left
+	c.framed = e.Framed
 	c.forward = e.Forward
 	c.withheld = e.Withheld && idOf(r) == idOf(rosterOf(m.State))
 	m.confirmRemoval(r != nil)

@@ -102,6 +102,7 @@ type (
 		Complete bool               // LogKeys includes the earlier ones
 		Withheld bool               // the whole key block gives the key to nobody but its signer
 		Left     []crypto.PublicKey // those of Fetch.Adding that Roster lists although they have left
+		Framed   []crypto.PublicKey // those of Fetch.Adding whose frame in the key block their identity is enough to open
 		Forward  *Forward           // nil unless the relay has a move
 		Err      error
 
@@ -197,7 +198,7 @@ type (
 		Whole      bool               // with the whole key block
 		Joined     bool               // the client is a member, not merely invited
 		Candidates []*crypto.GroupKey // to try on a whole block, if the client's frame does not open
-		Adding     []crypto.PublicKey // to ask the relay whether they have left
+		Adding     []crypto.PublicKey // for Fetched.Left and Fetched.Framed
 
 		// Invitation says that the application has not asked for the group. The answer may have no roster if the
 		// key has left, or if such fetches have cost too much; the driver then reports the group as Listed later.

@@ -50,6 +50,7 @@ var mutants = []struct{ name, file, old, new string }{
 	{"4 a device does not follow another out of the group", "membership.go", "case s.IsJoined() && !merged.IsActive():", "case s.IsJoined() && !merged.IsActive() && m.owns():"},
 	{"5 a key block is not sealed again", "change.go", "return change{}, s.IsHosted() && s.Roster.ID == c.roster", "return change{}, false && s.Roster.ID == c.roster"},
 	{"7 a new device announces the roster", "mail.go", "return before.Roster != nil && (r.Signer != m.Self || r.Serial == before.SignedSerial)", "return true"},
+	{"7 adding a member signs a roster", "change.go", "c.op == Add && m.changesNothing(c, ch)", "false"},
 	{"7 members fetch whole blocks", "compare.go", "len(s.Members) <= smallGroup", "true"},
 	{"8 a change fails if its connection ends during a lookup", "change.go", "case e.Err == ErrDisconnected:", "case false:"},
 	{"8 an answer that a letter has overtaken counts", "compare.go", "if wasOvertaken && m.State", "if false && wasOvertaken && m.State"},

@@ -92,6 +92,7 @@ type madeCall struct {
 	result       *signedRoster // the caller's roster if it has succeeded
 	wasInvited   bool          // at the start, its caller was not a member
 	knowsLeaving bool          // at the start of an Add, its caller could tell that the key may have left
+	wasNeedless  bool          // an Add has found its key on the relay's roster, and has not signed another
 	isCalm       bool          // no letter or answer was on its way at the start
 }
 
@@ -163,10 +164,13 @@ func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
 		made.knowsLeaving = s.hasLeft(keys[0]) || c.key != s.owner().key && r.IsAdmin(keys[0])
 	}
 	s.calls = append(s.calls, made)
+	additions := len(s.oracle.additions)
+	isOwn := func(r *signedRoster) bool { return r.device == c && slices.Equal(r.added, keys) }
 	s.world.call(c, Call{Op: op, Keys: keys, AcceptsLoss: s.acceptsLoss}, func(d Done) {
 		s.oracle.checkResult(c, op, d.Err)
 		if made.end = s.next(); d.Err == nil && c.machine.State.IsJoined() {
 			made.result = s.oracle.rosters[idOf(c.machine.State.Roster)]
+			made.wasNeedless = op == Add && c.machine.State.IsHosted() && !slices.ContainsFunc(s.oracle.additions[additions:], isOwn)
 		}
 	})
 	return made
@@ -176,7 +180,9 @@ func (s *scenario) call(c *client, op Op, keys ...crypto.PublicKey) *madeCall {
 func (s *scenario) act() {
 	c, other := pick(s.world, s.allDevices()), s.anyDevice(pick(s.world, s.clients[1:]))
 	admin := s.anyDevice(pick(s.world, []*client{s.clients[0], s.clients[0], s.clients[1], s.clients[2]}))
-	switch n := s.IntN(125); {
+	switch n := s.IntN(128); {
+	case n >= 125:
+		s.addTwice(admin, other)
 	case n >= 120:
 		s.changeAdminsAtOnce(other)
 	case n >= 115:
@@ -303,6 +309,22 @@ func (s *scenario) leaveAndReturn(admin, member *client) {
 	}
 	if add.result.Has(member.key) && !left.mayRejoin(member.key, add.result.Roster) {
 		fail(6, "%v was added again, and cannot return", member.key)
+	}
+}
+
+// addTwice has a key added again when all are at rest, which needs no roster.
+func (s *scenario) addTwice(admin, member *client) {
+	first := s.call(admin, Add, member.key)
+	s.settle()
+	r, o := s.relay.current, &s.oracle
+	if first.result == nil || r == nil || r.ID != first.result.ID || o.wasHostile || o.lostRosters || o.lostStorage {
+		return
+	}
+	isIn := !s.hasLeft(member.key) && !r.IsAdmin(member.key) && s.blocks[r.ID].frames[member.key].card == lastingCard
+	second := s.call(admin, Add, member.key)
+	s.settle()
+	if isIn && second.result != nil && second.result.ID != r.ID && slices.Contains(second.result.added, member.key) {
+		fail(7, "%v signs a roster to add %v, who is a member", admin.key, member.key)
 	}
 }
 
@@ -589,6 +611,8 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 		case c.op == Remove && slices.Contains(c.keys, k) && c.result != nil && !c.result.IsHosted() && !add.result.descendsFrom(c.result):
 			return true // the owner did not know that the relay had accepted its first roster, and a removal outweighs a fork
 		case c.op == Leave && c.by.key == k && isEarlier && add.knowsLeaving && !o.lostRosters:
+		case c.op == Leave && c.by.key == k && add.wasNeedless: // its leaving had not reached the relay
+			return true
 		case c.op == Leave && c.by.key == k && !isEarlier && !add.isCalm: // its signal was still on the way
 			return true
 		case c.op == Leave && c.by.key == k && (!isEarlier && c.wasInvited || c.start > add.start || !c.isCalm || o.lostLetters || !add.isCalm && len(add.result.Admins.Keys) > 0):

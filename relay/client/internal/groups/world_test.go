@@ -115,6 +115,9 @@ type letter struct {
 	delivered bool    // on this connection
 }
 
+// isMergeable reports whether a letter has the same ID as others like it, so that an inbox holds only one.
+func (l *letter) isMergeable() bool { return l.Kind == ChangedSignal && !l.Push }
+
 func (w *world) owner() *client { return w.clients[0] }
 
 func (w *world) sessions() []*client { return slices.Concat(w.clients, w.devices, w.seconds) }
@@ -388,6 +391,9 @@ func (w *world) fetch(c *client, f Fetch) Fetched {
 			delete(w.relay.left, c.key)
 		}
 		fetched.Left = filter(f.Adding, w.hasLeft)
+		fetched.Framed = filter(f.Adding, func(k crypto.PublicKey) bool {
+			return w.blocks[fetched.Roster.ID].frames[k].card == lastingCard
+		})
 		fetched.Recorded = !f.Joined && w.isAccepted(c)
 	}
 	return fetched
@@ -507,7 +513,10 @@ func (w *world) queue(c *client, letters []Letter) (failures []Failure) {
 
 func (w *world) flush(c *client) {
 	for _, l := range c.outbox {
-		if l.to.blocks == nil || l.to.blocks.key != c.key {
+		isMerged := l.isMergeable() && slices.ContainsFunc(l.to.inbox, func(waiting *letter) bool {
+			return waiting.isMergeable() && waiting.Peer == l.Peer
+		})
+		if !isMerged && (l.to.blocks == nil || l.to.blocks.key != c.key) {
 			l.to.inbox = append(l.to.inbox, &l)
 		}
 	}

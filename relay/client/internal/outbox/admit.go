@@ -11,7 +11,8 @@ import (
 // maxHeldAboutGroups limits the letters about groups that wait for room at one recipient.
 const maxHeldAboutGroups = 64
 
-var errDuplicate = errors.New("client: a message with this ID is already pending")
+// ErrDuplicate is the error for a message that is not Keyed, and has the ID of a pending one.
+var ErrDuplicate = errors.New("client: a message with this ID is already pending")
 
 // Enqueue waits for room, adds a message, and waits until it is in the journal if it has to be there before it is sent.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
@@ -71,7 +72,7 @@ func (o *Outbox) tryAdd(a *admission) (blocked *obstacle, err error) {
 func (o *Outbox) findObstacle(a *admission) (*obstacle, error) {
 	m := a.m
 	if o.find(m.Frame.ID) != nil {
-		return nil, errDuplicate
+		return nil, ErrDuplicate
 	}
 	if l := o.lanes[m.laneKey()]; l != nil {
 		blocked, err := o.findObstacleInLane(l, a)

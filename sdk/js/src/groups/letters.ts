@@ -1,6 +1,6 @@
 // The encoding of the letters about groups (spec groups.md). Markers are in message ids.
 
-import { type Bytes, concat, equal, fromHex, hex, isZero, random, u32, utf8, view } from '../util/bytes.js';
+import { type Bytes, concat, equal, fromHex, hex, isZero, random, sha256, u32, utf8, view } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { decodeControl, encodeControl } from '../crypto/filepart.js';
 import { GroupKey } from '../crypto/group.js';
@@ -26,6 +26,20 @@ function signalID(kind: SignalKind): Bytes {
   signalCount = ((signalCount ?? view(random(4)).getUint32(0)) + 1) >>> 0;
   return concat(signalMarker, Uint8Array.of(signals.indexOf(kind) + 1), u32(signalCount), random(7));
 }
+
+const changedMarker = /* @__PURE__ */ utf8('grup\x02');
+
+/**
+ * Returns the id of all quiet "changed" signals of a group to one member. An outbox and an inbox thus hold only one of them, which
+ * is enough, since the member then fetches the latest roster.
+ */
+export async function mergingID(address: Bytes, member: Key): Promise<Bytes> {
+  const sum = await sha256(concat(address, keyBytes(member)));
+  return concat(changedMarker, sum.subarray(0, 4), new Uint8Array(7));
+}
+
+/** Reports whether an id is that of a "changed" signal, which says something new each time that it comes. */
+export const isMergingID = (id: Bytes): boolean => equal(id.subarray(0, changedMarker.length), changedMarker);
 
 /** Returns an id for a hosted group's letter that is no signal. */
 export const hostedID = (): Bytes => concat(hostedMarker, random(11));

@@ -4,7 +4,7 @@ import type { Bytes } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
 import { forEachMember } from './each.js';
-import { encodeLetter } from './letters.js';
+import { encodeLetter, mergingID } from './letters.js';
 import type { Failure, Letter } from './machine/events.js';
 import type { GroupName } from './name.js';
 
@@ -40,7 +40,8 @@ export class Mailer {
 
   private async sendOne(l: Letter, owner: Key, address: Bytes, hosted: boolean): Promise<void> {
     if (hosted && (await this.wouldWeakenKey(l))) l = { ...l, kind: 'changedSignal', epoch: l.key!.epoch };
-    const { content, id } = encodeLetter(l, owner, address, hosted);
+    const { content, id: uniqueID } = encodeLetter(l, owner, address, hosted);
+    const id = l.kind === 'changedSignal' && !l.push ? await mergingID(address, l.peer) : uniqueID;
     if (l.kind === 'supply') await this.options.expireCard(l.peer); // it has probably lost the keys of its last one
     if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
     // An admin might repair an emptied relay from an outdated roster, and lose later members.

@@ -1,6 +1,6 @@
 // Performs the effects that fetch, sign and submit rosters.
 
-import { type Bytes, concat, equal, hex, random, u32, u64 } from '../util/bytes.js';
+import { type Bytes, concat, equal, hex, isZero, random, u32, u64 } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { GroupKey } from '../crypto/group.js';
 import { checkedKeyBytes, type Identity, type Key, newID } from '../crypto/identity.js';
@@ -67,7 +67,8 @@ export class Rosters {
       const opened = await this.open(link, address, f, reply);
       const hasMoved = reply.moved && opened.roster !== undefined && !f.invitation;
       const forward = hasMoved ? await fetchMove(this.options.ask, link, address) : undefined;
-      return { ...opened, forward, left: await this.leaversOf(link, address, opened.roster, f.adding) };
+      const framed = await whoHasFrame(opened.roster, f.adding);
+      return { ...opened, forward, framed, left: await this.leaversOf(link, address, opened.roster, f.adding) };
     }).catch((err: unknown) => ({ err: errorFor(err) }));
     return { type: 'fetched', logKeys: [], ...found };
   }
@@ -226,6 +227,23 @@ const recipientOf = (frame: Bytes): Key => hex(frame.subarray(headerSize, header
 
 /** Returns the frames of a roster's key block, by recipient. */
 export const framesOf = (roster: SignedRoster): Map<Key, Bytes> => new Map(blockOf(roster).frames.map((f) => [recipientOf(f), f]));
+
+/** Returns those of some keys whose frame their identity is enough to open. The keys of an ordinary card may have been lost. */
+async function whoHasFrame(roster: SignedRoster | undefined, keys: Key[]): Promise<Key[]> {
+  if (roster === undefined || keys.length === 0) return [];
+  const frames = framesOf(roster);
+  const id = await frameID(roster.group, roster);
+  return keys.filter((key) => {
+    const frame = frames.get(key);
+    return isOn(roster, key) && vouches(frame, (k) => isAdminOf(roster, k), id) && (isLasting(frame) || needsNoCard(frame!));
+  });
+}
+
+/** Reports whether a frame is sealed to the key derived from its recipient's identity. */
+function needsNoCard(frame: Bytes): boolean {
+  const keyID = frame.subarray(headerSize + 32 + 1).subarray(0, 8); // after the recipient and the suite
+  return keyID.length === 8 && isZero(keyID);
+}
 
 /** Returns a roster's key block, or an empty one if that is missing or invalid. */
 function blockOf(roster: SignedRoster): KeyBlock {

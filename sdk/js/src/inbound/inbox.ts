@@ -7,7 +7,7 @@ import { ContentType } from '../crypto/content.js';
 import { decodeNotice } from '../crypto/notice.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
-import { isAboutGroup } from '../groups/letters.js';
+import { isAboutGroup, isMergingID } from '../groups/letters.js';
 import { InboxLanes, type Job } from './inboxlanes.js';
 import type { Opened } from '../letter.js';
 import { LookAhead } from './lookahead.js';
@@ -396,7 +396,7 @@ export class Inbox {
  */
 async function keyOf(f: Frame): Promise<string> {
   if (f.type === Type.encryptedData) return hex(f.sender) + hex((await sha256(f.payload)).subarray(0, 16));
-  if (isZero(f.id)) return '';
+  if (isZero(f.id) || (f.type === Type.sealed && isMergingID(f.id))) return '';
   if (f.type === Type.sealed) return hex(f.sender) + hex(f.id);
   const digest = await sha256(concat(utf8('sotto entry id v1\0'), f.id, Uint8Array.of(f.type), f.signature, f.payload));
   return hex(f.sender) + hex(digest.subarray(0, 16));

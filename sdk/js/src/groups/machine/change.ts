@@ -4,6 +4,7 @@ import { type Bytes, equal } from '../../util/bytes.js';
 import type { Key } from '../../crypto/identity.js';
 import { isSameRoster, maxMembers, replaces } from '../../crypto/roster.js';
 import { SottoError } from '../../errors.js';
+import { changesNothing, inviteAgain } from './addagain.js';
 import { verdictError } from './compare.js';
 import { type Core, isLetter, type Job, type QueuedCall } from './core.js';
 import { type Change, draft } from './draft.js';
@@ -74,6 +75,7 @@ export function serveCall(m: Core): boolean {
   const err = obstacleTo(m, c, change, hosted);
   if (reasonOf(err) === 'losesLogs' && awaitKey(m, c)) return false;
   if (err !== undefined) finish(m, c, err);
+  else if (c.op === 'add' && changesNothing(m, c, { ...change, hosted })) inviteAgain(m, c);
   else start(m, c, { ...change, hosted, mayRekey: change.mayRekey || c.acceptsLoss });
   return true;
 }

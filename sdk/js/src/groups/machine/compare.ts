@@ -108,6 +108,7 @@ export function fetched(m: Core, j: Job, e: Fetched): void {
   }
   c.answered = c.started;
   c.left = e.left ?? [];
+  c.framed = e.framed ?? [];
   c.forward = e.forward;
   c.withheld = e.withheld === true && isSame;
   confirmRemoval(m, r !== undefined);

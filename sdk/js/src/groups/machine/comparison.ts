@@ -38,6 +38,8 @@ export class Comparison {
   isUsed = false;
   /** See Fetched. */
   left: Key[] = [];
+  /** See Fetched. */
+  framed: Key[] = [];
   withheld = false;
   forward: Forward | undefined;
 

@@ -134,6 +134,8 @@ export interface Fetched {
   withheld?: boolean;
   /** Those of the Fetch's `adding` that the roster lists although they have left. */
   left?: Key[];
+  /** Those of the Fetch's `adding` whose frame in the key block their identity is enough to open. */
+  framed?: Key[];
   /** Set if the relay has a move. */
   forward?: Forward;
   /** Another of the identity's devices has accepted the group, so the application is not asked. */
@@ -174,7 +176,7 @@ export interface Fetch {
   joined: boolean;
   /** To try on a whole block, if the client's frame does not open. */
   candidates: GroupKey[];
-  /** To ask the relay whether they have left. */
+  /** For the answer's `left` and `framed`. */
   adding: Key[];
   /**
    * The application has not asked for the group. The answer may have no roster if the key has left, or if such fetches have

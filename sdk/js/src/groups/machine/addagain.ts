@@ -1,0 +1,36 @@
+// Adding keys that are members already.
+
+import type { Core, QueuedCall } from './core.js';
+import type { Change } from './draft.js';
+import { without } from './lists.js';
+import { signal, tell } from './mail.js';
+import { epoch, errorOf, firstPause, isHosted, joinedIn, needsRepair, schedule } from './state.js';
+
+/** Reports whether all keys of an addition are members who can get the current key, so that it needs no new roster. */
+export function changesNothing(m: Core, c: QueuedCall, change: Change): boolean {
+  const s = m.state!;
+  if (c.keys.length === 0 || change.rekey || s.roster === undefined || errorOf(s) !== undefined || needsRepair(s)) return false;
+  // Only a later epoch of joining outweighs a leaving that is on its way.
+  if (!change.hosted) return c.keys.every((key) => joinedIn(s, key) === epoch(s));
+  if (c.epoch) return false; // a key that asks by a link may have left without telling the relay
+  return m.sync.verdict === 'same' && without(c.keys, m.sync.framed).length === 0;
+}
+
+/**
+ * Ends an addition that changes nothing. It tells only the keys of the call, which may have ignored their invitation. Without a
+ * host, no relay has said that they have not left, so the owner waits for their acknowledgement.
+ */
+export function inviteAgain(m: Core, c: QueuedCall): void {
+  for (const key of without(c.keys, [m.owner, m.self])) {
+    if (isHosted(m.state)) {
+      signal(m, key, 'changedSignal');
+      continue;
+    }
+    const s = m.edit();
+    s.invited = [...s.invited.filter(({ peer }) => peer !== key), { peer: key, again: true }];
+    schedule(s, m.env.now, firstPause);
+    tell(m, [key], true);
+  }
+  m.calls = without(m.calls, [c]);
+  m.mail.await(c.token, []);
+}
