@@ -66,10 +66,14 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	if err != nil {
 		return nil, err
 	}
-	links, err := grouplinks.New(ctx, &grouplinks.Config{
+	linksCfg := &grouplinks.Config{
 		Config: cfg, Driver: driver, Invitations: invitations, Window: inbound.WindowLetters,
 		Requested: func(r grouplinks.Request, admitted bool) { app.Trace.JoinRequest(JoinRequest(r), admitted) },
-	})
+	}
+	if !app.Secondary && !app.Pool {
+		linksCfg.PassInbox = c.passInboxAsPrimary
+	}
+	links, err := grouplinks.New(ctx, linksCfg)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +105,7 @@ func (p *groupParts) handle(a *inbound.Arrival, failures int) {
 		Content: crypto.Content{Type: l.Type, Data: l.Data},
 		From:    l.From, ID: l.ID, Time: l.Time, Waited: a.Waited, Sealed: l.Protection == ProtectionSealed, Kept: a.Kept,
 		Acknowledge: a.Acknowledge, Skip: a.Skip, Discard: a.Discard,
-		Retry: func() { p.retry(a, failures) },
+		Retry: func() { p.retry(a, failures) }, IsRetry: failures > 0,
 	}
 	if a.IsJob() {
 		in.Skip = func() { p.leave(a) }
@@ -110,6 +114,7 @@ func (p *groupParts) handle(a *inbound.Arrival, failures int) {
 	if l.Type == invite.ContentType {
 		p.links.Receive(in)
 	} else {
+		p.links.Observe(in)
 		p.driver.Receiver().Receive(in)
 	}
 }

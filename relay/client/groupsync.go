@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
@@ -119,6 +120,18 @@ func (c *Client) syncLetters(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// passInboxAsPrimary implements grouplinks.Config.PassInbox.
+func (c *Client) passInboxAsPrimary(ctx context.Context) error {
+	err := c.syncLetters(ctx)
+	if err != nil || !c.cfg.Standby {
+		return err
+	}
+	if current, _ := c.link.role.get(); current != rolePrimary {
+		return grouplinks.ErrNotPrimary
+	}
+	return nil
 }
 
 // awaitLetters is passInbox, repeated while the inbox is full.

@@ -75,8 +75,8 @@ func (a *Accepted) isIgnored(n Name) bool {
 // hasEnded reports whether the record shows that the identity's membership of a group has ended.
 func (a *Accepted) hasEnded(n Name) bool { return a.current()[n].wasJoined() && !a.includes(n) }
 
-// isRequested reports whether one of the identity's devices has asked to join a group, and still waits.
-func (a *Accepted) isRequested(n Name) bool { return a.current()[n].isRequested() }
+// IsRequested reports whether one of the identity's devices has asked to join a group, and still waits.
+func (a *Accepted) IsRequested(n Name) bool { return a.current()[n].isRequested() }
 
 func (a *Accepted) hasRequests() bool {
 	for _, g := range a.current() {
@@ -90,7 +90,7 @@ func (a *Accepted) hasRequests() bool {
 // SetRequested tells the other devices that this one has asked to join a group, or waits no longer. Whichever of them gets
 // the invitation then accepts it. If this fails, only the device that has asked does.
 func (a *Accepted) SetRequested(ctx context.Context, n Name, isRequested bool) {
-	if !isRequested && !a.isRequested(n) {
+	if !isRequested && !a.IsRequested(n) {
 		return
 	}
 	ctx, cancel := a.whileConnected(ctx)

@@ -133,6 +133,8 @@ type Incoming struct {
 	Sealed bool
 	Kept   bool // the relay has it until it is acknowledged
 
+	IsRetry bool // it has been received before on this connection; see Retry
+
 	Acknowledge func()
 	Discard     func() // acknowledges it without signing that it was read
 	Skip        func() // leaves it at the relay until the next login

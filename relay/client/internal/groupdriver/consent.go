@@ -59,7 +59,7 @@ func (c *consent) decide(n Name, inviter crypto.PublicKey, later func(func()), a
 	c.mu.Unlock()
 	why := ErrUnasked
 	switch {
-	case isGranted, c.links.HasRequest(n), c.accepted.includes(n), c.accepted.isRequested(n):
+	case isGranted, c.links.HasRequest(n), c.accepted.includes(n), c.accepted.IsRequested(n):
 		return true, true
 	case c.cfg.Accepts == nil && c.cfg.Secondary: // it gets no letters, so this roster has outlasted the call that fetched it
 		return false, true

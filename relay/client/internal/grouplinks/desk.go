@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
@@ -24,6 +25,9 @@ const (
 
 	// lookupPause is the least time between two requests to the relay that strangers' letters can cause.
 	lookupPause = time.Second
+
+	// maxLetters is how many letters wait to be handled. Further ones stay at the relay until the next login.
+	maxLetters = 4096
 )
 
 var (
@@ -40,7 +44,7 @@ type Desk struct {
 	book    *book
 	passes  *passKeeper
 	joins   *Joiner
-	letters chan *deskLetter // holds more than the relay's window
+	letters chan *deskLetter // with a capacity of maxLetters
 	open    atomic.Int32     // letters that are queued or being handled, and departures that are being sent
 	turn    groupdriver.Lock // held from reading a link until the decision is carried out
 
@@ -48,6 +52,10 @@ type Desk struct {
 	lookups      atomic.Uint64 // how many have begun
 	lastLookup   uint64        // the last that succeeded; only run uses this and the next field
 	lookupsAfter time.Time     // when the next may begin
+
+	unsettled unsettled
+	arrivals  atomic.Uint64 // counts the letters
+	passed    inboxPass     // the latest; only run uses it
 }
 
 // IsIdle reports whether no letter is being handled or sent.
@@ -56,8 +64,25 @@ func (d *Desk) IsIdle() bool { return d.open.Load() == 0 }
 type deskLetter struct {
 	in *groupdriver.Incoming
 	invite.Letter
-	lookups     uint64 // Desk.lookups at its arrival
+	applicant applicant
+
+	// A "leave" signal has these in place of a Letter.
+	isLeave bool
+	leftIn  uint32
+
+	// These are set at its arrival.
+	lookups uint64         // Desk.lookups
+	number  uint64         // Desk.arrivals
+	link    *exchange.Link // may be nil
+
 	isSecondTry bool
+	isSettled   atomic.Bool // it has been handled, or a later letter has made it void
+}
+
+func (l *deskLetter) acknowledge() {
+	if !l.isSettled.Swap(true) {
+		l.in.Acknowledge()
+	}
 }
 
 // age returns how long ago the relay accepted the letter, given the relay's time. A wrong local clock does not affect it.
@@ -78,9 +103,24 @@ func (d *Desk) Receive(in *groupdriver.Incoming) {
 	case !in.Kept:
 		d.cfg.Drop(in.From, groupdriver.ErrUnkept)
 	default:
-		d.open.Add(1)
-		d.queue(&deskLetter{in: in, Letter: l, lookups: d.lookups.Load()})
+		n := groupdriver.Name{Owner: l.Owner, ID: l.Group}
+		d.accept(&deskLetter{in: in, Letter: l, applicant: applicant{in.From, n.Address()}})
 	}
+}
+
+func (d *Desk) accept(l *deskLetter) {
+	l.lookups = d.lookups.Load()
+	l.number = d.arrivals.Add(1)
+	l.link = d.cfg.Connections.Current()
+	if (l.isLeave || l.Kind == invite.Request) && !d.unsettled.add(l) {
+		l.acknowledge()
+		return
+	}
+	open := d.open.Add(1)
+	if int(open) > d.cfg.Window/4 && d.cfg.PassInbox != nil {
+		l.in.Skip() // it is handled all the same, but must not keep the rest of the inbox from arriving
+	}
+	d.queue(l)
 }
 
 func (d *Desk) queue(l *deskLetter) {
@@ -115,8 +155,10 @@ func (d *Desk) run() {
 		select {
 		case l := <-d.letters:
 			switch err := d.handle(l); {
+			case l.isSettled.Load():
 			case err == nil:
-				l.in.Acknowledge()
+				l.acknowledge()
+				d.unsettled.remove(l)
 			case err == errTooEarly:
 				time.AfterFunc(time.Until(d.lookupsAfter), func() { d.queue(l) })
 				continue
@@ -124,7 +166,7 @@ func (d *Desk) run() {
 				l.isSecondTry = true
 				time.AfterFunc(departureWait, func() { d.queue(l) })
 				continue
-			case err == errNotOurs || errors.Is(err, groups.ErrOtherRelay) || d.cfg.Life.Reason() != nil:
+			case err == errNotOurs || err == ErrNotPrimary || errors.Is(err, groups.ErrOtherRelay) || d.cfg.Life.Reason() != nil:
 				l.in.Skip()
 			default:
 				d.cfg.Drop(l.in.From, err)
@@ -142,10 +184,14 @@ func (d *Desk) run() {
 
 func (d *Desk) handle(l *deskLetter) error {
 	ctx, n, from := d.cfg.Life, groupdriver.Name{Owner: l.Owner, ID: l.Group}, l.in.From
-	switch l.Kind {
-	case invite.Request:
+	switch {
+	case l.isSettled.Load():
+		return nil
+	case l.isLeave:
+		return d.withdraw(ctx, l.applicant)
+	case l.Kind == invite.Request:
 		return d.answer(ctx, n, l)
-	case invite.Refusal:
+	case l.Kind == invite.Refusal:
 		return d.joins.refused(ctx, from, l.Letter)
 	}
 	err := d.lookUp(ctx, l)
@@ -215,7 +261,7 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	if o == nil || n != NameOf(&o.Link) {
 		return err
 	}
-	s, err := d.cfg.compareHere(ctx, n)
+	s, err := d.compareAfterInbox(ctx, n, l)
 	if errors.Is(err, groups.ErrOtherRelay) && d.isLeftBehind(o) && !s.Has(l.in.From) {
 		return d.refuse(ctx, o, l.in.From, invite.Applicant{Nonce: l.Nonce}, invite.Revoked)
 	}
@@ -236,7 +282,7 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	var decided decision
 	// The link is read after the state, so that it has the departures that led to that.
 	o, err = d.book.change(ctx, l.Secret, func(o *invite.Offer) error {
-		if o.Applicants[key].IsAnswered(l.Nonce, now.Add(-age)) {
+		if l.isSettled.Load() || o.Applicants[key].IsAnswered(l.Nonce, now.Add(-age)) {
 			decided = decision{verdict: invite.Ignore}
 			return nil
 		}
@@ -273,9 +319,14 @@ func (d *Desk) carryOut(ctx context.Context, o *invite.Offer, s *groups.State, d
 		return d.admit(ctx, o, s, key, a)
 	case v == invite.Confirm:
 		return d.passes.addGuest(ctx, o, key)
-	case v == invite.Hold && !a.Waiting:
-		d.cfg.Requested(requestOf(o, key, a), false)
-	case v.IsRefusal() && !s.Has(key): // a refusal could overtake a member's invitation
+	case v == invite.Hold:
+		if !a.Waiting {
+			d.cfg.Requested(requestOf(o, key, a), false)
+		}
+		if s.Has(key) && !s.IsHosted() { // a member needs no approval, and its device has no other source of the key
+			return d.driver.Call(ctx, NameOf(&o.Link), groups.Call{Op: groups.Add, Keys: []crypto.PublicKey{key}, Epoch: o.LastEpoch()})
+		}
+	case v.IsRefusal() && !(s.Has(key) && o.Applicants[key].WasAddedUnder(a.Nonce)): // that could overtake the invitation
 		return d.refuse(ctx, o, key, a, v)
 	}
 	return nil

@@ -81,10 +81,26 @@ func isUnlisted(err error) bool {
 
 // Refusal returns why a request has failed, or nil.
 func (j *Joiner) Refusal(r *invite.Join) error {
-	if r.Refusal == 0 && r.Link.IsForgotten(j.cfg.Driver.Clock.Now()) {
-		return ErrExpired
+	return refusals[j.verdictOn(r)]
+}
+
+// verdictOn returns why a request has failed, or zero. Its refusal may have gone to another device.
+func (j *Joiner) verdictOn(r *invite.Join) invite.Verdict {
+	v := cmp.Or(r.Refusal, r.RefusalIn(j.cfg.Records.Cached(invite.RefusalsName)))
+	if v == 0 && r.Link.IsForgotten(j.cfg.Driver.Clock.Now()) {
+		return invite.Expired
 	}
-	return refusals[r.Refusal]
+	return v
+}
+
+// look joins a group if the identity has been added already. No further invitation need come then, and an earlier one may still be
+// waiting for the application's decision, on any device.
+func (j *Joiner) look(ctx context.Context, n groupdriver.Name) error {
+	if j.isApplicant() || j.cfg.Driver.Table.Get(n).IsJoined() {
+		return nil
+	}
+	_, err := j.cfg.compare(ctx, n)
+	return err
 }
 
 // Join stores a request and sends it, unless the client is a member. name is the newcomer's.
@@ -104,6 +120,9 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 		_, err = j.cfg.compare(ctx, n)
 	} else if !j.isApplicant() {
 		failure := j.cfg.Driver.Find(ctx, n, false)
+		if failure == nil {
+			failure = j.look(ctx, n)
+		}
 		if r.Made.After(l.Expiry()) { // otherwise the maker can still answer
 			err = failure
 		}
@@ -191,14 +210,36 @@ func (j *Joiner) Cancel(ctx context.Context, n groupdriver.Name) error {
 
 // refused stores a refusal, if it answers a request.
 func (j *Joiner) refused(ctx context.Context, from crypto.PublicKey, l invite.Letter) error {
+	r, err := j.stored.Join(ctx, l.Owner, l.Group)
+	if err != nil {
+		return err
+	}
+	if r == nil || !r.IsRefusedBy(from, l) {
+		return j.passOn(ctx, from, l)
+	}
+	_ = j.look(ctx, NameOf(&r.Link)) // a member needs no link; the group's state shows the result
 	return j.change(ctx, func() error {
 		r, err := j.stored.Join(ctx, l.Owner, l.Group)
-		if r == nil || r.Link.Maker != from || r.Nonce != l.Nonce {
+		if r == nil || !r.IsRefusedBy(from, l) {
 			return err
 		}
 		r.Refusal = l.Reason
 		return j.stored.PutJoin(ctx, r)
 	})
+}
+
+// passOn shows a refusal to the identity's other devices, if one of them waits to join that group. Only that one can verify it.
+func (j *Joiner) passOn(ctx context.Context, from crypto.PublicKey, l invite.Letter) error {
+	err := j.cfg.Records.Refresh(ctx)
+	if err == nil && j.cfg.Driver.Accepted.IsRequested(groupdriver.Name{Owner: l.Owner, ID: l.Group}) {
+		err = j.cfg.Records.Update(ctx, invite.RefusalsName, func(old []byte) ([]byte, error) {
+			return invite.AddRefusal(old, from, l), nil
+		})
+	}
+	if cannotShare(err) {
+		return nil
+	}
+	return err
 }
 
 // HasRequests implements groupdriver.Links.
@@ -248,13 +289,20 @@ func (j *Joiner) run() {
 	for {
 		changed := j.watch()
 		_, joined := j.cfg.Driver.Table.Names()
+		var recorded <-chan struct{}
+		if j.hasAny.Load() {
+			_, recorded = j.cfg.Records.Watch(invite.RefusalsName)
+		}
 		pause := j.review(repeated)
 		if !j.hasAny.Load() {
 			joined = nil
+		} else if recorded == nil {
+			continue // another process has stored a request
 		}
 		select {
 		case <-changed:
 		case <-joined:
+		case <-recorded:
 		case <-time.After(pause):
 		case <-j.cfg.Life.Done():
 			return
@@ -293,7 +341,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 		} else if j.Refusal(r) == nil {
 			waiting = append(waiting, r)
 		} else if r.Refusal == 0 {
-			r.Refusal = invite.Expired
+			r.Refusal = j.verdictOn(r)
 			j.report(j.stored.PutJoin(j.cfg.Life, r))
 			j.notify()
 		}
@@ -311,6 +359,9 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 	for _, r := range waiting {
 		if !now.Before(r.NextRepeat(repeated[r.Nonce])) {
 			repeated[r.Nonce] = now
+			if link := j.cfg.Connections.Current(); link != nil {
+				j.cfg.Driver.Tasks.Start(func() { _ = j.look(link.Context, NameOf(&r.Link)) }) // the next repeat looks again
+			}
 			// This fails if the previous repeat is still in the outbox, which is as good.
 			_, _ = j.cfg.Client.SendToIdentity(j.cfg.Life, groupdriver.Outgoing{
 				To: r.Link.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker + string(r.Nonce[:5]), Quiet: true,

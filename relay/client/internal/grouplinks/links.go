@@ -31,6 +31,9 @@ var (
 // ErrName is the error for an invalid name of a group or a newcomer.
 var ErrName = fmt.Errorf("client: a name must be valid UTF-8 of at most %d bytes", invite.MaxText)
 
+// ErrNotPrimary is an error of Config.PassInbox.
+var ErrNotPrimary = errors.New("client: another session reads the identity's letters")
+
 var refusals = map[invite.Verdict]error{
 	invite.UsedUp: ErrUsedUp, invite.Expired: ErrExpired, invite.Revoked: ErrRevoked,
 	invite.Declined: ErrDeclined, invite.Full: ErrFull,
@@ -42,6 +45,10 @@ type Config struct {
 	Driver      *groupdriver.Driver
 	Invitations *store.Invitations
 	Window      int // how many letters the relay delivers without an acknowledgement
+
+	// PassInbox returns when the letters that wait at the relay have arrived. It fails with ErrNotPrimary if they go to another
+	// session. It is nil for a client that never has the inbox to itself.
+	PassInbox func(context.Context) error
 
 	// Requested is called when a key has been added, or has begun to wait for approval.
 	Requested func(r Request, admitted bool)
@@ -87,7 +94,8 @@ func New(ctx context.Context, cfg *Config) (Links, error) {
 	desk := &Desk{
 		cfg: cfg, driver: cfg.Driver, book: book, joins: joiner,
 		passes:  &passKeeper{cfg: cfg, book: book, turn: groupdriver.NewLock()},
-		letters: make(chan *deskLetter, 2*cfg.Window), turn: groupdriver.NewLock(),
+		letters: make(chan *deskLetter, maxLetters), turn: groupdriver.NewLock(),
+		unsettled: unsettled{trails: make(map[applicant]*trail)},
 	}
 	return Links{desk, joiner}, nil
 }

@@ -215,6 +215,15 @@ func (d *Desk) Waiting(ctx context.Context, n groupdriver.Name) (all []Request, 
 
 // Approve adds a key whose request waits, or refuses it and returns the reason.
 func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.PublicKey) error {
+	if d.cfg.PassInbox != nil {
+		err := d.cfg.PassInbox(ctx)
+		if err != nil && err != ErrNotPrimary {
+			return err
+		}
+	}
+	if d.unsettled.isLeaving(applicant{key, n.Address()}) {
+		return errNoRequest
+	}
 	s, err := d.cfg.compareHere(ctx, n)
 	if err != nil {
 		return err

@@ -83,10 +83,11 @@ func (a Applicant) isUncounted() bool { return !a.Counted && (a.Waiting || a.Dec
 // IsAnswered reports whether the key has been added for a request that the relay accepted at the given time.
 // A browser's service worker answers requests, but leaves them in the inbox.
 func (a Applicant) IsAnswered(nonce Nonce, accepted time.Time) bool {
-	return a.wasAddedUnder(nonce) && !accepted.After(a.Asked.Add(clockTolerance))
+	return a.WasAddedUnder(nonce) && !accepted.After(a.Asked.Add(clockTolerance))
 }
 
-func (a Applicant) wasAddedUnder(nonce Nonce) bool { return !a.Rested.IsZero() && a.Nonce == nonce }
+// WasAddedUnder reports whether the key has been added for the request with a nonce.
+func (a Applicant) WasAddedUnder(nonce Nonce) bool { return !a.Rested.IsZero() && a.Nonce == nonce }
 
 // NoteAddition records that the key has been added.
 func (a *Applicant) NoteAddition() {
@@ -191,7 +192,7 @@ func (o *Offer) IsKnownToHaveEnded(s *groups.State) bool {
 func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, nonce Nonce, asked time.Time, isApproved bool) Verdict {
 	a := o.Applicants[key]
 	// The key may have left since it repeated its request. Without a hosted roster, it may need the invitation again.
-	isRepeat := s.IsHosted() && a.wasAddedUnder(nonce)
+	isRepeat := s.IsHosted() && a.WasAddedUnder(nonce)
 	switch {
 	case o.HasEnded(s):
 		return Revoked

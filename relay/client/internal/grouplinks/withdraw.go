@@ -1,0 +1,87 @@
+package grouplinks
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
+	"github.com/sotto-relay/sotto/relay/client/internal/groups"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+)
+
+// This file lets a key withdraw its requests by leaving the group (spec invitations.md, "Withdrawn requests").
+
+// Observe shows the Desk a letter that is for the driver. If that is a "leave" signal, it is acknowledged only when both have
+// handled it.
+func (d *Desk) Observe(in *groupdriver.Incoming) {
+	signal, isSignal := roster.ParseSignal(in.ID, in.Content)
+	if !isSignal || signal.Kind != roster.Leave || !in.Kept || d.cfg.Secondary {
+		return
+	}
+	var handled atomic.Int32
+	acknowledge := in.Acknowledge
+	in.Acknowledge = func() {
+		if handled.Add(1) == 2 {
+			acknowledge()
+		}
+	}
+	d.accept(&deskLetter{in: in, applicant: applicant{in.From, signal.Group}, isLeave: true, leftIn: signal.Epoch})
+}
+
+// withdraw ends the requests of a key that wait for approval.
+func (d *Desk) withdraw(ctx context.Context, who applicant) error {
+	err := d.cfg.Records.Refresh(ctx)
+	if err != nil && !cannotShare(err) {
+		return err
+	}
+	unlock, err := d.turn.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	offers, err := d.book.allOffers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, o := range offers {
+		if !o.Applicants[who.key].Waiting || NameOf(&o.Link).Address() != who.group {
+			continue
+		}
+		_, err = d.book.change(ctx, o.Secret, func(o *invite.Offer) error {
+			a := o.Applicants[who.key]
+			a.Waiting = false
+			o.Put(who.key, a)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// An inboxPass says that all letters have arrived which were in the inbox, on a connection, behind the first so many.
+type inboxPass struct {
+	link     *exchange.Link
+	arrivals uint64
+}
+
+// compareAfterInbox is compareHere, once the letters have arrived that were waiting behind a request.
+func (d *Desk) compareAfterInbox(ctx context.Context, n groupdriver.Name, l *deskLetter) (*groups.State, error) {
+	for {
+		s, err := d.cfg.compareHere(ctx, n)
+		link := d.cfg.Connections.Current()
+		isLive := l.in.Waited == 0 && l.link == link
+		isPassed := d.passed.link == link && d.passed.arrivals >= l.number
+		if err != nil || d.cfg.PassInbox == nil || link != nil && (isLive || isPassed) {
+			return s, err
+		}
+		err = d.cfg.PassInbox(ctx)
+		if err != nil {
+			return nil, err
+		}
+		d.passed = inboxPass{link, d.arrivals.Load()}
+	}
+}

@@ -1,0 +1,37 @@
+package invite
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+)
+
+func refusalOf(j *Join) Letter {
+	return Letter{Kind: Refusal, Owner: j.Link.Owner, Group: j.Link.Group, Nonce: j.Nonce, Reason: Declined}
+}
+
+func TestOnlyTheMakersRefusalCounts(t *testing.T) {
+	j := &Join{Link: Link{Maker: crypto.PublicKey{1}}, Nonce: Nonce{2}}
+	record := AddRefusal(nil, crypto.PublicKey{9}, refusalOf(j))
+	record = AddRefusal(record, j.Link.Maker, refusalOf(&Join{Link: j.Link}))
+	require.Zero(t, j.RefusalIn(record))
+	record = AddRefusal(record, j.Link.Maker, refusalOf(j))
+	require.Equal(t, Declined, j.RefusalIn(record))
+	require.Len(t, record, 1+2*refusalSize)
+}
+
+func FuzzRefusals(f *testing.F) {
+	j := &Join{Link: Link{Maker: crypto.PublicKey{1}}, Nonce: Nonce{2}}
+	var full []byte
+	for i := range maxRefusals {
+		full = AddRefusal(full, crypto.PublicKey{2, byte(i)}, refusalOf(j))
+	}
+	f.Add(full)
+	f.Fuzz(func(t *testing.T, record []byte) {
+		record = AddRefusal(record, j.Link.Maker, refusalOf(j))
+		require.Equal(t, Declined, j.RefusalIn(record))
+		require.LessOrEqual(t, len(record), 1+maxRefusals*refusalSize)
+	})
+}

@@ -1,0 +1,205 @@
+package client
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+)
+
+func (m *teammate) join(t *testing.T, link *Link) {
+	t.Helper()
+	_, err := m.JoinGroup(t.Context(), link, "Newcomer")
+	require.NoError(t, err)
+	quiesce()
+}
+
+// joinAndLeave has m get in by a link of the owner, and leave again.
+func (m *teammate) joinAndLeave(t *testing.T, owner *teammate) {
+	m.join(t, owner.newLink(t, LinkOptions{}))
+	require.NoError(t, m.outcome(t))
+	require.NoError(t, m.Leave(t.Context()))
+	quiesce()
+	require.NotContains(t, owner.Members(), m.key)
+}
+
+func TestLeavingWithdrawsARequestInTheInbox(t *testing.T) {
+	for name, between := range map[string]int{"next to it": 0, "a window behind it": windowLetters + 1} {
+		t.Run(name, func(t *testing.T) {
+			if between > 0 {
+				testenv.Medium(t)
+			}
+			withHost(t, func(t *testing.T, owner *teammate) {
+				admin := owner.inviteAdmin(t, 2)
+				link := admin.newLink(t, LinkOptions{})
+				require.NoError(t, admin.Close())
+				bob, stranger := owner.ask(t, 3, link), owner.meet(4)
+				for i := range between {
+					request := invite.Letter{Kind: invite.Request, Owner: owner.key, Group: owner.ID(), Secret: invite.Secret{byte(i)}}
+					_, err := stranger.sender.sendToIdentity(t.Context(), admin.key, newMessageID("", false), request.Content())
+					require.NoError(t, err)
+				}
+				bob.joinAndLeave(t, owner)
+				for range 2 {
+					admin.start()
+					time.Sleep(10 * time.Second)
+					require.Equal(t, keysOf(admin), owner.Members())
+				}
+				require.Zero(t, owner.r.inboxLen(admin.id))
+
+				bob.join(t, link)
+				require.NoError(t, bob.outcome(t), "a later request counts")
+			})
+		})
+	}
+}
+
+// Without a departure to wait for, the request would be decided at once.
+func TestRequestWaitsForTheRestOfTheInbox(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		admin := owner.inviteAdmin(t, 2)
+		link, admins := owner.newLink(t, LinkOptions{}), admin.newLink(t, LinkOptions{})
+		require.NoError(t, owner.Close())
+		bob := owner.ask(t, 3, link)
+		for range windowLetters + 1 { // the relay sends the leave when these have been skipped
+			send(t, admin.Client, owner.id, "unread", Clear())
+		}
+		bob.join(t, admins)
+		require.NoError(t, admin.Close())
+		require.NoError(t, bob.Leave(t.Context()))
+		owner.start()
+		time.Sleep(10 * time.Second)
+		require.Equal(t, keysOf(admin), owner.Members())
+	})
+}
+
+func TestLeavingWithdrawsARequestThatWaitsForApproval(t *testing.T) {
+	for _, isOnline := range []bool{true, false} {
+		withHost(t, func(t *testing.T, owner *teammate) {
+			var isOff atomic.Bool
+			admin := owner.inviteAdmin(t, 2, offlineWhile(&isOff))
+			bob := owner.ask(t, 3, admin.newLink(t, LinkOptions{Approval: true}))
+			isOff.Store(!isOnline)
+			owner.r.restartOnState(owner.r.state)
+			bob.joinAndLeave(t, owner)
+			isOff.Store(false)
+			require.ErrorContains(t, admin.Approve(t.Context(), bob.key), "no request of that key")
+			admin.start()
+			waiting, err := admin.JoinRequests(t.Context())
+			require.NoError(t, err)
+			require.Empty(t, waiting)
+		})
+	}
+}
+
+func TestRepeatedLeaveWithdrawsNoRequest(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{Uses: 2})
+		bob := owner.ask(t, 2, link)
+		require.NoError(t, owner.Close())
+		require.NoError(t, bob.Leave(t.Context()))
+		bob.join(t, link)
+		bob.start() // which repeats the leave
+		owner.start()
+		require.NoError(t, bob.outcome(t))
+		requireTeam(t, owner, bob)
+	})
+}
+
+func TestRefusalReachesTheDeviceThatAsked(t *testing.T) {
+	for _, isOnline := range []bool{true, false} {
+		withHost(t, func(t *testing.T, owner *teammate) {
+			link := owner.newLink(t, LinkOptions{})
+			require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
+			require.NoError(t, owner.Close())
+			laptop := owner.meet(2, shared).device(shared)
+			laptop.join(t, link)
+			if !isOnline {
+				require.NoError(t, laptop.Close())
+			}
+			owner.start()
+			if !isOnline {
+				require.NoError(t, owner.Close())
+				laptop.start()
+			}
+			require.ErrorIs(t, laptop.outcome(t), ErrLinkRevoked)
+		})
+	}
+}
+
+func TestMembersNewDeviceIsAnsweredWithoutAHost(t *testing.T) {
+	withoutHost(t, func(t *testing.T, owner *teammate) {
+		phone := owner.invite(t, 2)
+		revoked, withApproval := owner.newLink(t, LinkOptions{}), owner.newLink(t, LinkOptions{Approval: true})
+		require.NoError(t, owner.RevokeLink(t.Context(), revoked.ID))
+		require.NoError(t, phone.Close())
+		laptop := phone.device()
+		laptop.join(t, revoked)
+		require.ErrorIs(t, laptop.outcome(t), ErrLinkRevoked)
+		laptop.join(t, withApproval)
+		require.NoError(t, laptop.outcome(t), "a member needs no approval")
+	})
+}
+
+func TestMembersNewDeviceJoinsAfterAFailedFetch(t *testing.T) {
+	for _, isRevoked := range []bool{true, false} {
+		withHost(t, func(t *testing.T, owner *teammate) {
+			phone := owner.invite(t, 2)
+			link := owner.newLink(t, LinkOptions{Approval: true})
+			if isRevoked {
+				require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
+			}
+			require.NoError(t, phone.Close())
+			require.NoError(t, owner.Close())
+			var isFailing atomic.Bool
+			isFailing.Store(true)
+			laptop := phone.device(editReplies(func(reply *logs.Reply) {
+				if isFailing.Load() {
+					*reply = logs.Reply{Code: frame.CodeDenied}
+				}
+			}))
+			laptop.join(t, link)
+			isFailing.Store(false)
+			owner.start()
+			if !isRevoked {
+				time.Sleep(time.Minute)
+			}
+			require.NoError(t, laptop.outcome(t))
+		})
+	}
+}
+
+func TestFormerMemberWithAnOpenInvitationJoinsByALink(t *testing.T) {
+	for _, onOtherDevice := range []bool{false, true} {
+		withHost(t, func(t *testing.T, owner *teammate) {
+			var isUndecided atomic.Bool
+			bob := owner.invite(t, 2, shared, func(c *Config) {
+				c.AcceptGroup = func(ctx context.Context, _ Invitation) bool {
+					if isUndecided.Load() {
+						<-ctx.Done()
+					}
+					return true
+				}
+			})
+			require.NoError(t, bob.Leave(t.Context()))
+			quiesce()
+			isUndecided.Store(true)
+			require.NoError(t, owner.Add(t.Context(), bob.key))
+			quiesce()
+			asking := bob
+			if onOtherDevice {
+				asking = bob.device(shared)
+			}
+			asking.join(t, owner.newLink(t, LinkOptions{Approval: onOtherDevice}))
+			require.NoError(t, asking.outcome(t))
+			requireTeam(t, owner, bob)
+		})
+	}
+}
