@@ -1090,6 +1090,7 @@ export class Client extends Emitter<ClientEvents> {
 
   private notice(notice: Answer): void {
     if (notice.t === 'gap') this.publications.gap(notice.topic);
+    else if (notice.t === 'room_gap') this.publications.roomGap(notice.room);
     else if (notice.t === 'roster') this.publications.roster(notice);
     else if (notice.t === 'roster_changed') this.groupKeys.notice(notice);
     else if (notice.t === 'records_changed') this.recordTable.notice();

@@ -22,8 +22,7 @@ export class Matches {
     let search!: Search;
     const peer = new Promise<Key>((resolve, reject) => (search = { resolve, reject, waits: false }));
     this.searches.set(game, search);
-    const asked = this.requests.ask('find_match', { game }, signal).then((answer) => {
-      search.waits = true;
+    const asked = this.requests.ask('find_match', { game }, signal, () => (search.waits = true)).then((answer) => {
       this.take(answer);
       return peer;
     });
@@ -42,7 +41,8 @@ export class Matches {
     if (answer.t !== 'matched') return;
     const peer = textField(answer, 'peer');
     checkedKeyBytes(peer);
-    this.searches.get(textField(answer, 'game'))?.resolve(peer);
+    const search = this.searches.get(textField(answer, 'game'));
+    if (search?.waits) search.resolve(peer); // an earlier notice is for a search that was given up
   }
 
   /** Returns what has to be asked for after a login. */

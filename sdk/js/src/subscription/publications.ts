@@ -14,6 +14,7 @@ import { HeldPublications } from '../groups/held.js';
 import { ValueKeeper } from '../groups/keeper.js';
 import { admits, hasEnded, knowsMembers, latest } from '../groups/machine/state.js';
 import type { Answer, Ask, Requests } from '../session/requests.js';
+import { KnownValues } from './retained.js';
 import { type RoomEvents, Roster } from './roster.js';
 import type { Sender } from '../outbox/sender.js';
 import { Turns } from '../util/turns.js';
@@ -41,7 +42,7 @@ export interface Publication {
   bytes: Bytes;
   /** The content as text, with invalid UTF-8 replaced by U+FFFD. */
   text: string;
-  /** Whether this is a retained value, replayed on subscribing. */
+  /** Whether this is a retained value, replayed on subscribing or after a gap. */
   retained: boolean;
 }
 
@@ -70,6 +71,8 @@ interface Target {
   f: Listener;
   how: GroupOption;
   held: HeldPublications<Arrival>;
+  /** Unset in a room. */
+  values?: KnownValues;
 }
 
 /** One call of `subscribe`. */
@@ -153,7 +156,8 @@ export class Publications {
   /** Calls f for what is published to the topics of a filter, once the relay has agreed. */
   async subscribe(shown: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<() => Promise<void>> {
     const epoch = how.group?.epoch;
-    const subscriber = { f, how, held: this.hold({ topic: shown }), asked: shown, filter: await wireName(shown, how, true) };
+    const filter = await wireName(shown, how, true);
+    const subscriber = { f, how, held: this.hold({ topic: shown }), values: new KnownValues(), asked: shown, filter };
     if (how.group?.epoch !== epoch) return this.subscribe(shown, f, how, signal);
     const subscription = this.attach(subscriber);
     try {
@@ -225,6 +229,7 @@ export class Publications {
       // Unsubscribing comes first, because the relay limits the number of subscriptions.
       this.drop(subscriber);
       subscriber.filter = filters[i]!;
+      subscriber.values?.reset();
       moved.set(subscriber.filter, this.attach(subscriber));
     }
     for (const [topic, subscription] of moved) {
@@ -357,6 +362,7 @@ export class Publications {
     const asks: Ask[] = [];
     const spares: Ask[] = []; // these come last, in case the relay has no room for all
     this.crowded = false;
+    for (const { values } of this.subscribers()) values?.reset();
     for (const [topic, s] of this.topics) {
       if (!s.confirmed) continue; // is asked for again by itself
       if ([...s.listeners].every((l) => l.spare)) {
@@ -412,10 +418,15 @@ export class Publications {
   /** Takes a notice that publications were dropped. */
   gap(topic: unknown): void {
     if (typeof topic !== 'string') return;
-    if (!this.topics.has(topic)) return this.options.onGap({ topic });
+    if (!this.topics.has(topic)) this.options.onGap({ topic });
     for (const [filter, s] of this.topics) {
       if (sharesGap(filter, topic) && [...s.listeners].some((l) => !l.spare || l.original)) this.options.onGap({ topic: s.shown });
     }
+  }
+
+  /** Takes a notice that messages to a room were dropped. */
+  roomGap(room: unknown): void {
+    if (typeof room === 'string' && this.rooms.has(room)) this.options.onGap({ room });
   }
 
   /** Takes a MESSAGE or ROOM_MESSAGE. */
@@ -429,7 +440,8 @@ export class Publications {
       await this.turns.run('', async () => {
         if (isTopic) this.keeper.see(name, arrival.from, content);
         for (const [to, shown] of isTopic ? this.subscribersOf(arrival) : [[this.rooms.get(name), name] as const]) {
-          if (to !== undefined) await this.deliver(to, { ...arrival, shown });
+          if (to === undefined || to.values?.admit(f, name, arrival.clears) === false) continue;
+          await this.deliver(to, { ...arrival, shown });
         }
       });
     } catch (err) {

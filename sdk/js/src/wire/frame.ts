@@ -65,6 +65,7 @@ export const Flag = {
   secondary: 1 << 2, // of a direct message: from a secondary session or, if ephemeral, a reply to one
   quiet: 1 << 2, // of an APPEND: it causes no push
   storeFirst: 1 << 3, // passes through the inbox even if the recipient is online
+  retains: 1 << 3, // of a live MESSAGE: it has replaced or cleared the retained value of its topic
   errorID: 1 << 0, // of an ERROR: the payload ends with an id
   recipientConnected: 1 << 0, // of a RECEIPT
   recipientReading: 1 << 1, // likewise
