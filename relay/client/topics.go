@@ -62,7 +62,8 @@ func (c *Client) Subscribe(ctx context.Context, filter string, options ...Subscr
 //
 // Publications are not stored for offline or slow subscribers. A [Publication] with Gap set
 // marks where some may be missing. After a lost connection it appears when the subscription
-// has been restored, before the retained and new publications.
+// has been restored, before the retained and new publications. If the relay has dropped some,
+// the gap can follow newer publications that were already queued there.
 //
 // The final pair has a nil publication and an error: ctx.Err(), ErrClosed after Close, the
 // error of [Client.Err], or a [*RefusedError] if the relay refused to restore the
