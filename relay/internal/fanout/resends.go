@@ -30,7 +30,7 @@ const (
 // It must not skip a publication. If a client's earlier resend were applied and its later one dropped,
 // the topic would end with the earlier value.
 type history struct {
-	key     string
+	key     uint64
 	digests []uint64
 }
 
@@ -40,16 +40,19 @@ type histories struct {
 	config *TopicsConfig
 
 	mu      sync.Mutex // nothing is locked under it
-	byKey   map[string]*list.Element
+	byKey   map[uint64]*list.Element
 	order   list.List // of *history, the longest unchanged first
-	evicted []string  // keys that must be deleted from the State
+	evicted []uint64  // keys that must be deleted from the State
 }
 
-func historyKey(topic msg.Address) string {
+func historyKey(topic msg.Address) uint64 {
 	h := fnv.New64a()
-	h.Write([]byte(valueKey(topic)))
-	return string(h.Sum(nil))
+	h.Write([]byte{byte(topic.Realm)})
+	h.Write([]byte(topic.Name))
+	return h.Sum64()
 }
+
+func encodeHistoryKey(key uint64) string { return string(binary.BigEndian.AppendUint64(nil, key)) }
 
 // digestOf identifies a publication by its publisher, ID and content. It returns zero if m cannot be a resend.
 func (hs *histories) digestOf(m *msg.Message) uint64 {
@@ -59,7 +62,9 @@ func (hs *histories) digestOf(m *msg.Message) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(m.From.Name))
 	h.Write(m.ID[:])
-	h.Write(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(m.Data)))
+	var checksum [4]byte
+	binary.BigEndian.PutUint32(checksum[:], crc32.ChecksumIEEE(m.Data))
+	h.Write(checksum[:])
 	return h.Sum64()
 }
 
@@ -71,7 +76,7 @@ func (hs *histories) has(topic msg.Address, digest uint64) bool {
 }
 
 // add appends a digest to the history with a key, unless the digest is zero.
-func (hs *histories) add(key string, digest uint64) {
+func (hs *histories) add(key, digest uint64) {
 	if digest == 0 {
 		return
 	}
@@ -112,7 +117,7 @@ func (hs *histories) write(topic msg.Address) []cluster.Write {
 		return nil
 	}
 	h := e.Value.(*history)
-	return []cluster.Write{{Bucket: historyBucket, Key: h.key, Value: encodeHistory(h.digests), Lazy: true}}
+	return []cluster.Write{{Bucket: historyBucket, Key: encodeHistoryKey(h.key), Value: encodeHistory(h.digests), Lazy: true}}
 }
 
 // takeEvicted returns the writes that delete the evicted histories. If they fail, the next load evicts as many.
@@ -121,7 +126,7 @@ func (hs *histories) takeEvicted() (writes []cluster.Write) {
 	defer hs.mu.Unlock()
 	for _, key := range hs.evicted {
 		if hs.byKey[key] == nil {
-			writes = append(writes, cluster.Write{Bucket: historyBucket, Key: key, Delete: true, Lazy: true})
+			writes = append(writes, cluster.Write{Bucket: historyBucket, Key: encodeHistoryKey(key), Delete: true, Lazy: true})
 		}
 	}
 	hs.evicted = nil
@@ -140,11 +145,12 @@ func (hs *histories) load(state inbox.State) (damaged int, err error) {
 			return damaged, err
 		}
 		digests, ok := decodeHistory(item.Value)
-		if !ok {
+		if !ok || len(item.Key) != 8 {
 			damaged++
+			continue
 		}
 		for _, digest := range digests {
-			hs.add(item.Key, digest)
+			hs.add(binary.BigEndian.Uint64([]byte(item.Key)), digest)
 		}
 	}
 	return damaged, nil

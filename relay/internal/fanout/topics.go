@@ -61,7 +61,7 @@ func NewTopics(config TopicsConfig) *Topics {
 	t.retained.config = &t.config
 	t.retained.histories = &t.histories
 	t.histories.config = &t.config
-	t.histories.byKey = make(map[string]*list.Element)
+	t.histories.byKey = make(map[uint64]*list.Element)
 	if config.State != nil {
 		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces, histories: &t.histories}
 	}
