@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -63,6 +64,52 @@ func (c *Chat) EraseUpload(ctx context.Context, file *File) error {
 		return fmt.Errorf("chat: the file is not erased: %w", whyKept)
 	}
 	return err
+}
+
+// Erase erases the files of all messages, and then the whole chat at the relay. It returns the files that it cannot erase,
+// ordered by name. Remove the members first, or a file that is posted meanwhile may stay. After an error, call it again.
+// For anybody but the owner, the error is [client.ErrNotOwner].
+func (c *Chat) Erase(ctx context.Context) ([]KeptFile, error) {
+	if !c.isOwner() {
+		return nil, client.ErrNotOwner
+	}
+	kept, err := c.eraseFiles(ctx) // first, because the log holds their tokens
+	if err != nil {
+		return nil, err
+	}
+	if err := c.log.Erase(ctx); err != nil {
+		return nil, err
+	}
+	return kept, nil
+}
+
+// eraseFiles erases the files of all messages, and returns those that stay.
+func (c *Chat) eraseFiles(ctx context.Context) ([]KeptFile, error) {
+	kept := make(map[string]KeptFile) // by reference, since several messages can have one file
+	for e, err := range c.log.Read(ctx, history.Cursor{}) {
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range MessagesOf(e) {
+			if m.File == nil {
+				continue
+			}
+			whyKept, err := eraseFile(ctx, c.client, m.From, m.File)
+			switch {
+			case err != nil:
+				return nil, err
+			case whyKept != nil:
+				kept[m.File.Ref] = KeptFile{File: *m.File, Reason: whyKept}
+			default:
+				delete(kept, m.File.Ref)
+			}
+		}
+		if e.CaughtUp {
+			break
+		}
+	}
+	byName := func(a, b KeptFile) int { return cmp.Compare(a.File.Name, b.File.Name) }
+	return slices.SortedFunc(maps.Values(kept), byName), nil
 }
 
 func (c *Chat) deleteAll(ctx context.Context, targets []Message) (deleted []Deletion, _ error) {

@@ -64,6 +64,7 @@ type step struct {
 	Name, Title, Text, Whom string
 	Label                   string // names an entry for later steps
 	Lazy, Remembers         bool
+	Tokenless, Copied       bool // the files are posted without a token; a copy without one precedes each
 	Items, Files            []string
 	Count                   int
 }
@@ -139,6 +140,9 @@ func (team *team) run(ctx context.Context, s step) (got []string, err error) {
 		err = m.group.SetAdmins(ctx, team.members[s.Whom].client.Key())
 	case "delete":
 		return m.delete(ctx, team.ids[s.Label])
+	case "erase":
+		kept, err := m.chat.Erase(ctx)
+		return namesOf(kept), err
 	case "title":
 		if m.chat.Title().Text != s.Text {
 			err = fmt.Errorf("the title is %q", m.chat.Title().Text)
@@ -170,7 +174,14 @@ func (team *team) attach(ctx context.Context, m *member, s step) (err error) {
 			return err
 		}
 		team.refs[name] = file.Ref
-		items = append(items, string(chat.Message{Text: s.Text, File: file}.Encode()))
+		if s.Tokenless || s.Copied {
+			bare := *file
+			bare.Erase = ""
+			items = append(items, string(chat.Message{File: &bare}.Encode()))
+		}
+		if !s.Tokenless {
+			items = append(items, string(chat.Message{Text: s.Text, File: file}.Encode()))
+		}
 	}
 	team.ids[s.Label], err = m.append(ctx, items)
 	return err
@@ -234,10 +245,14 @@ func (m *member) delete(ctx context.Context, id string) (kept []string, _ error)
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range deleted[0].Kept {
-		kept = append(kept, k.File.Name)
+	return namesOf(deleted[0].Kept), nil
+}
+
+func namesOf(kept []chat.KeptFile) (names []string) {
+	for _, k := range kept {
+		names = append(names, k.File.Name)
 	}
-	return kept, nil
+	return names
 }
 
 // read describes the member's next n messages.

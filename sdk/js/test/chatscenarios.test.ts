@@ -17,7 +17,7 @@ after(() => relay.stop());
 
 const defaults = {
   by: '', do: '', times: 1, want: [] as string[], fails: false, name: '', title: '', text: '', whom: '', label: '',
-  lazy: false, remembers: false, items: [] as string[], files: [] as string[], count: 0,
+  lazy: false, remembers: false, tokenless: false, copied: false, items: [] as string[], files: [] as string[], count: 0,
 };
 type Step = typeof defaults;
 
@@ -52,7 +52,8 @@ const actions: Record<string, (m: Member, s: Step, team: Team) => Promise<string
     for (const name of s.files) {
       const { file } = await m.chat.upload(new File(['content'], name));
       refs[name] = file.ref;
-      items.push(encodeMessage({ text: s.text, file }));
+      if (s.tokenless || s.copied) items.push(encodeMessage({ text: '', file: { ...file, erase: undefined } }));
+      if (!s.tokenless) items.push(encodeMessage({ text: s.text, file }));
     }
     const { id, stored } = await m.log.post(items);
     ids[s.label] = id;
@@ -65,6 +66,7 @@ const actions: Record<string, (m: Member, s: Step, team: Team) => Promise<string
     const [deletion] = await m.chat.deleteByID(ids[s.label]!);
     return deletion!.kept.map(({ file }) => file.name);
   },
+  erase: async (m) => (await m.chat.erase()).map(({ file }) => file.name),
   title: async (m, s) => assert.equal(m.chat.title.text, s.text),
   async read(m, s) {
     const got: string[] = [];

@@ -204,9 +204,14 @@ export class Chat {
     return this.deleter(signal).deleteAll([ids].flat().map((id) => ({ id })));
   }
 
-  /** Erases the whole chat at the relay, but not its files. It rejects with `denied` for anybody but the owner. */
-  erase(signal?: AbortSignal): Promise<void> {
-    return this.log.erase(signal);
+  /**
+   * Erases the files of all messages, and then the whole chat at the relay. It resolves to the files that it cannot erase. Remove
+   * the members first, or a file that is posted meanwhile may stay. After an error, call it again. It rejects with `denied` for
+   * anybody but the owner.
+   */
+  async erase(signal?: AbortSignal): Promise<Deletion['kept']> {
+    if (!this.isOwner) throw new SottoError('denied', 'only the owner may erase a chat');
+    return this.deleter(signal).eraseChat();
   }
 
   /** @internal Takes the owner's option `title`, and reports whether that replaces another. */

@@ -50,6 +50,22 @@ export class Deleter {
     return deleted;
   }
 
+  /** Erases the files of all messages, and then the log, which holds their tokens. It returns the files that stay. */
+  async eraseChat(): Promise<Deletion['kept']> {
+    const kept = new Map<string, Deletion['kept'][number]>(); // by reference, since several messages can have one file
+    for await (const entry of this.log.read('', this.signal)) {
+      for (const { from, file } of messagesOf(entry)) {
+        if (file === undefined) continue;
+        const reason = await this.erase(from, file);
+        if (reason === undefined) kept.delete(file.ref);
+        else kept.set(file.ref, { file, reason });
+      }
+      if (entry.caughtUp) break;
+    }
+    await this.log.erase(this.signal);
+    return [...kept.values()];
+  }
+
   /** Deletes entries that have no files, all in one call. */
   private async deleteTexts(entries: Target[][]): Promise<Deletion[]> {
     const ids = entries.map((entry) => entry[0]!.id);
