@@ -127,7 +127,7 @@ test("a writer's unsent edits are kept apart from those that it makes as a reade
   await assert.rejects(viewer.type('refused'), readOnly);
   viewer.provider.destroy();
   await setWriters(ann, bob);
-  await edit(t, bob).shows('x'.repeat(20));
+  await edit(t, bob).provider.sendAgain();
   await edit(t, ann).shows('x'.repeat(20));
 });
 
@@ -166,8 +166,10 @@ test("a demoted writer's edit outlasts destroy and shutdown, which do not wait f
 
   const again = await person(relay, bob.options);
   assert.deepEqual(await SottoProvider.listUnsaved(again.client, again.group), ['notes']);
-  await edit(t, again).shows('eggs');
+  const reopened = edit(t, again);
+  await reopened.shows('eggs');
   await setWriters(ann, again);
+  await reopened.provider.sendAgain();
   await edit(t, ann).shows('eggs');
 });
 
@@ -178,7 +180,7 @@ test("the client's flush succeeds once a later provider has sent a demoted write
   viewer.provider.destroy();
   await assert.rejects(bob.client.flush(), readOnly);
   await setWriters(ann, bob);
-  await edit(t, bob).shows('eggs');
+  await edit(t, bob).provider.sendAgain();
   await bob.client.flush();
   await edit(t, ann).shows('eggs');
 });
@@ -251,6 +253,7 @@ test("a newcomer gets all of a demoted writer's confirmed edits, and the writer 
 
   news.stop();
   await setWriters(ann, bob);
+  await writer.provider.sendAgain();
   await newcomer.shows(`${confirmed}.`);
   assert.deepEqual([ann.errors, cat.errors, detailsOf(bob)], [[], [], ['read-only']]);
 });

@@ -99,7 +99,9 @@ const formats: Record<string, Format> = {
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
   departures: { check: object({ version: (v) => v === 1, departures: listOf(object({ from: isNumber, to: isNumber })) }) },
   devicecursor: { check: object({ version: (v) => v === 1, cursor: isString }) },
-  edits: { check: object({ version: (v) => v === 1, update: bytes(), authors: listOf(isNumber) }) },
+  edits: {
+    check: object({ version: (v) => v === 1 || v === 2, update: bytes(), authors: listOf(isNumber), refused: optional(isBoolean) }),
+  },
   group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
   join: {
     check: object({

@@ -12,11 +12,16 @@ const maxWeight = 32 * MiB;
 /** The prefixes of the journals that have refused an edit of a document. Yjs cannot take an edit out again. */
 const refusals = new WeakMap<Y.Doc, Set<string>>();
 
+/** Likewise, of those that hold a document's edits back. */
+const holds = new WeakMap<Y.Doc, Set<string>>();
+
 export interface StoredEdits {
   name: string;
   update: Uint8Array;
   /** The Yjs clients that have made unsaved edits in it, as opposed to content that was loaded from a copy. */
   authors: number[];
+  /** The document's unsaved edits were refused, and are sent only if the application asks for that. */
+  refused?: boolean;
 }
 
 interface Stored {
@@ -39,6 +44,8 @@ export class Journal {
   readonly unsentFrom = new Map<number, number>();
   private saved = 0; // the relay has the edits up to this position
   private written = 0; // likewise, the storage
+  private edited = 0; // the position of the last edit that is not just the content of a copy
+  private isHoldDue = false; // no record says yet that the edits are held
   private stateDue = 0; // the position of content that is in no record, and needs one with the whole state
   private stateWeight = 0;
   private readonly id = hex(random(8));
@@ -57,6 +64,34 @@ export class Journal {
     return this.saved < this.position;
   }
 
+  /** Whether some of them were made or adopted here. A copy may have nothing that the relay lacks. */
+  get hasEdits(): boolean {
+    return this.saved < this.edited;
+  }
+
+  /** Whether the unsaved edits were refused. They are stored, and so are later ones, but none is sent until `endHold`. */
+  get isHeld(): boolean {
+    return holds.get(this.doc)?.has(this.prefix) === true;
+  }
+
+  /** Holds the unsaved edits back, if there are any, and tells later providers to do so too. */
+  hold(): void {
+    if (!this.unsaved || this.isHeld || this.hasRefused) return;
+    this.markHeld();
+    this.isHoldDue = true;
+    this.write();
+    this.onChange();
+  }
+
+  /** Is like `hold`, for edits whose records already say so. */
+  markHeld(): void {
+    holds.set(this.doc, (holds.get(this.doc) ?? new Set<string>()).add(this.prefix));
+  }
+
+  endHold(): void {
+    if (holds.get(this.doc)?.delete(this.prefix)) this.onChange();
+  }
+
   /** Whether the document has an edit that must never be stored or sent. All later ones may depend on it. */
   get hasRefused(): boolean {
     return refusals.get(this.doc)?.has(this.prefix) === true;
@@ -73,7 +108,7 @@ export class Journal {
 
   /** Starts to write an edit as soon as the running task has made all of its own. */
   add(edit: Edit): void {
-    this.position++;
+    this.edited = ++this.position;
     const wasDue = this.isDue;
     if (!this.hasRefused) this.unwritten.add(edit);
     if (this.isDue && !wasDue) queueMicrotask(() => this.writes.size === 0 && this.write());
@@ -97,7 +132,8 @@ export class Journal {
   /** Counts stored edits that have been applied to the document as its own. */
   adopt(found: StoredEdits[]): void {
     for (const { name, update, authors } of found) {
-      this.records.push({ name, position: ++this.position, weight: recordWeight + update.length });
+      this.edited = ++this.position;
+      this.records.push({ name, position: this.position, weight: recordWeight + update.length });
       for (const [client, clock] of Y.parseUpdateMeta(update).from) {
         if (authors.includes(client)) this.unsentFrom.set(client, Math.min(clock, this.unsentFrom.get(client) ?? clock));
       }
@@ -140,13 +176,16 @@ export class Journal {
   }
 
   private write(): void {
-    if (this.hasRefused || (this.unwritten.isEmpty && !this.needsState)) return;
+    if (this.hasRefused || (this.unwritten.isEmpty && !this.needsState && !this.isHoldDue)) return;
+    this.isHoldDue = false;
     const isState = this.needsState || this.records.reduce((sum, { weight }) => sum + weight, 0) > maxWeight + 2 * this.stateWeight;
     const update = isState ? Y.encodeStateAsUpdate(this.doc) : this.unwritten.encode();
     const record = { name: this.ownPrefix + String(this.count++), position: this.position, weight: recordWeight + update.length };
     const replaced = new Set(isState ? this.records : []);
     [this.unwritten, this.written] = [new Burst(), this.position];
-    this.track(this.storage.set(record.name, { version: 1, update, authors: [this.doc.clientID, ...(isState ? this.unsentFrom.keys() : [])] }).then(() => {
+    const authors = [this.doc.clientID, ...(isState ? this.unsentFrom.keys() : [])];
+    const value = this.isHeld ? { version: 2, update, authors, refused: true } : { version: 1, update, authors };
+    this.track(this.storage.set(record.name, value).then(() => {
       if (isState) this.stateWeight = record.weight;
       this.failed &&= this.needsState;
       this.records.push(record);

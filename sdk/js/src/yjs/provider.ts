@@ -6,7 +6,7 @@ import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Emitter, onEvents } from '../util/events.js';
 import type { Group } from '../groups/group.js';
-import { isJoined } from '../groups/machine/state.js';
+import { hasEnded, isJoined } from '../groups/machine/state.js';
 import { checkLog } from '../history/log.js';
 import { readOnlyError } from '../history/readonly.js';
 import { untilAborted } from '../util/abort.js';
@@ -38,6 +38,8 @@ export interface ProviderEvents {
   unsaved: boolean;
   /** The property `readOnly` has changed. */
   readOnly: boolean;
+  /** The property `refused` has changed. */
+  refused: boolean;
   /** The document has reached 12 MiB, of the 16 MiB that it may have. Without a listener it is written to the console. */
   warning: Error;
   /**
@@ -62,7 +64,7 @@ const closingTime = 5000;
 /**
  * Keeps a Yjs document in step with a group's log of that name. Edits that the log lacks are added to it, whether they
  * were made offline or the relay has lost them. Until then they are kept in the client's storage, where the next provider
- * of that name finds them. A document can have 16 MiB.
+ * of that name finds them. Edits that were refused wait for `sendAgain` or `discard`. A document can have 16 MiB.
  */
 export class SottoProvider extends Emitter<ProviderEvents> {
   readonly doc: Y.Doc;
@@ -73,6 +75,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   readonly #keepHistory: boolean;
   #synced = false;
   #wasReadOnly: boolean; // at the last event
+  #wasRefused: boolean; // likewise
+  #wasRemoved: boolean; // at some time; it tells a former member from a client that has yet to load the group
   #stopWatchingRole: (() => void)[] = [];
   #status: ProviderEvents['status']['status'] = 'disconnected';
   #connection: AbortController | undefined; // from `connect` to `disconnect`
@@ -89,9 +93,11 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     checkOptions(options, { connect: aBoolean, keepHistory: aBoolean });
     const report = (err: SottoError): void => this.#report(err);
     const prefix = `${editsOf(client, group)}${hex(utf8(name))}/`;
-    this.#journal = new Journal(client.logPort.storage, prefix, this.doc, () => this.#guardEdits(), report);
+    this.#journal = new Journal(client.logPort.storage, prefix, this.doc, () => this.#onJournalChange(), report);
     this.#removals = new Removals(() => client.group(group));
     this.#wasReadOnly = this.readOnly;
+    this.#wasRefused = this.refused;
+    this.#wasRemoved = hasEnded(group.state);
     this.#keepHistory = options.keepHistory ?? !doc.gc;
     this.#shared = new SharedAwareness(client, group, name, this.doc, options.awareness, report);
     this.awareness = this.#shared.awareness;
@@ -99,7 +105,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     if (options.connect ?? true) this.connect();
   }
 
-  /** Returns the names of a group's documents that have unsent edits in the client's storage. Opening them sends those. */
+  /** Returns the names of a group's documents that have unsent edits in the client's storage. Opening them sends those, unless they were refused. */
   static async listUnsaved(client: Client, group: Group): Promise<string[]> {
     checkLog(client, group, 'any');
     const prefix = editsOf(client, group);
@@ -120,9 +126,18 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   /**
    * Whether this client is a reader of a read-only group, or has yet to load that group. A reader's edit is neither stored
    * nor sent. With a Y.Doc that has one, this stays true after a promotion, so open the document with a new Y.Doc.
+   * It is also true while `refused` is.
    */
   get readOnly(): boolean {
-    return this.#journal.hasRefused || (this.group.readOnly && !this.client.group(this.group).canWrite);
+    return this.#journal.hasRefused || this.refused || (this.group.readOnly && !this.client.group(this.group).canWrite);
+  }
+
+  /**
+   * Whether the document has edits that were unsaved while this client was a reader, or was removed from the group. They stay
+   * in the client's storage, with any later ones, and nothing is sent until you call `sendAgain` or `discard`.
+   */
+  get refused(): boolean {
+    return this.#journal.isHeld;
   }
 
   get status(): ProviderEvents['status']['status'] {
@@ -150,6 +165,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
       onWarning: (warning) => (this.listenersOf('warning').length > 0 ? this.emit('warning', warning) : console.warn(warning.message)),
       onError: (err) => this.#report(err),
       onEnd: (reason) => {
+        if (reason.code === 'not-in-room') this.#onRemoved();
         if (!signal.aborted) this.#detach(reason.code === 'not-in-room' ? removed() : reason);
         if (reason.code !== 'closed') this.#report(reason);
       },
@@ -166,12 +182,21 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.#detach(disconnected());
   }
 
-  /** Resolves when the relay has stored the edits so far. It waits while offline, and rejects for a reader's edits. */
+  /** Resolves when the relay has stored the edits so far. It waits while offline, and rejects for refused edits. */
   async flush(): Promise<void> {
     if (this.#connection === undefined) throw this.#reason;
     await this.#session!.flush().catch((err: unknown) => {
       if (this.unsaved || asError(err).code !== 'closed') throw err;
     });
+  }
+
+  /**
+   * Connects, sends the edits that were refused, and resolves when the relay has stored them. It waits while offline. If the
+   * client still may not write, it rejects, and the edits stay refused.
+   */
+  async sendAgain(): Promise<void> {
+    this.connect();
+    await this.#session!.sendAgain();
   }
 
   /**
@@ -202,7 +227,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   /**
-   * Is like `destroy`, but deletes the document's unsent edits from the client's storage, such as a demoted writer's. The Y.Doc
+   * Is like `destroy`, but deletes the document's unsent edits from the client's storage, such as refused ones. The Y.Doc
    * and any local copy still contain them, so drop both, and open the document anew.
    */
   async discard(): Promise<void> {
@@ -222,6 +247,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.doc.on('afterAllTransactions', this.#afterTransactions);
     this.doc.on('destroy', this.#onDestroy);
     this.#stopWatchingRole = roleEvents.map((name) => this.client.on(name, () => this.#checkRole()));
+    this.#stopWatchingRole.push(this.client.on('groupRemoved', ({ name }) => name === this.group.name && this.#onRemoved()));
     if (!isEmpty(this.doc)) this.#journal.addState();
   }
 
@@ -229,11 +255,34 @@ export class SottoProvider extends Emitter<ProviderEvents> {
 
   /** Stores what the client has written before a demotion, while the document is still free of a reader's edits. */
   readonly #beforeTransaction = (transaction: Y.Transaction): void => {
-    if (this.unsaved && this.#isByReader(transaction)) void this.#journal.flush();
+    if (!this.unsaved || !this.#isByReader(transaction)) return;
+    this.#journal.hold();
+    void this.#journal.flush();
   };
 
   #isByReader({ local, origin }: Y.Transaction): boolean {
-    return local && origin !== this && this.readOnly && isJoined(this.client.group(this.group).state);
+    return local && origin !== this && this.#isReader;
+  }
+
+  /** Whether the client's roster says that it is a reader. */
+  get #isReader(): boolean {
+    if (!this.group.readOnly) return false;
+    const { state, canWrite } = this.client.group(this.group);
+    return isJoined(state) && !canWrite;
+  }
+
+  get #isRemoved(): boolean {
+    return this.#wasRemoved && !isJoined(this.client.group(this.group).state);
+  }
+
+  #onRemoved(): void {
+    this.#wasRemoved = true;
+    this.#journal.hold();
+  }
+
+  #onJournalChange(): void {
+    this.#guardEdits();
+    this.#checkRole();
   }
 
   #refuseEdit(): void {
@@ -297,11 +346,21 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   #checkRole(): void {
+    if (this.#journal.hasEdits && (this.#isReader || this.#isRemoved)) this.#journal.hold();
+    this.#checkRefused();
     const { readOnly } = this;
     if (readOnly === this.#wasReadOnly) return;
     this.#wasReadOnly = readOnly;
     if (!readOnly) this.#session?.promoted();
     this.emit('readOnly', readOnly);
+  }
+
+  #checkRefused(): void {
+    const { refused } = this;
+    if (refused === this.#wasRefused) return;
+    this.#wasRefused = refused;
+    if (refused) this.#session?.held();
+    this.emit('refused', refused);
   }
 
   #setConnected(connected: boolean): void {

@@ -71,6 +71,7 @@ export class Session {
   private wasAsked = false; // for a snapshot
   private hasWritten = false;
   private marking: Promise<void> | undefined; // of the document as one that keeps its history
+  private readonly started: Promise<void>;
   private wasReady = false;
   private synced = false;
 
@@ -80,7 +81,9 @@ export class Session {
     this.integrity = new Integrity(this, doc, options.journal.unsentFrom);
     this.compactor = new Compactor(this, this.signal);
     this.uploader = new Uploader(this, this.compactor, anySignal([this.signal, this.sending.signal]));
-    Promise.all([this.followConnection(), this.followLogs(), this.start()]).catch((err: unknown) => {
+    const following = [this.followConnection(), this.followLogs()];
+    this.started = this.start();
+    Promise.all([...following, this.started]).catch((err: unknown) => {
       if (!this.signal.aborted) options.onEnd(asError(err));
       this.stop(asError(err));
     });
@@ -116,6 +119,24 @@ export class Session {
 
   get hasRefused(): boolean {
     return this.options.journal.hasRefused;
+  }
+
+  get isHeld(): boolean {
+    return this.options.journal.isHeld;
+  }
+
+  /** Finds out whether the logs lack any of the edits that are now held. */
+  held(): void {
+    this.uploader.compare();
+  }
+
+  /** Sends the edits that are held, and resolves when the relay has stored them. */
+  async sendAgain(): Promise<void> {
+    await this.started;
+    await this.changes.until(() => this.isReady, this.signal);
+    await this.replica!.main.appender.log.checkWriter(this.signal);
+    this.options.journal.endHold();
+    await this.flush();
   }
 
   /** Starts the writing that a reader has left undone. */
@@ -196,7 +217,13 @@ export class Session {
   }
 
   onSaved(position: number): void {
-    this.options.journal.release(position);
+    const { journal } = this.options;
+    journal.release(position);
+    if (!journal.unsaved) journal.endHold(); // the relay had the edits after all, or a writer has supplied them
+  }
+
+  onRefused(): void {
+    this.options.journal.hold();
   }
 
   onWarning(warning: SottoError): void {
@@ -286,6 +313,7 @@ export class Session {
       const found = await journal.list();
       if (found.length === 0 || this.signal.aborted || this.sending.signal.aborted) return false;
       const updates = found.map(({ update }) => update);
+      if (found.some(({ refused }) => refused)) journal.markHeld(); // first, since an observer may throw
       applyAll(this.doc, updates, this.origin, (_, err) => report(err));
       if (this.lastPosition === undefined) journal.adopt(found);
       this.uploader.inherit(updates);

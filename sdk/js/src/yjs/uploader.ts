@@ -1,6 +1,6 @@
 import * as Y from 'yjs';
 import { onAbort } from '../util/abort.js';
-import { asError, MovedError, type SottoError } from '../errors.js';
+import { asError, MovedError, SottoError } from '../errors.js';
 import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { sleep } from '../session/pacer.js';
 import { Burst, type Edit } from './burst.js';
@@ -22,11 +22,19 @@ const largeUpdate = 256 << 10;
 
 const maxRefusalPause = 10 * 60_000; // ms
 
+function heldError(): SottoError {
+  const text = 'the document has edits that were refused while this client could not write; call sendAgain or discard';
+  return new SottoError('denied', text, false, 'read-only');
+}
+
 export interface UploaderHost {
   readonly doc: Y.Doc;
   readonly replica: Replica | undefined;
   readonly isWhole: boolean;
+  /** Whether nothing may be written, which is also the case while edits are held. */
   readonly isReader: boolean;
+  /** See Journal. */
+  readonly isHeld: boolean;
   /** See Journal. */
   readonly hasRefused: boolean;
   /** Whether the application has made or loaded edits that the relay may lack. */
@@ -36,6 +44,8 @@ export interface UploaderHost {
   /** Called when a comparison has found something that the logs lack. */
   onMissing(): void;
   onSaved(position: number): void;
+  /** Called when saving has failed because the client is a reader. */
+  onRefused(): void;
   onError(err: SottoError): void;
 }
 
@@ -123,6 +133,7 @@ export class Uploader {
     for (let failures = 0; ;) {
       await this.changes.until(hasWork, this.signal);
       const [waiters, started] = [this.waiting.length, performance.now()];
+      const wasHeld = this.host.isHeld;
       try {
         const hasSent = await this.save(this.host.replica!);
         [failures, this.reported, this.refusal, this.doubted] = [0, '', undefined, undefined];
@@ -135,6 +146,7 @@ export class Uploader {
       } catch (err) {
         this.signal.throwIfAborted();
         this.queue = undefined;
+        if (isReadOnly(err) && !wasHeld) this.host.onRefused(); // otherwise it could undo a `sendAgain` that came meanwhile
         await this.recover(asError(err), failures++, waiters);
       }
     }
@@ -150,7 +162,7 @@ export class Uploader {
     await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.hasDeleted); // that may have made room
   }
 
-  /** Waits for a promotion or a flush, or for new entries, in which a writer may have supplied what the logs lacked. */
+  /** Waits for the right to write or a flush, or for new entries, in which a writer may have supplied what the logs lacked. */
   private async waitAsReader(failures: number): Promise<void> {
     const { host } = this;
     const read = host.replica!.read;
@@ -185,6 +197,7 @@ export class Uploader {
     if (update !== undefined) await this.store(replica, update);
     // Edits whose basis is lost are kept in the log, in case somebody brings it back.
     const { inherited } = this;
+    if (this.host.isHeld) throw interrupted(); // refused edits may have been inherited meanwhile
     if (inherited.length > 0 && hasPending(this.host.doc)) await this.store(replica, merge(inherited));
     if (this.inherited === inherited) this.inherited = [];
     this.hasCompared ||= this.queue !== undefined;
@@ -199,6 +212,7 @@ export class Uploader {
     const lacksBasis = this.inherited.length > 0 && hasPending(doc);
     if (unsaved && (lacksBasis || difference(doc, replica.content()) !== undefined)) {
       await replica.main.appender.log.checkWriter(this.signal);
+      if (this.host.isHeld) throw heldError();
       return this.compare(); // it has just been promoted
     }
     this.take();
@@ -216,7 +230,7 @@ export class Uploader {
     if (difference(host.doc, replica.content()) === undefined) return undefined;
     host.onMissing();
     for (const follower of replica.followers) await follower.settle();
-    if (replica !== host.replica || !replica.caughtUp || host.hasRefused) throw interrupted();
+    if (replica !== host.replica || !replica.caughtUp || host.hasRefused || host.isHeld) throw interrupted();
     const update = difference(host.doc, replica.content());
     this.take();
     const isSmall = update === undefined || (update.length <= largeUpdate && this.compactor.estimate(replica) + update.length <= warningSize);

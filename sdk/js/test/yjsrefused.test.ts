@@ -1,0 +1,170 @@
+// Edits that were refused are not sent later by themselves (spec yjs.md, "Refused edits").
+
+import assert from 'node:assert/strict';
+import { after, afterEach, test, type TestContext } from 'node:test';
+import * as Y from 'yjs';
+import { SottoProvider } from '../src/yjs/index.js';
+import { viewOf } from './groupsetup.js';
+import type { Person } from './historykit.js';
+import { owner, person, reader, readOnly, setWriters } from './readerkit.js';
+import { closeClients, idleClient, startRelay, until } from './relay.js';
+import { copyOf, edit } from './yjskit.js';
+
+const relay = await startRelay(['--log-level', 'error', '--limit', 'brep-connect-rate=1000']);
+afterEach(closeClients);
+after(() => relay.stop());
+
+/** A way in which Bob loses the right to write, and gets it back. */
+interface Loss {
+  name: string;
+  isReadOnly: boolean;
+  take(ann: Person, bob: Person): Promise<unknown>;
+  give(ann: Person, bob: Person): Promise<unknown>;
+}
+
+const losses: Loss[] = [
+  { name: 'a dismissed admin', isReadOnly: true, take: (ann) => setWriters(ann), give: setWriters },
+  {
+    name: 'a removed member', isReadOnly: false,
+    take: (ann, bob) => ann.client.expel(ann.group, bob.client.key),
+    give: (ann, bob) => ann.client.invite(ann.group, bob.client.key),
+  },
+];
+
+const canWrite = (p: Person): boolean => p.client.group(p.group.name).canWrite;
+
+async function giveBack(loss: Loss, ann: Person, bob: Person): Promise<void> {
+  await until(() => !canWrite(bob));
+  await loss.give(ann, bob);
+  await until(() => canWrite(bob));
+  bob.group = bob.client.group(ann.group.name);
+}
+
+async function restart(p: Person): Promise<Person> {
+  await p.client.close();
+  const again = await person(relay, p.options);
+  return { ...again, group: again.client.group(p.group.name) };
+}
+
+async function twoWriters({ isReadOnly }: Loss): Promise<[Person, Person]> {
+  const ann = await person(relay);
+  ann.group = await ann.client.createGroup({ readOnly: isReadOnly });
+  await viewOf(ann.client);
+  const bob = await reader(relay, ann);
+  if (isReadOnly) await setWriters(ann, bob);
+  await until(() => canWrite(bob));
+  return [ann, bob];
+}
+
+/** Bob replaces Ann's text while he is offline, and has lost the right to write. */
+async function replaceOffline(t: TestContext, loss: Loss) {
+  const [ann, bob] = await twoWriters(loss);
+  const anns = edit(t, ann);
+  const bobs = edit(t, bob);
+  await anns.type('ours');
+  await bobs.shows('ours');
+  bob.client.disconnect();
+  await until(() => !bobs.provider.synced);
+  await loss.take(ann, bob);
+  bobs.text.delete(0, 4);
+  bobs.text.insert(0, 'his');
+  return { ann, bob, anns, bobs };
+}
+
+for (const loss of losses) {
+  test(`the edit of ${loss.name} waits for sendAgain, and so do later ones`, async (t) => {
+    const { ann, bob, anns, bobs } = await replaceOffline(t, loss);
+    const changes: boolean[] = [];
+    bobs.provider.on('refused', (refused) => changes.push(refused));
+    await bob.client.connect();
+    await assert.rejects(bobs.provider.flush());
+    await assert.rejects(bobs.provider.sendAgain());
+    await giveBack(loss, ann, bob);
+    bobs.provider.connect();
+    await assert.rejects(bobs.type('!'), readOnly);
+    await edit(t, ann).shows('ours');
+    assert.deepEqual([bobs.provider.refused, bobs.provider.readOnly], [true, true]);
+
+    await bobs.provider.sendAgain();
+    await bobs.type('?');
+    await anns.shows('his!?');
+    assert.deepEqual(changes, [true, false]);
+    await until(() => !bobs.provider.unsaved);
+    await bob.client.flush();
+  });
+
+  test(`the edit of ${loss.name} is not sent after a restart, from a copy, or once it is discarded`, async (t) => {
+    const { ann, bob, anns, bobs } = await replaceOffline(t, loss);
+    await bob.client.connect();
+    await giveBack(loss, ann, bob);
+    const again = await restart(bob);
+    for (const doc of [new Y.Doc(), copyOf(bobs.doc)]) {
+      const reopened = edit(t, again, doc);
+      await reopened.shows('his');
+      await assert.rejects(reopened.provider.flush(), readOnly);
+      reopened.provider.destroy();
+    }
+    await edit(t, again).provider.discard();
+    assert.deepEqual(await SottoProvider.listUnsaved(again.client, again.group), []);
+    await edit(t, again).shows('ours');
+    await anns.type('.');
+    await edit(t, ann).shows('ours.');
+  });
+
+  test(`${loss.name} whose edits the relay has goes on without being asked`, async (t) => {
+    const [ann, bob] = await twoWriters(loss);
+    const bobs = edit(t, bob);
+    await bobs.type('his');
+    bobs.provider.destroy();
+    const reopened = edit(t, bob, copyOf(bobs.doc), { connect: false });
+    await loss.take(ann, bob);
+    await giveBack(loss, ann, bob);
+    reopened.provider.connect();
+    await reopened.provider.flush();
+    await reopened.type('!');
+    await edit(t, ann).shows('his!');
+  });
+}
+
+test('an edit after a removal is not sent at the return', async (t) => {
+  const loss = losses[1]!;
+  const [ann, bob] = await twoWriters(loss);
+  const bobs = edit(t, bob);
+  await bobs.shows('');
+  await loss.take(ann, bob);
+  await until(() => !canWrite(bob));
+  await assert.rejects(bobs.type('his'), { code: 'not-in-room' });
+  await giveBack(loss, ann, bob);
+  bobs.provider.connect();
+  await assert.rejects(bobs.provider.flush(), readOnly);
+  await edit(t, ann).shows('');
+});
+
+for (const connect of [true, false]) {
+  test(`a viewer's edit from before the group has loaded is not sent at a promotion (connect: ${connect})`, async (t) => {
+    const ann = await owner(relay);
+    const bob = await reader(relay, ann);
+    await bob.client.close();
+    bob.client = idleClient(relay, bob.options);
+    bob.group = bob.client.group(ann.group.name);
+    const viewer = edit(t, bob, new Y.Doc(), { connect });
+    viewer.text.insert(0, 'early');
+    await bob.client.connect();
+    await giveBack(losses[0]!, ann, bob);
+    viewer.provider.connect();
+    await assert.rejects(viewer.provider.flush(), readOnly);
+    await edit(t, ann).shows('');
+  });
+}
+
+test("an edit in a viewer's copy is not sent at a promotion", async (t) => {
+  const ann = await owner(relay);
+  const bob = await reader(relay, ann);
+  const copy = new Y.Doc();
+  copy.getText().insert(0, 'early');
+  const viewer = edit(t, bob, copy);
+  await assert.rejects(viewer.provider.flush(), readOnly);
+  await giveBack(losses[0]!, ann, bob);
+  await assert.rejects(viewer.provider.flush(), readOnly);
+  await edit(t, ann).shows('');
+});
