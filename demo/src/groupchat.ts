@@ -5,15 +5,13 @@ import {
   type Client, type Group, type Identity, type Key, MovedError, type SottoError, type Storage,
 } from '../../sdk/js/src/index.js';
 import { attachmentOf, GroupFiles } from './groupfiles.js';
+import { GroupNote } from './groupnote.js';
 import { type GroupRecord, knownTitleOf, type Line, textOfFile } from './grouprecord.js';
-import type { Note } from './note.js';
 import { Outgoing } from './outgoing.js';
 import type { RelayAddress } from './relays.js';
 import { serial } from './serial.js';
-import { aboutGroup, type Alert, type Problem } from './problems.js';
+import { aboutGroup, type Alert, notAMember, onlyAdminsWrite, type Problem } from './problems.js';
 import { cutName } from './text.js';
-
-export const noteLog = 'notes';
 
 const most = { lines: 1000, keptText: 300_000, text: 4000 };
 const pageSize = 50;
@@ -52,6 +50,7 @@ export class GroupChat {
   readonly owner: Key;
   readonly files: GroupFiles;
   readonly outgoing: Outgoing;
+  readonly note: GroupNote;
   /** Undefined until the client has connected. */
   group: Group | undefined;
   /** Why the log is not being read. */
@@ -76,7 +75,6 @@ export class GroupChat {
   private spare = 0; // so many lines beyond the limits are shown, but not stored
   private readonly deleted = new Set<string>(); // for pages that are on their way
   private told: string | undefined; // the name that was last introduced
-  private note: Promise<Note> | undefined;
 
   /** Shows and stores the record. */
   readonly changed = serial(async () => {
@@ -95,6 +93,13 @@ export class GroupChat {
     this.owner = id.split('/')[0]!;
     this.files = new GroupFiles(storage, groups.place('groupfile', `${id}/`), client, onChange);
     this.outgoing = new Outgoing(record, this.files, { chat: () => this.chat, changed: this.changed });
+    this.note = new GroupNote(record, {
+      read: () => groups.read('note', id),
+      write: (value) => groups.write('note', this, value),
+      group: () => (this.isCurrent ? this.group : undefined),
+      changed: this.changed, client, onChange,
+    });
+    this.refuseUnsent();
   }
 
   get title(): string {
@@ -160,6 +165,7 @@ export class GroupChat {
     this.stop();
     this.group = group;
     this.waiting = false;
+    this.refuseUnsent();
     this.changed();
     const { relay } = this.groups;
     if (relay === undefined) return;
@@ -186,7 +192,7 @@ export class GroupChat {
     this.problem = undefined;
     this.pageProblem = undefined;
     this.isElsewhere = false;
-    this.note?.then((note) => note.disconnect(), () => undefined);
+    this.note.disconnect();
   }
 
   removed(): void {
@@ -196,7 +202,16 @@ export class GroupChat {
       this.groups.options.alert({ text, details: '', isOver: () => !this.record.removed || this.leaving });
     }
     [this.record.removed, this.waiting] = [true, false];
+    this.refuseUnsent();
     this.changed();
+  }
+
+  /** If the user may not write, this keeps the waiting messages and edits from being sent when that changes. */
+  refuseUnsent(): void {
+    const { record } = this;
+    if (!record.removed && !this.isReader) return;
+    this.outgoing.refuse(record.removed ? notAMember : onlyAdminsWrite);
+    this.note.refuse();
   }
 
   /** Notes that the user has asked to join, and shows the link's title until the chat has one. */
@@ -285,23 +300,6 @@ export class GroupChat {
     this.chat?.introduce().catch(() => undefined);
   }
 
-  /** Returns the group's note, which stays in step from then on. Yjs is loaded with the first one. */
-  async openNote(): Promise<Note> {
-    this.note ??= import('./note.js').then(({ Note }) => Note.load({
-      read: () => this.groups.read('note', this.id),
-      write: (value) => this.groups.write('note', this, value),
-      onUnsent: (unsent) => {
-        if (unsent === this.record.noteUnsent) return;
-        this.record.noteUnsent = unsent;
-        this.changed();
-      },
-      onChange: this.groups.options.onChange,
-    }));
-    const note = await this.note;
-    if (this.chat !== undefined) note.connect(this.groups.options.client(), this.group!, noteLog);
-    return note;
-  }
-
   private open(group: Group, signal?: AbortSignal): Promise<Chat> {
     const { options, name } = this.groups;
     return openChat(options.client(), group, { name, knownTitle: knownTitleOf(this.record), lazy: true, signal });
@@ -381,7 +379,7 @@ export class GroupChat {
     this.groups.recallName(this.record.names[this.self]);
     this.updateName();
     this.outgoing.flush();
-    if (this.note !== undefined || this.record.noteUnsent) this.openNote().catch(() => undefined); // its view shows the error
+    this.note.resume();
   }
 
   private async askLifetime(): Promise<void> {

@@ -68,6 +68,8 @@ export interface GroupRecord {
   opened?: boolean;
   /** The note has edits that the relay may lack. */
   noteUnsent?: boolean;
+  /** The user lost the right to write before they were sent. They wait until the user sends them again, or discards them. */
+  noteRefused?: boolean;
   /** The references that erase the user's files, by the ids of their entries. */
   uploads?: Record<string, string>;
   /** Those, or the tokens, whose messages are gone, until the relay has erased the files. */

@@ -1,14 +1,15 @@
 // The user's groups: which there are, how they begin and end, and where they are stored.
 
-import { openChat } from '../../sdk/js/src/chat/index.js';
+import { type Deletion, openChat } from '../../sdk/js/src/chat/index.js';
 import { openLog } from '../../sdk/js/src/history/index.js';
 import type { Client, Group, Key } from '../../sdk/js/src/index.js';
 import { mostGroups } from './acceptance.js';
-import { GroupChat, type GroupHost, type GroupsOptions, noteLog } from './groupchat.js';
+import { GroupChat, type GroupHost, type GroupsOptions } from './groupchat.js';
+import { noteLog } from './groupnote.js';
 import { type GroupRecord, isGroupRecord, newRecord } from './grouprecord.js';
 import { because, noConnection } from './problems.js';
 import type { RelayAddress } from './relays.js';
-import { cutName } from './text.js';
+import { cutName, keptFileName } from './text.js';
 
 const restoringTime = 24 * 3600 * 1000;
 
@@ -90,6 +91,7 @@ export class Groups implements GroupHost {
       const chat = this.chats.get(group.name);
       if (chat !== undefined) keepRoster(chat, group);
       if (chat?.isReadOnly) { // the user may have gained or lost the right to write
+        chat.refuseUnsent();
         chat.updateName();
         chat.changed();
       }
@@ -184,13 +186,26 @@ export class Groups implements GroupHost {
       // Leaving must also work when the storage is full.
       await this.options.storage.set(this.place(leavingMark, chat.id), true).catch(() => undefined);
       await this.onLeave(chat.id, true);
-      if (group?.owner === client.key) await dissolve(client, group, !chat.waiting);
+      if (group?.owner === client.key) await this.dissolve(client, group, chat);
       if (group !== undefined) await client.leaveGroup(group);
     } catch (err) {
       await this.settleLeave(chat.id, true);
       throw err;
     }
     await this.settleLeave(chat.id, false);
+  }
+
+  /** Removes all members of a group, and erases its files and its logs, which cannot be opened without its key. */
+  private async dissolve(client: Client, group: Group, chat: GroupChat): Promise<void> {
+    const hasKey = !chat.waiting;
+    for (const key of group.members) await client.expel(group, key, { acceptLoss: true }); // the history ends anyway
+    const hasErasedOwn = await chat.outgoing.eraseUploads();
+    const kept = hasKey ? await eraseLogs(client, group) : [];
+    if (hasErasedOwn && kept.length === 0) return;
+    this.options.alert({
+      text: `Some files of “${chat.title}” could not be erased. Former members can download them until they expire.`,
+      details: kept.map(({ file, reason }) => `${keptFileName(file.name)}: ${reason}`).join('\n'),
+    });
   }
 
   /** Ends an attempt to leave a group, which is deleted unless the user is still a member. */
@@ -341,10 +356,8 @@ async function createHosted(client: Client, readOnly: boolean): Promise<Group> {
   return group;
 }
 
-/** Removes all members of a group, and erases its logs, which cannot be opened without its key. */
-async function dissolve(client: Client, group: Group, hasKey: boolean): Promise<void> {
-  for (const key of group.members) await client.expel(group, key, { acceptLoss: true }); // the history ends anyway
-  if (!hasKey) return;
-  await (await openChat(client, group, { lazy: true })).erase();
+/** Erases a group's chat and note, and returns the files that stay. */
+async function eraseLogs(client: Client, group: Group): Promise<Deletion['kept']> {
   await (await openLog(client, group, noteLog, { document: true })).erase();
+  return (await openChat(client, group, { lazy: true })).erase();
 }

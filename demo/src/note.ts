@@ -10,17 +10,22 @@ export interface NoteOptions {
   write(value: unknown): Promise<void>;
   /** Reports whether there are edits that the relay may lack. */
   onUnsent(unsent: boolean): void;
-  /** Called when `problem` or `synced` may have changed. */
+  /** Called when `problem`, `synced` or `refused` may have changed. */
   onChange(): void;
 }
+
+const copyOf = (doc: Y.Doc): unknown => ({ version: 1, state: Y.encodeStateAsUpdate(doc) });
 
 export class Note {
   /** Why the note is not being shared. */
   problem: Error | undefined;
   private provider: SottoProvider | undefined;
+  private isDiscarded = false;
 
   private constructor(private readonly options: NoteOptions, readonly doc: Y.Doc) {
-    const save = serial(() => options.write({ version: 1, state: Y.encodeStateAsUpdate(doc) }));
+    const save = serial(async () => {
+      if (!this.isDiscarded) await options.write(copyOf(doc));
+    });
     doc.on('update', (_update, origin) => {
       if (!(origin instanceof SottoProvider)) options.onUnsent(true);
       save();
@@ -40,6 +45,11 @@ export class Note {
     return this.provider?.synced ?? false;
   }
 
+  /** Whether the provider holds back edits that were refused. */
+  get refused(): boolean {
+    return this.provider?.refused ?? false;
+  }
+
   connect(client: Client, group: Group, log: string): void {
     if (this.provider !== undefined) return;
     const provider = (this.provider = new SottoProvider(client, group, log, this.doc, { awareness: false }));
@@ -51,6 +61,22 @@ export class Note {
     provider.on('error', (err) => this.report(err));
     provider.on('synced', update);
     provider.on('unsaved', update);
+    provider.on('refused', update);
+  }
+
+  /** Sends the refused edits of a note that is connected. */
+  async sendAgain(): Promise<void> {
+    this.report(undefined);
+    await this.provider?.sendAgain().catch((err: Error) => this.report(err));
+  }
+
+  /** Deletes the unsent edits, and the browser's copy, which contains them. The note has to be loaded anew. */
+  async discard(client: Client, group: Group, log: string): Promise<void> {
+    const provider = this.provider ?? new SottoProvider(client, group, log, new Y.Doc(), { awareness: false, connect: false });
+    this.provider = undefined;
+    this.isDiscarded = true;
+    await provider.discard();
+    await this.options.write(copyOf(new Y.Doc()));
   }
 
   disconnect(): void {

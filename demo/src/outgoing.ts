@@ -67,6 +67,23 @@ export class Outgoing {
     }
   }
 
+  /** Fails the lines that wait, so that they are sent only if the user asks for that. */
+  refuse(error: string): void {
+    for (const line of this.record.unsent) {
+      if (line.error === undefined) Object.assign(line, { error, errorDetails: '' });
+    }
+  }
+
+  /** Erases all of the user's files that this browser has the tokens of, and reports whether none is left. */
+  async eraseUploads(): Promise<boolean> {
+    const { unsent, uploads = {}, toErase = [] } = this.record;
+    let isComplete = true;
+    for (const ref of [...unsent.flatMap((line) => line.upload ?? []), ...Object.values(uploads), ...toErase]) {
+      if (!(await this.files.erase(ref))) isComplete = false;
+    }
+    return isComplete;
+  }
+
   retry(line: Line): void {
     delete line.error;
     delete line.errorDetails;

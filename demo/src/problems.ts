@@ -24,6 +24,8 @@ export class PlainError extends Error {
 }
 
 export const noConnection = 'There is no connection. Try again when it is back.';
+export const notAMember = 'You are no longer a member.';
+export const onlyAdminsWrite = 'Only admins can write in this group.';
 const busy = 'The relay is busy. Try again in a moment.';
 const outdated = 'The relay is too old for this. Ask its operator to update it.';
 const unknown = 'Something went wrong. Try again.';
@@ -39,7 +41,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'applicant': 'This works once you have been let in.',
   'relay-too-old': 'This relay is too old. Ask its operator to upgrade it.',
   'no-logs': 'Groups do not work at this relay. Tell its operator.',
-  'read-only': 'Only admins can write in this group.',
+  'read-only': onlyAdminsWrite,
   'loses-history': 'That would lose the group’s history. Try again when another member is online.',
   'several-links': 'There are several links here. Paste only one.',
   'card-expired': 'They have been away for a long time. Ask them to open sotto.',
@@ -57,7 +59,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'inbox-full': 'They have too many unread messages. Try again later.',
   'storage-full': 'The relay is full. Tell its operator.',
   'not-here': 'They are not online. Try again when they are.',
-  'not-in-room': 'You are no longer a member.',
+  'not-in-room': notAMember,
   'not-found': 'The relay no longer has it.',
   'expired': 'It has expired.',
   'cancelled': 'The other side did not take it. Try again later.',

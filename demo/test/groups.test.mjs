@@ -149,8 +149,10 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await noteIs(ann, 'offline aaba😁日本!?a');
   });
 
-  test('a removed member is told, keeps what it has, and can be added again', async () => {
-    await cat.disconnect(path);
+  test('a removed member is told, keeps what it has, and decides about it when it is added again', async () => {
+    await cat.disconnect(`${path}/note`);
+    await note(cat).fill('refused');
+    await cat.go(path);
     await cat.say('too late');
     await ann.go(`${path}/members`);
     await ann.page.getByRole('button', { name: new RegExp(`^Remove .*${short(cat)}`) }).click();
@@ -166,8 +168,21 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await invite(cat);
     await cat.join(id());
     await cat.sees('without Cat');
+    await cat.say('here again');
     await ann.go(path);
+    await ann.sees('here again');
+    assert.deepEqual((await said(ann)).slice(-2), ['without Cat', 'here again']);
+    await click(cat, 'Send again');
     await ann.sees('too late');
+
+    await cat.go(`${path}/note`);
+    await shows(cat, 'Your last edits were not sent');
+    await click(cat, 'Discard');
+    await noteIs(cat, 'offline aaba😁日本!?a');
+    await cat.page.reload();
+    await shows(cat, 'Shared with the group');
+    await noteIs(cat, 'offline aaba😁日本!?a');
+    await cat.go(path);
     await ann.go(`${path}/members`);
   });
 
@@ -298,8 +313,16 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     assert.deepEqual(dan.faults, []);
   });
 
-  test('when the owner leaves, the group ends for everybody', async () => {
+  test('when the owner leaves, the group ends for everybody, and its files are erased or reported', async (t) => {
+    const eve = await program(t);
+    await invite(eve);
+    const chat = await sdk.openChat(eve, eve.group(id()));
+    const { file } = await chat.postFile(new File(['content'], 'erased.txt'));
+    const upload = await chat.upload(new File(['content'], 'kept.txt'));
+    await (await chat.queue('', { ...upload.file, erase: undefined })).stored;
     await ann.choose('Leave');
+    await ann.page.getByRole('alert').getByText(/Some files of .* could not be erased/).waitFor();
+    await assert.rejects(sdk.openFile(eve, file.ref), { code: 'not-found' });
     assert.match(ann.asked, /ends it for everybody/);
     await shows(ann, 'Select a chat');
     await ben.page.locator('#alert-group', { hasText: 'no longer a member' }).getByRole('button', { name: 'Dismiss' }).click();

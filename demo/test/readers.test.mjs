@@ -84,7 +84,7 @@ describe('readers and newcomers', { skip: !existsSync(browser) && `there is no $
     assert.equal(await ben.page.getByRole('menuitem').count(), 1);
     await ben.page.keyboard.press('Escape');
     await ben.go(`${path}/note`);
-    await shows(ben, 'Your last edits stay in this browser');
+    await shows(ben, 'Your last edits were not sent');
     assert.equal(await note.isEditable(), false);
     await auditPage(ben, 'the note');
 
@@ -95,7 +95,12 @@ describe('readers and newcomers', { skip: !existsSync(browser) && `there is no $
     await holds(message, 'typed');
     await ann.go(path);
     await ann.sees('queued');
+    await ben.go(`${path}/note`);
+    await buttonOf(ben, 'Send again').waitFor();
     await ann.go(`${path}/note`);
+    await shows(ann, 'Shared with the group');
+    assert.equal(await ann.page.getByLabel('Shared note').inputValue(), '');
+    await ben.click('Send again');
     await holds(ann.page.getByLabel('Shared note'), 'edited');
     await ann.page.getByLabel('Shared note').fill('changed');
     await ann.go(`${path}/members`);

@@ -136,14 +136,25 @@ export class GroupView {
   private async showNote(): Promise<void> {
     this.place.replaceChildren(h('p', { class: 'muted hint' }, 'Loading the note…'));
     try {
-      const [{ NoteView }, note] = await Promise.all([import('./note.js'), this.chat.openNote()]);
+      const [{ NoteView }, note] = await Promise.all([import('./note.js'), this.chat.note.open()]);
       if (this.pane !== 'note') return;
-      this.note ??= new NoteView(this.chat, note);
+      this.note ??= new NoteView(this.chat, note, () => this.attempt(this.discardNoteEdits()));
       this.place.replaceChildren(this.note.element);
     } catch (err) {
       if (this.pane !== 'note') return;
       this.place.replaceChildren();
       this.report(because('The note could not be loaded. Reload the page when you are online.', err));
+    }
+  }
+
+  private async discardNoteEdits(): Promise<void> {
+    this.note?.close();
+    this.note = undefined;
+    this.place.replaceChildren();
+    try {
+      await this.chat.note.discard(this.chat.group!);
+    } finally {
+      if (this.pane === 'note') await this.showNote();
     }
   }
 

@@ -22,11 +22,14 @@ export class NoteView {
   private readonly excess = h('p', { class: 'problem calm' },
     `The note is longer than ${mostText.toLocaleString('en')} characters. `, this.remedy);
   private readonly reading = h('p', { class: 'small' }, 'Only admins can edit this note.');
+  private readonly sendAgain = button('Send again', () => void this.chat.note.sendAgain(), { class: 'quiet' });
+  private readonly discard = button('Discard', () => this.onDiscard(), { class: 'quiet' });
+  private readonly choice = h('p', {}, this.sendAgain, ' ', this.discard);
   private value = ''; // of the textarea, before the edit that is being reported
   private composing = false;
   private timer: number | undefined;
 
-  constructor(private readonly chat: GroupChat, private readonly note: Note) {
+  constructor(private readonly chat: GroupChat, private readonly note: Note, private readonly onDiscard: () => void) {
     this.area = h('textarea', {
       'aria-label': 'Shared note', placeholder: `Everybody in the group can read ${chat.isReadOnly ? '' : 'and edit '}this note.`,
       input: () => this.edit(),
@@ -36,7 +39,7 @@ export class NoteView {
         this.pullSoon();
       },
     });
-    this.element = h('div', { class: 'pane stack' }, this.problem, this.excess, this.area, this.reading, this.state);
+    this.element = h('div', { class: 'pane stack' }, this.problem, this.excess, this.area, this.reading, this.state, this.choice);
     this.shown.on('update', (update, origin) => origin !== note && Y.applyUpdate(note.doc, update, this));
     note.doc.on('update', this.onUpdate);
     this.pull();
@@ -50,13 +53,16 @@ export class NoteView {
   draw(): void {
     const { record, isReader } = this.chat;
     const { synced } = this.note;
-    const problem = this.note.problem === undefined ? '' : aboutGroup(this.note.problem);
+    const isRefused = record.noteRefused === true || this.note.refused;
+    const problem = this.note.problem === undefined || isRefused ? '' : aboutGroup(this.note.problem);
     this.excess.hidden = this.text.length <= mostText;
     this.remedy.hidden = isReader;
     this.reading.hidden = !isReader || problem !== '';
-    this.area.readOnly = record.removed === true || isReader || !this.excess.hidden;
+    this.area.readOnly = record.removed === true || isReader || isRefused || !this.excess.hidden;
+    this.choice.hidden = !isRefused || !this.chat.isCurrent;
+    this.sendAgain.hidden = isReader;
     showProblem(this.problem, problem);
-    if (isReader && record.noteUnsent) this.state.textContent = 'Your last edits stay in this browser until you are an admin.';
+    if (isRefused) this.state.textContent = 'Your last edits were not sent. The group may have a newer note.';
     else if (synced) this.state.textContent = record.noteUnsent ? 'Saving…' : '✓ Shared with the group';
     else this.state.textContent = record.noteUnsent ? 'Your edits are only in this browser so far.' : 'This is your copy; the group may have a newer one.';
   }
