@@ -73,6 +73,7 @@ const (
 	TypeEndpointQuery  Type = 0x2A
 	TypeEndpointAnswer Type = 0x2B
 	TypeIntroduce      Type = 0x2C
+	TypeClaim          Type = 0x2D
 
 	TypeAppend   Type = 0x30
 	TypeSnapshot Type = 0x31

@@ -45,11 +45,11 @@ type Config struct {
 
 	// Durable declares that the server's inbox survives a crash. It is used only if the inbox
 	// does not report that itself (see [inbox.IsDurable]); brep.Dialect.Durable must then have
-	// the same value. A durable relay transfers mail only to other durable relays.
+	// the same value. A durable relay keeps the mail that it transfers to any other kind until that has been read.
 	Durable bool
 
-	// State persists the directory of relays and the set of clients known to use
-	// attachments. If nil, both are lost at a restart. The recipients of stored mail are
+	// State persists the directory of relays, the set of clients known to use attachments, and
+	// the copies of cards. If nil, they are lost at a restart. The recipients of stored mail are
 	// read from the server's inbox instead, if it is an [inbox.Lister].
 	State inbox.State
 

@@ -5,9 +5,9 @@
 //
 // Relays do not trust one another. A client proves its location with an attachment, a signed
 // statement that names its relay. Attachments are kept by the client's owners, three relays
-// chosen by rendezvous hashing, which can withhold them but not forge them. Stored mail
-// moves only for a valid attachment. If no attachment of a client has ever been seen, any
-// linked relay can claim its new messages; see docs/reference/threats.md.
+// chosen by rendezvous hashing, which can withhold them but not forge them. Sealed messages
+// move only for a valid attachment. If no attachment of a client has ever been seen, any
+// linked relay can claim its other messages; see docs/reference/threats.md.
 //
 // A [Mesh] is the [relay.Forwarder] of a server, and takes over the connections of other
 // relays from the brep dialect:

@@ -67,12 +67,13 @@ func (m *Mesh) Comes(a relay.Address) {
 }
 
 // Came ends any lookup for a client that has logged in here, and returns the waiting
-// messages to the server. It implements [relay.Forwarder].
+// messages to the server. If the client is not known to attach, it claims its mail. It implements [relay.Forwarder].
 func (m *Mesh) Came(a relay.Address) {
 	if client, ok := locate.ClientOf(a); ok {
-		m.ifRunning(func(p *parts, _ time.Time) {
+		m.ifRunning(func(p *parts, now time.Time) {
 			p.handoff.Router.LoggedIn(client)
 			p.handoff.Lender.Forget(client)
+			p.locate.Presence.LoggedIn(client, now)
 		})
 	}
 }

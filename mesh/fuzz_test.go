@@ -34,6 +34,7 @@ func FuzzLink(f *testing.F) {
 	add(frame.Brep{Type: frame.TypeNodeInfo, Payload: []byte{2}}, frame.Brep{Type: frame.TypeNodeInfo, Payload: append([]byte{5}, key[:]...)})
 	inner := frame.Brep{Type: frame.TypeData, Payload: key[:]}
 	add(frame.Brep{Type: frame.TypeEntry, Payload: (&linkframe.Entry{Number: 1, Frame: inner.Append(nil)}).Append(nil)})
+	add(frame.Brep{Type: frame.TypeClaim, Payload: (&linkframe.Claim{Client: key, First: true}).Append(nil)})
 	query := append(append(make([]byte, 8), key[:]...), make([]byte, 17)...)
 	record := frame.Channel{Recipient: key, Kind: frame.ChannelRecord, Body: make([]byte, 8)}
 	add(frame.Brep{Type: frame.TypeEndpointQuery, Payload: query}, frame.Brep{Type: frame.TypeEndpointAnswer, Payload: query},

@@ -100,9 +100,8 @@ func TestMailFarOwners(t *testing.T) {
 	}
 }
 
-// A client without an attachment has its mail where it is stored, and gets what is new
-// at once.
-func TestMailStays(t *testing.T) {
+// A client without an attachment gets its mail at any linked relay.
+func TestMailFollowsWithoutAttachment(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, c := w.start("a", "c"), w.start("c", "")
 		settle()
@@ -112,10 +111,8 @@ func TestMailStays(t *testing.T) {
 		bob := c.login(id)
 		time.Sleep(time.Minute)
 		alice.text(id, "new")
-		assert.Equal(t, []string{"new"}, bob.hears(time.Minute))
-		assert.Equal(t, 1, a.stored())
-		bob.close()
-		assert.Equal(t, []string{"old"}, a.login(id).hears(time.Minute))
+		assert.Equal(t, []string{"old", "new"}, bob.hears(time.Minute))
+		assert.Zero(t, a.stored())
 		w.balanced()
 	})
 }
@@ -388,8 +385,8 @@ func TestMailOfStopped(t *testing.T) {
 	})
 }
 
-// A durable relay gives nothing to one that could lose it, and has senders not take that
-// one's word for durable.
+// A durable relay gives nothing to one that could lose it and does not borrow mail, and has senders
+// not take that one's word for durable.
 func TestNotDurable(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "")

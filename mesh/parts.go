@@ -53,7 +53,7 @@ func newParts(cfg *Config, exec *serial.Executor, srv *relay.Server, saved *save
 		Fetcher: fetcher, Attested: saved.attested,
 	})
 	p.handoff = handoff.New(handoffConfig, p.locate, fetcher)
-	p.cards = cards.New(self, exec, p.net, p.net.Members)
+	p.cards = cards.New(self, exec, p.net, p.net.Members, saved.copies)
 	p.channels = channels.New(&channels.Config{
 		Self: self, Exec: exec, Network: p.net, Budget: p.locate.Budget, Bound: srv.Bound, Locate: p.handoff.Router.Find,
 	})

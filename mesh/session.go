@@ -87,6 +87,8 @@ func (s *session) receiveControl(f *frame.Brep, now time.Time) error {
 		return loc.Finder.HandleAt(s.link, f.Payload, now)
 	case frame.TypeFetch:
 		return s.leases.HandleFetch(f.Payload, now)
+	case frame.TypeClaim:
+		return s.leases.HandleClaim(f.Payload, now)
 	case frame.TypeEndpointQuery:
 		return s.channels.HandleQuery(f.Payload)
 	case frame.TypeEndpointAnswer:

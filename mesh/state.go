@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/mesh/internal/cards"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
@@ -19,18 +20,19 @@ type savedState struct {
 	exec      *serial.Executor
 	directory *peering.Directory
 	attested  *locate.Attested
+	copies    *cards.Copies
 }
 
 func newSavedState(self crypto.PublicKey, store inbox.State, exec *serial.Executor) *savedState {
-	return &savedState{store, exec, peering.NewDirectory(self), locate.NewAttested(locate.MaxAttested)}
+	return &savedState{store, exec, peering.NewDirectory(self), locate.NewAttested(locate.MaxAttested), cards.NewCopies()}
 }
 
-// load reads the store, before the directory and the set are in use.
+// load reads the store, before the tables are in use.
 func (s *savedState) load(ctx context.Context) error {
 	if s.store == nil {
 		return nil
 	}
-	return errors.Join(s.directory.Load(ctx, s.store), s.attested.Load(ctx, s.store))
+	return errors.Join(s.directory.Load(ctx, s.store), s.attested.Load(ctx, s.store), s.copies.Load(ctx, s.store))
 }
 
 // keepSaving calls save every tick until ctx is done. It has its own goroutine so that a slow
@@ -55,7 +57,11 @@ func (s *savedState) keepSaving(ctx context.Context, log *slog.Logger) {
 
 // save writes changes to the store. Those that fail stay marked for the next call.
 func (s *savedState) save(ctx context.Context) error {
-	return errors.Join(s.write(ctx, peering.DirectoryBucket, s.directory), s.write(ctx, locate.AttestedBucket, s.attested))
+	return errors.Join(
+		s.write(ctx, peering.DirectoryBucket, s.directory),
+		s.write(ctx, locate.AttestedBucket, s.attested),
+		s.write(ctx, cards.Bucket, s.copies),
+	)
 }
 
 // A table tracks which of its items have changed. A nil value deletes its key.

@@ -3,8 +3,7 @@
 //
 // Methods require the mesh's lock (see package serial) unless they say otherwise.
 //
-// Cards are fetched on demand, and the copies stay in memory. Storing the cards of other relays would
-// let them evict those of local clients.
+// Cards are fetched on demand. The copies have a bucket of their own, so that other relays cannot evict the cards of local clients.
 package cards
 
 import (
@@ -19,17 +18,13 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepstore"
-	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
 )
 
-const (
-	maxCopies  = 20_000 // about 35 MB
-	maxLookups = 16_384
-)
+const maxLookups = 16_384
 
 // Network is the part of peering.Network that this package uses.
 type Network interface {
@@ -61,6 +56,10 @@ func Verify(client, source crypto.PublicKey, r brepstore.CardRecord) Verified {
 	return v
 }
 
+func recordOf(c *linkframe.LinkCard) brepstore.CardRecord {
+	return brepstore.CardRecord{Card: c.Card, StoredFiles: c.StoredFiles, LetterKeys: c.LetterKeys, Legacy: c.Legacy}
+}
+
 // merge keeps the card with the higher serial.
 func (v *Verified) merge(other Verified) {
 	switch {
@@ -82,7 +81,7 @@ type Exchange struct {
 	net     Network
 	members locate.Members
 
-	copies     *ttlcache.Cache[crypto.PublicKey, Verified]
+	copies     *Copies
 	lookups    map[uint64]*lookup
 	lastNumber uint64
 	broadcasts *rate.Limiter // for lookups that ask every linked relay
@@ -96,11 +95,11 @@ type lookup struct {
 	done     func(brepstore.CardRecord)
 }
 
-// New returns an Exchange without copies.
-func New(self crypto.PublicKey, exec *serial.Executor, n Network, members locate.Members) *Exchange {
+// New returns an Exchange without lookups.
+func New(self crypto.PublicKey, exec *serial.Executor, n Network, members locate.Members, copies *Copies) *Exchange {
 	return &Exchange{
 		self: self, exec: exec, net: n, members: members,
-		copies:     ttlcache.New[crypto.PublicKey, Verified](maxCopies),
+		copies:     copies,
 		lookups:    make(map[uint64]*lookup),
 		broadcasts: rate.NewLimiter(peering.LookupRate, peering.LookupBurst),
 	}
@@ -142,8 +141,7 @@ func (x *Exchange) start(k *lookup, query linkframe.LinkCard, relays []crypto.Pu
 			k.asked[key] = true
 		}
 	}
-	ownCopy, _ := x.copies.Use(query.Client, now)
-	x.answered(query.Number, x.self, ownCopy, now)
+	x.answered(query.Number, x.self, x.copies.use(query.Client, now), now)
 }
 
 // answered records the answer of one relay, and ends the lookup if it was the last.
@@ -175,26 +173,13 @@ func (x *Exchange) Skip(relayKey crypto.PublicKey, now time.Time) {
 	}
 }
 
-// Expire ends the lookups whose time is up, or all of them if the mesh has stopped.
+// Expire ends the lookups whose time is up, or all of them if the mesh has stopped. It also removes an expired copy.
 func (x *Exchange) Expire(now time.Time) {
+	x.copies.sweep(now)
 	for number, k := range x.lookups {
 		if !now.Before(k.deadline) || !x.exec.Running() {
 			x.finish(number)
 		}
-	}
-}
-
-// updateCopy applies what a query says about a client's card, and returns the resulting copy.
-func (x *Exchange) updateCopy(v Verified, erased bool, now time.Time) Verified {
-	switch old, _ := x.copies.Use(v.client, now); {
-	case erased && old.source == v.source:
-		x.copies.Remove(v.client)
-		return Verified{}
-	case v.Card != nil && v.serial >= old.serial:
-		x.copies.Put(v.client, v, v.expires)
-		return v
-	default:
-		return old
 	}
 }
 
@@ -222,8 +207,7 @@ func (r *Receiver) Handle(ctx context.Context, f *frame.Brep, now time.Time) err
 	if err != nil {
 		return err
 	}
-	record := brepstore.CardRecord{Card: c.Card, StoredFiles: c.StoredFiles, LetterKeys: c.LetterKeys, Legacy: c.Legacy}
-	theirs := Verify(c.Client, r.link.Key, record)
+	theirs := Verify(c.Client, r.link.Key, recordOf(&c))
 	if f.Type == frame.TypeCardQuery {
 		r.answer(ctx, &c, theirs, now)
 		return nil
@@ -249,7 +233,7 @@ func (r *Receiver) answer(ctx context.Context, query *linkframe.LinkCard, theirs
 	x.exec.Lock()
 	defer x.exec.Unlock()
 	r.link.Touch(now)
-	best.merge(x.updateCopy(theirs, query.Erased, now))
+	best.merge(x.copies.update(theirs, query.Erased, now))
 	answer := linkframe.LinkCard{Number: query.Number, Client: query.Client}
 	if theirs.Card == nil || best.serial > theirs.serial {
 		answer.Card, answer.StoredFiles, answer.Legacy = best.Card, best.StoredFiles, best.Legacy

@@ -32,7 +32,7 @@ func receive(t *testing.T, x *Exchange, l *peering.Link, typ frame.Type, c linkf
 
 func TestFindReturnsTheNewestValidCard(t *testing.T) {
 	n, bob := meshtest.NewNetwork(t), testenv.NumberedIdentity(1)
-	x := New(n.Self, n.Exec, n, n)
+	x := New(n.Self, n.Exec, n, n, NewCopies())
 	newest := newCard(t, bob, 3)
 	answers := map[*peering.Link][]byte{
 		n.AddLink(meshtest.Key(1)): newest,
@@ -55,7 +55,7 @@ func TestFindReturnsTheNewestValidCard(t *testing.T) {
 
 func TestOnlyItsSourceErasesACopy(t *testing.T) {
 	n, bob := meshtest.NewNetwork(t), testenv.NumberedIdentity(1)
-	x := New(n.Self, n.Exec, n, n)
+	x := New(n.Self, n.Exec, n, n, NewCopies())
 	home, other, card := n.AddLink(meshtest.Key(1)), n.AddLink(meshtest.Key(2)), newCard(t, bob, 1)
 	query := func(l *peering.Link, c linkframe.LinkCard) []byte {
 		c.Client = bob.Public()

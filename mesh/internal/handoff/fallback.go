@@ -10,11 +10,16 @@ import (
 type fallback struct {
 	cfg      *Config
 	attested *locate.Attested
+	excluded *exclusions
 	underway map[crypto.PublicKey]int // messages whose return is queued, by recipient
 }
 
-// store queues the return of a message.
+// store queues the return of a message, or its refusal if it could never leave this relay.
 func (b *fallback) store(it *item) {
+	if b.excluded.refuses(it) {
+		b.cfg.Exec.Later(func() { it.Settle(refusedAsExcluded) })
+		return
+	}
 	b.underway[it.to]++
 	b.cfg.Exec.Later(func() {
 		it.Return()
@@ -36,7 +41,7 @@ func (b *fallback) hasMail(client crypto.PublicKey) bool {
 
 // needsAttachment reports whether the recipient of a message is expected to use attachments. Any
 // relay can claim a legacy client, so a bare claim does not count for such a recipient.
-func (b *fallback) needsAttachment(it *item) bool { return it.sealed() || b.attested.Has(it.to) }
+func (b *fallback) needsAttachment(it *item) bool { return isSealed(it.Data) || b.attested.Has(it.to) }
 
 // movable reports whether a message, once stored, could follow its recipient to any linked relay.
 // Other messages would be stranded here, so they are stored only after a query that began after
@@ -46,7 +51,7 @@ func (b *fallback) movable(it *item) bool {
 		return false
 	}
 	for l := range b.cfg.Network.Links() {
-		if !l.AsDurable {
+		if !l.TakesMail() {
 			return false
 		}
 	}

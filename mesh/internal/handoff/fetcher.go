@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
@@ -23,7 +25,7 @@ const (
 	maxWithdrawn = 4096 // requests
 )
 
-// A Fetcher asks other relays for the mail of clients that are attached here, and decides which
+// A Fetcher asks other relays for the mail of clients that are connected here, and decides which
 // entries are accepted. It implements locate.Fetcher.
 type Fetcher struct {
 	cfg     *Config
@@ -31,13 +33,15 @@ type Fetcher struct {
 
 	// withdrawn has the credit of the latest requests that were forgotten. Their holders are not told, and may still use it.
 	withdrawn *ttlcache.Cache[fetchKey, int]
+
+	warnings rate.Sometimes
 }
 
 type fetchKey struct{ client, holder crypto.PublicKey }
 
 // fetches holds the requests for the mail of one client.
 type fetches struct {
-	attachment *locate.Attachment
+	attachment *locate.Attachment // nil if the mail is claimed
 	byHolder   map[crypto.PublicKey]*fetch
 }
 
@@ -49,7 +53,10 @@ type fetch struct {
 
 // NewFetcher returns a Fetcher without requests.
 func NewFetcher(cfg *Config) *Fetcher {
-	return &Fetcher{cfg, make(map[crypto.PublicKey]*fetches), ttlcache.New[fetchKey, int](maxWithdrawn)}
+	return &Fetcher{
+		cfg: cfg, clients: make(map[crypto.PublicKey]*fetches), withdrawn: ttlcache.New[fetchKey, int](maxWithdrawn),
+		warnings: rate.Sometimes{Interval: time.Hour},
+	}
 }
 
 // Holders returns the relays that have been asked for the mail of a client.
@@ -62,21 +69,46 @@ func (fr *Fetcher) Holders(client crypto.PublicKey) []crypto.PublicKey {
 
 // Fetch asks a holder for the mail of a client.
 func (fr *Fetcher) Fetch(a *locate.Attachment, holder crypto.PublicKey, now time.Time) {
-	if !a.NotAfter.After(now) || holder == fr.cfg.Self || fr.cfg.Inbox == nil {
+	fr.ask(a.Client, a, holder, now)
+}
+
+// Claim asks a holder for the mail of a client that has no attachment.
+func (fr *Fetcher) Claim(client, holder crypto.PublicKey, now time.Time) {
+	if l := fr.cfg.Network.Link(holder); l == nil || l.HasMail {
+		fr.ask(client, nil, holder, now)
+	}
+}
+
+// ask sends FETCH, or CLAIM if a is nil.
+func (fr *Fetcher) ask(client crypto.PublicKey, a *locate.Attachment, holder crypto.PublicKey, now time.Time) {
+	if a != nil && !a.NotAfter.After(now) || holder == fr.cfg.Self || fr.cfg.Inbox == nil {
 		return
 	}
-	c := fr.clients[a.Client]
+	c := fr.clients[client]
 	if c == nil {
 		c = &fetches{byHolder: make(map[crypto.PublicKey]*fetch)}
-		fr.clients[a.Client] = c
+		fr.clients[client] = c
 	}
 	c.attachment = a
-	if c.byHolder[holder] == nil && len(c.byHolder) >= MaxFetches {
-		fr.withdraw(a.Client, c.worstHolder())
+	isFirst := c.byHolder[holder] == nil
+	if isFirst && len(c.byHolder) >= MaxFetches {
+		fr.withdraw(client, c.worstHolder())
 	}
-	request := linkframe.Fetch{Attachment: a.Signed, Max: FetchBatch}
-	sent := fr.cfg.Network.Send(holder, frame.Brep{Type: frame.TypeFetch, Sender: fr.cfg.Self, Payload: request.Append(nil)}, now)
+	f := frame.Brep{Type: frame.TypeFetch, Sender: fr.cfg.Self}
+	if a != nil {
+		f.Payload = (&linkframe.Fetch{Attachment: a.Signed, Max: FetchBatch}).Append(nil)
+	} else {
+		f.Type = frame.TypeClaim
+		f.Payload = (&linkframe.Claim{Client: client, First: isFirst}).Append(nil)
+	}
+	sent := fr.cfg.Network.Send(holder, f, now)
 	c.byHolder[holder] = &fetch{credit: FetchBatch, sent: sent, active: now}
+	if !sent && fr.cfg.Network.Excludes(holder) {
+		fr.warnings.Do(func() {
+			fr.cfg.Log.Warn("mesh: mail for a client waits at a relay that is not admitted; both relays must admit each other",
+				"relay", holder.String())
+		})
+	}
 }
 
 // worstHolder returns the holder to evict: preferably one that could not be asked, and otherwise
@@ -133,16 +165,16 @@ func (fr *Fetcher) accept(client, holder crypto.PublicKey, now time.Time) bool {
 	f.credit--
 	f.active = now
 	if f.credit <= FetchBatch/4 {
-		fr.Fetch(c.attachment, holder, now)
+		fr.ask(client, c.attachment, holder, now)
 	}
 	return true
 }
 
 // LinkUp repeats the requests to a relay, since the end of an earlier link has ended them.
 func (fr *Fetcher) LinkUp(l *peering.Link, now time.Time) {
-	for _, c := range fr.clients {
+	for client, c := range fr.clients {
 		if c.byHolder[l.Key] != nil {
-			fr.Fetch(c.attachment, l.Key, now)
+			fr.ask(client, c.attachment, l.Key, now)
 		}
 	}
 }
@@ -158,10 +190,10 @@ func (fr *Fetcher) Lost(holder crypto.PublicKey) {
 
 // retry repeats the requests that were not sent. Their mail will not be announced again soon.
 func (fr *Fetcher) retry(now time.Time) {
-	for _, c := range fr.clients {
+	for client, c := range fr.clients {
 		for holder, f := range c.byHolder {
 			if !f.sent {
-				fr.Fetch(c.attachment, holder, now)
+				fr.ask(client, c.attachment, holder, now)
 			}
 		}
 	}

@@ -1,6 +1,6 @@
 // Package handoff moves messages between relays (spec mesh.md). It forwards a message to the relay
 // where its recipient is, delivers the messages that other relays forward, routes receipts and
-// replies back, and transfers stored mail to the relay where its recipient has attached.
+// replies back, and transfers stored mail to the relay where its recipient has logged in.
 //
 // Methods require the mesh's lock (see package serial), except those whose names begin with
 // Handle: they decode and verify a frame first, and then take the lock themselves.
@@ -49,6 +49,7 @@ type Network interface {
 	Links() iter.Seq[*peering.Link]
 	Send(to crypto.PublicKey, f frame.Brep, now time.Time) bool
 	Connect(key crypto.PublicKey, now time.Time) bool
+	Excludes(key crypto.PublicKey) bool
 }
 
 // Server is the part of *relay.Server that this package uses.
@@ -96,19 +97,19 @@ func New(cfg *Config, loc *locate.Parts, fetcher *Fetcher) *Parts {
 		cfg: cfg, arrivals: newArrivals(), departures: newDepartures(cfg),
 		Fetcher: fetcher, Replies: newReplyRoutes(cfg),
 	}
-	p.Router = newRouter(cfg, loc, p.departures)
-	p.Receipts = newReceiptRoutes(cfg, p.arrivals, p.Router.findAttached)
 	p.Lender = &Lender{
-		cfg: cfg, holdings: loc.Holdings, registry: loc.Registry, arrivals: p.arrivals, departures: p.departures,
+		cfg: cfg, holdings: loc.Holdings, registry: loc.Registry, attested: loc.Attested, arrivals: p.arrivals, departures: p.departures,
 		current: make(map[crypto.PublicKey]*transfer),
 	}
+	p.Router = newRouter(cfg, loc, p.departures, p.Lender)
+	p.Receipts = newReceiptRoutes(cfg, p.arrivals, p.Router.findAttached)
 	return p
 }
 
 // NewInbound returns the receiving side of a link.
 func (p *Parts) NewInbound(l *peering.Link, port Port) *Inbound {
 	return &Inbound{
-		cfg: p.cfg, link: l, port: port,
+		cfg: p.cfg, link: l, port: port, borrowed: borrowed{cfg: p.cfg, link: l},
 		arrivals: p.arrivals, receipts: p.Receipts, replies: p.Replies, fetcher: p.Fetcher,
 	}
 }

@@ -30,6 +30,7 @@ type Inbound struct {
 	replies  *ReplyRoutes
 	fetcher  *Fetcher
 	barriers barriers
+	borrowed borrowed
 	accepted time.Time // of the next entry, or zero
 }
 
@@ -184,7 +185,7 @@ func (in *Inbound) HandleWaited(payload []byte) (err error) {
 func (in *Inbound) AwaitsEntry() bool { return !in.accepted.IsZero() }
 
 // HandleEntry handles ENTRY: a message that the other relay has stored for a client that is now
-// here. It is answered with DONE once it is in our inbox.
+// here. It is answered with DONE once it is in our inbox, unless it is only borrowed.
 func (in *Inbound) HandleEntry(payload []byte, now time.Time) error {
 	accepted := in.accepted
 	in.accepted = time.Time{}
@@ -280,6 +281,10 @@ func (in *Inbound) entrySettled(number uint64, key deliveryKey, o relay.Outcome)
 			return // the holder keeps it, and may try again
 		}
 		in.answer(key, denied) // or the holder would offer it again, ahead of other senders' mail
+	}
+	if o.Status == relay.Stored && in.link.MoreDurable {
+		in.borrowed.add(number, key, now)
+		return
 	}
 	in.link.Send(frame.TypeDone, linkframe.AppendEntryNumbers(nil, number))
 }

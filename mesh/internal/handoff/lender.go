@@ -18,6 +18,7 @@ type Lender struct {
 	cfg        *Config
 	holdings   *locate.Holdings
 	registry   *locate.Registry
+	attested   *locate.Attested
 	arrivals   *arrivals
 	departures *departures
 	current    map[crypto.PublicKey]*transfer // only of clients in holdings
@@ -48,26 +49,56 @@ func (ld *Lender) Reclaim(client crypto.PublicKey) {
 // request starts or continues a transfer over a link, for a verified FETCH.
 func (ld *Lender) request(ls *Leases, a *locate.Attachment, credit int, now time.Time) {
 	l := ls.link
-	if !ld.holdings.Has(a.Client) || !ld.cfg.Exec.Running() || !l.AsDurable {
+	if !ld.holdings.Has(a.Client) || !ld.cfg.Exec.Running() || !l.TakesMail() {
 		return
 	}
 	t := ld.current[a.Client]
 	elsewhere := ld.registry.Latest(a.Client, a.Relay, now)
 	if elsewhere != nil && elsewhere.NotAfter.After(a.NotAfter) ||
-		t != nil && !t.stopped && t.leases.link.Key != l.Key && t.until.After(a.NotAfter) {
+		t != nil && !t.stopped && !t.isClaimed && t.leases.link.Key != l.Key && t.until.After(a.NotAfter) {
 		l.Ignore("attachment to a relay that the client has left")
 		return
 	}
+	t = ld.transferOver(ls, a.Client)
+	t.renewed = t.renewed || a.NotAfter.After(t.until)
+	t.credit, t.until, t.isClaimed = credit, a.NotAfter, false
+	t.resume()
+}
+
+// claim is request for a CLAIM, which proves nothing. It therefore counts only for a client that is not known to attach.
+func (ld *Lender) claim(ls *Leases, c *linkframe.Claim, now time.Time) {
+	t := ld.current[c.Client]
+	isFetched := t != nil && !t.isClaimed && !t.over(now)
+	if !ld.holdings.Has(c.Client) || !ld.cfg.Exec.Running() || !ls.link.TakesMail() || ld.attested.Has(c.Client) || isFetched {
+		return
+	}
+	if c.First {
+		t.stop()
+	}
+	t = ld.transferOver(ls, c.Client)
+	t.credit = FetchBatch
+	t.until = now.Add(locate.MaxAttachment)
+	t.isClaimed = true
+	t.resume()
+}
+
+// transferOver returns a client's transfer over a link. If that is a new one, the previous one is stopped.
+func (ld *Lender) transferOver(ls *Leases, client crypto.PublicKey) *transfer {
+	t := ld.current[client]
 	if t == nil || t.leases != ls || t.stopped {
 		t.stop()
-		t = newTransfer(ld, ls, a.Client, t)
-		ld.current[a.Client] = t
-		ld.holdings.BeginFetch(a.Client)
+		t = newTransfer(ld, ls, client, t)
+		ld.current[client] = t
+		ld.holdings.BeginFetch(client)
 		ls.transfers[t] = struct{}{}
 	}
-	t.renewed = t.renewed || a.NotAfter.After(t.until)
-	t.credit, t.until = credit, a.NotAfter
-	t.resume()
+	return t
+}
+
+// isClaimedOver reports whether a client's mail is moving over a link, for a claim.
+func (ld *Lender) isClaimedOver(l *peering.Link, client crypto.PublicKey, now time.Time) bool {
+	t := ld.current[client]
+	return t != nil && t.isClaimed && t.leases.link == l && !t.over(now)
 }
 
 // idle cleans up after a transfer that has no goroutine.
@@ -149,6 +180,19 @@ func (ls *Leases) HandleFetch(payload []byte, now time.Time) error {
 		ls.link.Touch(now)
 		ls.lender.request(ls, a, int(min(f.Max, 1<<16)), now)
 	}
+	return nil
+}
+
+// HandleClaim handles CLAIM from the relay where a client has logged in without an attachment.
+func (ls *Leases) HandleClaim(payload []byte, now time.Time) error {
+	c, err := linkframe.DecodeClaim(payload)
+	if err != nil {
+		return err
+	}
+	ls.lender.cfg.Exec.Lock()
+	defer ls.lender.cfg.Exec.Unlock()
+	ls.link.Touch(now)
+	ls.lender.claim(ls, &c, now)
 	return nil
 }
 

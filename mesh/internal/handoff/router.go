@@ -28,6 +28,8 @@ type Router struct {
 	attested   *locate.Attested
 	budget     *rate.Limiter
 	departures *departures
+	lender     *Lender
+	excluded   *exclusions
 
 	fallback *fallback
 	flights  flights
@@ -36,11 +38,12 @@ type Router struct {
 	stats    RouterStats
 }
 
-func newRouter(cfg *Config, loc *locate.Parts, d *departures) *Router {
+func newRouter(cfg *Config, loc *locate.Parts, d *departures, lender *Lender) *Router {
+	excluded := newExclusions(cfg)
 	return &Router{
 		cfg: cfg, cache: loc.Cache, finder: loc.Finder, holdings: loc.Holdings, attested: loc.Attested,
-		budget: loc.Budget, departures: d,
-		fallback: &fallback{cfg: cfg, attested: loc.Attested, underway: make(map[crypto.PublicKey]int)},
+		budget: loc.Budget, departures: d, lender: lender, excluded: excluded,
+		fallback: &fallback{cfg: cfg, attested: loc.Attested, excluded: excluded, underway: make(map[crypto.PublicKey]int)},
 		flights:  make(flights),
 		searches: make(map[crypto.PublicKey]*search),
 		outbound: make(map[*peering.Link]*Outbound),
@@ -129,7 +132,9 @@ func (r *Router) dispatch(it *item, at locate.Location, l *peering.Link, now tim
 		s.enqueue(it)
 		return
 	}
-	behindMail := at.Attached && l.AsDurable && r.fallback.hasMail(it.to)
+	r.excluded.clients.Remove(it.to)
+	isFetched := at.Attached && l.TakesMail() || r.lender.isClaimedOver(l, it.to, now)
+	behindMail := isFetched && r.fallback.hasMail(it.to)
 	switch {
 	case !behindMail && (at.Attached || !r.fallback.needsAttachment(it)):
 		r.Outbound(l).send(it, now)

@@ -104,6 +104,9 @@ func (s *search) storeAll() {
 
 // storeMovable stores the messages that need not wait, once the owners have been of no help.
 func (s *search) storeMovable() {
+	if s.phase == querying && s.router.excluded.has(s.client) { // they would be refused, although the client may be found
+		return
+	}
 	if (s.phase == querying || s.phase == pausing) && s.storeWhile(s.router.fallback.movable) > 0 {
 		s.unqueried = true
 	}
@@ -193,6 +196,12 @@ func (s *search) Found(at locate.Location, now time.Time) {
 		for _, it := range s.dequeue(len(s.queue)) {
 			r.dispatch(it, at, l, now)
 		}
+		return
+	}
+	if at.Attached && r.cfg.Network.Excludes(at.Relay) {
+		r.excluded.add(s.client, at.Relay, now)
+		r.cache.RemoveAt(s.client, at.Relay, now)
+		r.finder.Query(s.client, s, now) // it may also be at a linked relay
 		return
 	}
 	s.phase, s.target, s.deadline = connecting, at, now.Add(connectTimeout)

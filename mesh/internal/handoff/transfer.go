@@ -49,6 +49,7 @@ type transfer struct {
 
 	credit     int       // entries that may still be sent
 	until      time.Time // when the attachment ends
+	isClaimed  bool      // there is no attachment, so sealed messages stay
 	renewed    bool      // the client has attached again, so attempts must be reset
 	running    bool      // there is a goroutine
 	stopped    bool
@@ -196,12 +197,15 @@ func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err er
 	return more, nil
 }
 
-// send leases and sends an entry. It returns false if the entry is leased already or gone.
+// send leases and sends an entry. It returns false if the entry is leased already, is gone or must stay.
 func (t *transfer) send(e *inbox.Entry, now time.Time) (sent bool, err error) {
 	t.cfg.Exec.Lock()
 	defer t.cfg.Exec.Unlock()
 	if t.stopped {
 		return true, nil // the next round ends the transfer
+	}
+	if t.isClaimed && isSealed(e.Data) {
+		return false, nil
 	}
 	// run releases the entry earlier, as soon as DONE is late.
 	leased, err := t.cfg.Inbox.Lease(t.context(), locate.AddressOf(t.client), now.Add(LeaseTimeout+2*deadline.MaxTransit), e.Seq)

@@ -27,7 +27,7 @@ type item struct {
 
 func (it *item) size() int { return len(it.Data) }
 
-func (it *item) sealed() bool { return frame.Type(it.Data[frame.BrepTypeOffset]) == frame.TypeSealed }
+func isSealed(data []byte) bool { return frame.Type(data[frame.BrepTypeOffset]) == frame.TypeSealed }
 
 // A window holds the messages that were sent over a link and await a receipt, oldest first.
 type window struct {

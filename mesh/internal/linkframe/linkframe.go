@@ -51,6 +51,7 @@ var (
 	errClientKey   = malformed("payload is not a client's key")
 	errAt          = malformed("AT does not match its length fields")
 	errFetch       = malformed("FETCH is longer or shorter than it should be")
+	errClaim       = malformed("CLAIM has a wrong length or flag")
 	errEntry       = malformed("ENTRY is too short or has an invalid expiry time")
 	errWaited      = malformed("WAITED does not have a valid time")
 	errEntries     = malformed("DONE is empty or truncated")
@@ -168,6 +169,31 @@ func DecodeFetch(b []byte) (Fetch, error) {
 	copy(f.Attachment[:], b)
 	f.Max = binary.BigEndian.Uint32(b[len(f.Attachment):])
 	return f, nil
+}
+
+// A Claim is the payload of CLAIM: the wish for the mail of a client that has no attachment.
+type Claim struct {
+	Client [32]byte
+	First  bool // since the client logged in, so earlier entries that are unanswered have been dropped
+}
+
+// Append appends the encoded payload to dst and returns the extended slice.
+func (c *Claim) Append(dst []byte) []byte {
+	dst = append(dst, c.Client[:]...)
+	if c.First {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+// DecodeClaim decodes the payload of CLAIM.
+func DecodeClaim(b []byte) (Claim, error) {
+	var c Claim
+	if len(b) != len(c.Client)+1 || b[len(b)-1] > 1 {
+		return Claim{}, errClaim
+	}
+	c.First = b[copy(c.Client[:], b)] == 1
+	return c, nil
 }
 
 // An Entry is the payload of ENTRY: a message from an inbox.

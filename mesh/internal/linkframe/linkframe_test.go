@@ -39,6 +39,7 @@ var meshCodecs = map[string]codec{
 	"WHERE":   again(DecodeClientKey, func(v *[32]byte) []byte { return v[:] }),
 	"AT":      again(DecodeAt, func(v *At) []byte { return v.Append(nil) }),
 	"FETCH":   again(DecodeFetch, func(v *Fetch) []byte { return v.Append(nil) }),
+	"CLAIM":   again(DecodeClaim, func(v *Claim) []byte { return v.Append(nil) }),
 	"ENTRY":   again(DecodeEntry, func(v *Entry) []byte { return v.Append(nil) }),
 	"WAITED":  again(DecodeWaited, func(v *time.Time) []byte { return AppendWaited(nil, *v) }),
 	"RECEIPT": again(DecodeLinkReceipt, func(v *LinkReceipt) []byte { return v.Append(nil) }),

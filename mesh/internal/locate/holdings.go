@@ -131,6 +131,14 @@ func (h *Holdings) announce(client crypto.PublicKey, now time.Time) {
 		h.tell(owner, client, c, now)
 	}
 	h.Offer(client, now)
+	if h.cfg.Attested.Has(client) {
+		return
+	}
+	for l := range h.cfg.Network.Links() { // owners do not learn where a client without an attachment logs in
+		if l.HasMail {
+			h.tell(l.Key, client, c, now)
+		}
+	}
 }
 
 func (h *Holdings) forgetTold(relayKey crypto.PublicKey) (clients []crypto.PublicKey) {

@@ -45,15 +45,18 @@ type Server interface {
 	Waiting(relay.Address) bool
 }
 
-// A Fetcher fetches the mail of clients that are attached to this relay.
+// A Fetcher fetches the mail of clients that are connected to this relay.
 type Fetcher interface {
 	// Fetch is called when a relay is said to hold mail for the client of a.
 	Fetch(a *Attachment, holder crypto.PublicKey, now time.Time)
 
+	// Claim is called instead for a client that is connected here, and is not known to attach.
+	Claim(client, holder crypto.PublicKey, now time.Time)
+
 	// Renew is called with each new attachment of a client.
 	Renew(a *Attachment, now time.Time)
 
-	// Cancel is called when a client is no longer attached.
+	// Cancel is called when a client is no longer here.
 	Cancel(client crypto.PublicKey)
 }
 

@@ -43,6 +43,8 @@ func (*rig) Waiting(relay.Address) bool     { return true }
 func (r *rig) Fetch(_ *Attachment, holder crypto.PublicKey, _ time.Time) {
 	r.fetched = append(r.fetched, holder)
 }
+func (*rig) Claim(_, _ crypto.PublicKey, _ time.Time) {}
+
 func (*rig) Renew(*Attachment, time.Time) {}
 func (*rig) Cancel(crypto.PublicKey)      {}
 

@@ -59,13 +59,20 @@ func (p *Presence) Attach(a *Attachment, now time.Time) {
 	p.cfg.Fetcher.Renew(a, now)
 }
 
+// LoggedIn has the mail of a client claimed, unless it is expected to attach.
+func (p *Presence) LoggedIn(client crypto.PublicKey, now time.Time) {
+	if !p.cfg.Attested.Has(client) {
+		p.fetchFromHolders(client, now)
+	}
+}
+
 // Detach tells a client's owners that it has left.
 func (p *Presence) Detach(client crypto.PublicKey, now time.Time) {
 	c := p.clients[client]
+	p.remove(client)
 	if c == nil {
 		return
 	}
-	p.remove(client)
 	for owner := range c.told {
 		if owner == p.cfg.Self {
 			p.registry.removeAttachment(client, owner)
@@ -97,10 +104,12 @@ func (p *Presence) remove(client crypto.PublicKey) {
 	p.cfg.Fetcher.Cancel(client)
 }
 
-// fetch has a client's mail fetched from a holder, if the client is attached here.
+// fetch has a client's mail fetched from a holder, if the client is here.
 func (p *Presence) fetch(client, holder crypto.PublicKey, now time.Time) {
 	if a := p.Get(client); a != nil {
 		p.cfg.Fetcher.Fetch(a, holder, now)
+	} else if !p.cfg.Attested.Has(client) && p.cfg.Server.HasReceiver(AddressOf(client)) {
+		p.cfg.Fetcher.Claim(client, holder, now)
 	}
 }
 

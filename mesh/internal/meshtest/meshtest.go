@@ -100,6 +100,9 @@ func (n *Network) Links() iter.Seq[*peering.Link] { return maps.Values(n.links) 
 // Connect reports that no relay can be dialled.
 func (n *Network) Connect(crypto.PublicKey, time.Time) bool { return false }
 
+// Excludes returns false.
+func (n *Network) Excludes(crypto.PublicKey) bool { return false }
+
 // Address reports that no address is known.
 func (n *Network) Address(crypto.PublicKey) string { return "" }
 

@@ -53,11 +53,18 @@ type LinkInfo struct {
 	HasCards    bool // the other relay answers CARD_QUERY
 	HasChannels bool // see handshake.FeatureMeshChannels
 	KeepsTimes  bool // see handshake.FeatureMeshTimes
+	HasMail     bool // see handshake.FeatureMeshMail
 
 	// AsDurable is set unless this relay's inbox survives a crash and the other's does not. Only
-	// then may stored messages move there, and may their senders be told "stored".
+	// then may senders be told "stored" on its word.
 	AsDurable bool
+
+	// MoreDurable is set if the other relay's inbox survives a crash, and this one's does not.
+	MoreDurable bool
 }
+
+// TakesMail reports whether stored messages can move to the other relay without the risk of a loss.
+func (l *LinkInfo) TakesMail() bool { return l.AsDurable || l.HasMail }
 
 // A Link is a connection to another relay after the handshake. Its methods require the mesh's
 // lock unless they say otherwise.

@@ -190,6 +190,16 @@ func (n *Network) Admits(key crypto.PublicKey, now time.Time) bool {
 	return n.admission.allows(key, now)
 }
 
+// Excludes reports whether the operator wants no link with a relay. It does not while the relay could be a peer whose key is unknown.
+func (n *Network) Excludes(key crypto.PublicKey) bool {
+	for address, p := range n.admission.keyless {
+		if p.presented == (crypto.PublicKey{}) && n.dir.verifiedAt(address) == nil {
+			return false
+		}
+	}
+	return !n.admission.wanted(key)
+}
+
 // Accept turns an incoming connection into a link. It must be called by the session of p.
 func (n *Network) Accept(p *relay.Port, peer handshake.Peer) error {
 	return n.establish(p, peer.Key, peer.Features, nil)
@@ -218,7 +228,9 @@ func (n *Network) establish(p *relay.Port, key crypto.PublicKey, features uint32
 		HasCards:    features&handshake.FeatureMeshCards != 0,
 		HasChannels: features&handshake.FeatureMeshChannels != 0,
 		KeepsTimes:  features&handshake.FeatureMeshTimes != 0,
+		HasMail:     features&handshake.FeatureMeshMail != 0,
 		AsDurable:   features&handshake.FeatureDurable != 0 || !n.cfg.Durable,
+		MoreDurable: features&handshake.FeatureDurable != 0 && !n.cfg.Durable,
 	}, n.penalize)
 	l.session = n.cfg.Handler.NewSession(l, p)
 	p.Become(Dialect{}, l.session)

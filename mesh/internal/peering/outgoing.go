@@ -26,7 +26,8 @@ type outgoing struct {
 
 // NewSession sends our challenge.
 func (o *outgoing) NewSession(p *relay.Port) (relay.Session, error) {
-	const features = handshake.FeatureMeshCards | handshake.FeatureMeshChannels | handshake.FeatureMeshTimes
+	const features = handshake.FeatureMeshCards | handshake.FeatureMeshChannels | handshake.FeatureMeshTimes |
+		handshake.FeatureMeshMail
 	cfg := &handshake.DiallerConfig{Identity: o.dialer.cfg.Identity, Expect: o.expect, Features: features}
 	if o.dialer.cfg.Durable {
 		cfg.Features |= handshake.FeatureDurable

@@ -161,7 +161,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		m.CheckDialect(d.Identity.Public(), d.Advertise, d.SealedOnly)
 	}
 	if _, ok := d.Mesh.(cardMesh); ok {
-		cfg.Features |= handshake.FeatureMeshCards | handshake.FeatureMeshTimes // only package mesh has either
+		cfg.Features |= handshake.FeatureMeshCards | handshake.FeatureMeshTimes | handshake.FeatureMeshMail // only package mesh has any
 	}
 	if _, ok := d.Mesh.(channelMesh); ok {
 		cfg.Features |= handshake.FeatureMeshChannels

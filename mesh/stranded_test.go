@@ -1,0 +1,195 @@
+package mesh
+
+import (
+	"bytes"
+	"encoding/base64"
+	"log/slog"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/mesh/internal/cards"
+	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
+	relayclient "github.com/sotto-relay/sotto/relay/client"
+)
+
+// numbers sends the texts from 0 on, and returns them.
+func (c *client) numbers(to *crypto.Identity, count int) (texts []string) {
+	for i := range count {
+		texts = append(texts, strconv.Itoa(i))
+		c.text(to, texts[i])
+	}
+	return texts
+}
+
+func TestMailFollowsToRelayWithoutDisk(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "", notDurable)
+		settle()
+		alice, id := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		b.attach(id).close()
+		texts := alice.numbers(id, 150)
+		settle()
+		require.Equal(t, len(texts), a.stored())
+
+		assert.Equal(t, texts, b.attach(id).hears(time.Second))
+		assert.Zero(t, a.stored())
+		w.balanced()
+	})
+}
+
+func TestRelayWithoutDiskLosesNoStoredMail(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "", notDurable)
+		settle()
+		alice, id := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		alice.text(id, "one")
+		require.Equal(t, []string{"one:2"}, alice.hears(time.Second))
+		bob := b.login(id)
+		bob.mute.Store(true)
+		bob.say(crypto.Attach(id, b.id.Public(), time.Now().Add(time.Hour)))
+		bob.response()
+		require.Equal(t, []string{"one"}, bob.hears(10*time.Minute))
+		require.Equal(t, 1, a.stored(), "it has not been read")
+
+		b.kill()
+		b.store = inbox.NewMemory(nil)
+		b.run("", notDurable)
+		assert.Equal(t, []string{"one"}, b.attach(id).hears(time.Minute))
+		assert.Zero(t, a.stored())
+	})
+}
+
+func logTo(log *bytes.Buffer) func(*Config) {
+	return func(c *Config) {
+		c.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	}
+}
+
+func TestRecipientAtRelayThatIsNotAdmitted(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		var logOfA, logOfC bytes.Buffer
+		hub := w.start("h", "", closed(t, "ac"))
+		a, c := w.start("a", "h", closed(t, ""), logTo(&logOfA)), w.start("c", "h", closed(t, ""), logTo(&logOfC))
+		settle()
+		ann, id := a.user(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		_, err := ann.Send(t.Context(), id.Public(), relayclient.Text("early"))
+		require.NoError(t, err, "nobody knows where the recipient will turn up")
+		bob := c.user(id)
+		settle()
+		assert.Contains(t, logOfC.String(), a.id.Public().String())
+
+		for range 3 {
+			_, err = ann.Send(t.Context(), id.Public(), relayclient.Text("refused"))
+			require.ErrorIs(t, err, relayclient.ErrDenied)
+			require.ErrorContains(t, err, "does not admit")
+			time.Sleep(time.Second)
+		}
+		settle()
+		assert.Contains(t, logOfA.String(), c.id.Public().String())
+		assert.Equal(t, 1, a.stored())
+
+		require.NoError(t, bob.Close())
+		bob = hub.user(id)
+		assert.Equal(t, "early", letter(t, bob))
+		_, err = ann.Send(t.Context(), id.Public(), relayclient.Text("at the hub"))
+		require.NoError(t, err)
+		assert.Equal(t, "at the hub", letter(t, bob))
+		w.balanced()
+	})
+}
+
+func TestMailFollowsLegacyClient(t *testing.T) {
+	for _, names := range []string{"", "cdefgh"} { // with more relays, b need not be an owner
+		for number := range byte(4) {
+			bubble(t, func(t *testing.T, w *world) {
+				a, b := w.start("a", "b"+names), w.start("b", "", func(c *Config) { c.Durable = number%2 == 0 })
+				for _, name := range names {
+					w.start(string(name), "")
+				}
+				settle()
+				alice, id := a.legacy(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2+number)
+				b.legacy(id).close()
+				a.login(testenv.NumberedIdentity(9)).sealed(id, "cannot move")
+				texts := alice.numbers(id, 100)
+				settle()
+
+				bob := b.legacy(id)
+				require.Equal(t, texts[0], string(bob.next().Payload[32:]))
+				alice.text(id, "newer")
+				assert.Equal(t, append(texts[1:], "newer"), bob.hears(time.Second))
+				assert.Equal(t, 1, a.stored())
+				w.balanced()
+			})
+		}
+	}
+}
+
+func TestClaimGetsNoMailOfClientThatAttaches(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.start("a", "")
+		settle()
+		alice, bob, carol := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2), testenv.NumberedIdentity(3)
+		a.attach(bob).close()
+		alice.text(bob, "attached before")
+		alice.sealed(carol, "sealed")
+		settle()
+		r := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable|handshake.FeatureMeshMail)
+		for _, key := range []crypto.PublicKey{bob.Public(), carol.Public()} {
+			r.say(frame.TypeClaim, (&linkframe.Claim{Client: key}).Append(nil))
+		}
+		r.silent(frame.TypeEntry, time.Minute)
+		assert.Equal(t, 2, a.stored())
+	})
+}
+
+func TestCopiesOfCardsOutlastRestart(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		id := testenv.NumberedIdentity(2)
+		bob := b.user(id)
+		require.NoError(t, bob.PublishCard(t.Context()))
+		require.NoError(t, bob.Close())
+		settle()
+		b.kill()
+		a.kill()
+		a.run("b")
+
+		ann := a.user(testenv.NumberedIdentity(1))
+		_, err := ann.Send(t.Context(), id.Public(), relayclient.Text("hello"))
+		require.NoError(t, err)
+		sealed, err := frame.DecodeSealed(a.attach(id).next().Payload)
+		require.NoError(t, err)
+		assert.EqualValues(t, crypto.SuiteXWing, sealed.Suite)
+	})
+}
+
+func TestExpiredCopyOfCardLeavesStore(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		id := testenv.NumberedIdentity(2)
+		bob := b.login(id)
+		bob.request(`"t":"put_card","card":%q`, base64.StdEncoding.EncodeToString(newCard(t, id, 1, time.Now())))
+		require.Contains(t, bob.response(), `"ok":true`)
+		isKept := func() bool {
+			settle()
+			key := id.Public()
+			_, found, err := a.state.Get(t.Context(), cards.Bucket, string(key[:]))
+			require.NoError(t, err)
+			return found
+		}
+		require.True(t, isKept())
+		time.Sleep(time.Hour)
+		assert.False(t, isKept())
+	})
+}
