@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouptopics"
@@ -56,6 +57,14 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Stored: stored, LastingCards: cards, Moves: moves, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		Drop: c.count.drop, IsTemporary: isTemporary,
+	}
+	appends := extension.PartsOf(c).Appends
+	cfg.Barred = func(n groupdriver.Name) {
+		// A log that is open fails its entries itself. The others would be sent after a promotion or a new invitation.
+		if dropped := appends.Drop(n.Address()); dropped > 0 {
+			app.Logger.Warn("client: entries that were queued before the restart have failed, because the client may no longer "+
+				"write in their group; the relay may have stored some of them earlier", "owner", n.Owner, "group", n.ID, "entries", dropped)
+		}
 	}
 	if app.AcceptGroup != nil {
 		cfg.Accepts = func(n groupdriver.Name, inviter crypto.PublicKey) bool {

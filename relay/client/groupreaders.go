@@ -32,10 +32,7 @@ func (g *Group) ReadOnly() bool { return roster.HasReaders(g.name.ID) }
 
 // CanWrite reports whether the Client has the right to write to the group's logs: it is a member, and in a read-only group
 // also the owner or an admin. It does not ask the relay. The channel of [Group.Epoch] is closed when the result changes.
-func (g *Group) CanWrite() bool {
-	v := g.parts.table.Get(g.name)
-	return v.IsJoined() && v.Err != ErrRemoved && (!g.ReadOnly() || v.IsAdmin(g.parts.table.Self))
-}
+func (g *Group) CanWrite() bool { return g.parts.table.CanWrite(g.name) }
 
 // ReadOnly reports whether the link is to a read-only group, so that whoever joins by it becomes a reader.
 func (l *Link) ReadOnly() bool { return roster.HasReaders(l.Group) }

@@ -1,4 +1,4 @@
-// Edits that were refused are not sent later by themselves (spec yjs.md, "Refused edits").
+// Edits and posts that were refused are not sent later by themselves (spec yjs.md, "Refused edits").
 
 import assert from 'node:assert/strict';
 import { after, afterEach, test, type TestContext } from 'node:test';
@@ -6,6 +6,7 @@ import * as Y from 'yjs';
 import { SottoProvider } from '../src/yjs/index.js';
 import { viewOf } from './groupsetup.js';
 import type { Person } from './historykit.js';
+import { expect, open } from './logkit.js';
 import { owner, person, reader, readOnly, setWriters } from './readerkit.js';
 import { closeClients, idleClient, startRelay, until } from './relay.js';
 import { copyOf, edit } from './yjskit.js';
@@ -109,6 +110,31 @@ for (const loss of losses) {
     await edit(t, again).shows('ours');
     await anns.type('.');
     await edit(t, ann).shows('ours.');
+  });
+
+  test(`the edit of ${loss.name} is refused although its document was not open`, async (t) => {
+    const { ann, bob, anns } = await replaceOffline(t, loss);
+    const again = await restart(bob);
+    await giveBack(loss, ann, again);
+    const reopened = edit(t, again);
+    await assert.rejects(reopened.provider.flush(), readOnly);
+    await edit(t, ann).shows('ours');
+    await reopened.provider.sendAgain();
+    await anns.shows('his');
+  });
+
+  test(`the queued post of ${loss.name} is dropped although its log was not open`, async () => {
+    const [ann, bob] = await twoWriters(loss);
+    const log = await open(bob);
+    bob.client.disconnect();
+    await until(() => !bob.client.connected);
+    const { id } = await log.post('refused');
+    await loss.take(ann, bob);
+    const again = await restart(bob);
+    await giveBack(loss, ann, again);
+    await (await open(again)).append('later');
+    await expect(await open(ann), '', 'later');
+    assert.equal(again.errors.filter((err) => err.message.includes(id)).length, 1);
   });
 
   test(`${loss.name} whose edits the relay has goes on without being asked`, async (t) => {

@@ -73,9 +73,10 @@ func (v *View) InSync() bool { return v.synced != nil }
 
 // A Table shows the groups of which the client is or was a member. It is safe for concurrent use.
 type Table struct {
-	Self crypto.PublicKey
-	Now  func() time.Time
-	subs *subscription.Set
+	Self   crypto.PublicKey
+	Now    func() time.Time
+	subs   *subscription.Set
+	barred func(Name) // see Config
 
 	mu      sync.Mutex
 	all     map[Name]*View
@@ -85,7 +86,7 @@ type Table struct {
 
 func newTable(cfg *Config) *Table {
 	return &Table{
-		Self: cfg.Identity.Public(), Now: cfg.Now, subs: cfg.Subscriptions,
+		Self: cfg.Identity.Public(), Now: cfg.Now, subs: cfg.Subscriptions, barred: cfg.Barred,
 		all: make(map[Name]*View), current: make(map[Name]bool), changed: make(chan struct{}),
 	}
 }
@@ -101,6 +102,13 @@ func (t *Table) Watch(n Name) (*View, <-chan struct{}) {
 func (t *Table) Get(n Name) *View {
 	v, _ := t.Watch(n)
 	return v
+}
+
+// CanWrite reports whether the client has the right to write to a group's logs.
+func (t *Table) CanWrite(n Name) bool { return t.canWrite(n, t.Get(n)) }
+
+func (t *Table) canWrite(n Name, v *View) bool {
+	return v.IsJoined() && v.Err != groups.ErrRemoved && (!roster.HasReaders(n.ID) || v.IsAdmin(t.Self))
 }
 
 // A status is what a machine knows of a group beyond its State. See View.
@@ -135,6 +143,9 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	v.followAbsence(t.Self, now.absence)
 	if v.prompted == nil || s.Epoch() != old.Epoch() || v.Holding != old.Holding {
 		v.prompted = new(sync.Map)
+	}
+	if t.canWrite(n, old) && !t.canWrite(n, v) {
+		t.barred(n)
 	}
 	t.mu.Lock()
 	t.all[n] = v

@@ -66,6 +66,26 @@ func (a *Appends) Take(log logs.ID) []Append {
 	return a.found[log]
 }
 
+// Drop deletes what an earlier client has left for a group's logs, unless it has been taken, and returns the number of entries.
+func (a *Appends) Drop(group logs.Group) (n int) {
+	if a == nil {
+		return 0
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for log, entries := range a.found {
+		if log.Group() != group || a.closed.Load() {
+			continue
+		}
+		delete(a.found, log)
+		for _, e := range entries {
+			a.journal.EraseSoon(e.Number)
+		}
+		n += len(entries)
+	}
+	return n
+}
+
 // Next returns an unused number that is higher than all earlier ones.
 func (a *Appends) Next() uint64 {
 	if a == nil {

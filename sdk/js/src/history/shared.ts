@@ -3,6 +3,7 @@
 
 import { hex } from '../util/bytes.js';
 import type { LogPort } from '../logport.js';
+import { dropRefused } from './refused.js';
 import type { Source } from './source.js';
 import { Writer } from './writer.js';
 
@@ -20,6 +21,7 @@ export async function sharedWriter(source: Source): Promise<Writer> {
   const writers: Writers = clients.get(source.port) ?? new Map();
   clients.set(source.port, writers);
   const key = hex(source.id);
+  if (!writers.has(key)) await dropRefused(source);
   let writer = writers.get(key)?.deref();
   if (writer === undefined) {
     writer = new Writer(source, source.port.storage.persistent);

@@ -94,7 +94,12 @@ interface Format {
 
 /** The formats, by the first level of a record's name. */
 const formats: Record<string, Format> = {
-  append: { check: object({ version: (v) => v === 1 || v === 2 || v === 3, body: bytes(), deletion: optional(bytes()), quiet: optional(isBoolean) }) },
+  append: {
+    check: object({
+      version: (v) => v === 1 || v === 2 || v === 3 || v === 4, body: bytes(), deletion: optional(bytes()), quiet: optional(isBoolean),
+      refused: optional(isBoolean),
+    }),
+  },
   card: { check: object({ card: isCard, secret: bytes(64) }) },
   contact: { check: object({ floor: bytes(8), card: optional(isCard) }), unpin: 'forgetCard' },
   departures: { check: object({ version: (v) => v === 1, departures: listOf(object({ from: isNumber, to: isNumber })) }) },

@@ -1,0 +1,47 @@
+package history
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Bob's next client learns that he may not write, but opens the log only when he may again.
+func TestAStoredEntryDoesNotOutlastTheRightToWrite(t *testing.T) {
+	for name, c := range map[string]struct{ take, give func(*world) }{
+		"dismissed": {
+			take: func(w *world) { w.setWriters() },
+			give: func(w *world) { w.setWriters(w.bob.key()) },
+		},
+		"removed": {
+			take: func(w *world) { require.NoError(w, w.ann.group().Remove(w.Context(), w.bob.key())) },
+			give: func(w *world) {
+				require.NoError(w, w.ann.group().Add(w.Context(), w.bob.key()))
+				w.setWriters(w.bob.key())
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, readOnly, func(w *world) {
+				w.setWriters(w.bob.key())
+				log := w.bob.open(nil)
+				plugIn := w.bob.unplug()
+				_, err := log.Post(w.Context(), []byte("refused"))
+				require.NoError(w, err)
+				_ = w.bob.Close() // it may report the entry
+				c.take(w)
+				plugIn()
+				w.bob.connect()
+				settle()
+				require.False(w, w.bob.group().CanWrite())
+
+				c.give(w)
+				settle()
+				w.write(w.bob.open(nil), "one")
+				require.NoError(w, w.bob.Close())
+				w.write(w.bob.connect().open(nil), "two")
+				w.expect(w.ann.open(nil), Cursor{}, "one two")
+			})
+		})
+	}
+}

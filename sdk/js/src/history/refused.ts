@@ -1,0 +1,18 @@
+import { SottoError } from '../errors.js';
+import { isRefused } from '../store/refused.js';
+import { base64url, type Bytes, hex } from '../util/bytes.js';
+import { entryID, nameRun } from './id.js';
+import type { Source } from './source.js';
+
+/** Deletes and reports the stored entries of a log that were unconfirmed when the client lost the right to write. */
+export async function dropRefused({ id: log, port }: Source): Promise<void> {
+  if (!port.storage.persistent) return;
+  for (const [name, record] of await port.storage.list(`append/${port.identity.key}/${hex(log)}/`)) {
+    if (!isRefused(record)) continue;
+    const { body } = record as { body: Bytes };
+    const id = base64url(entryID(log, await nameRun(port.identity.public, body), body));
+    await port.storage.delete(name);
+    const cause = 'this client lost the right to write; the outcome is unknown, so look for it in the log';
+    port.onError(new SottoError('denied', `the entry ${id}, which was queued before the restart, has failed (${cause})`));
+  }
+}
