@@ -21,7 +21,8 @@ import { FileSender } from './transfer/filesend.js';
 import { announceMove, moveGroup } from './groups/announce.js';
 import { isDeviceGroup } from './groups/devicegroup.js';
 import type { ChangeOptions, Group } from './groups/group.js';
-import { Groups, type LinkUser } from './groups/groups.js';
+import { Groups } from './groups/groups.js';
+import type { LinkUser } from './groups/linkuser.js';
 import { formatGroupName, type GroupName, parseGroupName } from './groups/name.js';
 import { type GroupTopics, topicsOf } from './groups/topics.js';
 import { IdentityRecords, type RecordOptions } from './identityrecords/application.js';
@@ -265,7 +266,8 @@ export class Client extends Emitter<ClientEvents> {
       expireCard: (key) => this.contacts.expire(key),
       hasNoCard: (key) => this.contacts.hasNoCard(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
-      hasStorage: Boolean(options.storage),
+      hasStorage: Boolean(options.storage), isWorker: pool,
+      lacksInbox: () => this.session?.secondary === true,
       isSecondary: () => this.role.secondary,
       online: () => this.connection.online(),
       retry: (f, signal) => this.links.retry(f, signal),

@@ -24,6 +24,8 @@ import { decodeFormerCards } from '../src/e2ee/formercards.js';
 import { parseGroupName } from '../src/groups/name.js';
 import { decodeRosterNotice } from '../src/groups/notice.js';
 import { decodeLink, decodeLinkLetter, encodeLink, encodeLinkLetter } from '../src/links/format.js';
+import { refusalIn } from '../src/links/refusals.js';
+import type { Join } from '../src/links/rules.js';
 import { decodeLogReply } from '../src/session/loglinks.js';
 import { formatPairing, parseExact } from '../src/e2ee/pairing.js';
 import { decodeContact, encodeContact } from '../src/pairing/contact.js';
@@ -224,6 +226,10 @@ const decoders: Record<string, Decoder> = {
       const letter = decodeLinkLetter(b);
       return letter.kind === 'request' ? encodeLinkLetter(letter).data : undefined;
     },
+  },
+  refusals: {
+    seeds: [concat(Uint8Array.of(1), keyBytes, Uint8Array.of(2), keyBytes, id, new Uint8Array(9))],
+    decode: (b) => refusalIn(b, { terms: { maker: key, group: '' }, nonce: new Uint8Array(8) } as Join),
   },
   contact: {
     tries: 2000,

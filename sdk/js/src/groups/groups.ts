@@ -25,6 +25,7 @@ import { type Invitation, Invitations } from './invitations.js';
 import { LastingCards, type LastingCardsOptions } from './lasting.js';
 import { recordLeaving, repeatEnds } from './leaving.js';
 import { decodeLetter, departureKind, hostedID, isDispensable, linkContent } from './letters.js';
+import type { LinkUser } from './linkuser.js';
 import { byRank, pagesOfGroups, type Row } from './list.js';
 import { Lister } from './lister.js';
 import { LogAccess, requireLogs } from './logaccess.js';
@@ -55,6 +56,10 @@ export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions, M
   hasStorage: boolean; // otherwise only the relay knows the client's groups
   /** Other devices of the identity are likely to be online. */
   isShared: boolean;
+  /** The client is a worker of a pool, and so never has the inbox to itself. */
+  isWorker?: boolean;
+  /** Reports whether the client is connected, and its letters go to another session. */
+  lacksInbox?(): boolean;
   accept: AcceptGroup | undefined;
   /** Clears the retained value of a topic, given by its name on the wire. */
   clear(name: string): Promise<void>;
@@ -63,19 +68,6 @@ export interface GroupsOptions extends GroupTableOptions, LastingCardsOptions, M
   online(): Promise<AbortSignal>;
   retry: LogPort['retry'];
   onError(err: SottoError): void;
-}
-
-/** What a client needs of the entry point for invitation links. Groups are given by their names. */
-export interface LinkUser {
-  /** Resolves once `wants` knows the stored requests. */
-  loaded: Promise<void>;
-  /** Reports whether a request to join waits for a group, or for any. */
-  wants(group?: string): boolean;
-  /** Returns the groups that `wants` holds for. */
-  wanted(): string[];
-  receive(delivery: Delivery, data: Bytes): Promise<void>;
-  /** This client has replaced an epoch only because a member left. */
-  departed(group: string, from: number, to: number): Promise<void>;
 }
 
 export class Groups {
@@ -405,10 +397,12 @@ export class Groups {
     });
     if (letter.kind === 'needFrameSignal') return this.requestFrame(group as Bytes, from);
     const logKeys = letter.kind === 'rosterLetter' ? await logKeyOf(letter.key!) : [];
-    const { err, failures } = await this.withDriver(group, (driver) => {
+    const withdrawn = letter.kind === 'leaveSignal' ? this.links?.left(from, group as Bytes, letter.epoch!, id) : undefined;
+    const handled = this.withDriver(group, (driver) => {
       onQueued?.();
       return driver.request({ type: 'received', letter, logKeys });
     });
+    const [{ err, failures }] = await Promise.all([handled, withdrawn]);
     for (const failure of failures) this.report(failure.err);
     if (letter.kind === 'needKeySignal') this.requestFrame(group as Bytes, from); // its other devices would need the key too
     if (err === undefined) return;
@@ -437,7 +431,6 @@ export class Groups {
 
   /** Takes a letter about invitation links. A client that does not use them leaves it at the relay, unless it is a departure. */
   async receiveForLinks(delivery: Delivery, data: Bytes): Promise<void> {
-    delivery.proceed?.();
     if (this.links !== undefined || data[0] === departureKind) return this.links?.receive(delivery, data);
     this.hasSkipped = true;
     return delivery.settle('skip');

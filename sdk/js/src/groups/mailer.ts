@@ -3,6 +3,7 @@
 import type { Bytes } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
+import type { Handling } from '../outbox/sender.js';
 import { forEachMember } from './each.js';
 import { encodeLetter, mergingID } from './letters.js';
 import type { Failure, Letter } from './machine/events.js';
@@ -13,7 +14,7 @@ export interface MailerOptions {
   send(
     to: Key,
     content: Content,
-    how: { id?: Bytes | undefined; toIdentity?: boolean; expendable?: boolean; quiet: boolean },
+    how: Pick<Handling, 'toIdentity' | 'expendable' | 'isMemoryOnly' | 'watch'> & { id?: Bytes | undefined; quiet: boolean },
   ): Promise<unknown>;
   /** Is pending while the session publishes its card. */
   login(): Promise<void> | undefined;

@@ -24,7 +24,7 @@ const lookupPause = 1000;
 /** Reports whether an error means that links have to do without the record. */
 const cannotShare = (err: unknown): boolean => err instanceof NoRecords || err instanceof NoRoom || err instanceof UnknownRecord;
 
-function ignoreCannotShare(err: unknown): void {
+export function ignoreCannotShare(err: unknown): void {
   if (!cannotShare(err)) throw err;
 }
 
@@ -78,6 +78,11 @@ export class Book {
       });
     }
     return this.offers(group);
+  }
+
+  /** Brings the device's copy of the record up to date, if the relay has told of a change. */
+  refresh(): Promise<void> {
+    return this.table.refresh().catch(ignoreCannotShare);
   }
 
   /** Resolves when the device has all links that were in the record at the time of the call. Calls share their requests. */

@@ -1,7 +1,9 @@
 // Answers the requests that present this identity's links (spec invitations.md, "The maker").
 
+import { type Bytes, equal } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
+import { groupAddress } from '../crypto/roster.js';
 import { MovedError, SottoError } from '../errors.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { admins, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../groups/machine/state.js';
@@ -13,7 +15,7 @@ import type { Passes } from './passes.js';
 import { idOf } from './record.js';
 import {
   added, type Applicant, applicantOf, isAhead, isAnswered, type JoinRequest, judge, maxDelay, mayAdmitUnattended, type Offer,
-  type Refusal, unseen, type Verdict, withApplicant,
+  type Refusal, unseen, type Verdict, wasAddedUnder, withApplicant,
 } from './rules.js';
 
 /** A decision may differ once a departure has arrived, or the group's epoch has settled. */
@@ -53,6 +55,15 @@ export async function compareHere(client: Client, group: string, signal?: AbortS
 
 type Decide = (o: Offer, state: State | undefined, known: Applicant | undefined) => [Applicant, Verdict] | undefined;
 
+/** A request's place in the inbox. */
+export interface Arrival {
+  frame: Frame;
+  /** Reports whether its sender has left the group since. */
+  isVoid(): boolean;
+  /** See InboxPass.note. */
+  needsPass(): boolean;
+}
+
 export class Desk {
   constructor(
     private readonly client: Client,
@@ -75,10 +86,28 @@ export class Desk {
     await this.book.share();
   }
 
-  /** Decides on the request in a frame, and carries that out. It returns false if this device does not know the link. */
-  async takeRequest(key: Key, request: LinkLetter & { kind: 'request' }, frame: Frame, isSecondTry: boolean): Promise<boolean> {
+  /** Ends the requests of a key that wait for approval, because it has left the group. */
+  async withdraw(key: Key, address: Bytes): Promise<void> {
+    await this.book.refresh();
+    for (const offer of await this.book.offers()) {
+      if (!applicantOf(offer, key)?.waiting) continue;
+      const { owner, id } = parseGroupName(offer.terms.group);
+      if (!equal(await groupAddress(owner, id), address)) continue;
+      await this.book.change(offer, (o) => {
+        const a = applicantOf(o, key);
+        return a === undefined ? o : withApplicant(o, { ...a, waiting: false });
+      });
+    }
+  }
+
+  /** Decides on a request and carries that out, unless this device does not know the link, or has to read its inbox first. */
+  async takeRequest(
+    key: Key, request: LinkLetter & { kind: 'request' }, arrival: Arrival, isSecondTry: boolean,
+  ): Promise<'done' | 'unknown' | 'needsPass'> {
+    if (arrival.isVoid()) return 'done';
+    const { frame } = arrival;
     const offer = await this.book.find(request);
-    if (offer === undefined) return false;
+    if (offer === undefined) return 'unknown';
     try {
       await compareHere(this.client, request.group);
     } catch (err) {
@@ -86,19 +115,20 @@ export class Desk {
       const isLeftBehind = err instanceof MovedError && offer.terms.relayKey === this.client.links.link?.relay;
       if (!isLeftBehind || has(this.stateOf(request.group), key)) throw err;
       await this.refuse(offer, { key, nonce: request.nonce }, 'revoked');
-      return true;
+      return 'done';
     }
+    if (arrival.needsPass()) return 'needsPass';
     const now = this.client.groupKeys.login.now();
     const accepted = Math.min(frame.waited || now - (Date.now() - frame.time!), now); // by the relay's clock
     await this.decide(offer, key, (o, state, known) => {
-      if (isAnswered(known, request.nonce, accepted)) return undefined;
+      if (arrival.isVoid() || isAnswered(known, request.nonce, accepted)) return undefined;
       if (isAhead(o, state)) throw new LacksGroup();
       if (!isSecondTry && !o.revoked && epoch(state) > o.lastEpoch && (admins(state).length > 0 || o.shared)) throw new InDoubt();
       const asked = known?.waiting ? known.asked : Math.max(accepted, now - maxDelay);
       const a = { key, ...unseen, ...known, name: request.name, nonce: request.nonce, asked };
       return [a, judge(o, state, a)];
     });
-    return true;
+    return 'done';
   }
 
   /** Adds a key if a service worker may, and otherwise does nothing. The caller has compared rosters. */
@@ -138,12 +168,13 @@ export class Desk {
   private async decide(offer: Offer, key: Key, f: Decide): Promise<Verdict | undefined> {
     const state = this.stateOf(offer.terms.group); // before the link, which then has the departures that led to it
     let decision: ReturnType<Decide>;
-    const { lastEpoch } = await this.book.change(offer, (o) => {
+    const changed = await this.book.change(offer, (o) => {
       decision = f(o, state, applicantOf(o, key));
       return decision === undefined ? o : withVerdict(o, ...decision);
     });
     if (decision === undefined) return undefined;
     const [a, verdict] = decision;
+    const { lastEpoch } = changed;
     const wasListed = has(state, key);
     if (verdict === 'ignore') return undefined;
     if (verdict === 'admit') {
@@ -154,7 +185,9 @@ export class Desk {
       await this.passes.addGuest(offer, a.key);
     } else if (verdict === 'hold') {
       if (!a.waiting) this.onRequest(requestOf(offer, a), false);
-    } else if (!wasListed) { // a refusal could overtake a member's invitation
+      // A member needs no approval, and its device has no other source of the key.
+      if (wasListed && !isHosted(state)) await this.add(offer, key, lastEpoch);
+    } else if (!wasListed || !wasAddedUnder(applicantOf(changed, key), a.nonce)) { // or the refusal could overtake the invitation
       await this.refuse(offer, a, verdict);
     }
     return verdict;
@@ -165,17 +198,21 @@ export class Desk {
     await this.client.groupKeys.options.send(key, letter, { toIdentity: true, quiet: false });
   }
 
-  /** Adds a key, unless the group has left the epoch in which that was decided. */
   private async admit(offer: Offer, a: Applicant, inEpoch: number): Promise<void> {
     await this.passes.addGuest(offer, a.key); // first, so that no member is left outside the relay
-    const group = parseGroupName(offer.terms.group);
-    const { err, failures } = await this.client.groupKeys.request(group, { op: 'add', keys: [a.key], epoch: inEpoch });
-    if (reasonOf(err) === 'newEpoch') throw new InDoubt();
-    if (err !== undefined) throw err;
-    for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
+    await this.add(offer, a.key, inEpoch);
     await this.onAdded?.();
     await this.book.change(offer, (o) => withApplicant(o, added(a)));
     await this.passes.sync().catch((failure: unknown) => this.client.groupKeys.report(failure));
+  }
+
+  /** Adds a key, unless the group has left the epoch in which that was decided. */
+  private async add(offer: Offer, key: Key, inEpoch: number): Promise<void> {
+    const group = parseGroupName(offer.terms.group);
+    const { err, failures } = await this.client.groupKeys.request(group, { op: 'add', keys: [key], epoch: inEpoch });
+    if (reasonOf(err) === 'newEpoch') throw new InDoubt();
+    if (err !== undefined) throw err;
+    for (const failure of failures) this.client.groupKeys.report(failure.err); // the members are told again later
   }
 }
 

@@ -10,9 +10,11 @@ import { reasonOf } from '../groups/machine/errors.js';
 import { day, epoch, hasKey, hour, isJoined, isUnproven, minute, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
 import { exclusively } from '../session/tabs.js';
+import { ignoreCannotShare } from './book.js';
 import { compare } from './desk.js';
-import { encodeLinkLetter, type Link, type LinkLetter, linkOf, type Terms } from './format.js';
-import { isForgotten, type Join, JoinError, joinName, maxDelay, refusalError, termsOf } from './rules.js';
+import { encodeLinkLetter, type Link, linkOf, type Terms } from './format.js';
+import { isRefusedBy, refusalIn, type RefusalLetter, refusalsName, withRefusal } from './refusals.js';
+import { isForgotten, type Join, JoinError, joinName, maxDelay, type Refusal, refusalError, termsOf } from './rules.js';
 
 /** This identity's request to join a group. */
 export interface PendingJoin {
@@ -60,6 +62,7 @@ export class Joiner {
     const hasExpired = join.made > join.terms.expires;
     try {
       if (!this.isApplicant()) await client.groupKeys.find(parseGroupName(terms.group), signal);
+      await this.look(terms.group, signal);
     } catch (err) {
       if (hasExpired || signal?.aborted) throw err; // otherwise the maker can still answer
     }
@@ -71,6 +74,16 @@ export class Joiner {
     await this.share(terms.group, true, signal);
     await this.send(join, false);
     return this.pendingOf(join);
+  }
+
+  /**
+   * Joins a group if the identity has been added already. No further invitation need come then, and an earlier one may still be
+   * waiting for the application's decision, on any device.
+   */
+  private async look(group: string, signal?: AbortSignal): Promise<void> {
+    const { groupKeys } = this.client;
+    if (this.isApplicant() || isJoined(groupKeys.table.get(parseGroupName(group))?.stored)) return;
+    await groupKeys.consent.grant(parseGroupName(group), () => compare(this.client, group, signal));
   }
 
   /** Compares a group that the client has with the relay's roster, and reports whether the client is a member with its key. */
@@ -91,14 +104,34 @@ export class Joiner {
     if (link !== undefined) await accepted.setRequested(group, waits, signal ? anySignal([signal, link.signal]) : link.signal);
   }
 
-  takeRefusal(from: Key, { group, nonce, reason }: LinkLetter & { kind: 'refusal' }): Promise<void> {
-    const [{ storage }, name] = [this.client.logPort, joinName(this.client.key, group)];
+  async takeRefusal(from: Key, letter: RefusalLetter): Promise<void> {
+    const [{ storage }, name] = [this.client.logPort, joinName(this.client.key, letter.group)];
+    if (!isRefusedBy((await storage.get(name)) as Join | undefined, from, letter)) return this.passOn(from, letter);
+    await this.look(letter.group).catch(() => undefined); // a member needs no link; the group's state shows the result
     return this.review(async () => {
       const join = (await storage.get(name)) as Join | undefined;
-      if (join?.terms.maker !== from || !equal(join.nonce, nonce)) return false;
-      await storage.set(name, { ...join, refusal: reason });
+      if (!isRefusedBy(join, from, letter)) return false;
+      await storage.set(name, { ...join, refusal: letter.reason });
       return true;
     });
+  }
+
+  /** Shows a refusal to the identity's other devices, if one of them waits to join that group. Only that one can verify it. */
+  private async passOn(from: Key, letter: RefusalLetter): Promise<void> {
+    const { recordTable, groupKeys } = this.client;
+    try {
+      await recordTable.refresh();
+      if (groupKeys.accepted.hasRequest(letter.group)) await recordTable.update(refusalsName, (old) => withRefusal(old, from, letter));
+    } catch (err) {
+      ignoreCannotShare(err);
+    }
+  }
+
+  /** Returns why a request that waits has failed. Its refusal may have gone to another device. */
+  private newRefusalOf(join: Join): Refusal | undefined {
+    if (join.refusal) return undefined;
+    const isOver = this.lastLooks.get(hex(join.nonce)) === 'done';
+    return refusalIn(this.client.recordTable.cached(refusalsName), join) ?? (isOver ? 'expired' : undefined);
   }
 
   private change(f: () => Promise<void>): Promise<void> {
@@ -113,8 +146,8 @@ export class Joiner {
       const joins = new Map<string, Join>();
       for (const [name, stored] of (await storage.list(prefix)) as [string, Join][]) {
         const hasJoined = this.isIn(stored);
-        const isOver = !stored.refusal && this.lastLooks.get(hex(stored.nonce)) === 'done';
-        const join: Join = isOver ? { ...stored, refusal: 'expired' } : stored;
+        const refusal = this.newRefusalOf(stored);
+        const join: Join = refusal ? { ...stored, refusal } : stored;
         if (hasJoined || join !== stored) await (hasJoined ? storage.delete(name) : storage.set(name, join));
         if (!hasJoined) joins.set(join.terms.group, join);
         isChanged ||= hasJoined || join !== stored;
@@ -155,6 +188,7 @@ export class Joiner {
       if (now >= this.nextRepeat(join)) {
         this.repeated.set(hex(join.nonce), now);
         this.send(join, true).catch(() => undefined); // it is repeated again
+        this.look(join.terms.group).catch(() => undefined); // likewise
       }
       return this.nextRepeat(join) - now;
     });

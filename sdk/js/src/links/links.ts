@@ -5,27 +5,31 @@ import { aBoolean, aGroup, aSignal, aString, check, checkOptions, type Rule, wit
 import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
+import { groupAddress } from '../crypto/roster.js';
 import { malformed, SottoError } from '../errors.js';
 import { Emitter } from '../util/events.js';
 import type { Group } from '../groups/group.js';
 import { groupError } from '../groups/machine/errors.js';
 import { day, epoch, errorOf, has, isAdmin } from '../groups/machine/state.js';
+import { parseGroupName } from '../groups/name.js';
 import type { Delivery } from '../inbound/inbox.js';
 import { readKey, readURL } from '../util/input.js';
 import { sleep } from '../session/pacer.js';
 import { tabChannel } from '../session/tabs.js';
 import { Turns } from '../util/turns.js';
 import { whyUnavailable } from '../session/unsupported.js';
-import type { Frame } from '../wire/frame.js';
 import { Book } from './book.js';
-import { compareHere, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
+import { type Arrival, compareHere, Desk, InDoubt, LacksGroup, requestOf } from './desk.js';
 import { decodeLink, decodeLinkLetter, isRelayURL, type Link, type LinkLetter, linkOf, withSecret } from './format.js';
+import { InboxPass, NotPrimary } from './inboxpass.js';
 import { Joiner, type PendingJoin } from './joiner.js';
 import { isAdmittedSince, Passes } from './passes.js';
 import { idOf } from './record.js';
+import { refusalsName } from './refusals.js';
 import {
   type Applicant, isKnownToHaveEnded, JoinError, type JoinRequest, type Offer, type Refusal, type StoredOffer, termsOf, used,
 } from './rules.js';
+import { maxLetters, OpenLetter, Unsettled } from './unsettled.js';
 
 /** The terms of a link. By default it admits one key within 7 days. */
 export interface LinkOptions {
@@ -74,6 +78,9 @@ export interface LinkEvents {
 /** How long a request waits for a departure that may be behind it in the inbox, or that another device has yet to write. */
 const departureWait = 3000;
 
+/** How many letters about links may wait in the relay's window. */
+const windowShare = 64;
+
 const aName: Rule = { wanted: 'a well-formed string of at most 255 bytes', test: (v) => typeof v === 'string' && isWellFormed(v) && utf8(v).length <= 255 };
 const aLifetime: Rule = { wanted: 'a positive number of ms, and at most 365 days', test: (v) => typeof v === 'number' && v > 0 && v <= 365 * day };
 const aCount: Rule = { wanted: 'an integer from 1 to 1,000', test: (v) => Number.isInteger(v) && (v as number) >= 1 && (v as number) <= 1000 };
@@ -91,6 +98,9 @@ export class Links extends Emitter<LinkEvents> {
   private readonly desk: Desk;
   private readonly joiner: Joiner;
   private readonly passes: Passes;
+  private readonly inboxPass: InboxPass;
+  private readonly unsettled = new Unsettled();
+  private openLetters = 0;
   private readonly turns = new Turns();
   private readonly stopped = new AbortController();
 
@@ -105,6 +115,7 @@ export class Links extends Emitter<LinkEvents> {
     };
     this.book = new Book(client, change, this.stopped.signal);
     this.passes = new Passes(client, this.book);
+    this.inboxPass = new InboxPass(client, this.stopped.signal);
     this.desk = new Desk(client, this.book, this.passes, (r, admitted) => this.emit(admitted ? 'admitted' : 'request', r));
     this.joiner = new Joiner(client, { change, joined: (group) => this.emit('joined', group), refused: (join) => this.emit('refused', join) });
     const { patience } = client.logPort;
@@ -120,6 +131,9 @@ export class Links extends Emitter<LinkEvents> {
     if (client.connected) share();
     this.on('change', () => this.book.inBackground(() => this.passes.sync()));
     client.on('group', review);
+    client.recordTable.onChange((name) => {
+      if (name === refusalsName) void review();
+    });
     client.on('groupMembers', (group) => {
       if (this.joiner.wants(group.name)) void review(); // the roster may arrive after the key
     });
@@ -134,6 +148,7 @@ export class Links extends Emitter<LinkEvents> {
     client.useLinks({
       loaded: review(), wants: (group) => this.joiner.wants(group), wanted: () => this.joiner.wanted(),
       receive: (delivery, data) => this.receive(delivery, data),
+      left: (...args) => this.left(...args),
       departed: (group, from, to) => this.book.takeOwnDeparture(group, from, to),
     });
   }
@@ -219,8 +234,11 @@ export class Links extends Emitter<LinkEvents> {
 
   /** Adds a key whose request waits. If the link has ended or is used up by now, or the group is full, it refuses the request, and rejects with that JoinError. */
   async approve(group: Group, key: Key): Promise<void> {
-    const [offers, newcomer] = [await this.offersOf(group), readKey(key)];
+    check('the group', group, aGroup);
+    const newcomer = readKey(key);
     await compareHere(this.client, group.name);
+    await this.awaitLeavings();
+    const offers = await this.offersOf(group);
     let refusal: Refusal | undefined;
     for (const offer of offers) { // under another link, the key may fare better
       const verdict = await this.desk.settle(offer, newcomer, 'admit');
@@ -266,33 +284,76 @@ export class Links extends Emitter<LinkEvents> {
     return this.book.currentOffers(group.name);
   }
 
+  /** Waits until the "leave" signals in the inbox have been handled, if this session reads that. */
+  private async awaitLeavings(): Promise<void> {
+    if (this.client.groupKeys.options.isWorker) return;
+    await this.inboxPass.pass().catch((err: unknown) => {
+      if (!(err instanceof NotPrimary)) throw err;
+    });
+    await this.turns.run('', async () => undefined);
+  }
+
+  private async left(from: Key, address: Bytes, leftIn: number, id: Bytes): Promise<void> {
+    const withdrawn = this.unsettled.leave(from, address, leftIn, id);
+    if (withdrawn === undefined) return;
+    await Promise.all([...withdrawn.map((l) => l.acknowledge()), this.turns.run('', () => this.desk.withdraw(from, address))]);
+  }
+
   /** Handles letters in order. One that keeps failing stays at the relay for the next login. */
-  private async receive({ frame, settle }: Delivery, data: Bytes): Promise<void> {
-    const from = hex(frame.sender);
+  private async receive(delivery: Delivery, data: Bytes): Promise<void> {
+    const from = hex(delivery.frame.sender);
     let letter: LinkLetter;
     try {
       letter = decodeLinkLetter(data);
     } catch (err) {
       this.client.groupKeys.report(err);
-      return settle('discard');
+      return delivery.settle('discard');
     }
-    try {
-      await this.client.logPort.patience.repeatLetter(() => this.handle(from, letter, frame));
-    } catch (err) {
-      if (!(err instanceof LacksGroup)) this.client.groupKeys.report(err);
-      await settle('skip');
-    }
+    if (this.inboxPass.takeMarker(from, letter)) return;
+    const open = new OpenLetter(delivery);
+    const { owner, id } = parseGroupName(letter.group);
+    const forget = letter.kind === 'request' ? this.unsettled.add(from, await groupAddress(owner, id), open) : undefined;
+    if (this.openLetters >= maxLetters) return open.skip();
+    const isBeyondShare = this.openLetters >= windowShare && !this.client.groupKeys.options.isWorker;
+    if (isBeyondShare) await open.skip(); // it is handled all the same, but must not keep the rest of the inbox from arriving
+    const settled = this.settle(from, letter, open, forget);
+    delivery.proceed?.();
+    if (isBeyondShare) settled.catch((err: unknown) => this.client.groupKeys.report(err));
+    else await settled;
   }
 
-  private async handle(from: Key, letter: LinkLetter, frame: Frame): Promise<void> {
+  private async settle(from: Key, letter: LinkLetter, open: OpenLetter, forget?: () => void): Promise<void> {
+    const { frame } = open.delivery;
+    const arrival = { frame, isVoid: () => open.isSettled, needsPass: this.inboxPass.note(frame) };
+    this.openLetters++;
+    try {
+      await this.client.logPort.patience.repeatLetter(() => this.handle(from, letter, arrival));
+    } catch (err) {
+      if (!(err instanceof LacksGroup)) this.client.groupKeys.report(err);
+      return await open.skip();
+    } finally {
+      this.openLetters--;
+    }
+    forget?.();
+    await open.acknowledge();
+  }
+
+  private async handle(from: Key, letter: LinkLetter, arrival: Arrival): Promise<void> {
     if (letter.kind === 'refusal') return this.turns.run('', () => this.joiner.takeRefusal(from, letter));
     if (letter.kind === 'departure') {
       await this.book.lookUp();
       return this.turns.run('', () => this.desk.takeDeparture(from, letter));
     }
-    const take = (isSecondTry: boolean) => this.turns.run('', () => this.desk.takeRequest(from, letter, frame, isSecondTry));
+    // Requests keep their order during a pass, while other letters go ahead, or they could fill the relay's window.
+    const take = (isSecondTry: boolean) => this.turns.run('requests', async () => {
+      for (;;) {
+        const result = await this.turns.run('', () => this.desk.takeRequest(from, letter, arrival, isSecondTry));
+        if (result !== 'needsPass') return result;
+        await this.inboxPass.pass();
+      }
+    });
     try {
-      if (await take(false)) return;
+      if ((await take(false)) === 'done') return;
       await this.book.lookUp();
       await take(false);
     } catch (err) {

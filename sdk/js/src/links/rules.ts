@@ -182,7 +182,8 @@ export const unseen = { waiting: false, counted: false, declined: false, rested:
 /** How far two devices may differ on the relay's time. A newcomer's first repeat comes a minute after its request. */
 const clockTolerance = 5000;
 
-function wasAddedUnder(a: Applicant | undefined, nonce: Bytes): boolean {
+/** Reports whether a key has been added for the request with a nonce. */
+export function wasAddedUnder(a: Applicant | undefined, nonce: Bytes): boolean {
   return a !== undefined && a.rested > 0 && equal(a.nonce, nonce);
 }
 

@@ -1,0 +1,145 @@
+// How requests to join end (spec invitations.md, "Withdrawn requests" and "The newcomer").
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { random } from '../src/util/bytes.js';
+import { openLog } from '../src/history/index.js';
+import { type ClientOptions, Identity } from '../src/index.js';
+import { encodeLinkLetter } from '../src/links/format.js';
+import { type JoinError, type Link, type LinkOptions, Links, type PendingJoin } from '../src/links/index.js';
+import { Disk } from './helpers.js';
+import { closeClients, idleClient, type Relay, scratch, startRelay, until } from './relay.js';
+
+let relay: Relay;
+before(async () => void (relay = await startRelay(['--data', scratch()])));
+after(() => closeClients().then(() => relay.stop()));
+
+async function device(given: Partial<ClientOptions> = {}) {
+  const options = { identity: await Identity.generate(), storage: new Disk(), ...given };
+  const client = idleClient(relay, options);
+  const links = new Links(client);
+  await client.connect();
+  return { client, links, options, key: client.key };
+}
+
+type Device = Awaited<ReturnType<typeof device>>;
+
+const another = ({ options }: Device): Promise<Device> => device({ ...options, storage: new Disk(), acceptGroup: undefined });
+const linkOf = ({ client, links }: Device, options?: LinkOptions): Promise<Link> => links.create(client.groups[0]!, options);
+const membersOf = ({ client }: Device): string[] => [...client.groups[0]!.members].filter((key) => key !== client.groups[0]!.owner);
+
+function outcomeOf(request: PendingJoin): Promise<string> {
+  return request.wait(AbortSignal.timeout(5000)).then(() => 'joined', (err: JoinError) => err.reason ?? 'waits');
+}
+
+async function newOwner(isHosted = true): Promise<Device> {
+  const owner = await device();
+  const group = await owner.client.createGroup();
+  if (isHosted) await openLog(owner.client, group, 'chat');
+  return owner;
+}
+
+async function newMember(owner: Device, options: Partial<ClientOptions> = {}): Promise<Device> {
+  const member = await device({ acceptGroup: () => true, ...options });
+  await owner.client.invite(owner.client.groups[0]!, member.key);
+  await until(() => member.client.groups[0]?.members.includes(member.key) === true);
+  return member;
+}
+
+async function newAdmin(owner: Device): Promise<Device> {
+  const admin = await newMember(owner);
+  await owner.client.setAdmins(owner.client.groups[0]!, [admin.key]);
+  await until(() => admin.client.groups[0]!.admins.length === 1);
+  return admin;
+}
+
+async function joinAndLeave(bob: Device, inviter: Device): Promise<void> {
+  const group = await (await bob.links.join(await linkOf(inviter))).wait();
+  await until(() => group.admins.length === 1);
+  await bob.client.leaveGroup(group);
+  await bob.client.flush();
+  await until(() => !membersOf(inviter).includes(bob.key));
+}
+
+async function revokedLinkOf(owner: Device): Promise<Link> {
+  const link = await linkOf(owner);
+  await owner.links.revoke(owner.client.groups[0]!, link.id);
+  return link;
+}
+
+test('leaving withdraws a request that is a window ahead of it in the inbox', async () => {
+  const owner = await newOwner();
+  const admin = await newAdmin(owner);
+  const link = await linkOf(admin, { uses: 2 });
+  await admin.client.shutdown();
+  const [bob, stranger, carol] = await Promise.all([device(), device(), device()]);
+  await bob.links.join(link);
+  await bob.client.flush();
+  for (let i = 0; i < 260; i++) {
+    const request = encodeLinkLetter({ kind: 'request', group: link.group, nonce: random(8), secret: random(16), name: '' });
+    await stranger.client.groupKeys.options.send(admin.key, request, { toIdentity: true, quiet: true });
+  }
+  await stranger.client.flush();
+  await joinAndLeave(bob, owner);
+  await owner.client.flush();
+  const later = await carol.links.join(link);
+  await carol.client.flush();
+  const returned = await device(admin.options);
+  await later.wait();
+  assert.deepEqual(membersOf(returned).sort(), [admin.key, carol.key].sort());
+  assert.equal(await outcomeOf(await bob.links.join(link)), 'joined');
+});
+
+test('leaving withdraws a request that waits for approval', async () => {
+  const owner = await newOwner();
+  const admin = await newAdmin(owner);
+  const bob = await device();
+  await bob.links.join(await linkOf(admin, { approval: true }));
+  await new Promise((resolve) => admin.links.on('request', resolve));
+  await admin.client.shutdown();
+  await joinAndLeave(bob, owner);
+  const { client, links } = await device(admin.options);
+  await assert.rejects(links.approve(client.groups[0]!, bob.key), { code: 'not-found' });
+  assert.deepEqual(await links.requests(), []);
+});
+
+test('a repeated leave withdraws no request', async () => {
+  const owner = await newOwner();
+  const bob = await newMember(owner);
+  const link = await linkOf(owner);
+  await owner.client.shutdown();
+  await bob.client.leaveGroup(bob.client.groups[0]!);
+  const request = await bob.links.join(link);
+  await bob.client.groupKeys.request({ owner: owner.key, id: owner.client.groups[0]!.id }, { op: 'compare', keys: [] });
+  await until(() => bob.client.groupKeys.table.get(owner.client.groups[0]!)!.stored.untold.length === 0);
+  await bob.client.flush();
+  await device(owner.options);
+  await request.wait(AbortSignal.timeout(10_000));
+});
+
+test('a refusal reaches the device that has asked', async () => {
+  const link = await revokedLinkOf(await newOwner());
+  const laptop = await another(await device({ sharedIdentity: true }));
+  await until(() => laptop.client.secondary);
+  assert.equal(await outcomeOf(await laptop.links.join(link)), 'revoked');
+});
+
+test("a member's new device is answered in a group that is not hosted", async () => {
+  const owner = await newOwner(false);
+  const phone = await newMember(owner);
+  await phone.client.shutdown();
+  const laptop = await another(phone);
+  assert.equal(await outcomeOf(await laptop.links.join(await revokedLinkOf(owner))), 'revoked');
+  assert.equal(await outcomeOf(await laptop.links.join(await linkOf(owner, { approval: true }))), 'joined');
+});
+
+test('a former member with an open invitation joins by a link', async () => {
+  const owner = await newOwner();
+  let questions = 0;
+  const bob = await newMember(owner, { acceptGroup: () => ++questions === 1 || new Promise<boolean>(() => undefined) });
+  await bob.client.leaveGroup(bob.client.groups[0]!);
+  await until(() => membersOf(owner).length === 0);
+  await owner.client.invite(owner.client.groups[0]!, bob.key);
+  await until(() => questions === 2);
+  assert.equal(await outcomeOf(await bob.links.join(await linkOf(owner))), 'joined');
+});
