@@ -140,7 +140,8 @@ func (g *Group) JoinRequests(ctx context.Context) ([]JoinRequest, error) {
 }
 
 // Approve adds a key whose request waits. If the link has ended or is used up by now, or the group is full, it
-// refuses the request instead, and returns that reason. Other errors are those of [Group.Add].
+// refuses the request instead, and returns that reason. Other errors are those of [Group.Add]. A key that has
+// left the group since it asked no longer waits.
 func (g *Group) Approve(ctx context.Context, key crypto.PublicKey) error {
 	return g.parts.links.Approve(ctx, g.name, key)
 }

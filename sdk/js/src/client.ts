@@ -649,7 +649,7 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Adds members to a group and queues the group key for them, also for those who are members already. Pass
+   * Adds members to a group and queues the group key for them. Those who are members already are only invited again. Pass
    * many in one call, because all members are told of each change. Rejects with `denied` unless this client is
    * the owner or an admin. In a group with logs or admins, changes wait for the group's relay, and there can be
    * 256 members.

@@ -220,6 +220,7 @@ test('a request is repeated quietly, a wrong secret gets no answer, and only the
 test('a member that keeps asking causes only a few rosters', async () => {
   const [ann, eve] = [await person(), await person()];
   const group = await ann.client.createGroup();
+  await openLog(ann.client, group, 'chat'); // which hosts the roster
   const link = await ann.links.create(group);
   await eve.join(link);
   const { secret } = decodeLink(link.url);
