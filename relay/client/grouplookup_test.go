@@ -3,12 +3,15 @@ package client
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepstore"
 )
 
 // A cardState fails to read cards while its database is down.
@@ -20,6 +23,20 @@ type cardState struct {
 func (s cardState) Get(ctx context.Context, bucket, key string) ([]byte, bool, error) {
 	if strings.Contains(bucket, "cards") {
 		return databaseState(s).Get(ctx, bucket, key)
+	}
+	return s.State.Get(ctx, bucket, key)
+}
+
+// A flakyState fails to read what it has about one key, so many times.
+type flakyState struct {
+	inbox.State
+	key      crypto.PublicKey
+	failures atomic.Int32
+}
+
+func (s *flakyState) Get(ctx context.Context, bucket, key string) ([]byte, bool, error) {
+	if key == string(s.key[:]) && strings.Contains(bucket, "cards") && s.failures.Add(-1) >= 0 {
+		return nil, false, errDatabase
 	}
 	return s.State.Get(ctx, bucket, key)
 }
@@ -68,4 +85,46 @@ func TestChangeFailsIfCardsCannotBeLookedUp(t *testing.T) {
 			requireTeam(t, owner, admin, bob, carol)
 		})
 	}
+}
+
+func TestFailedLookupDoesNotWeakenAKeyLetter(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		dave := owner.meet(5)
+		require.NoError(t, dave.Close())
+		state := &flakyState{State: owner.r.state, key: dave.key}
+		owner.r.restartOnState(state)
+		require.NoError(t, owner.r.state.Delete(t.Context(), brepstore.CardsBucket, string(dave.key[:]))) // it has expired
+		var isWeakened atomic.Bool
+		watch := func(c *Config) {
+			c.Trace = &Trace{Sealed: func(to crypto.PublicKey, _ [16]byte, suite crypto.Suite) {
+				if to == dave.key && suite == crypto.SuiteX25519 {
+					isWeakened.Store(true)
+				}
+			}}
+		}
+		owner.set = allOf(watch, beforeRosters(func() { state.failures.Store(1) }))
+		owner.start()
+		require.NoError(t, owner.Add(t.Context(), dave.key))
+		time.Sleep(2 * time.Minute)
+		require.Negative(t, state.failures.Load(), "the lookup has been repeated")
+		require.False(t, isWeakened.Load())
+	})
+}
+
+func TestResealingOutlastsAFailedLookup(t *testing.T) {
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+		r.withholdLastingCards(true)
+		bob := owner.invite(t, 2)
+		owner.host(t)
+		require.NoError(t, bob.Close())
+		require.NoError(t, owner.Close())
+		r.withholdLastingCards(false)
+		state := &flakyState{State: r.state, key: bob.key}
+		r.restartOnState(state)
+		state.failures.Store(2)
+		owner.start()
+		require.False(t, owner.hasLastingFrame(t, bob))
+		time.Sleep(3 * time.Minute)
+		require.True(t, owner.hasLastingFrame(t, bob))
+	})
 }

@@ -76,13 +76,14 @@ test('adding a member again signs no roster, but repeats the invitation', async 
   let questions = 0;
   const bob = await team.stranger({ acceptGroup: () => ++questions === 4 });
   const rosters = new Set<string>();
-  for (let i = 0; i < 200 && questions < 4; i++) { // a signal is merged with one that bob has yet to acknowledge
+  const hasAccepted = () => questions >= 4;
+  for (let i = 0; i < 200 && !hasAccepted(); i++) { // a signal is merged with one that bob has yet to acknowledge
     await team.admin.client.invite(team.admin.group, bob.key);
     rosters.add(rosterOf(team.admin));
     await team.admin.client.flush();
   }
   assert.equal(rosters.size, 1);
-  assert.ok(questions >= 4);
+  assert.ok(hasAccepted());
   await agree(team.admin.client, bob.client);
 });
 
