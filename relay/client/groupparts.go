@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/grouptopics"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
+	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -174,6 +175,9 @@ func (g groupSender) Send(ctx context.Context, l groupdriver.Outgoing) error {
 
 func (g groupSender) SendToIdentity(ctx context.Context, l groupdriver.Outgoing) (flush func(), err error) {
 	sent, err := g.sender.sendToIdentity(ctx, l.To, newMessageID(l.IDPrefix, l.Quiet), l.Content)
+	if err == outbox.ErrDuplicate {
+		return func() {}, nil
+	}
 	return func() {
 		if sent != nil {
 			g.sender.flush(sent.Settled())

@@ -76,7 +76,7 @@ type Client interface {
 	Send(context.Context, Outgoing) error
 
 	// SendToIdentity queues a letter that holds no key, and so needs no card. flush waits briefly for the relay
-	// to have it.
+	// to have it. If a letter with the same ID is pending, that stands for it.
 	SendToIdentity(context.Context, Outgoing) (flush func(), err error)
 
 	// AwaitCard waits briefly for the relay to have the client's own card.

@@ -12,7 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
-	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
 
 // maxSharing is how many members a key is sent to at a time, so that one whose card is slow to
@@ -88,14 +87,10 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 	default:
 		idPrefix, content := roster.Signal{Kind: roster.SignalKind(l.Kind), Group: n.Address(), Epoch: l.Epoch}.Encode()
 		out.IDPrefix, out.Content = string(idPrefix), content
-		isMerged := l.Kind == groups.ChangedSignal && out.Quiet
-		if isMerged {
+		if l.Kind == groups.ChangedSignal && out.Quiet {
 			out.IDPrefix += mergingID(n, l.Peer)
 		}
 		flush, err := client.SendToIdentity(ctx, out)
-		if isMerged && errors.Is(err, outbox.ErrDuplicate) {
-			return nil
-		}
 		if err == nil && l.Kind == groups.LeaveSignal { // the program may exit next
 			flush()
 		}

@@ -362,7 +362,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 			if link := j.cfg.Connections.Current(); link != nil {
 				j.cfg.Driver.Tasks.Start(func() { _ = j.look(link.Context, NameOf(&r.Link)) }) // the next repeat looks again
 			}
-			// This fails if the previous repeat is still in the outbox, which is as good.
+			// A failure is made up for by the next repeat.
 			_, _ = j.cfg.Client.SendToIdentity(j.cfg.Life, groupdriver.Outgoing{
 				To: r.Link.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker + string(r.Nonce[:5]), Quiet: true,
 			})
