@@ -57,7 +57,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted, HasStore: app.Store != nil,
 		Stored: stored, LastingCards: cards, Moves: moves, Keys: keys, Sealer: c.sender.sealer,
 		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
-		Drop: c.count.drop, IsTemporary: isTemporary,
+		Drop: c.count.drop, IsTemporary: isTemporary, IsRefused: isRefused,
 	}
 	appends := extension.PartsOf(c).Appends
 	cfg.Barred = func(n groupdriver.Name) {

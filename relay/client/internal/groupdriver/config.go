@@ -60,6 +60,9 @@ type Config struct {
 
 	// IsTemporary reports whether an error, which may be nil, is a failure of the relay or the Store that may pass.
 	IsTemporary func(error) bool
+
+	// IsRefused reports whether an error, which may be nil, is the relay's refusal with a code.
+	IsRefused func(error, frame.Code) bool
 }
 
 // A Lifetime is a context that lasts as long as the client.

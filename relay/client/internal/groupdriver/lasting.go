@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 )
@@ -70,6 +71,9 @@ func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []cry
 // fetch returns the valid cards that the relay has of some keys.
 func (l *lastingCards) fetch(link *exchange.Link, keys []crypto.PublicKey) ([]*crypto.LastingCard, error) {
 	answer, err := l.cfg.Requests.Do(link.Context, logs.GetLastingRequest(keys))
+	if l.cfg.IsRefused(err, frame.CodeUnknownVerb) { // it keeps none
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import { base64, type Bytes, fromBase64, hex } from '../util/bytes.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import { lastingCardSize, lastingSealKey, newLastingCard, verifyLastingCard } from '../crypto/lastingcard.js';
 import type { OpenKey } from '../crypto/seal.js';
+import { asError } from '../errors.js';
 import type { LogLink } from '../logport.js';
 import type { Storage } from '../store/storage.js';
 import { mayPass } from '../util/patience.js';
@@ -67,7 +68,10 @@ export class LastingCards {
 
   /** Returns the valid cards that the relay has of some keys. */
   private async fetch(link: LogLink, keys: Key[]): Promise<Map<Key, Bytes>> {
-    const { cards } = await this.options.ask('get_lasting_cards', { keys: keys.join('') }, link.signal);
+    const { cards } = await this.options.ask('get_lasting_cards', { keys: keys.join('') }, link.signal).catch((err: unknown) => {
+      if (asError(err).code !== 'unknown-verb') throw err;
+      return { cards: '' }; // it keeps none
+    });
     const joined = fromBase64(String(cards)) ?? new Uint8Array(0);
     const valid = new Map<Key, Bytes>();
     for (let at = 0; at < Math.min(joined.length, keys.length * lastingCardSize); at += lastingCardSize) {
