@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 )
@@ -202,4 +203,63 @@ func TestFormerMemberWithAnOpenInvitationJoinsByALink(t *testing.T) {
 			requireTeam(t, owner, bob)
 		})
 	}
+}
+
+func TestRefusalsReachTwoDevicesThatAsked(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
+		require.NoError(t, owner.Close())
+		phone := owner.meet(2, shared)
+		laptop := phone.device(shared)
+		phone.join(t, link)
+		laptop.join(t, link)
+		require.NoError(t, phone.groups.links.Cancel(t.Context(), phone.name)) // the record now shows no request that waits
+		owner.start()
+		require.ErrorIs(t, laptop.outcome(t), ErrLinkRevoked)
+	})
+}
+
+type switchedInjector struct{ isFailing atomic.Bool }
+
+func (s *switchedInjector) Enter(faulty.Site, ...faulty.Mode) faulty.Mode {
+	if s.isFailing.Load() {
+		return faulty.Once
+	}
+	return faulty.Works
+}
+
+func TestRefusalReachesADeviceThatCouldNotRecordItsRequest(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		require.NoError(t, owner.RevokeLink(t.Context(), link.ID))
+		require.NoError(t, owner.Close())
+		var store switchedInjector
+		owner.r.restartOnState(faulty.NewState(&store, "relay"))
+		laptop := owner.meet(2, shared).device(shared)
+		store.isFailing.Store(true)
+		laptop.join(t, link)
+		store.isFailing.Store(false)
+		owner.start()
+		time.Sleep(10 * time.Minute)
+		require.ErrorIs(t, laptop.outcome(t), ErrLinkRevoked)
+	})
+}
+
+func TestOutdatedInvitationMakesNoMember(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		bob := owner.invite(t, 2, shared, func(c *Config) {
+			c.AcceptGroup = func(ctx context.Context, _ Invitation) bool {
+				<-ctx.Done()
+				return false
+			}
+		})
+		bob.set = allOf(bob.set, ignoreSignals)
+		bob.start()
+		require.NoError(t, owner.Remove(t.Context(), bob.key))
+		quiesce()
+		bob.join(t, owner.newLink(t, LinkOptions{}))
+		require.NoError(t, bob.outcome(t))
+		require.Equal(t, keysOf(bob), owner.Members())
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -319,5 +320,19 @@ func TestLateAnswerPingsTheOpponent(t *testing.T) {
 
 		third := find(t, r.client(carol, nil), "pong")
 		requireMatched(t, first, third, alice, carol)
+	})
+}
+
+func TestPublicationUnderAKeyThatANewcomerLacksIsAGap(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		var losing atomic.Bool
+		owner := newOwner(t, r)
+		bob := owner.invite(t, 2, loseLetters(&losing))
+		losing.Store(true)
+		require.NoError(t, owner.Remove(t.Context()))
+		carol := owner.invite(t, 3)
+		s := carol.listen(t, "door", NamesClear)
+		bob.say(t, "door", "under the old key", NamesClear)
+		require.Equal(t, []string{"gap"}, words(told(t, s)))
 	})
 }

@@ -2,6 +2,8 @@
 
 package groups
 
+import "slices"
+
 // An exception allows some breaches of a rule.
 type exception struct {
 	name    string
@@ -15,6 +17,15 @@ var exceptions = []exception{
 		"a message to the group's room whose sender has been removed since",
 		heardOrGap, func(w *world, b breach) bool {
 			return b.call.place == groupRoomName && w.sometime(period{b.call.began, never}, b.call.run.person.isOut)
+		},
+	},
+	{
+		"a member is added again before its leaving has taken effect",
+		staysIn, func(w *world, b breach) bool {
+			return slices.ContainsFunc(w.callsOf(leaves), func(c *call) bool {
+				isListedSince := !w.sometime(period{c.began, b.era.began}, b.person.isOut)
+				return c.person == b.person && c.began < b.era.began && isListedSince
+			})
 		},
 	},
 }

@@ -69,7 +69,7 @@ func (w *world) isJustified(warning warning) bool {
 		return time.Since(w.home.restored) < 90*day || time.Since(w.abroad.lastLogin) < 90*day
 	case "the log":
 		isBesideDropped := strings.Contains(text, "cannot open some letters")
-		return isBesideDropped || warning.device.hasQueuedPost && strings.Contains(text, "queued before the restart has failed")
+		return isBesideDropped || warning.device.hasQueuedPost && strings.Contains(text, "queued before the restart")
 	}
 	if errors.Is(warning.err, client.ErrDeadline) {
 		return slices.ContainsFunc(w.messages, func(m *message) bool {

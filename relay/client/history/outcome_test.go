@@ -78,3 +78,16 @@ func TestAChangeThatTheRelayMayHaveStored(t *testing.T) {
 		require.ErrorIs(w, w.ann.group().Add(ctx, w.bob.key()), client.ErrOutcomeUnknown)
 	})
 }
+
+func TestAFailedEntryHasLeftTheStore(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.bob.open(nil)
+		w.write(log, "first")
+		time.Sleep(time.Minute)
+		w.store.misreports.Store(true)
+		require.ErrorIs(w, log.Append(w.Context(), []byte("fails")), client.ErrTemporary)
+		for item := range w.bob.state.Range(w.Context(), "client/appends/"+w.bob.key().String(), "") {
+			require.Fail(w, "a crash would have the entry sent again", "%x", item.Key)
+		}
+	})
+}

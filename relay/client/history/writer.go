@@ -73,6 +73,8 @@ type pending struct {
 	item drain.Item
 	done chan struct{}
 	err  error // set before done is closed
+
+	discarded <-chan struct{} // closed when a failed entry has left the Store; may be nil, and is set before done is closed
 }
 
 // flagNotice marks the body of a pending entry in which the target of a deletion takes the place of items. It is never sent.
@@ -109,10 +111,22 @@ func (p *pending) end(err error) {
 func (p *pending) wait(ctx context.Context) error {
 	select {
 	case <-p.done:
-		return p.err
+		return p.result(ctx)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// result returns the error of an entry that has ended, once it has left the Store. Until then, a crash would have it sent again.
+func (p *pending) result(ctx context.Context) error {
+	if p.discarded == nil {
+		return p.err
+	}
+	select {
+	case <-p.discarded:
+	case <-ctx.Done():
+	}
+	return p.err
 }
 
 // newWriter returns a writer that begins with the entries that an earlier client has left.
@@ -170,7 +184,7 @@ func (w *writer) post(ctx context.Context, items [][]byte, target []byte, flags 
 func (w *writer) await(ctx context.Context, p *pending) error {
 	select {
 	case <-p.done:
-		return p.err
+		return p.result(ctx)
 	case <-ctx.Done():
 	}
 	if w.withdraw(p, nil) {
@@ -345,9 +359,12 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 		w.log.parts.Appends.SetLast(w.log.id, w.last)
 		w.log.foundEmpty.Store(false)
 	}
-	// An entry of an earlier client that has not reached the relay is left for the next one.
-	if !p.inherited || roster != nil || isFinal(err) {
+	switch {
+	case p.inherited && roster == nil && !isFinal(err): // it has not reached the relay, and is left for the next client
+	case err == nil || p.err != nil: // it is stored, or has no items
 		w.log.parts.Appends.Erase(p.Number)
+	default:
+		p.discarded = w.log.parts.Appends.Discard(p.Number)
 	}
 	signal(w.room)
 	failure := cmp.Or(p.err, err)

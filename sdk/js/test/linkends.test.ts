@@ -143,3 +143,16 @@ test('a former member with an open invitation joins by a link', async () => {
   await until(() => questions === 2);
   assert.equal(await outcomeOf(await bob.links.join(await linkOf(owner))), 'joined');
 });
+
+test('a refusal reaches a device although another has given up its own request', async () => {
+  const owner = await newOwner();
+  const link = await revokedLinkOf(owner);
+  await owner.client.shutdown();
+  const phone = await device({ sharedIdentity: true });
+  const laptop = await another(phone);
+  await until(() => laptop.client.secondary);
+  const request = await laptop.links.join(link);
+  await (await phone.links.join(link)).cancel();
+  await device(owner.options);
+  assert.equal(await outcomeOf(request), 'revoked');
+});

@@ -4,6 +4,7 @@ import { Identity, type Publication } from '../src/index.js';
 import { utf8 } from '../src/util/bytes.js';
 import { Type } from '../src/wire/frame.js';
 import type { FakeConn } from './fakerelay.js';
+import { groupOf, withoutLetters } from './groupsetup.js';
 import { collect, requestIn, withFakeRelay } from './helpers.js';
 import { closeClients, newClient, startRelay, until } from './relay.js';
 
@@ -86,4 +87,21 @@ test('a second subscription replays nothing to the first, and a reconnect does',
   await bob.connect();
   await until(() => first.length === 2);
   assert.deepEqual(first, ['a/after old', 'a/before old']);
+});
+
+test("a member's publication under a key that a newcomer lacks is a gap", async (t) => {
+  const relay = await startRelay();
+  t.after(() => closeClients().then(() => relay.stop()));
+  const letters = withoutLetters();
+  const { owner, group, members: [bob, dan] } = await groupOf(relay, { WebSocket: letters.WebSocket }, {});
+  letters.start();
+  await owner.expel(group, dan!.key);
+  const carol = await newClient(relay, { acceptGroup: () => true });
+  await owner.invite(group, carol.key);
+  await until(() => carol.groups[0]?.members.includes(bob!.key) === true);
+  const gaps = collect(carol, 'gap');
+  collect(carol, 'error');
+  await carol.subscribe('door', () => undefined, { group: carol.groups[0]! });
+  await bob!.publish('door', 'under the old key', { group: bob!.groups[0]! });
+  await until(() => gaps.length === 1);
 });

@@ -103,6 +103,30 @@ func (j *Joiner) look(ctx context.Context, n groupdriver.Name) error {
 	return err
 }
 
+// catchUp does with a repeat what may have failed for the first request. The next repeat tries again.
+func (j *Joiner) catchUp(ctx context.Context, n groupdriver.Name) {
+	if !j.cfg.Driver.Accepted.WasRequested(n) { // otherwise no other device passes the refusal on
+		j.cfg.Driver.Accepted.SetRequested(ctx, n, true)
+	}
+	_ = j.look(ctx, n)
+}
+
+// checkMembership finds out whether the client is a member already. A group that it has is compared with the relay's, since the
+// client may have been removed while it was away, or while the invitation was open.
+func (j *Joiner) checkMembership(ctx context.Context, r *invite.Join) error {
+	n := NameOf(&r.Link)
+	err := j.cfg.Driver.Find(ctx, n, false)
+	if err == nil {
+		err = j.look(ctx, n)
+	}
+	if j.cfg.Driver.Table.Get(n).IsJoined() {
+		_, err = j.cfg.compare(ctx, n)
+	} else if !r.Made.After(r.Link.Expiry()) { // the maker can still answer
+		return nil
+	}
+	return err
+}
+
 // Join stores a request and sends it, unless the client is a member. name is the newcomer's.
 func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite.Join, error) {
 	if !invite.IsName(name) {
@@ -116,16 +140,8 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	_, _ = rand.Read(r.Nonce[:]) // never fails
 	if conn.Relay != l.RelayKey {
 		err = fmt.Errorf("%w, whose key is %v", ErrRelay, l.RelayKey)
-	} else if j.cfg.Driver.Table.Get(n).IsJoined() && !j.isApplicant() { // unless it was removed while it was away
-		_, err = j.cfg.compare(ctx, n)
 	} else if !j.isApplicant() {
-		failure := j.cfg.Driver.Find(ctx, n, false)
-		if failure == nil {
-			failure = j.look(ctx, n)
-		}
-		if r.Made.After(l.Expiry()) { // otherwise the maker can still answer
-			err = failure
-		}
+		err = j.checkMembership(ctx, r)
 	}
 	s := j.cfg.Driver.Table.Get(n).State
 	switch {
@@ -228,10 +244,10 @@ func (j *Joiner) refused(ctx context.Context, from crypto.PublicKey, l invite.Le
 	})
 }
 
-// passOn shows a refusal to the identity's other devices, if one of them waits to join that group. Only that one can verify it.
+// passOn shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can verify it.
 func (j *Joiner) passOn(ctx context.Context, from crypto.PublicKey, l invite.Letter) error {
 	err := j.cfg.Records.Refresh(ctx)
-	if err == nil && j.cfg.Driver.Accepted.IsRequested(groupdriver.Name{Owner: l.Owner, ID: l.Group}) {
+	if err == nil && j.cfg.Driver.Accepted.WasRequested(groupdriver.Name{Owner: l.Owner, ID: l.Group}) {
 		err = j.cfg.Records.Update(ctx, invite.RefusalsName, func(old []byte) ([]byte, error) {
 			return invite.AddRefusal(old, from, l), nil
 		})
@@ -360,7 +376,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 		if !now.Before(r.NextRepeat(repeated[r.Nonce])) {
 			repeated[r.Nonce] = now
 			if link := j.cfg.Connections.Current(); link != nil {
-				j.cfg.Driver.Tasks.Start(func() { _ = j.look(link.Context, NameOf(&r.Link)) }) // the next repeat looks again
+				j.cfg.Driver.Tasks.Start(func() { j.catchUp(link.Context, NameOf(&r.Link)) })
 			}
 			// A failure is made up for by the next repeat.
 			_, _ = j.cfg.Client.SendToIdentity(j.cfg.Life, groupdriver.Outgoing{

@@ -3,6 +3,7 @@ package grouptopics
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -181,6 +182,9 @@ func (s *Sealer) Open(p *subscription.Publication) error {
 		}
 		p.Data = c.Data
 		return nil
+	}
+	if err == groups.ErrNoKey && id == s.group.ID && !p.Retained && v.Has(p.From) { // the client has skipped that epoch, or joined after it
+		return fmt.Errorf("%w (%w)", subscription.ErrMissed, err)
 	}
 	return err
 }

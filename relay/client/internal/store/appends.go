@@ -120,6 +120,21 @@ func (a *Appends) Erase(number uint64) {
 	}
 }
 
+// Discard deletes an entry that has failed, without delay. It returns a channel that is closed when that has been tried, or nil
+// if there is nothing to wait for.
+func (a *Appends) Discard(number uint64) <-chan struct{} {
+	if !a.Keeps() {
+		a.Erase(number)
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.closed.Load() {
+		return nil
+	}
+	return a.journal.Erase(number)
+}
+
 // Last returns what SetLast was last given for a log, also by an earlier client, or nil.
 func (a *Appends) Last(log logs.ID) []byte {
 	if a == nil {

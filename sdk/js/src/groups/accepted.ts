@@ -75,6 +75,11 @@ export class Accepted {
     return name === undefined ? [...record.values()].some(isRequested) : isRequested(record.get(name) ?? emptyEntry);
   }
 
+  /** Reports whether any device has ever asked to join a group. The end of one request does not show that no other waits. */
+  wasRequested(name: string): boolean {
+    return (this.current().get(name)?.requests ?? 0) > 0;
+  }
+
   /**
    * Tells the other devices that this one has asked to join a group, or waits no longer. Whichever of them gets the invitation
    * then accepts it. If this fails, only the device that has asked does.

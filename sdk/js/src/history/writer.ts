@@ -422,11 +422,14 @@ export class Writer {
       if (this.shared) p.saved = Promise.all([p.saved, this.shared.set(this.last)]).then(() => undefined); // so that a crash leaves either record
       this.source.foundEmpty = false;
       p.resolve();
-    } else {
-      this.number = 0;
-      p.reject(mayBeStored(p) ? doubted(err) : err);
     }
     this.save(p, false);
+    if (err !== undefined) {
+      this.number = 0;
+      const failure = mayBeStored(p) ? doubted(err) : err;
+      if (p.name === undefined) p.reject(failure);
+      else void p.saved!.then(() => p.reject(failure)); // until it has left the storage, a crash would have it sent again
+    }
     this.admit();
     this.wakeup.notify();
   }

@@ -86,6 +86,12 @@ export class Joiner {
     await groupKeys.consent.grant(parseGroupName(group), () => compare(this.client, group, signal));
   }
 
+  /** Does with a repeat what may have failed for the first request. */
+  private async catchUp(group: string): Promise<void> {
+    if (!this.client.groupKeys.accepted.wasRequested(group)) await this.share(group, true); // or no other device passes the refusal on
+    await this.look(group);
+  }
+
   /** Compares a group that the client has with the relay's roster, and reports whether the client is a member with its key. */
   private async confirmMembership(group: string, signal?: AbortSignal): Promise<boolean> {
     if (!isJoined(this.stateOf(group)) || this.isApplicant()) return false;
@@ -116,12 +122,12 @@ export class Joiner {
     });
   }
 
-  /** Shows a refusal to the identity's other devices, if one of them waits to join that group. Only that one can verify it. */
+  /** Shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can verify it. */
   private async passOn(from: Key, letter: RefusalLetter): Promise<void> {
     const { recordTable, groupKeys } = this.client;
     try {
       await recordTable.refresh();
-      if (groupKeys.accepted.hasRequest(letter.group)) await recordTable.update(refusalsName, (old) => withRefusal(old, from, letter));
+      if (groupKeys.accepted.wasRequested(letter.group)) await recordTable.update(refusalsName, (old) => withRefusal(old, from, letter));
     } catch (err) {
       ignoreCannotShare(err);
     }
@@ -188,7 +194,7 @@ export class Joiner {
       if (now >= this.nextRepeat(join)) {
         this.repeated.set(hex(join.nonce), now);
         this.send(join, true).catch(() => undefined); // it is repeated again
-        this.look(join.terms.group).catch(() => undefined); // likewise
+        this.catchUp(join.terms.group).catch(() => undefined); // likewise
       }
       return this.nextRepeat(join) - now;
     });

@@ -12,7 +12,7 @@ import { matches, sharesGap } from './filters.js';
 import { type Group, notAMember } from '../groups/group.js';
 import { HeldPublications } from '../groups/held.js';
 import { ValueKeeper } from '../groups/keeper.js';
-import { admits, hasEnded, knowsMembers, latest } from '../groups/machine/state.js';
+import { admits, has, hasEnded, knowsMembers, latest } from '../groups/machine/state.js';
 import type { Answer, Ask, Requests } from '../session/requests.js';
 import { KnownValues } from './retained.js';
 import { type RoomEvents, Roster } from './roster.js';
@@ -471,7 +471,8 @@ export class Publications {
     if (group !== undefined && (next !== undefined || !to.held.isEmpty) && this.options.isHolding(group)) return next && to.held.pause(next, next.content.length);
     for (const arrival of [...to.held.take(group?.epoch), ...(next ? [next] : [])]) {
       await this.hand(to, arrival).catch((err: unknown) => {
-        if (arrival !== next && asError(err).code === 'unknown-key') to.held.onGap(true); // a later key came instead
+        // If it was held, a later key came instead.
+        if (asError(err).code === 'unknown-key' && (arrival !== next || isMeantFor(group!, arrival))) to.held.onGap(true);
         else this.options.onError(asError(err));
       });
     }
@@ -511,6 +512,11 @@ export class Publications {
       if (lacksKey) this.options.onError(new SottoError('unknown-key', 'publications are sealed with a group key that has not arrived; ask the owner or an admin for an invitation'));
     });
   }
+}
+
+/** Reports whether a live publication is a member's for a group, even if its epoch is one that the client has skipped or joined after. */
+function isMeantFor(group: Group, { from, content, retained }: Arrival): boolean {
+  return !retained && epochOf(content, group.id) > 0 && has(group.state, from);
 }
 
 /** Returns a topic or filter as relays see it. */
