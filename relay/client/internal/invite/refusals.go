@@ -23,11 +23,10 @@ func refusalsIn(record []byte) [][]byte {
 	return slices.Collect(slices.Chunk(record[1:], refusalSize))
 }
 
-// AddRefusal returns the record with a refusal, in place of its sender's earlier one for that group.
+// AddRefusal returns the record with a refusal as its last entry.
 func AddRefusal(record []byte, from crypto.PublicKey, l Letter) []byte {
-	const sameRequest = refusalSize - len(l.Nonce) - 1
 	entry := slices.Concat(from[:], l.Content().Data)
-	entries := slices.DeleteFunc(refusalsIn(record), func(e []byte) bool { return slices.Equal(e[:sameRequest], entry[:sameRequest]) })
+	entries := slices.DeleteFunc(refusalsIn(record), func(e []byte) bool { return slices.Equal(e, entry) })
 	entries = append(entries[max(0, len(entries)+1-maxRefusals):], entry)
 	return append([]byte{refusalsVersion}, slices.Concat(entries...)...)
 }

@@ -19,7 +19,9 @@ func TestOnlyTheMakersRefusalCounts(t *testing.T) {
 	require.Zero(t, j.RefusalIn(record))
 	record = AddRefusal(record, j.Link.Maker, refusalOf(j))
 	require.Equal(t, Declined, j.RefusalIn(record))
-	require.Len(t, record, 1+2*refusalSize)
+	record = AddRefusal(record, j.Link.Maker, refusalOf(&Join{Link: j.Link}))
+	require.Equal(t, Declined, j.RefusalIn(record), "the refusal of another device's request does not replace it")
+	require.Len(t, record, 1+3*refusalSize)
 }
 
 func FuzzRefusals(f *testing.F) {

@@ -10,8 +10,7 @@ export const refusalsName = 'refusals';
 const version = 1;
 const maxRefusals = 16;
 /** The sender, and the letter up to its nonce. */
-const headSize = 32 + 1 + 32 + 16;
-const entrySize = headSize + 8 + 1;
+const entrySize = 32 + 1 + 32 + 16 + 8 + 1; // the sender and the letter
 
 export type RefusalLetter = LinkLetter & { kind: 'refusal' };
 
@@ -23,10 +22,10 @@ function entriesOf(record: Bytes): Bytes[] {
   return entries;
 }
 
-/** Returns the record with a refusal, in place of its sender's earlier one for that group. */
+/** Returns the record with a refusal as its last entry. */
 export function withRefusal(record: Bytes, from: Key, letter: RefusalLetter): Bytes {
   const entry = concat(keyBytes(from), encodeLinkLetter(letter).data);
-  const others = entriesOf(record).filter((e) => !equal(e.subarray(0, headSize), entry.subarray(0, headSize)));
+  const others = entriesOf(record).filter((e) => !equal(e, entry));
   return concat(Uint8Array.of(version), ...[...others, entry].slice(-maxRefusals));
 }
 
