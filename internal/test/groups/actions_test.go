@@ -31,8 +31,10 @@ func (d *device) act(dice sim.Dice) {
 	}
 }
 
-// append posts and waits. One in four callers loses its patience.
-func (r *run) append(dice sim.Dice) { r.appendWithin(sim.Pick(dice, 0, 0, 0, 500*time.Millisecond)) }
+// somePatience returns for how long a caller waits. Three in four have no limit.
+func somePatience(dice sim.Dice) time.Duration { return sim.Pick(dice, 0, 0, 0, 500*time.Millisecond) }
+
+func (r *run) append(dice sim.Dice) { r.appendWithin(somePatience(dice)) }
 
 func (r *run) appendWithin(limit time.Duration) {
 	log := r.log.Load()
@@ -101,8 +103,10 @@ func (r *run) add(p *person) {
 
 func (r *run) remove(dice sim.Dice) {
 	if p := r.anybody(dice); p != nil {
+		ctx, cancel := r.within(somePatience(dice))
+		defer cancel()
 		c := r.begin(&call{verb: removes, person: p, text: p.name})
-		c.end(r.group.Remove(r.ctx, p.key))
+		c.end(r.group.Remove(ctx, p.key))
 	}
 }
 
@@ -216,8 +220,8 @@ func (r *run) publishSeveral(dice sim.Dice) {
 		return
 	}
 	topic := sim.Pick(dice, topics...)
-	r.burst(dice, topic, func(data []byte) error {
-		_, err := r.client.Publish(r.ctx, topic, data)
+	r.burst(dice, topic, func(data []byte, options ...client.SendOption) error {
+		_, err := r.client.Publish(r.ctx, topic, data, options...)
 		return err
 	})
 	r.retain(dice)
@@ -228,14 +232,14 @@ func (r *run) sendToRoom(dice sim.Dice) {
 	if room == nil || dice.OneIn(2) {
 		return
 	}
-	r.burst(dice, room.Name(), func(data []byte) error {
-		_, err := room.Send(r.ctx, data)
+	r.burst(dice, room.Name(), func(data []byte, options ...client.SendOption) error {
+		_, err := room.Send(r.ctx, data, options...)
 		return err
 	})
 }
 
-// burst sends a few messages, many, or some large ones.
-func (r *run) burst(dice sim.Dice, place string, send func(data []byte) error) {
+// burst sends a few messages, many, or some large ones. It waits for each, or queues them all.
+func (r *run) burst(dice sim.Dice, place string, send func([]byte, ...client.SendOption) error) {
 	count, size := 2, 0
 	switch dice.IntN(6) {
 	case 0:
@@ -244,15 +248,40 @@ func (r *run) burst(dice sim.Dice, place string, send func(data []byte) error) {
 		count = 5
 		size = 100 << 10
 	}
+	var options []client.SendOption
+	if dice.OneIn(2) {
+		options = append(options, client.NoWait())
+	}
 	var previous *call
+	var queued []*call
 	for range count {
 		c := r.begin(&call{verb: publishes, place: place, after: previous, members: r.members()})
-		err := send([]byte(c.text + strings.Repeat(" ", size)))
-		c.end(err)
+		err := send([]byte(c.text+strings.Repeat(" ", size)), options...)
 		if err != nil {
-			return
+			c.end(err)
+			break
+		}
+		if options == nil {
+			c.end(nil)
+		} else {
+			queued = append(queued, c)
 		}
 		previous = c
+	}
+	r.flush(queued)
+}
+
+// flush ends the calls whose messages were only queued.
+func (r *run) flush(queued []*call) {
+	if len(queued) == 0 {
+		return
+	}
+	err := r.client.Flush(r.ctx)
+	if err != nil || r.hasEnded() {
+		err = fmt.Errorf("%w, because Flush does not say which messages have failed: %v", client.ErrOutcomeUnknown, err)
+	}
+	for _, c := range queued {
+		c.end(err)
 	}
 }
 

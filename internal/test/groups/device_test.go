@@ -30,7 +30,7 @@ type person struct {
 // forEver is the hesitation of somebody who leaves invitations open, and so joins only by links.
 const forEver = 1000 * time.Hour
 
-// A device is a program with a client and a store, which is started again and again.
+// A device is a program with a client, which is started again and again.
 type device struct {
 	world    *world
 	person   *person
@@ -38,7 +38,7 @@ type device struct {
 	config   client.Config
 	network  *relaytest.Network
 	delay    relaytest.Faults
-	store    inbox.State
+	store    inbox.State   // may be nil
 	pace     time.Duration // how long it takes for each entry or publication that it reads
 	buffer   []client.SubscribeOption
 	faulting sync.Mutex
@@ -81,7 +81,12 @@ func (w *world) addPerson(number int) {
 	}
 	count := sim.Pick(w.dice, 1, 1, 2)
 	for i := range count {
-		d := &device{world: w, person: p, name: fmt.Sprint(p.name, i), store: inbox.NewMemoryState(nil)}
+		d := &device{world: w, person: p, name: fmt.Sprint(p.name, i)}
+		if len(w.devices) == 0 || !w.dice.OneIn(5) { // the first creates the group in an earlier run
+			d.store = inbox.NewMemoryState(nil)
+		} else {
+			w.Note("%s has no store", d.name)
+		}
 		d.network, d.delay = sim.NewNetwork(w.t, w.dice)
 		d.pace = sim.Pick(w.dice, 0, 0, 300*time.Millisecond)
 		if w.dice.OneIn(3) {
@@ -120,7 +125,9 @@ func (d *device) start() {
 	r := &run{device: d}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	config := d.config
-	config.Store = sim.MortalStore{State: d.store, IsDead: func() bool { return r.ctx.Err() != nil || r.hasCrashed() }}
+	if d.store != nil {
+		config.Store = sim.MortalStore{State: d.store, IsDead: func() bool { return r.ctx.Err() != nil || r.hasCrashed() }}
+	}
 	var err error
 	r.client, err = client.New(r.ctx, &config)
 	if err != nil {
@@ -158,4 +165,12 @@ func (d *device) stop(how ending) {
 	}
 	_ = r.client.Close()
 	r.cancel()
+}
+
+// within returns a context for a call of the run, which ends with the run or after d, unless that is zero.
+func (r *run) within(d time.Duration) (context.Context, context.CancelFunc) {
+	if d == 0 {
+		return context.WithCancel(r.ctx)
+	}
+	return context.WithTimeout(r.ctx, d)
 }

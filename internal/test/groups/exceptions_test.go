@@ -20,6 +20,13 @@ var exceptions = []exception{
 		},
 	},
 	{
+		"the relay's gap follows newer messages that were already in its outbox",
+		heardOrGap, func(_ *world, b breach) bool {
+			return slices.ContainsFunc(b.listener.heard, func(h hearing) bool { return h.gap && h.at > b.call.began }) ||
+				b.listener.ended != never
+		},
+	},
+	{
 		"a member is added again before its leaving has taken effect",
 		staysIn, func(w *world, b breach) bool {
 			return slices.ContainsFunc(w.callsOf(leaves), func(c *call) bool {

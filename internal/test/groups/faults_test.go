@@ -117,7 +117,6 @@ func (w *world) failRelayStore(*device) fault {
 	h, duration, mode := sim.Pick(w.dice, w.hosts...), w.duration(), sim.Pick(w.dice, faulty.Once, faulty.Once, faulty.AfterEffect)
 	return fault{&h.faulting, func() {
 		w.Note("the store of %s fails for %v (%s)", h.name, duration, mode)
-		defer w.noteOutage()()
 		if h.member == nil {
 			h.outage.Last(duration, mode)
 			return
@@ -142,7 +141,6 @@ func (w *world) restartRelay(*device) fault {
 	h, gracefully, duration := sim.Pick(w.dice, w.hosts...), w.dice.OneIn(2), min(w.duration(), 20*time.Second)
 	return fault{&h.faulting, func() {
 		w.Note("%s stops for %v; gracefully: %v", h.name, duration, gracefully)
-		defer w.noteOutage()()
 		h.Stop(gracefully)
 		time.Sleep(duration)
 		w.startHost(h)

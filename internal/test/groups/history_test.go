@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
@@ -34,7 +33,6 @@ type record struct {
 	calls         []*call
 	links         []*link
 	listeners     []*listener
-	outages       []*period         // of a relay or its store
 	calm          moment            // when all was at rest after the faults
 	retained      map[string]string // what a new subscriber gets at the end, by topic
 }
@@ -188,18 +186,6 @@ func (c tap) Read() (transport.Kind, []byte, error) {
 	return kind, message, err
 }
 
-func (r *record) noteOutage() (end func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := &period{r.now(), never}
-	r.outages = append(r.outages, p)
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		p.ended = r.now()
-	}
-}
-
 // begin records the start of a call. A post or publication is given its text.
 func (r *run) begin(c *call) *call {
 	w := r.world
@@ -249,12 +235,4 @@ func (r *record) callsOf(verbs ...verb) (found []*call) {
 		}
 	}
 	return found
-}
-
-// within returns a context for a call of the run, which ends with the run or after d, unless that is zero.
-func (r *run) within(d time.Duration) (context.Context, context.CancelFunc) {
-	if d == 0 {
-		return context.WithCancel(r.ctx)
-	}
-	return context.WithTimeout(r.ctx, d)
 }
