@@ -40,3 +40,22 @@ func TestAnUnconfirmedPublicationHasAnUnknownOutcome(t *testing.T) {
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 	})
 }
+
+func TestAStoredRequestToJoinHasAnUnknownOutcome(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		link := owner.newLink(t, LinkOptions{})
+		var bob *teammate
+		var isAsking atomic.Bool
+		bob = owner.meet(2, filterIncoming(func(*frame.Brep) bool {
+			return !isAsking.Load() || len(bob.pendingJoins(t)) == 0 // he hears nothing once the request is stored
+		}))
+		isAsking.Store(true)
+		time.AfterFunc(time.Second, func() { _ = bob.Close() })
+		_, err := bob.JoinGroup(t.Context(), link, "Bob")
+		require.ErrorIs(t, err, ErrClosed)
+		require.ErrorIs(t, err, ErrOutcomeUnknown)
+		isAsking.Store(false)
+		bob.start()
+		require.NoError(t, bob.outcome(t))
+	})
+}

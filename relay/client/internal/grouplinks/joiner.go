@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
@@ -168,7 +169,7 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	letter := groupdriver.Outgoing{To: l.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker}
 	flush, err := j.cfg.Client.SendToIdentity(ctx, letter)
 	if err != nil {
-		return nil, err
+		return nil, cause.WithUnknownOutcome(err, "the request is stored, and will be repeated unless it is canceled")
 	}
 	flush()
 	return r, nil

@@ -4,7 +4,7 @@ import { anySignal, untilAborted } from '../util/abort.js';
 import { concat, equal, hex, random } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, SottoError, withUnknownOutcome } from '../errors.js';
 import type { Group } from '../groups/group.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { day, epoch, hasKey, hour, isJoined, isUnproven, minute, type State } from '../groups/machine/state.js';
@@ -72,7 +72,9 @@ export class Joiner {
     if (hasExpired) throw new JoinError('expired');
     await this.change(() => client.logPort.storage.set(joinName(client.key, terms.group), join));
     await this.share(terms.group, true, signal);
-    await this.send(join, false);
+    await this.send(join, false).catch((err: unknown) => {
+      throw withUnknownOutcome(err, 'the request is stored, and will be repeated unless it is cancelled');
+    });
     return this.pendingOf(join);
   }
 
