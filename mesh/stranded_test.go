@@ -133,6 +133,26 @@ func TestMailFollowsLegacyClient(t *testing.T) {
 	}
 }
 
+// The sealed message keeps the first claim open, so the holder goes on sending after the client has left.
+func TestLegacyClientReturnsToOpenClaim(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		alice, id := a.legacy(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		a.login(testenv.NumberedIdentity(9)).sealed(id, "cannot move")
+		settle()
+		bob := b.legacy(id)
+		settle()
+		bob.close()
+		alice.text(id, "older")
+		settle()
+		bob = b.legacy(id)
+		time.Sleep(time.Second)
+		alice.text(id, "newer")
+		assert.Equal(t, []string{"older", "newer"}, bob.hears(time.Second))
+	})
+}
+
 func TestClaimGetsNoMailOfClientThatAttaches(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "")

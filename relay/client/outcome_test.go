@@ -56,6 +56,7 @@ func TestAStoredRequestToJoinHasAnUnknownOutcome(t *testing.T) {
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		isAsking.Store(false)
 		bob.start()
+		time.Sleep(time.Minute) // until the request is repeated
 		require.NoError(t, bob.outcome(t))
 	})
 }

@@ -194,3 +194,16 @@ test("an edit in a viewer's copy is not sent at a promotion", async (t) => {
   await assert.rejects(viewer.provider.flush(), readOnly);
   await edit(t, ann).shows('');
 });
+
+test('sending again with a provider that has stopped causes no error afterwards', async (t) => {
+  const loss = losses[1]!;
+  const { ann, bob, anns, bobs } = await replaceOffline(t, loss);
+  await bob.client.connect();
+  await until(() => bobs.provider.refused && bobs.provider.status === 'disconnected');
+  await giveBack(loss, ann, bob);
+  const late: Error[] = [];
+  bobs.provider.on('error', (err) => bobs.provider.refused || late.push(err));
+  await bobs.provider.sendAgain();
+  await anns.shows('his');
+  assert.deepEqual(late, []);
+});

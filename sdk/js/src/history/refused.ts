@@ -1,4 +1,4 @@
-import { SottoError } from '../errors.js';
+import { SottoError, withUnknownOutcome } from '../errors.js';
 import { isRefused } from '../store/refused.js';
 import { base64url, type Bytes, hex } from '../util/bytes.js';
 import { entryID, nameRun } from './id.js';
@@ -12,7 +12,7 @@ export async function dropRefused({ id: log, port }: Source): Promise<void> {
     const { body } = record as { body: Bytes };
     const id = base64url(entryID(log, await nameRun(port.identity.public, body), body));
     await port.storage.delete(name);
-    const cause = 'this client lost the right to write; the outcome is unknown, so look for it in the log';
-    port.onError(new SottoError('denied', `the entry ${id}, which was queued before the restart, has failed (${cause})`));
+    const err = new SottoError('denied', `the entry ${id}, which was queued before the restart, has failed; this client lost the right to write`);
+    port.onError(withUnknownOutcome(err, 'the entry may have been stored before that; look for it in the log'));
   }
 }

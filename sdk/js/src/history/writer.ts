@@ -126,7 +126,7 @@ export class Writer {
       const { code, message, detail } = asError(err);
       if (code === 'closed') return;
       const text = `the entry ${base64url(await p.id!)}, which was queued before the restart, has failed (${message})`;
-      port.onError(new SottoError(code, text, false, detail));
+      port.onError(Object.assign(new SottoError(code, text, false, detail), { outcome: 'unknown' }));
     };
     for (const [name, record] of left) {
       const { body, deletion, quiet } = record as Pick<Pending, 'body' | 'deletion' | 'quiet'>;

@@ -146,7 +146,8 @@ export class Uploader {
       } catch (err) {
         this.signal.throwIfAborted();
         this.queue = undefined;
-        if (isReadOnly(err) && !wasHeld) this.host.onRefused(); // otherwise it could undo a `sendAgain` that came meanwhile
+        if (isReadOnly(err) && wasHeld && !this.host.isHeld) continue; // `sendAgain` has come meanwhile
+        if (isReadOnly(err)) this.host.onRefused();
         await this.recover(asError(err), failures++, waiters);
       }
     }
