@@ -68,6 +68,29 @@ func TestRelayWithoutDiskLosesNoStoredMail(t *testing.T) {
 	})
 }
 
+func TestLetterToClientOnlineAtRelayWithoutDisk(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "", notDurable)
+		settle()
+		ann, id := a.user(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		bob := b.attach(id) // he acknowledges nothing that is sealed
+		settle()
+		receipt, err := ann.Send(t.Context(), id.Public(), relayclient.Text("unread"))
+		require.NoError(t, err)
+		assert.Equal(t, relayclient.Stored, receipt.Status)
+		require.Equal(t, receipt.ID, bob.next().ID)
+
+		ephemeral, err := ann.Send(t.Context(), id.Public(), relayclient.Text("typing"), relayclient.Ephemeral())
+		require.NoError(t, err, "it does not wait behind the unread letter")
+		require.Equal(t, ephemeral.ID, bob.next().ID)
+
+		b.kill()
+		b.store = inbox.NewMemory(nil)
+		b.run("", notDurable)
+		assert.Equal(t, receipt.ID, b.attach(id).next().ID)
+	})
+}
+
 func logTo(log *bytes.Buffer) func(*Config) {
 	return func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))

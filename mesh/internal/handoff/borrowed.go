@@ -15,7 +15,7 @@ import (
 )
 
 // borrowedPoll is how often the inbox is searched for borrowed entries.
-const borrowedPoll = 100 * time.Millisecond
+const borrowedPoll = 20 * time.Millisecond
 
 // borrowed holds the entries that a durable relay has sent to this one, which is not. Each gets its DONE only when it has left
 // the inbox, so the other relay keeps it until then. A goroutine watches the inbox while there are any.

@@ -127,6 +127,7 @@ func (r *Router) route(it *item, now time.Time) {
 
 // dispatch sends a message to the linked relay where its recipient is. If older messages are
 // stored here and that relay can fetch them, the message is stored behind them instead.
+// So is a sealed letter that must be stored first, if that relay would have the only copy, and only in memory.
 func (r *Router) dispatch(it *item, at locate.Location, l *peering.Link, now time.Time) {
 	if s := r.searches[it.to]; s != nil { // the message before it has to wait
 		s.enqueue(it)
@@ -134,7 +135,8 @@ func (r *Router) dispatch(it *item, at locate.Location, l *peering.Link, now tim
 	}
 	r.excluded.clients.Remove(it.to)
 	isFetched := at.Attached && l.TakesMail() || r.lender.isClaimedOver(l, it.to, now)
-	behindMail := isFetched && r.fallback.hasMail(it.to)
+	needsDisk := !l.AsDurable && at.Attached && it.StoreFirst && isSealed(it.Data) && it.size() <= peering.MaxMessage
+	behindMail := isFetched && !it.Ephemeral && (needsDisk || r.fallback.hasMail(it.to))
 	switch {
 	case !behindMail && (at.Attached || !r.fallback.needsAttachment(it)):
 		r.Outbound(l).send(it, now)

@@ -178,6 +178,7 @@ type Pending struct {
 }
 
 // Wait returns nil when the relay has stored the entry, or else the error of Append or of ctx.
+// The entry stays queued when ctx is done, so that error also matches [client.ErrOutcomeUnknown].
 func (p *Pending) Wait(ctx context.Context) error { return p.entry.wait(ctx) }
 
 // Snapshot replaces the entries of a document up to a cursor with state, which must have all that was read

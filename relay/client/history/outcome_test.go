@@ -91,3 +91,14 @@ func TestAFailedEntryHasLeftTheStore(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitingInVainLeavesTheOutcomeUnknown(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		queued := w.postAll(w.deafened(), []string{"stored"})[0]
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		err := queued.Wait(ctx)
+		require.ErrorIs(w, err, context.DeadlineExceeded)
+		require.ErrorIs(w, err, client.ErrOutcomeUnknown)
+	})
+}

@@ -113,7 +113,7 @@ func (p *pending) wait(ctx context.Context) error {
 	case <-p.done:
 		return p.result(ctx)
 	case <-ctx.Done():
-		return ctx.Err()
+		return withUnknownOutcome(ctx.Err())
 	}
 }
 
