@@ -71,15 +71,17 @@ func TestClients(t *testing.T) {
 	})
 }
 
+// A sealed letter is stored at the sender's relay instead.
 func TestHandedIsTheResultAtARelayInMemory(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", ""), w.start("b", "a", func(c *Config) { c.Durable = false })
 		settle()
-		ann, bob := a.user(testenv.NumberedIdentity(1)), b.user(testenv.NumberedIdentity(2))
+		ann := a.user(testenv.NumberedIdentity(1))
+		bob := b.user(testenv.NumberedIdentity(2), func(c *relayclient.Config) { c.AcceptUnsealed = true })
 		settle()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		r, err := ann.Send(ctx, bob.Key(), relayclient.Text("job"), relayclient.Until(relayclient.Stored))
+		r, err := ann.Send(ctx, bob.Key(), relayclient.Text("job"), relayclient.Signed(), relayclient.Until(relayclient.Stored))
 		require.NoError(t, err)
 		require.Equal(t, relayclient.Handed, r.Status)
 		require.NoError(t, ann.Flush(ctx))
