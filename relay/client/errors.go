@@ -60,9 +60,10 @@ var (
 	ErrEphemeral = errors.New("client: an ephemeral message is neither stored nor acknowledged")
 )
 
-// ErrOutcomeUnknown accompanies the error of a log entry, a publication, a message to a room, a change of a group's members
-// or a request to join that may have taken effect all the same, as when the relay's confirmation was lost. The error also matches its cause.
-// It does not apply to letters; docs/reference/delivery.md says after which errors a letter may have arrived.
+// ErrOutcomeUnknown accompanies the error of a log entry, a publication, a message to a room, a change of a group's
+// members or a request to join that may have taken effect all the same, as when the relay's confirmation was lost. The
+// error also matches its cause. It does not apply to letters; docs/reference/delivery.md says after which errors a letter
+// may have arrived.
 var ErrOutcomeUnknown = cause.ErrOutcomeUnknown
 
 // ErrUnreadable means that the recipient of an authentic message cannot open it, usually because

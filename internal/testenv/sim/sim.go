@@ -12,7 +12,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 )
 
-// RunSeed runs a simulation as a subtest, in a bubble. If it fails, RunSeed prints how to repeat it in the package with the given path.
+// RunSeed runs a simulation as a subtest, in a bubble. If it fails, RunSeed prints how to repeat it in the package with
+// the given path.
 func RunSeed(t *testing.T, path string, seed uint64, simulate func(*testing.T)) {
 	name := t.Name()
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {

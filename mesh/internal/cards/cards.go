@@ -3,7 +3,8 @@
 //
 // Methods require the mesh's lock (see package serial) unless they say otherwise.
 //
-// Cards are fetched on demand. The copies have a bucket of their own, so that other relays cannot evict the cards of local clients.
+// Cards are fetched on demand. The copies have a bucket of their own, so that other relays cannot evict the cards of local
+// clients.
 package cards
 
 import (

@@ -22,7 +22,8 @@ const (
 //	value   the key of the relay that supplied the card, 32 bytes ‖ the payload of a CARD_QUERY with the card
 const Bucket = "mesh-cards-v1"
 
-// Copies holds the cards of the clients for which this relay is an owner. When it is full, the one that was used longest ago goes.
+// Copies holds the cards of the clients for which this relay is an owner. When it is full, the one that was used longest
+// ago goes.
 type Copies struct {
 	cards   *ttlcache.Cache[crypto.PublicKey, Verified] // they do not expire there, or they would stay in the store
 	unsaved map[crypto.PublicKey]struct{}
@@ -81,7 +82,8 @@ func (c *Copies) sweep(now time.Time) {
 // MarkUnsaved makes TakeUnsaved return a client.
 func (c *Copies) MarkUnsaved(client crypto.PublicKey) { c.unsaved[client] = struct{}{} }
 
-// TakeUnsaved returns some of the changes that have to be written to the state store. A nil value means that its key is to be deleted.
+// TakeUnsaved returns some of the changes that have to be written to the state store. A nil value means that its key is to
+// be deleted.
 func (c *Copies) TakeUnsaved() map[crypto.PublicKey][]byte {
 	changes := make(map[crypto.PublicKey][]byte)
 	for client := range c.unsaved {

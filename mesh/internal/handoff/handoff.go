@@ -98,8 +98,8 @@ func New(cfg *Config, loc *locate.Parts, fetcher *Fetcher) *Parts {
 		Fetcher: fetcher, Replies: newReplyRoutes(cfg),
 	}
 	p.Lender = &Lender{
-		cfg: cfg, holdings: loc.Holdings, registry: loc.Registry, attested: loc.Attested, arrivals: p.arrivals, departures: p.departures,
-		current: make(map[crypto.PublicKey]*transfer),
+		cfg: cfg, holdings: loc.Holdings, registry: loc.Registry, attested: loc.Attested,
+		arrivals: p.arrivals, departures: p.departures, current: make(map[crypto.PublicKey]*transfer),
 	}
 	p.Router = newRouter(cfg, loc, p.departures, p.Lender)
 	p.Receipts = newReceiptRoutes(cfg, p.arrivals, p.Router.findAttached)

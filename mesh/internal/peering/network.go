@@ -190,7 +190,8 @@ func (n *Network) Admits(key crypto.PublicKey, now time.Time) bool {
 	return n.admission.allows(key, now)
 }
 
-// Excludes reports whether the operator wants no link with a relay. It does not while the relay could be a peer whose key is unknown.
+// Excludes reports whether the operator wants no link with a relay. It does not while the relay could be a peer whose key
+// is unknown.
 func (n *Network) Excludes(key crypto.PublicKey) bool {
 	for address, p := range n.admission.keyless {
 		if p.presented == (crypto.PublicKey{}) && n.dir.verifiedAt(address) == nil {

@@ -78,7 +78,8 @@ func (a *Accepted) hasEnded(n Name) bool { return a.current()[n].wasJoined() && 
 // IsRequested reports whether one of the identity's devices has asked to join a group, and still waits.
 func (a *Accepted) IsRequested(n Name) bool { return a.current()[n].isRequested() }
 
-// WasRequested reports whether any device has ever asked to join a group. The end of one request does not show that no other waits.
+// WasRequested reports whether any device has ever asked to join a group. The end of one request does not show that no
+// other waits.
 func (a *Accepted) WasRequested(n Name) bool { return a.current()[n].requests > 0 }
 
 func (a *Accepted) hasRequests() bool {

@@ -94,8 +94,8 @@ func (j *Joiner) verdictOn(r *invite.Join) invite.Verdict {
 	return v
 }
 
-// look joins a group if the identity has been added already. No further invitation need come then, and an earlier one may still be
-// waiting for the application's decision, on any device.
+// look joins a group if the identity has been added already. No further invitation need come then, and an earlier one may
+// still be waiting for the application's decision, on any device.
 func (j *Joiner) look(ctx context.Context, n groupdriver.Name) error {
 	if j.isApplicant() || j.cfg.Driver.Table.Get(n).IsJoined() {
 		return nil
@@ -245,7 +245,8 @@ func (j *Joiner) refused(ctx context.Context, from crypto.PublicKey, l invite.Le
 	})
 }
 
-// passOn shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can verify it.
+// passOn shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can
+// verify it.
 func (j *Joiner) passOn(ctx context.Context, from crypto.PublicKey, l invite.Letter) error {
 	err := j.cfg.Records.Refresh(ctx)
 	if err == nil && j.cfg.Driver.Accepted.WasRequested(groupdriver.Name{Owner: l.Owner, ID: l.Group}) {

@@ -8,7 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-// maxLettersOfKey is how many unsettled letters are remembered of one key about one group. An inbox holds a request and one repeat.
+// maxLettersOfKey is how many unsettled letters are remembered of one key about one group. An inbox holds a request and
+// one repeat.
 const maxLettersOfKey = 4
 
 // An applicant is a key that has written about a group.

@@ -183,7 +183,8 @@ func (s *Sealer) Open(p *subscription.Publication) error {
 		p.Data = c.Data
 		return nil
 	}
-	if err == groups.ErrNoKey && id == s.group.ID && !p.Retained && v.Has(p.From) { // the client has skipped that epoch, or joined after it
+	// The client may have skipped that epoch, or joined after it.
+	if err == groups.ErrNoKey && id == s.group.ID && !p.Retained && v.Has(p.From) {
 		return fmt.Errorf("%w (%w)", subscription.ErrMissed, err)
 	}
 	return err

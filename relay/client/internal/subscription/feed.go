@@ -25,8 +25,9 @@ type Publication struct {
 	Retained bool
 }
 
-// ErrMissed is the error of an Opener for a publication that was meant for the application, but cannot be opened. A gap takes its place.
-var ErrMissed = errors.New("client: a member has sealed the publication with an earlier key of the group, which this Client lacks")
+// ErrMissed is the error of an Opener for a publication that was meant for the application, but cannot be opened. A gap
+// takes its place.
+var ErrMissed = errors.New("client: a member has sealed the publication with a key of the group that this Client lacks")
 
 // An Opener reads publications whose content, and possibly name, is hidden from relays. It must be
 // safe for concurrent use.
