@@ -95,6 +95,28 @@ func TestReturnIsReportedAfterAMissedRemoval(t *testing.T) {
 	})
 }
 
+// The phone accepts an outdated invitation, so the laptop looks for the group while the relay does not list them.
+func TestReturnReachesADeviceThatHasLookedInVain(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		decided := make(chan struct{})
+		phone := owner.invite(t, 2, shared, ignoreRemovedSignals, func(c *Config) {
+			c.AcceptGroup = func(context.Context, Invitation) bool {
+				<-decided
+				return true
+			}
+		})
+		joins := phone.device(shared).countJoins(t)
+		require.NoError(t, owner.Remove(t.Context(), phone.key))
+		quiesce()
+		close(decided)
+		time.Sleep(time.Minute)
+		require.Zero(t, joins.Load())
+		require.NoError(t, owner.Add(t.Context(), phone.key))
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 1, joins.Load())
+	})
+}
+
 var ignoreRemovedSignals = filterIncoming(func(f *frame.Brep) bool {
 	prefix, _ := roster.Signal{Kind: roster.Removed}.Encode()
 	return !bytes.HasPrefix(f.ID[:], prefix)

@@ -263,3 +263,15 @@ func TestOutdatedInvitationMakesNoMember(t *testing.T) {
 		require.Equal(t, keysOf(bob), owner.Members())
 	})
 }
+
+func TestRequestEndsIfItsRemovedMakerHasOnlyANewDevice(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		admin := owner.inviteAdmin(t, 2)
+		link := admin.newLink(t, LinkOptions{})
+		quiesce()
+		require.NoError(t, admin.Close())
+		require.NoError(t, owner.Remove(t.Context(), admin.key))
+		admin.device()
+		require.ErrorIs(t, owner.ask(t, 3, link).outcome(t), ErrLinkRevoked)
+	})
+}

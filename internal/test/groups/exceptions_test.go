@@ -27,6 +27,23 @@ var exceptions = []exception{
 		},
 	},
 	{
+		"a live publication supersedes a retained value that has not been replayed yet",
+		endsLatest, func(w *world, b breach) bool {
+			return slices.ContainsFunc(w.callsOf(publishes), func(c *call) bool {
+				return c.place == b.call.place && !c.retains && !c.hasFailed() && c.ended > max(b.call.began, b.listener.began)
+			})
+		},
+	},
+	{
+		"a device without a store has left, and has ended before anybody knew",
+		leavingWorks, func(w *world, b breach) bool {
+			return slices.ContainsFunc(w.callsOf(leaves), func(c *call) bool {
+				isListedSince := !w.sometime(period{c.began, never}, b.person.isOut)
+				return c.person == b.person && c.run.store == nil && c.run.hasEnded() && isListedSince
+			})
+		},
+	},
+	{
 		"a member is added again before its leaving has taken effect",
 		staysIn, func(w *world, b breach) bool {
 			return slices.ContainsFunc(w.callsOf(leaves), func(c *call) bool {

@@ -102,3 +102,16 @@ func TestWaitingInVainLeavesTheOutcomeUnknown(t *testing.T) {
 		require.ErrorIs(w, err, client.ErrOutcomeUnknown)
 	})
 }
+
+func TestAnEntryThatStaysInTheStoreIsNotWithdrawn(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		log := w.bob.open(nil)
+		w.bob.unplug()
+		ctx, cancel := context.WithCancel(w.Context())
+		time.AfterFunc(time.Second, func() {
+			log.parts.Appends.Close() // as while the client closes
+			cancel()
+		})
+		require.ErrorIs(w, log.Append(ctx, []byte("left behind")), client.ErrOutcomeUnknown)
+	})
+}

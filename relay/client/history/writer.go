@@ -242,15 +242,16 @@ func (w *writer) push(p *pending) {
 	}
 }
 
-// record writes an entry to the Store. If that fails, the entry is sent all the same.
-func (w *writer) record(p *pending) {
-	w.log.parts.Appends.Put(w.log.id, p.Append)
+// record writes an entry to the Store. If that fails, it returns false, and the entry is sent all the same.
+func (w *writer) record(p *pending) bool {
+	isWritten := w.log.parts.Appends.Put(w.log.id, p.Append)
 	w.update(func() { p.recorded = true })
+	return isWritten
 }
 
 // withdraw removes the items of an entry that was never sent. The entry itself stays, because readers would
 // take a missing number for a gap.
-// If result is not nil, the entry ends with that at once.
+// If result is not nil, the entry ends with that at once. It reports whether the items have also left the Store.
 func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 	w.update(func() {
 		unsent = p.recorded && !p.sent && p.link == nil && slices.Contains(w.queue, p)
@@ -262,10 +263,7 @@ func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 			}
 		}
 	})
-	if unsent {
-		w.record(p)
-	}
-	return unsent
+	return unsent && w.record(p)
 }
 
 // cancel withdraws the entry with an ID if it can, and reports whether no relay can have its items.

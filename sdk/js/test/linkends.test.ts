@@ -156,3 +156,13 @@ test('a refusal reaches a device although another has given up its own request',
   await device(owner.options);
   assert.equal(await outcomeOf(request), 'revoked');
 });
+
+test("a request ends if its link's maker was removed, and has only a new device", async () => {
+  const owner = await newOwner();
+  const admin = await newAdmin(owner);
+  const link = await linkOf(admin);
+  await admin.client.shutdown();
+  await owner.client.expel(owner.client.groups[0]!, admin.key);
+  await another(admin);
+  assert.equal(await outcomeOf(await (await device()).links.join(link)), 'revoked');
+});

@@ -78,6 +78,9 @@ func (a *Accepted) hasEnded(n Name) bool { return a.current()[n].wasJoined() && 
 // IsRequested reports whether one of the identity's devices has asked to join a group, and still waits.
 func (a *Accepted) IsRequested(n Name) bool { return a.current()[n].isRequested() }
 
+// WasHosted reports whether any device has recorded a membership of a group, which it does only for a hosted one.
+func (a *Accepted) WasHosted(n Name) bool { return a.current()[n].wasJoined() }
+
 // WasRequested reports whether any device has ever asked to join a group. The end of one request does not show that no
 // other waits.
 func (a *Accepted) WasRequested(n Name) bool { return a.current()[n].requests > 0 }
@@ -188,7 +191,8 @@ func (a *Accepted) addOwn(r acceptedRecord, add func(Name, acceptedGroup)) (foun
 	for _, n := range a.openGroups(r) {
 		old, view := r[n], a.driver.Table.Get(n)
 		g, merged := old, old.Merge(a.own(n))
-		if old.wasJoined() && merged.IsActive() != old.IsActive() || !old.wasJoined() && view.IsHosted() {
+		hasReturned := merged.IsActive() && merged.Since > old.Since // another device may have found the earlier membership over
+		if old.wasJoined() && (merged.IsActive() != old.IsActive() || hasReturned) || !old.wasJoined() && view.IsHosted() {
 			g.Membership = merged
 			if view.HasEnded() && n.Owner == a.driver.Table.Self { // a full record drops the lowest, and its epoch may be 1
 				g.Ended = max(g.Ended, uint32(a.driver.Clock.Now().Unix()))

@@ -268,6 +268,9 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	if err != nil {
 		return err
 	}
+	if s == nil && d.namesThisRelay(o) && d.driver.Accepted.WasHosted(n) { // the maker is no longer listed
+		return d.refuse(ctx, o, l.in.From, invite.Applicant{Nonce: l.Nonce}, invite.Revoked)
+	}
 	if o.IsAheadOf(s) {
 		return errNotOurs
 	}
@@ -307,8 +310,12 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 // isLeftBehind reports whether a link names the client's relay, and that has a signed move of the group. A request by a link
 // for the new relay can arrive here too, if the relays are linked.
 func (d *Desk) isLeftBehind(o *invite.Offer) bool {
+	return d.namesThisRelay(o) && d.driver.Table.Get(NameOf(&o.Link)).Moved != nil
+}
+
+func (d *Desk) namesThisRelay(o *invite.Offer) bool {
 	conn := d.cfg.Connections.Current()
-	return conn != nil && conn.Relay == o.RelayKey && d.driver.Table.Get(NameOf(&o.Link)).Moved != nil
+	return conn != nil && conn.Relay == o.RelayKey
 }
 
 // carryOut acts on a decision. After a crash, the repeated request gets the same one. The caller holds turn.

@@ -97,11 +97,9 @@ func (a *Appends) Next() uint64 {
 // Keeps reports whether the entries of Put are left for the next client.
 func (a *Appends) Keeps() bool { return a != nil && a.keeps }
 
-// Put writes an entry, or reports the error. After Close it does nothing.
-func (a *Appends) Put(log logs.ID, e Append) {
-	if a.Keeps() && !a.closed.Load() {
-		putAppend(a.bucket, log, e)
-	}
+// Put writes an entry, or reports the error. After Close it does nothing. It returns false if the Store may have an earlier version.
+func (a *Appends) Put(log logs.ID, e Append) bool {
+	return !a.Keeps() || !a.closed.Load() && putAppend(a.bucket, log, e)
 }
 
 // Erase deletes an entry in the background, unless Close has been called.
@@ -178,9 +176,9 @@ func loadAppends(ctx context.Context, b *encryptedBucket, found func(logs.ID, Ap
 	return last, err
 }
 
-func putAppend(b *encryptedBucket, log logs.ID, e Append) {
+func putAppend(b *encryptedBucket, log logs.ID, e Append) bool {
 	key := numberKey(e.Number)
-	b.plain.tryPut(key, b.vault.Seal(b.location(key), encodeAppend(log, e.Body)))
+	return b.plain.tryPut(key, b.vault.Seal(b.location(key), encodeAppend(log, e.Body)))
 }
 
 func encodeAppend(log logs.ID, body []byte) []byte {

@@ -118,6 +118,11 @@ export class Desk {
       return 'done';
     }
     if (arrival.needsPass()) return 'needsPass';
+    const isHostedHere = this.client.groupKeys.accepted.wasHosted(request.group) && offer.terms.relayKey === this.client.links.link?.relay;
+    if (isHostedHere && this.stateOf(request.group) === undefined) { // the maker is no longer listed
+      await this.refuse(offer, { key, nonce: request.nonce }, 'revoked');
+      return 'done';
+    }
     const now = this.client.groupKeys.login.now();
     const accepted = Math.min(frame.waited || now - (Date.now() - frame.time!), now); // by the relay's clock
     await this.decide(offer, key, (o, state, known) => {
