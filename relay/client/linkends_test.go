@@ -275,3 +275,22 @@ func TestRequestEndsIfItsRemovedMakerHasOnlyANewDevice(t *testing.T) {
 		require.ErrorIs(t, owner.ask(t, 3, link).outcome(t), ErrLinkRevoked)
 	})
 }
+
+func TestRequestEndsIfItsMakerHasLeftOnADeviceThatIsBehind(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		var isOff atomic.Bool
+		phone := owner.inviteAdmin(t, 2, shared, offlineWhile(&isOff))
+		laptop := phone.device(shared)
+		isOff.Store(true)
+		owner.r.restartOnState(owner.r.state)
+		require.NoError(t, owner.Remove(t.Context()))
+		quiesce()
+		link := laptop.newLink(t, LinkOptions{})
+		require.NoError(t, laptop.Close())
+		require.NoError(t, phone.Leave(t.Context()))
+		require.NoError(t, owner.Close())
+		isOff.Store(false)
+		time.Sleep(2 * time.Minute)
+		require.ErrorIs(t, owner.ask(t, 3, link).outcome(t), ErrLinkRevoked)
+	})
+}

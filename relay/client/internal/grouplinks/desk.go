@@ -268,7 +268,7 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	if err != nil {
 		return err
 	}
-	if s == nil && d.namesThisRelay(o) && d.driver.Accepted.WasHosted(n) { // the maker is no longer listed
+	if o.IsAheadOf(s) && !s.IsJoined() && d.namesThisRelay(o) && d.driver.Accepted.WasHosted(n) { // the maker is no member any more
 		return d.refuse(ctx, o, l.in.From, invite.Applicant{Nonce: l.Nonce}, invite.Revoked)
 	}
 	if o.IsAheadOf(s) {

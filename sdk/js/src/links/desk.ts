@@ -6,7 +6,7 @@ import type { Key } from '../crypto/identity.js';
 import { groupAddress } from '../crypto/roster.js';
 import { MovedError, SottoError } from '../errors.js';
 import { reasonOf } from '../groups/machine/errors.js';
-import { admins, epoch, has, hasEnded, isAdmin, isHosted, type State } from '../groups/machine/state.js';
+import { admins, epoch, has, hasEnded, isAdmin, isHosted, isJoined, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
 import type { Frame } from '../wire/frame.js';
 import type { Book } from './book.js';
@@ -119,7 +119,8 @@ export class Desk {
     }
     if (arrival.needsPass()) return 'needsPass';
     const isHostedHere = this.client.groupKeys.accepted.wasHosted(request.group) && offer.terms.relayKey === this.client.links.link?.relay;
-    if (isHostedHere && this.stateOf(request.group) === undefined) { // the maker is no longer listed
+    const own = this.stateOf(request.group);
+    if (isHostedHere && isAhead(offer, own) && !isJoined(own)) { // the maker is no member any more
       await this.refuse(offer, { key, nonce: request.nonce }, 'revoked');
       return 'done';
     }
