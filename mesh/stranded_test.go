@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -146,9 +147,7 @@ func TestMailFollowsLegacyClient(t *testing.T) {
 				settle()
 
 				bob := b.legacy(id)
-				require.Equal(t, texts[0], string(bob.next().Payload[32:]))
-				alice.text(id, "newer")
-				assert.Equal(t, append(texts[1:], "newer"), bob.hears(time.Second))
+				assert.Equal(t, texts, bob.hears(time.Second))
 				assert.Equal(t, 1, a.stored())
 				w.balanced()
 			})
@@ -173,6 +172,25 @@ func TestLegacyClientReturnsToOpenClaim(t *testing.T) {
 		time.Sleep(time.Second)
 		alice.text(id, "newer")
 		assert.Equal(t, []string{"older", "newer"}, bob.hears(time.Second))
+	})
+}
+
+func TestOutdatedClaimGivesWay(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		settle()
+		alice, id := a.legacy(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		a.login(testenv.NumberedIdentity(9)).sealed(id, "cannot move")
+		bob := b.legacy(id)
+		settle()
+		former := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable|handshake.FeatureMeshMail)
+		former.say(frame.TypeClaim, (&linkframe.Claim{Client: id.Public(), First: true}).Append(nil))
+		synctest.Wait()
+		w.part("b") // so that the message is stored
+		alice.text(id, "stored")
+		former.gets(frame.TypeEntry)
+		w.part("")
+		assert.Equal(t, []string{"stored"}, bob.hears(70*time.Second))
 	})
 }
 

@@ -101,7 +101,7 @@ func New(cfg *Config, loc *locate.Parts, fetcher *Fetcher) *Parts {
 		cfg: cfg, holdings: loc.Holdings, registry: loc.Registry, attested: loc.Attested,
 		arrivals: p.arrivals, departures: p.departures, current: make(map[crypto.PublicKey]*transfer),
 	}
-	p.Router = newRouter(cfg, loc, p.departures, p.Lender)
+	p.Router = newRouter(cfg, loc, p.departures)
 	p.Receipts = newReceiptRoutes(cfg, p.arrivals, p.Router.findAttached)
 	return p
 }

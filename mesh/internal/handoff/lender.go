@@ -95,12 +95,6 @@ func (ld *Lender) transferOver(ls *Leases, client crypto.PublicKey) *transfer {
 	return t
 }
 
-// isClaimedOver reports whether a client's mail is moving over a link, for a claim.
-func (ld *Lender) isClaimedOver(l *peering.Link, client crypto.PublicKey, now time.Time) bool {
-	t := ld.current[client]
-	return t != nil && t.isClaimed && t.leases.link == l && !t.over(now)
-}
-
 // idle cleans up after a transfer that has no goroutine.
 func (ld *Lender) idle(t *transfer) {
 	to, over := locate.AddressOf(t.client), t.over(time.Now())

@@ -28,7 +28,6 @@ type Router struct {
 	attested   *locate.Attested
 	budget     *rate.Limiter
 	departures *departures
-	lender     *Lender
 	excluded   *exclusions
 
 	fallback *fallback
@@ -38,11 +37,11 @@ type Router struct {
 	stats    RouterStats
 }
 
-func newRouter(cfg *Config, loc *locate.Parts, d *departures, lender *Lender) *Router {
+func newRouter(cfg *Config, loc *locate.Parts, d *departures) *Router {
 	excluded := newExclusions(cfg)
 	return &Router{
 		cfg: cfg, cache: loc.Cache, finder: loc.Finder, holdings: loc.Holdings, attested: loc.Attested,
-		budget: loc.Budget, departures: d, lender: lender, excluded: excluded,
+		budget: loc.Budget, departures: d, excluded: excluded,
 		fallback: &fallback{cfg: cfg, attested: loc.Attested, excluded: excluded, underway: make(map[crypto.PublicKey]int)},
 		flights:  make(flights),
 		searches: make(map[crypto.PublicKey]*search),
@@ -134,9 +133,8 @@ func (r *Router) dispatch(it *item, at locate.Location, l *peering.Link, now tim
 		return
 	}
 	r.excluded.clients.Remove(it.to)
-	isFetched := at.Attached && l.TakesMail() || r.lender.isClaimedOver(l, it.to, now)
-	needsDisk := !l.AsDurable && at.Attached && it.StoreFirst && isSealed(it.Data) && it.size() <= peering.MaxMessage
-	behindMail := isFetched && !it.Ephemeral && (needsDisk || r.fallback.hasMail(it.to))
+	needsDisk := !l.AsDurable && it.StoreFirst && isSealed(it.Data) && it.size() <= peering.MaxMessage
+	behindMail := at.Attached && l.TakesMail() && !it.Ephemeral && (needsDisk || r.fallback.hasMail(it.to))
 	switch {
 	case !behindMail && (at.Attached || !r.fallback.needsAttachment(it)):
 		r.Outbound(l).send(it, now)

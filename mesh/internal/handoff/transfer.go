@@ -119,6 +119,9 @@ func (t *transfer) run() {
 			t.renewed = false
 		}
 		late := t.takeLeases(func(x *lease) bool { return over || t.leases.link.Traffic.Late(x.arrives, LeaseTimeout, now) })
+		if t.isClaimed && len(late) > 0 && !over { // the client may be elsewhere, and nothing orders claims
+			t.stop()
+		}
 		count := min(t.credit, maxLeases-len(t.unanswered))
 		bytes := min(MaxLeasedBytes-t.bytes, maxLeasedOnLink-t.leases.bytes)
 		wait := LeaseTimeout / 4
