@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -175,22 +174,16 @@ func TestLegacyClientReturnsToOpenClaim(t *testing.T) {
 	})
 }
 
-func TestOutdatedClaimGivesWay(t *testing.T) {
+func TestUnansweredClaimEnds(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		a, b := w.start("a", "b"), w.start("b", "")
-		settle()
-		alice, id := a.legacy(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
-		a.login(testenv.NumberedIdentity(9)).sealed(id, "cannot move")
-		bob := b.legacy(id)
-		settle()
+		a, id := w.start("a", ""), testenv.NumberedIdentity(2)
 		former := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable|handshake.FeatureMeshMail)
+		a.legacy(testenv.NumberedIdentity(1)).text(id, "stored")
+		settle()
 		former.say(frame.TypeClaim, (&linkframe.Claim{Client: id.Public(), First: true}).Append(nil))
-		synctest.Wait()
-		w.part("b") // so that the message is stored
-		alice.text(id, "stored")
 		former.gets(frame.TypeEntry)
-		w.part("")
-		assert.Equal(t, []string{"stored"}, bob.hears(70*time.Second))
+		former.silent(frame.TypeEntry, 5*time.Minute)
+		assert.Equal(t, []string{"stored"}, a.legacy(id).hears(time.Second))
 	})
 }
 

@@ -273,3 +273,28 @@ func TestAcceptedInvitationsAreNotPaced(t *testing.T) {
 		require.Len(t, carol.Groups(), 20)
 	})
 }
+
+func TestWaitingKeyDoesNotUndoALeaving(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		var isOff atomic.Bool
+		var invitations atomic.Int32
+		phone := owner.invite(t, 2, shared, offlineWhile(&isOff), func(c *Config) {
+			c.AcceptGroup = func(context.Context, Invitation) bool { return invitations.Add(1) > 0 }
+		})
+		isOff.Store(true)
+		owner.r.restartOnState(owner.r.state)
+		require.NoError(t, owner.Remove(t.Context()))
+		quiesce()
+		key := groups.Letter{Kind: groups.KeyLetter, Peer: phone.key, Key: owner.state().Latest(), Marked: true}
+		require.Empty(t, owner.groups.driver.Mail.Send(t.Context(), owner.name, true, []groups.Letter{key}))
+		quiesce()
+		require.NoError(t, phone.Leave(t.Context()))
+		require.NoError(t, owner.Close())
+		isOff.Store(false)
+		time.Sleep(5 * time.Minute)
+		require.EqualValues(t, 1, invitations.Load(), "nobody has added it again")
+		owner.start()
+		time.Sleep(time.Minute)
+		require.Empty(t, owner.Members())
+	})
+}

@@ -83,8 +83,9 @@ func (m *Machine) receive(e Received) {
 		m.calls = append(m.calls, &call{token: e.Token, op: hostOnRequest, keys: []crypto.PublicKey{l.Peer}})
 	case l.Kind == LeaveSignal:
 		m.queueLeaver(e)
-	case l.Kind == KeyLetter && s.IsHosted() && l.Peer == m.Owner:
-		// Only a roster shows who else has a key, so this one is merely tried on the key block.
+	case l.Kind == KeyLetter && l.Peer == m.Owner && (s.IsHosted() || s.HasEnded() && l.Hosted && l.Key.Epoch() > s.Ended):
+		// Only a roster shows who else has a key, and whether a former member was added again.
+		// So this one is merely tried on the key block.
 		if l.Marked {
 			m.mail.add(Letter{Kind: AskSignal, Peer: m.Owner, Epoch: max(s.Epoch(), l.Key.Epoch())})
 		}

@@ -35,8 +35,8 @@ export function receive(m: Core, e: Received): void {
     m.calls.push({ token, op: 'hostOnRequest', keys: [l.peer], round: 0, attempts: 0 });
   } else if (l.kind === 'leaveSignal') {
     queueLeaver(m, e);
-  } else if (l.kind === 'keyLetter' && isHosted(s) && l.peer === m.owner) {
-    // Only a roster shows who else has a key, so this one is merely tried on the key block.
+  } else if (l.kind === 'keyLetter' && l.peer === m.owner && needsRoster(m, l)) {
+    // The key is merely tried on the key block.
     if (l.marked) m.mail.add({ kind: 'askSignal', peer: m.owner, epoch: Math.max(epoch(s), l.key!.epoch) });
     if (l.key!.epoch < epoch(s) || (hasKey(s) && l.key!.equals(latest(s)))) m.done(token);
     else wait(m, e);
@@ -49,6 +49,11 @@ export function receive(m: Core, e: Received): void {
   } else {
     wait(m, e);
   }
+}
+
+/** Only a roster shows who else has the key of a hosted group, and whether a former member was added again. */
+function needsRoster({ state: s }: Core, l: Letter): boolean {
+  return isHosted(s) || (hasEnded(s) && l.hosted === true && l.key!.epoch > s!.ended);
 }
 
 function needsNoComparison(m: Core, l: Letter): boolean {
