@@ -44,19 +44,6 @@ var exceptions = []exception{
 		},
 	},
 	{
-		"an earlier request to join is decided before the leaving has reached the link's maker",
-		leavingWorks, func(w *world, b breach) bool {
-			member, _ := w.lastEra().Member(b.person.key)
-			return slices.ContainsFunc(w.callsOf(leaves), func(c *call) bool {
-				isListedSince := !w.sometime(period{c.began, never}, b.person.isOut)
-				hasAsked := slices.ContainsFunc(w.callsOf(asks), func(ask *call) bool {
-					return ask.person == b.person && !ask.hasFailed() && ask.began < c.began
-				})
-				return c.person == b.person && isListedSince && hasAsked && member.Since > c.epoch
-			})
-		},
-	},
-	{
 		"a member is added again before its leaving has taken effect",
 		staysIn, func(w *world, b breach) bool {
 			return slices.ContainsFunc(w.callsOf(leaves), func(c *call) bool {

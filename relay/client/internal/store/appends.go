@@ -97,7 +97,8 @@ func (a *Appends) Next() uint64 {
 // Keeps reports whether the entries of Put are left for the next client.
 func (a *Appends) Keeps() bool { return a != nil && a.keeps }
 
-// Put writes an entry, or reports the error. After Close it does nothing. It returns false if the Store may have an earlier version.
+// Put writes an entry, or reports the error. After Close it does nothing.
+// It returns false if the Store may have an earlier version.
 func (a *Appends) Put(log logs.ID, e Append) bool {
 	return !a.Keeps() || !a.closed.Load() && putAppend(a.bucket, log, e)
 }
