@@ -9,7 +9,6 @@ export const refusalsName = 'refusals';
 
 const version = 1;
 const maxRefusals = 16;
-/** The sender, and the letter up to its nonce. */
 const entrySize = 32 + 1 + 32 + 16 + 8 + 1; // the sender and the letter
 
 export type RefusalLetter = LinkLetter & { kind: 'refusal' };
