@@ -238,12 +238,15 @@ func TestNewSessionOfOwnerSendsNoLetters(t *testing.T) {
 	})
 }
 
-// The phone's first attempt is outrun by an admin. The laptop's removal comes between its second fetch and its roster.
+// An admin outruns the phone until that would overrule it. The laptop's removal comes between its next fetch and its roster.
 func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, laptop *teammate) {
 		bob, carol, dave := laptop.inviteAdmin(t, 2), laptop.inviteAdmin(t, 3), laptop.invite(t, 4)
-		rivals := make(chan func() error, 2)
-		rivals <- func() error { return bob.Share(t.Context()) }
+		const patientAttempts = 8
+		rivals := make(chan func() error, patientAttempts+1)
+		for range patientAttempts {
+			rivals <- func() error { return bob.Share(t.Context()) }
+		}
 		rivals <- func() error { return laptop.Remove(t.Context(), carol.key) }
 		phone := laptop.device(func(c *Config) { c.Secondary = true }, beforeRosters(func() {
 			if len(rivals) > 0 {
@@ -255,6 +258,37 @@ func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 		require.Empty(t, phone.Admins())
 		requireTeam(t, laptop, dave)
 	})
+}
+
+// Each removal starts an epoch, in which members may post. Only the roster that follows it passes its key on.
+func TestOwnerKeepsTheKeysOfAnAdminWhoComesFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		removals  int
+		dismisses bool
+	}{"dismissal": {7, true}, "promotion": {12, false}} {
+		t.Run(name, func(t *testing.T) {
+			withRosters(t, func(t *testing.T, r *rig, laptop *teammate) {
+				bob, carol := laptop.inviteAdmin(t, 2), laptop.invite(t, 3)
+				var epochs []uint32
+				phone := laptop.device(func(c *Config) { c.Secondary = true }, beforeRosters(func() {
+					if len(epochs) < c.removals {
+						assert.NoError(t, bob.Remove(t.Context(), testenv.NumberedIdentity(9).Public()))
+						epoch, _ := bob.Epoch()
+						epochs = append(epochs, epoch)
+					}
+				}))
+				admins := keysOf(bob, carol)
+				if c.dismisses {
+					admins = nil
+				}
+				require.NoError(t, phone.SetAdmins(t.Context(), admins...))
+				require.Len(t, epochs, c.removals)
+				for _, epoch := range epochs {
+					require.NotEmpty(t, phone.groups.driver.Table.Get(phone.name).LogKeys.Of(epoch))
+				}
+			})
+		})
+	}
 }
 
 func TestStrangersGroupIsNotJoinedByAnyDevice(t *testing.T) {

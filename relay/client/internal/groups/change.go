@@ -14,6 +14,9 @@ const (
 	maxRepairAttempts = 2
 )
 
+// patientAttempts is how often the owner lets admins come first before it overrules them.
+const patientAttempts = 8
+
 // A call is a change that the application or a letter has asked for.
 type call struct {
 	token    int
@@ -283,10 +286,10 @@ func (m *Machine) submission(j *job) Submit {
 	if m.sync.verdict == behind || m.State.IsHosted() && m.sync.verdict != same {
 		return Submit{Roster: r, Repair: true}
 	}
-	// The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. It does follow it
-	// at the first attempt, so as not to overtake an admin that merely happens to be making a change, and if it was
-	// another of the owner's devices that came first.
-	overrules := j.call.attempts > 0 && base != nil && r.Admins.Serial > base.Admins.Serial && base.Signer != m.Owner
+	// A dismissal need not follow the relay's roster, so no admin can outrun it. That is the last resort, since the roster that
+	// it replaces may have the only copy of a key under which members have posted. The owner's other devices are never overruled.
+	overrules := j.call.attempts >= patientAttempts && base != nil && base.Signer != m.Owner &&
+		len(without(base.Admins.Keys, r.Admins.Keys)) > 0
 	if overrules {
 		return Submit{Roster: r, Repair: true, Basis: base.Admins.Serial}
 	}

@@ -21,7 +21,7 @@ var mutants = []struct{ name, file, old, new string }{
 	{"1 the owner mails a key that is ahead of the roster", "mail.go", "case !s.Has(to) && (s.Ledger.removedAt(to) > 0 || !s.IsHosted()):", "case !s.Has(to) && s.Roster != nil && s.Roster.Has(to):\n\t\treturn []Letter{{Kind: KeyLetter, Peer: to, Key: s.Latest()}}, true\n\tcase !s.Has(to):"},
 	{"1 a member writes under an epoch before the removal", "state.go", "if s.floor() > s.Roster.Epoch && (", "if false && ("},
 	{"1 admins ignore evidence", "letters.go", "case l.Kind == Evidence && l.Roster.Has(l.Peer):", "case false:"},
-	{"2 the owner does not overrule", "change.go", "overrules := j.call.attempts > 0 &&", "overrules := false &&"},
+	{"2 the owner does not overrule", "change.go", "overrules := j.call.attempts >= patientAttempts &&", "overrules := false &&"},
 	{"2 the owner has no higher limit for epochs", "draft.go", "lead += hour / second", "lead += 0"},
 	{"2 the owner waits for a key that an admin withholds", "keywait.go", "return m.sync.withheld &&", "return false &&"},
 	{"2 overtaken additions are not repeated", "draft.go", "if s.IsAdmin(a.By) && len", "if false && len"},

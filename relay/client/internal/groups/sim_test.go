@@ -243,8 +243,8 @@ func (s *scenario) reseal(c *client) {
 	s.world.call(c, Call{Op: Reseal, Roster: idOf(rosterOf(c.stored))}, func(Done) {})
 }
 
-// changeAdminsAtOnce has one of the owner's devices remove an admin, who outruns the first attempt. Another of them makes
-// changes during the second attempt.
+// changeAdminsAtOnce has one of the owner's devices remove an admin, who outruns the patient attempts. Another of them makes
+// changes during the next.
 func (s *scenario) changeAdminsAtOnce(other *client) {
 	phone, laptop, admin := s.owner(), s.anyDevice(s.owner()), s.clients[1]
 	runAlone := func(c *client, isDone func() bool) {
@@ -260,10 +260,12 @@ func (s *scenario) changeAdminsAtOnce(other *client) {
 		}
 	}
 	s.call(phone, Remove, admin.key)
-	runAlone(phone, hasSigned(0))
-	s.call(admin, pick(s.world, []Op{Add, Remove}), other.key)
-	runAlone(admin, never)
-	runAlone(phone, hasSigned(1))
+	for attempt := range patientAttempts {
+		runAlone(phone, hasSigned(attempt))
+		s.call(admin, pick(s.world, []Op{Share, Share, Remove}), other.key)
+		runAlone(admin, never)
+	}
+	runAlone(phone, hasSigned(patientAttempts))
 	s.call(laptop, pick(s.world, []Op{Add, Remove}), other.key)
 	if s.chance(50) {
 		s.call(laptop, Remove, keyNumber(3))

@@ -27,6 +27,9 @@ import {
 const maxAttempts = 32;
 const maxRepairAttempts = 2;
 
+/** How often the owner lets admins come first before it overrules them. */
+const patientAttempts = 8;
+
 export function call(m: Core, e: Call): void {
   const { token, op, keys, acceptsLoss, signsAgain } = e;
   if (m.invite.deciding && op !== 'leave') decided(m, true); // an application that uses a group wants to be in it
@@ -226,10 +229,10 @@ export function signed(m: Core, j: Job, e: Signed): void {
 function submission(m: Core, j: Job): Submit {
   const [roster, { base }, { verdict }] = [j.signed!.roster!, j.sign!, m.sync];
   if (verdict === 'behind' || (isHosted(m.state) && verdict !== 'same')) return { type: 'submit', roster, repair: true };
-  // The owner's new list of admins need not follow the relay's roster, so no admin can outrun it. It does follow it at the
-  // first attempt, so as not to overtake an admin that merely happens to be making a change, and if it was another of the
-  // owner's devices that came first.
-  if (j.call!.attempts > 0 && base !== undefined && roster.admins.serial > base.admins.serial && base.signer !== m.owner) {
+  // A dismissal need not follow the relay's roster, so no admin can outrun it. That is the last resort, since the roster that
+  // it replaces may have the only copy of a key under which members have posted. The owner's other devices are never overruled.
+  const dismisses = base !== undefined && without(base.admins.keys, roster.admins.keys).length > 0;
+  if (dismisses && j.call!.attempts >= patientAttempts && base.signer !== m.owner) {
     return { type: 'submit', roster, repair: true, basis: base.admins.serial };
   }
   return { type: 'submit', roster, repair: false };
