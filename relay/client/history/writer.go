@@ -74,7 +74,7 @@ type pending struct {
 	done chan struct{}
 	err  error // set before done is closed
 
-	discarded <-chan struct{} // closed when a failed entry has left the Store; may be nil, and is set before done is closed
+	isGone func(context.Context) bool // see store.Appends.Discard; may be nil, and is set before done is closed
 }
 
 // flagNotice marks the body of a pending entry in which the target of a deletion takes the place of items. It is never sent.
@@ -119,14 +119,10 @@ func (p *pending) wait(ctx context.Context) error {
 
 // result returns the error of an entry that has ended, once it has left the Store. Until then, a crash would have it sent again.
 func (p *pending) result(ctx context.Context) error {
-	if p.discarded == nil {
+	if p.isGone == nil || p.isGone(ctx) || errors.Is(p.err, client.ErrOutcomeUnknown) {
 		return p.err
 	}
-	select {
-	case <-p.discarded:
-	case <-ctx.Done():
-	}
-	return p.err
+	return withUnknownOutcome(p.err)
 }
 
 // newWriter returns a writer that begins with the entries that an earlier client has left.
@@ -362,7 +358,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	case err == nil || p.err != nil: // it is stored, or has no items
 		w.log.parts.Appends.Erase(p.Number)
 	default:
-		p.discarded = w.log.parts.Appends.Discard(p.Number)
+		p.isGone = w.log.parts.Appends.Discard(p.Number)
 	}
 	signal(w.room)
 	failure := cmp.Or(p.err, err)

@@ -144,7 +144,8 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	if v.prompted == nil || s.Epoch() != old.Epoch() || v.Holding != old.Holding {
 		v.prompted = new(sync.Map)
 	}
-	if t.canWrite(n, old) && !t.canWrite(n, v) {
+	isLoaded := old.State == nil && s != nil && (s.HasEnded() || s.Roster != nil) // the last client may have stopped too early
+	if (isLoaded || t.canWrite(n, old)) && !t.canWrite(n, v) {
 		t.barred(n)
 	}
 	t.mu.Lock()

@@ -119,19 +119,28 @@ func (a *Appends) Erase(number uint64) {
 	}
 }
 
-// Discard deletes an entry that has failed, without delay. It returns a channel that is closed when that has been tried, or nil
-// if there is nothing to wait for.
-func (a *Appends) Discard(number uint64) <-chan struct{} {
+// Discard deletes an entry that has failed, without delay. The result waits until that has been tried, and reports whether
+// the next client cannot find the entry.
+func (a *Appends) Discard(number uint64) (isGone func(context.Context) bool) {
 	if !a.Keeps() {
 		a.Erase(number)
-		return nil
+		return func(context.Context) bool { return true }
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed.Load() {
-		return nil
+		return func(context.Context) bool { return false }
 	}
-	return a.journal.Erase(number)
+	tried := a.journal.Erase(number)
+	return func(ctx context.Context) bool {
+		select {
+		case <-tried:
+		case <-ctx.Done():
+			return false
+		}
+		_, isStored, err := a.journal.bucket.state.Get(ctx, a.journal.bucket.name, numberKey(number))
+		return err == nil && !isStored
+	}
 }
 
 // Last returns what SetLast was last given for a log, also by an earlier client, or nil.
