@@ -93,7 +93,7 @@ func (w *world) addPerson(number int) {
 			d.buffer = []client.SubscribeOption{client.Buffer(8)}
 		}
 		d.config = client.Config{
-			Identity: identity, Dial: d.network.Dialer(w.dialer()), StartOffline: true, Logger: w.Logger(d.name),
+			Identity: identity, Dial: d.network.Dialer(w.dialer(p.key)), StartOffline: true, Logger: w.Logger(d.name),
 			SharedIdentity: count > 1, AcceptGroup: p.accept,
 		}
 		p.devices = append(p.devices, d)

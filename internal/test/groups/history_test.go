@@ -3,12 +3,14 @@
 package groups
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math"
 	"slices"
 	"sync"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv/sim"
@@ -33,6 +35,7 @@ type record struct {
 	calls         []*call
 	links         []*link
 	listeners     []*listener
+	arrivals      []arrival
 	calm          moment            // when all was at rest after the faults
 	retained      map[string]string // what a new subscriber gets at the end, by topic
 }
@@ -103,6 +106,12 @@ type reading struct {
 	gap  bool
 }
 
+// An arrival is a moment at which a person's "leave" signal had reached a device of another, or was in its inbox.
+type arrival struct {
+	at       moment
+	from, to crypto.PublicKey
+}
+
 // A listener is a subscription or a room of one run.
 type listener struct {
 	period // from its confirmation
@@ -150,12 +159,33 @@ func (r *record) noteRoster() {
 		if err != nil {
 			panic(err)
 		}
+		r.noteWaitingLeaves(next.Signer)
 		r.clock++
 		if len(r.rosters) > 0 {
 			r.lastEra().ended = r.clock
 		}
 		r.rosters = append(r.rosters, &era{period{r.clock, never}, next})
 		r.Note("#%d %s", r.clock, describe(next))
+	}
+}
+
+// noteWaitingLeaves looks for "leave" signals in an inbox. It requires mu.
+func (r *record) noteWaitingLeaves(to crypto.PublicKey) {
+	for e, err := range r.stored.Entries(context.Background(), inbox.Address{Realm: relay.RealmBrep, Name: string(to[:])}, 0) {
+		if err != nil {
+			panic(err)
+		}
+		r.noteLeave(e.Data, to)
+	}
+}
+
+// noteLeave records a frame if it is a "leave" signal. It requires mu.
+func (r *record) noteLeave(encoded []byte, to crypto.PublicKey) {
+	prefix, _ := roster.Signal{Kind: roster.Leave}.Encode()
+	if f, err := frame.DecodeBrep(encoded); err == nil && f.Type == frame.TypeSealed && bytes.HasPrefix(f.ID[:], prefix) {
+		r.clock++
+		r.arrivals = append(r.arrivals, arrival{r.clock, f.Sender, to})
+		r.Trace("#%d the leave of %x has reached %x", r.clock, f.Sender[:4], to[:4])
 	}
 }
 
@@ -172,10 +202,11 @@ func describe(r *roster.Roster) string {
 
 func (r *record) lastEra() *era { return r.rosters[len(r.rosters)-1] }
 
-// A tap looks for a new roster whenever the relay has sent something, so that none is missed.
+// A tap looks for a new roster whenever the relay has sent something, so that none is missed. It also notes arrivals.
 type tap struct {
 	transport.Conn
 	record *record
+	reader crypto.PublicKey
 }
 
 func (c tap) Read() (transport.Kind, []byte, error) {
@@ -183,6 +214,7 @@ func (c tap) Read() (transport.Kind, []byte, error) {
 	c.record.mu.Lock()
 	defer c.record.mu.Unlock()
 	c.record.noteRoster()
+	c.record.noteLeave(message, c.reader)
 	return kind, message, err
 }
 

@@ -51,7 +51,7 @@ func (c *call) hasFailed() bool { return c.err != nil && !c.isUnknown() }
 // excuse returns the name of the first exception that allows a breach, or "". It requires mu.
 func (w *world) excuse(b breach) string {
 	for _, e := range exceptions {
-		if e.rule == b.rule && e.applies(w, b) {
+		if slices.Contains(e.rules, b.rule) && e.applies(w, b) {
 			return e.name
 		}
 	}

@@ -92,21 +92,21 @@ func (w *world) mayEnter(p *person, at moment) bool {
 		case c.verb == asks && w.hasEnded(c.link, c.began):
 			return false
 		}
-		return c.isUnknown() || !w.hasExited(p, period{c.ended, at})
+		return c.isUnknown() || len(w.exits(p, period{c.ended, at})) == 0
 	})
 }
 
-// hasExited reports whether a membership was ended by a call that lies within a period.
-func (w *world) hasExited(p *person, within period) bool {
-	return slices.ContainsFunc(w.callsOf(removes, leaves), func(c *call) bool {
+// exits returns the calls within a period that have ended a membership.
+func (w *world) exits(p *person, within period) []*call {
+	return slices.DeleteFunc(w.callsOf(removes, leaves), func(c *call) bool {
 		if c.person != p || !c.succeeded() || c.began < within.began || c.ended > within.ended {
-			return false
+			return true
 		}
 		if c.verb == removes {
-			return w.sometime(c.period, p.isIn)
+			return !w.sometime(c.period, p.isIn)
 		}
 		// A device that has not heard of a return leaves only the earlier membership.
-		return !w.sometime(c.period, func(e *era) bool {
+		return w.sometime(c.period, func(e *era) bool {
 			m, isListed := e.Member(p.key)
 			return !isListed || m.Since > c.epoch
 		})

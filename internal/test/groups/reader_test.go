@@ -159,7 +159,8 @@ func textOf(p *client.Publication) string { return strings.TrimRight(string(p.Da
 func (w *world) readRetainedValues() {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Second)
 	defer cancel()
-	c, err := client.New(ctx, &client.Config{Identity: testenv.NumberedIdentity(100), Dial: w.dialer(), Logger: w.Logger("newcomer")})
+	identity := testenv.NumberedIdentity(100)
+	c, err := client.New(ctx, &client.Config{Identity: identity, Dial: w.dialer(identity.Public()), Logger: w.Logger("newcomer")})
 	require.NoError(w.t, err)
 	defer c.Close()
 	s, err := c.Subscribe(ctx, "state/#")

@@ -94,7 +94,7 @@ func (w *world) startHost(h *host) {
 }
 
 // dialer returns a device's way to the relay. A cluster's load balancer takes its nodes in turn.
-func (w *world) dialer() transport.Dialer {
+func (w *world) dialer(reader crypto.PublicKey) transport.Dialer {
 	var turn atomic.Int64
 	turn.Store(w.dice.Int64N(2))
 	return func(ctx context.Context) (transport.Conn, error) {
@@ -102,7 +102,7 @@ func (w *world) dialer() transport.Dialer {
 		if err != nil {
 			return nil, err
 		}
-		return tap{conn, &w.record}, nil
+		return tap{conn, &w.record, reader}, nil
 	}
 }
 
