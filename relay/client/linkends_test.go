@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/faulty"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/invite"
 )
 
@@ -96,6 +97,30 @@ func TestLeavingWithdrawsARequestThatWaitsForApproval(t *testing.T) {
 			waiting, err := admin.JoinRequests(t.Context())
 			require.NoError(t, err)
 			require.Empty(t, waiting)
+		})
+	}
+}
+
+// The phone is off while its identity gets in by another link and leaves, so it goes on asking.
+func TestRepeatOfAWithdrawnRequestAdmitsNobody(t *testing.T) {
+	for _, approval := range []bool{false, true} {
+		withHost(t, func(t *testing.T, owner *teammate) {
+			admin := owner.inviteAdmin(t, 2)
+			link := admin.newLink(t, LinkOptions{Approval: approval})
+			if !approval {
+				require.NoError(t, admin.Close())
+			}
+			phone := owner.meet(3, shared)
+			phone.join(t, link)
+			require.NoError(t, phone.Close())
+			phone.device(shared).joinAndLeave(t, owner)
+			admin.start()
+			time.Sleep(2 * time.Minute)
+			admin.start()
+			phone.start()
+			time.Sleep(10 * time.Second)
+			require.Equal(t, keysOf(admin), owner.Members())
+			require.ErrorIs(t, phone.outcome(t), ErrLinkUsedUp)
 		})
 	}
 }
@@ -261,6 +286,31 @@ func TestOutdatedInvitationMakesNoMember(t *testing.T) {
 		bob.join(t, owner.newLink(t, LinkOptions{}))
 		require.NoError(t, bob.outcome(t))
 		require.Equal(t, keysOf(bob), owner.Members())
+	})
+}
+
+// The owner's outbox can hold a letter with the roster of a membership that has ended since.
+func TestLateInvitationEndsNoRequest(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		bob := owner.invite(t, 2, func(c *Config) { c.AcceptGroup = nil })
+		old := owner.groups.driver.Table.Get(owner.name)
+		require.NoError(t, owner.Remove(t.Context(), bob.key))
+		admin := owner.inviteAdmin(t, 3)
+		link := admin.newLink(t, LinkOptions{})
+		require.NoError(t, admin.Close())
+		request, err := bob.JoinGroup(t.Context(), link, "Bob")
+		require.NoError(t, err)
+		late := roster.Content(old.Latest(), old.Roster)
+		_, err = owner.sender.sendToIdentity(t.Context(), bob.key, newMessageID(roster.HostedMarker, false), late)
+		require.NoError(t, err)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		_, err = request.Wait(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		admin.start()
+		require.NoError(t, bob.outcome(t))
+		requireTeam(t, owner, admin, bob)
 	})
 }
 

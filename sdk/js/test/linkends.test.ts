@@ -3,10 +3,13 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { random } from '../src/util/bytes.js';
+import { encodeLetter } from '../src/groups/letters.js';
+import type { Letter } from '../src/groups/machine/events.js';
 import { openLog } from '../src/history/index.js';
 import { type ClientOptions, Identity } from '../src/index.js';
 import { encodeLinkLetter } from '../src/links/format.js';
 import { type JoinError, type Link, type LinkOptions, Links, type PendingJoin } from '../src/links/index.js';
+import { type Join, joinName } from '../src/links/rules.js';
 import { Disk } from './helpers.js';
 import { closeClients, idleClient, type Relay, scratch, startRelay, until } from './relay.js';
 
@@ -101,6 +104,48 @@ test('leaving withdraws a request that waits for approval', async () => {
   const { client, links } = await device(admin.options);
   await assert.rejects(links.approve(client.groups[0]!, bob.key), { code: 'not-found' });
   assert.deepEqual(await links.requests(), []);
+});
+
+for (const approval of [false, true]) {
+  test(`the repeat of a withdrawn request admits nobody (approval: ${approval})`, async () => {
+    const owner = await newOwner();
+    const admin = await newAdmin(owner);
+    const link = await linkOf(admin, { approval });
+    if (!approval) await admin.client.shutdown();
+    const phone = await device();
+    await phone.links.join(link);
+    if (approval) await new Promise((resolve) => admin.links.on('request', resolve));
+    await Promise.all([phone.client.shutdown(), admin.client.shutdown()]);
+    const laptop = await another(phone);
+    await joinAndLeave(laptop, owner);
+    await Promise.all([owner.client.flush(), laptop.client.shutdown()]);
+    const returned = await device(admin.options);
+    await assert.rejects(returned.links.approve(returned.client.groups[0]!, phone.key), { code: 'not-found' }); // reads the inbox
+    const { client, links } = await device(phone.options);
+    const [[, join]] = (await client.logPort.storage.list(joinName(phone.key, ''))) as [[string, Join]];
+    const repeat = encodeLinkLetter({ kind: 'request', group: link.group, nonce: join.nonce, secret: join.terms.secret, name: '' });
+    const [request] = await links.pending();
+    await client.groupKeys.options.send(admin.key, repeat, { toIdentity: true, quiet: true });
+    assert.equal(await outcomeOf(request!), 'used-up');
+    assert.deepEqual(membersOf(returned), [admin.key]);
+  });
+}
+
+test('a late letter with the roster of an earlier membership ends no request', async () => {
+  const [owner, bob] = await Promise.all([newOwner(), device()]);
+  const group = owner.client.groups[0]!;
+  await owner.client.invite(group, bob.key);
+  const { roster, keys } = group.state!;
+  await owner.client.expel(group, bob.key);
+  const admin = await newAdmin(owner);
+  const link = await linkOf(admin);
+  await admin.client.shutdown();
+  const outcome = (await bob.links.join(link)).wait().then((joined) => joined.epoch);
+  const late = encodeLetter({ kind: 'rosterLetter', peer: bob.key, key: keys.at(-1)!.key, roster } as Letter, owner.key, random(16), true);
+  await owner.client.groupKeys.options.send(bob.key, late.content, { id: late.id, toIdentity: true, quiet: true });
+  await until(() => bob.client.groups.length === 1);
+  await device(admin.options);
+  assert.equal(await outcome, group.epoch);
 });
 
 test('a repeated leave withdraws no request', async () => {

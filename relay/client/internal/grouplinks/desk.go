@@ -69,6 +69,7 @@ type deskLetter struct {
 	// A "leave" signal has these in place of a Letter.
 	isLeave bool
 	leftIn  uint32
+	voided  []invite.Letter // the requests that it has made void
 
 	// These are set at its arrival.
 	lookups uint64         // Desk.lookups
@@ -188,7 +189,7 @@ func (d *Desk) handle(l *deskLetter) error {
 	case l.isSettled.Load():
 		return nil
 	case l.isLeave:
-		return d.withdraw(ctx, l.applicant)
+		return d.withdraw(ctx, l)
 	case l.Kind == invite.Request:
 		return d.answer(ctx, n, l)
 	case l.Kind == invite.Refusal:

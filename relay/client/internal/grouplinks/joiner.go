@@ -68,10 +68,21 @@ func (j *Joiner) isMember(s *groups.State) bool {
 	return s.IsJoined() && !s.IsUnproven() && !j.isApplicant()
 }
 
-// isIn reports whether the client has a group's key, and may use the relay. r is its request, or nil. The key of an earlier
-// membership does not count, unless the relay turns out to list the client after all.
+// hasJoined reports whether the client is a member, and may use the relay. r is its request, or nil. An earlier membership does
+// not count. A late letter can bring one back, so the link's relay has to confirm a roster that it hosts.
+func (j *Joiner) hasJoined(v *groupdriver.View, r *invite.Join) bool {
+	switch {
+	case !j.isMember(v.State):
+		return false
+	case r == nil || v.InSync():
+		return true
+	}
+	return v.Epoch() > r.Left && !(v.IsHosted() && v.Roster.Relay == r.Link.RelayKey)
+}
+
+// isIn is hasJoined, once the client also has the group's key.
 func (j *Joiner) isIn(v *groupdriver.View, r *invite.Join) bool {
-	return v.HasKey() && j.isMember(v.State) && (r == nil || v.Epoch() > r.Left || v.InSync())
+	return v.HasKey() && j.hasJoined(v, r)
 }
 
 // isUnlisted reports whether a comparison has found that the relay does not list the client. A client that was removed while
@@ -197,7 +208,7 @@ func (j *Joiner) Wait(ctx context.Context, n groupdriver.Name) error {
 			return nil
 		case err != nil:
 			return err
-		case v.IsJoined() && !v.IsUnproven() && (r == nil || v.Epoch() > r.Left && !j.isApplicant()):
+		case j.hasJoined(v, r), r == nil && v.IsJoined() && !v.IsUnproven():
 		case r == nil:
 			return ErrCanceled
 		case j.Refusal(r) != nil:
@@ -354,7 +365,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 	var waiting []*invite.Join
 	for _, r := range all {
 		v := j.cfg.Driver.Table.Get(NameOf(&r.Link))
-		if j.isMember(v.State) && v.Epoch() > r.Left { // another process may have left
+		if j.hasJoined(v, r) {
 			j.report(j.stored.DeleteJoin(j.cfg.Life, r.Link.Owner, r.Link.Group))
 		} else if j.Refusal(r) == nil {
 			waiting = append(waiting, r)

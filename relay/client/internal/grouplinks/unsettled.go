@@ -47,6 +47,7 @@ func (u *unsettled) add(l *deskLetter) bool {
 		if t.letters[i].isSettled.Load() {
 			return false
 		}
+		l.voided = t.letters[i].voided
 		t.letters[i] = l
 		return true
 	}
@@ -60,6 +61,9 @@ func (u *unsettled) add(l *deskLetter) bool {
 	for _, earlier := range t.letters {
 		if earlier.isLeave != l.isLeave {
 			earlier.acknowledge()
+		}
+		if l.isLeave && !earlier.isLeave {
+			l.voided = append(l.voided, earlier.Letter)
 		}
 	}
 	t.letters = append(t.letters[max(0, len(t.letters)+1-maxLettersOfKey):], l)

@@ -30,8 +30,9 @@ func (d *Desk) Observe(in *groupdriver.Incoming) {
 	d.accept(&deskLetter{in: in, applicant: applicant{in.From, signal.Group}, isLeave: true, leftIn: signal.Epoch})
 }
 
-// withdraw ends the requests of a key that wait for approval.
-func (d *Desk) withdraw(ctx context.Context, who applicant) error {
+// withdraw records the end of the requests that a leaving has made void, and of those that wait for approval.
+func (d *Desk) withdraw(ctx context.Context, leave *deskLetter) error {
+	who := leave.applicant
 	err := d.cfg.Records.Refresh(ctx)
 	if err != nil && !cannotShare(err) {
 		return err
@@ -46,13 +47,18 @@ func (d *Desk) withdraw(ctx context.Context, who applicant) error {
 		return err
 	}
 	for _, o := range offers {
-		if !o.Applicants[who.key].Waiting || NameOf(&o.Link).Address() != who.group {
+		a := o.Applicants[who.key]
+		nonce, isOpen := a.Nonce, a.Waiting
+		for _, request := range leave.voided {
+			if request.Secret == o.Secret {
+				nonce, isOpen = request.Nonce, true
+			}
+		}
+		if !isOpen || NameOf(&o.Link).Address() != who.group {
 			continue
 		}
 		_, err = d.book.change(ctx, o.Secret, func(o *invite.Offer) error {
-			a := o.Applicants[who.key]
-			a.Waiting = false
-			o.Put(who.key, a)
+			o.Withdraw(who.key, nonce, d.driver.Clock.Now())
 			return nil
 		})
 		if err != nil {

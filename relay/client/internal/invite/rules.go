@@ -20,7 +20,7 @@ const (
 	MaxDepartures   = 1024
 	MaxDelay        = wire.MaxJoinDelay
 
-	maxUncounted = 256      // keys that wait or were declined
+	maxUncounted = 256      // keys that wait, were declined or have withdrawn
 	grace        = 30 * day // after the expiry, until both sides forget the link
 
 	// A key that has a use is added so many times at once, and then once in admissionPause.
@@ -78,7 +78,7 @@ type Applicant struct {
 	Revision uint32 `json:",omitempty"`
 }
 
-func (a Applicant) isUncounted() bool { return !a.Counted && (a.Waiting || a.Declined) }
+func (a Applicant) isUncounted() bool { return !a.Counted }
 
 // IsAnswered reports whether the key has been added for a request that the relay accepted at the given time.
 // A browser's service worker answers requests, but leaves them in the inbox.
@@ -163,6 +163,19 @@ func (o *Offer) Apply(v Verdict, s *groups.State, key crypto.PublicKey, a Applic
 	o.Put(key, a)
 }
 
+// Withdraw ends a key's request, and remembers it if there is room: a device that has missed the key's leaving will repeat it.
+func (o *Offer) Withdraw(key crypto.PublicKey, nonce Nonce, now time.Time) {
+	a, isKnown := o.Applicants[key]
+	if !isKnown && o.count(Applicant.isUncounted) >= maxUncounted {
+		return
+	}
+	a.Nonce, a.Asked, a.Waiting = nonce, now, false
+	if a.Counted && a.Rested.IsZero() {
+		a.NoteAddition()
+	}
+	o.Put(key, a)
+}
+
 // IsAheadOf reports whether another device made the link for a group, or an epoch, that the state s lacks.
 // This device cannot decide on it then.
 func (o *Offer) IsAheadOf(s *groups.State) bool {
@@ -190,7 +203,8 @@ func (o *Offer) IsKnownToHaveEnded(s *groups.State) bool {
 
 // Judge decides on a request that was made at the time asked, for a group in the state s.
 func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, nonce Nonce, asked time.Time, isApproved bool) Verdict {
-	a := o.Applicants[key]
+	a, isKnown := o.Applicants[key]
+	isWithdrawn := isKnown && !a.Counted && !a.Waiting && a.Nonce == nonce
 	// The key may have left since it repeated its request. Without a hosted roster, it may need the invitation again.
 	isRepeat := s.IsHosted() && a.WasAddedUnder(nonce)
 	switch {
@@ -202,7 +216,7 @@ func (o *Offer) Judge(s *groups.State, key crypto.PublicKey, nonce Nonce, asked 
 		return Expired
 	case isRepeat && s.Has(key):
 		return Confirm
-	case isRepeat, !a.Counted && o.Used() >= o.Uses:
+	case isRepeat, isWithdrawn, !a.Counted && o.Used() >= o.Uses:
 		return UsedUp
 	case s.IsHosted() && len(s.Members) >= roster.MaxMembers && !s.Has(key):
 		return Full

@@ -134,7 +134,9 @@ export class Groups {
       hold: (group) => this.table.hold(group),
       show: async (group, snapshot, cause) => {
         const hasChanged = snapshot.state !== this.table.get(group)?.state;
+        const isConfirmed = snapshot.synced !== undefined && (hasChanged || snapshot.synced !== this.table.get(group)?.synced);
         await this.table.show(group, snapshot, cause).finally(() => this.accepted.wake());
+        if (isConfirmed) this.links?.confirmed(formatGroupName(group));
         if (hasChanged && cause?.type === 'fetched') this.resealer.fetched(group);
       },
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),

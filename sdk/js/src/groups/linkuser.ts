@@ -12,6 +12,8 @@ export interface LinkUser {
   wanted(): string[];
   /** It must call `delivery.proceed`. */
   receive(delivery: Delivery, data: Bytes): Promise<void>;
+  /** The relay has turned out to have the client's roster of a group. */
+  confirmed(group: string): void;
   /** A "leave" signal has arrived. It is acknowledged when this has resolved. */
   left(from: Key, address: Bytes, epoch: number, id: Bytes): Promise<void>;
   /** This client has replaced an epoch only because a member left. */

@@ -15,7 +15,7 @@ import type { Passes } from './passes.js';
 import { idOf } from './record.js';
 import {
   added, type Applicant, applicantOf, isAhead, isAnswered, type JoinRequest, judge, maxDelay, mayAdmitUnattended, type Offer,
-  type Refusal, unseen, type Verdict, wasAddedUnder, withApplicant,
+  type Refusal, unseen, type Verdict, wasAddedUnder, withApplicant, withWithdrawal,
 } from './rules.js';
 
 /** A decision may differ once a departure has arrived, or the group's epoch has settled. */
@@ -86,17 +86,16 @@ export class Desk {
     await this.book.share();
   }
 
-  /** Ends the requests of a key that wait for approval, because it has left the group. */
-  async withdraw(key: Key, address: Bytes): Promise<void> {
+  /** Records the end of the requests that a key's leaving has made void, and of those that wait for approval. */
+  async withdraw(key: Key, address: Bytes, voided: LinkLetter[]): Promise<void> {
     await this.book.refresh();
     for (const offer of await this.book.offers()) {
-      if (!applicantOf(offer, key)?.waiting) continue;
+      const known = applicantOf(offer, key);
+      const request = voided.filter((l) => l.kind === 'request').filter((l) => equal(l.secret, offer.terms.secret)).at(-1);
+      const nonce = request?.nonce ?? (known?.waiting ? known.nonce : undefined);
       const { owner, id } = parseGroupName(offer.terms.group);
-      if (!equal(await groupAddress(owner, id), address)) continue;
-      await this.book.change(offer, (o) => {
-        const a = applicantOf(o, key);
-        return a === undefined ? o : withApplicant(o, { ...a, waiting: false });
-      });
+      if (nonce === undefined || !equal(await groupAddress(owner, id), address)) continue;
+      await this.book.change(offer, (o) => withWithdrawal(o, key, nonce, this.client.groupKeys.login.now()));
     }
   }
 

@@ -235,9 +235,14 @@ export class Joiner {
     return this.client.links.link?.offers('applicant') === true;
   }
 
-  /** Reports whether the client has a group's key, and may use the relay. */
-  private isIn(join: Join): boolean {
-    return this.hasNewKey(join) && !this.isApplicant();
+  /**
+   * Reports whether the client has a group's key, and may use the relay. A late letter can bring back an earlier membership, so a
+   * request that still waits needs the link's relay to confirm a roster that it hosts.
+   */
+  private isIn(join: Join, isWaiting = true): boolean {
+    const { state, synced } = this.client.groupKeys.table.get(parseGroupName(join.terms.group)) ?? {};
+    const needsConfirmation = isWaiting && synced === undefined && state?.roster?.relay === join.terms.relayKey;
+    return this.hasNewKey(join) && !needsConfirmation && !this.isApplicant();
   }
 
   /** The key of an earlier membership does not count, unless the relay turns out to list the client after all. */
@@ -270,7 +275,7 @@ export class Joiner {
 
   private async wait(request: Join, signal?: AbortSignal): Promise<Group> {
     const { group } = request.terms;
-    while (!this.isIn(request)) {
+    while (!this.isIn(request, this.joins?.has(group) === true)) {
       const [join, stopped] = [this.joins?.get(group), this.client.logPort.stopped()];
       if (join === undefined) throw new SottoError('cancelled', 'the request to join was cancelled');
       if (join.refusal) throw refusalError(join.refusal);

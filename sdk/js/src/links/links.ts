@@ -148,6 +148,9 @@ export class Links extends Emitter<LinkEvents> {
     client.useLinks({
       loaded: review(), wants: (group) => this.joiner.wants(group), wanted: () => this.joiner.wanted(),
       receive: (delivery, data) => this.receive(delivery, data),
+      confirmed: (group) => {
+        if (this.joiner.wants(group)) void review();
+      },
       left: (...args) => this.left(...args),
       departed: (group, from, to) => this.book.takeOwnDeparture(group, from, to),
     });
@@ -296,7 +299,8 @@ export class Links extends Emitter<LinkEvents> {
   private async left(from: Key, address: Bytes, leftIn: number, id: Bytes): Promise<void> {
     const withdrawn = this.unsettled.leave(from, address, leftIn, id);
     if (withdrawn === undefined) return;
-    await Promise.all([...withdrawn.map((l) => l.acknowledge()), this.turns.run('', () => this.desk.withdraw(from, address))]);
+    const record = (): Promise<void> => this.desk.withdraw(from, address, withdrawn.map((l) => l.letter));
+    await Promise.all([...withdrawn.map((l) => l.acknowledge()), this.turns.run('', record)]);
   }
 
   /** Handles letters in order. One that keeps failing stays at the relay for the next login. */
@@ -310,7 +314,7 @@ export class Links extends Emitter<LinkEvents> {
       return delivery.settle('discard');
     }
     if (this.inboxPass.takeMarker(from, letter)) return;
-    const open = new OpenLetter(delivery);
+    const open = new OpenLetter(delivery, letter);
     const { owner, id } = parseGroupName(letter.group);
     const forget = letter.kind === 'request' ? this.unsettled.add(from, await groupAddress(owner, id), open) : undefined;
     if (this.openLetters >= maxLetters) return open.skip();

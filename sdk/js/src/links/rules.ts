@@ -167,7 +167,7 @@ export const isKnownToHaveEnded = (o: Offer, s: State | undefined): boolean => o
 /** After `ignore`, the newcomer asks again. `confirm` only makes a guest of a key that the roster lists already. */
 export type Verdict = Refusal | 'admit' | 'confirm' | 'hold' | 'ignore';
 
-/** How many keys that wait or were declined a link holds. */
+/** How many keys that wait, were declined or have withdrawn a link holds. */
 const maxUncounted = 256;
 
 /** A key that has a use is added so many times at once, and then once an hour. */
@@ -198,15 +198,30 @@ export function judge(o: Offer, s: State | undefined, a: Omit<Applicant, 'name'>
   if (a.asked > o.terms.expires && !a.waiting) return 'expired';
   // The key may have left since it repeated its request. Without a hosted roster, it may need the invitation again.
   if (isHosted(s) && wasAddedUnder(applicantOf(o, a.key), a.nonce)) return has(s, a.key) ? 'confirm' : 'used-up';
-  if (!a.counted && used(o) >= o.uses) return 'used-up';
+  if (hasNoUse(o, a)) return 'used-up';
   if (isHosted(s) && s!.members.length >= maxMembers && !has(s, a.key)) return 'full';
   if (!a.waiting && a.rested - a.asked > (admissionBurst - 1) * hour) return 'used-up';
   if (a.counted || !o.terms.approval || isApproved) return 'admit';
   return hasRoomToWait(o, a) ? 'hold' : 'ignore';
 }
 
+/** Reports whether other keys have taken all uses, or the request repeats one that was withdrawn. */
+function hasNoUse(o: Offer, a: Omit<Applicant, 'name'>): boolean {
+  const known = applicantOf(o, a.key);
+  const isWithdrawn = known !== undefined && !known.waiting && equal(known.nonce, a.nonce);
+  return !a.counted && (isWithdrawn || used(o) >= o.uses);
+}
+
+/** Ends a key's request, and remembers it if there is room: a device that has missed the key's leaving will repeat it. */
+export function withWithdrawal(o: Offer, key: Key, nonce: Bytes, now: number): Offer {
+  const known = applicantOf(o, key);
+  if (known === undefined && !hasRoomToWait(o, unseen)) return o;
+  const a = { key, name: '', ...unseen, ...known, nonce, asked: now, waiting: false };
+  return withApplicant(o, a.counted && a.rested === 0 ? added(a) : a);
+}
+
 function hasRoomToWait(o: Offer, a: Pick<Applicant, 'waiting'>): boolean {
-  const uncounted = o.applicants.filter((other) => !other.counted && (other.waiting || other.declined));
+  const uncounted = o.applicants.filter((other) => !other.counted);
   return a.waiting || uncounted.length < maxUncounted;
 }
 

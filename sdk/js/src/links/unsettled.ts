@@ -3,6 +3,7 @@
 import { type Bytes, equal, hex } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import type { Delivery } from '../inbound/inbox.js';
+import type { LinkLetter } from './format.js';
 
 /** How many letters wait to be handled, and of how many keys they are remembered. */
 export const maxLetters = 4096;
@@ -21,7 +22,7 @@ interface Trail {
 export class OpenLetter {
   isSettled = false;
 
-  constructor(readonly delivery: Delivery) {}
+  constructor(readonly delivery: Delivery, readonly letter: LinkLetter) {}
 
   async acknowledge(): Promise<void> {
     if (this.isSettled) return;
