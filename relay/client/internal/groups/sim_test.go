@@ -586,6 +586,9 @@ func (s *scenario) checkRecovery(final *signedRoster) {
 	c.lasting = true
 	s.reseal(s.owner())
 	s.settle()
+	if !s.relay.current.Has(c.key) { // the new frames have let an admin repeat a removal
+		return
+	}
 	for _, other := range s.sessions() {
 		s.disconnect(other)
 	}
