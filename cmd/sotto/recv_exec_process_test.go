@@ -45,7 +45,7 @@ func (q *jobQueue) process(script string, flags ...string) *exec.Cmd {
 	return process(q.t, q.t.TempDir(), env, args...)
 }
 
-// A service is recv --exec as a process without a controlling terminal.
+// A service is recv --exec as a process in a session of its own.
 type service struct {
 	*exec.Cmd
 	t      *testing.T
@@ -55,6 +55,11 @@ type service struct {
 
 // start returns when the script has printed "started".
 func (q *jobQueue) start(script string, flags ...string) *service {
+	return q.startOn(nil, script, flags...)
+}
+
+// startOn is start with a controlling terminal, unless tty is nil.
+func (q *jobQueue) startOn(tty *os.File, script string, flags ...string) *service {
 	t := q.t
 	output, stdout, err := os.Pipe()
 	require.NoError(t, err)
@@ -67,6 +72,10 @@ func (q *jobQueue) start(script string, flags ...string) *service {
 	s.Stdout, s.Stderr = stdout, nil
 	s.ExtraFiles = []*os.File{extra}
 	s.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if tty != nil {
+		s.Stdin = tty
+		s.SysProcAttr.Setctty = true
+	}
 	require.NoError(t, output.SetReadDeadline(time.Now().Add(wait)))
 	require.NoError(t, s.Start())
 	t.Cleanup(func() {

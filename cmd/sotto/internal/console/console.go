@@ -39,6 +39,7 @@ type Console struct {
 
 	status    statusLine
 	isMuted   atomic.Bool
+	signals   chan os.Signal         // read by UntilInterrupt
 	mustLive  atomic.Bool            // see IgnoreSecondInterrupt
 	question  atomic.Pointer[string] // on Stderr, and not yet answered
 	signalled chan os.Signal         // keeps the first signal to stop, and is never read; nil without UntilInterrupt

@@ -15,13 +15,13 @@ func (c *Console) UntilInterrupt(exit func()) context.Context {
 	second, cancelSecond := context.WithCancel(context.Background())
 	c.SecondInterrupt = second
 	c.signalled = make(chan os.Signal, 1)
-	signals := make(chan os.Signal, 2)
+	c.signals = make(chan os.Signal, 2)
 	signal.Notify(c.signalled, os.Interrupt, syscall.SIGTERM)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	signal.Notify(c.signals, os.Interrupt, syscall.SIGTERM)
 	go func() {
-		<-signals
+		<-c.signals
 		cancel()
-		for range signals {
+		for range c.signals {
 			if !c.mustLive.Load() {
 				exit()
 			}
@@ -29,6 +29,17 @@ func (c *Console) UntilInterrupt(exit func()) context.Context {
 		}
 	}()
 	return ctx
+}
+
+// OwnsProcess reports whether the command has the process to itself, which it has not in most tests.
+func (c *Console) OwnsProcess() bool { return c.signals != nil }
+
+// InterruptOnHangUp makes SIGHUP count like SIGTERM from now on, unless it is ignored, as it is under nohup.
+func (c *Console) InterruptOnHangUp() {
+	if c.OwnsProcess() && !signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(c.signalled, syscall.SIGHUP)
+		signal.Notify(c.signals, syscall.SIGHUP)
+	}
 }
 
 // IgnoreSecondInterrupt keeps further signals from ending the process, until restore is called. The caller must react to

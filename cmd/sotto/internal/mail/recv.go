@@ -82,6 +82,9 @@ func (r *receiver) run(ctx context.Context) error {
 		// A person sees the label of a letter that is not sealed, but a script may overlook it.
 		AcceptUnsealed: r.Unsealed || !r.JSON && r.Exec == nil,
 	}
+	if r.Exec != nil {
+		r.Console.InterruptOnHangUp()
+	}
 	if r.Pool {
 		r.becomeWorker()
 	} else if r.Exec != nil {

@@ -48,7 +48,7 @@ func (p *Program) run(ctx context.Context, con *console.Console, rec *record) er
 	cmd.Stderr = con.RawStderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = programGrace
-	err = runWithChildren(con, cmd)
+	err = runWithChildren(ctx, con, cmd)
 	if cmd.ProcessState != nil && cmd.ProcessState.Success() { // even if it was interrupted, or has not read its input
 		return nil
 	}
