@@ -202,7 +202,8 @@ func (p *Port) RemoteAddr() net.Addr { return p.conn.RemoteAddr() }
 // Log returns the server's logger.
 func (p *Port) Log() *slog.Logger { return p.server.log }
 
-// Source returns the [Source] of the peer's address.
+// Source returns the [Source] of the peer's address. For datagrams from a trusted proxy, it is a prefix in 100::/8 that
+// stands for the proxy's address and port.
 func (p *Port) Source() netip.Prefix { return p.source }
 
 // Shared returns the value that all sessions of the server share under key, calling create

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -118,7 +119,12 @@ func (s *Server) open(c transport.Conn, b *binding) (*Port, error) {
 	if c.Value(transport.DatagramKey) != nil {
 		gate = b.datagramGate
 	}
-	if r := s.admit(b, source, gate.Enter); r != nil {
+	network := source // bans and blocks apply to all ports of a proxy
+	if port, ok := c.Value(netconn.ProxiedSource{}).(netip.Prefix); ok {
+		source = port
+	}
+	enter := func(_ netip.Prefix, now time.Time) *admit.Rejection { return gate.Enter(source, now) }
+	if r := s.admit(b, network, enter); r != nil {
 		return nil, s.reject(c, id, r)
 	}
 	parts, err := s.clusterParts()

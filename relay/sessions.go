@@ -6,6 +6,8 @@ import (
 	"iter"
 	"net/netip"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/netconn"
 )
 
 // A SessionInfo is a snapshot of a session.
@@ -56,6 +58,9 @@ func (m Match) fits(p *Port) bool {
 		return false
 	}
 	src := p.source
+	if m.Source.IsValid() && p.conn.Value(netconn.ProxiedSource{}) != nil { // p.source stands for one port of the proxy
+		src = Source(p.conn.RemoteAddr())
+	}
 	return (m.Conn == 0 || m.Conn == p.identity.id) && (!m.Source.IsValid() || src.IsValid() && m.Source.Overlaps(src))
 }
 

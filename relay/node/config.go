@@ -135,7 +135,8 @@ type Config struct {
 	Advertise string
 
 	// TrustedProxies lists the proxies that may report a client's address, in X-Forwarded-For or,
-	// with ProxyProtocol, in a PROXY protocol header on each of the Listeners except stun.
+	// with ProxyProtocol, in a PROXY protocol header on each of the Listeners except stun and udp.
+	// Over udp, each port of such a proxy counts as a client.
 	TrustedProxies []netip.Prefix
 	ProxyProtocol  bool
 
@@ -316,6 +317,7 @@ func (c *Config) checkDerived() error {
 		{c.Mailbox.TrustedProxies != nil, "Mailbox.TrustedProxies", "TrustedProxies"},
 		{c.Mailbox.Origins != nil, "Mailbox.Origins", "Origins"},
 		{c.UDP.MaxDatagram != 0, "UDP.MaxDatagram", "JSON.DatagramBytes"},
+		{c.UDP.TrustedProxies != nil, "UDP.TrustedProxies", "TrustedProxies"},
 		{c.UDP.Demux != nil, "UDP.Demux", "JSON"},
 		{c.UDP.Answer != nil, "UDP.Answer", "JSON"},
 		{m.Identity != nil, "Mesh.Identity", "Identity"},

@@ -30,6 +30,7 @@ func (c *Config) derive(listeners []*listener) {
 	c.JSON.Identity, c.JSON.Version = c.Identity, c.Version
 	c.Mailbox.Relay, c.Mailbox.TrustedProxies, c.Mailbox.Origins = &key, c.TrustedProxies, c.Origins
 	c.UDP.MaxDatagram = c.JSON.DatagramBytes
+	c.UDP.TrustedProxies = c.TrustedProxies
 	if i := slices.IndexFunc(listeners, (*listener).isSTUN); i >= 0 {
 		c.Brep.STUNPort, c.Limits = uint16(listeners[i].addr().(*net.TCPAddr).Port), withSTUNLimits(c.Limits)
 	}

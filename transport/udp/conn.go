@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -267,8 +268,11 @@ func (c *conn) RemoteAddr() net.Addr {
 }
 
 func (c *conn) Value(key any) any {
-	if key == transport.DatagramKey {
+	switch key {
+	case transport.DatagramKey:
 		return transport.Datagram(c)
+	case netconn.ProxiedSource{}:
+		return c.proxiedSource()
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -165,7 +166,11 @@ func (l *Listener) fail(err error) {
 
 // receive brings a datagram to its session.
 func (l *Listener) receive(s socket, from netip.AddrPort, datagram []byte, now time.Duration) {
-	if !l.rates.Allow(sourceKey(from.Addr()), now) {
+	source := from.Addr()
+	if l.isProxy(from) {
+		source = netconn.SourceOfPort(from).Addr()
+	}
+	if !l.rates.Allow(sourceKey(source), now) {
 		l.count.limited.Add(1)
 		return
 	}

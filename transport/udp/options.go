@@ -46,6 +46,11 @@ type Options struct {
 	// proven without returning a token, so the amplification limit does not apply to them.
 	Trusted []netip.Prefix
 
+	// TrustedProxies lists the proxies that forward each client's datagrams from a port of its
+	// own. SourceRate and a relay's limits count each such port as a source, and a session that
+	// moves to another one is unproven, as it is at another address.
+	TrustedProxies []netip.Prefix
+
 	// Backlog is the number of sessions that may wait for Accept. While it is reached, no new
 	// sessions are opened. The default is 128.
 	Backlog int

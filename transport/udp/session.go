@@ -76,7 +76,7 @@ func (l *Listener) paired(name, value []byte, from netip.AddrPort) *conn {
 
 // move has the session be at another source. Both locks are held.
 func (c *conn) move(to netip.AddrPort) {
-	if to.Addr() != c.source.Addr() {
+	if to.Addr() != c.source.Addr() || c.l.isProxy(to) {
 		c.proven = c.l.trusts(to)
 		for i := range c.tokens {
 			c.tokens[i].to = netip.AddrPort{}
@@ -150,6 +150,20 @@ func (c *conn) Trusted() bool {
 
 func (l *Listener) trusts(source netip.AddrPort) bool {
 	return netconn.InPrefixes(source.Addr().WithZone(""), l.options.Trusted)
+}
+
+func (l *Listener) isProxy(source netip.AddrPort) bool {
+	return netconn.InPrefixes(source.Addr().WithZone(""), l.options.TrustedProxies)
+}
+
+// proxiedSource returns the value for netconn.ProxiedSource, or nil.
+func (c *conn) proxiedSource() any {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.l.isProxy(c.source) {
+		return nil
+	}
+	return netconn.SourceOfPort(c.source)
 }
 
 // end ends the session; the first call counts. Read returns err from then on.

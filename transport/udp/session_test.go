@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -390,5 +391,19 @@ func TestIdle(t *testing.T) {
 		assert.Empty(t, r.l.conns)
 		assert.Empty(t, r.l.bySource)
 		assert.NotSame(t, c, r.open(aliceAt))
+	})
+}
+
+// Another port of a proxy can lead to anybody.
+func TestMoveBehindProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := unmetered()
+		o.TrustedProxies = []netip.Prefix{netip.PrefixFrom(aliceAt.Addr(), 32)}
+		r := newRig(t, o)
+		c, token := r.proven(aliceAt, "alice")
+		r.say(port(aliceAt, 1), pair("alice", token, "x"))
+		assert.False(t, c.Proven())
+		r.say(port(aliceAt, 1), pair("alice", c.Renew("alice"), "x"))
+		assert.True(t, c.Proven())
 	})
 }

@@ -25,9 +25,9 @@
 // # Address validation
 //
 // A session is proven once a token comes back from the source it was issued to. It remains
-// proven if only the port changes. At another IP address it is unproven again, and tokens from
-// before the move cannot prove it. So the holder of a token cannot direct traffic at a victim
-// by spoofing the victim's address.
+// proven if only the port changes, except at one of Options.TrustedProxies. At another IP address
+// it is unproven again, and tokens from before the move cannot prove it. So the holder of a token
+// cannot direct traffic at a victim by spoofing the victim's address.
 //
 // A dialect should reply with a new token whenever it reads a datagram with a valid pair while
 // Proven is false. That is how the peer gets a token for its new address.
