@@ -41,6 +41,9 @@ const (
 // is truncated, damaged or something else. Every error names the file and says
 // what to do. A file that is not there is [fs.ErrNotExist]. An identity or a
 // recovery key in place of the path is another error, and is not quoted.
+//
+// In a Kubernetes pod, the file's group may read and write it, if its directory has
+// the setgid bit and others cannot write there. That is how fsGroup leaves a volume.
 func LoadIdentity(path string) (*Identity, error) {
 	return LoadSharedIdentity(path, nil)
 }
@@ -48,7 +51,7 @@ func LoadIdentity(path string) (*Identity, error) {
 // LoadSharedIdentity is like [LoadIdentity], but also accepts a file that its group
 // can read or write, or that anybody can read on a read-only file system, as is usual
 // for secrets mounted into a container. For such a
-// file it calls warn with the file's mode. If warn is nil, the file is refused.
+// file it calls warn with the file's mode. If warn is nil, it is LoadIdentity.
 func LoadSharedIdentity(path string, warn func(fs.FileMode)) (*Identity, error) {
 	text, err := input.ReadSecret(path, maxFileSize, warn)
 	if errors.Is(err, input.ErrEncoding) || errors.Is(err, input.ErrTooLarge) {

@@ -10,8 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/sotto-relay/sotto/crypto"
 )
 
 // applyFSGroup changes the modes in a volume as Kubernetes does at each mount.
@@ -47,9 +45,6 @@ func TestClientOnAVolumeWithFSGroup(t *testing.T) {
 	got := sottoIn(t, "", env, "chat", "lobby", "--key", roomKey)
 	assert.Zero(t, got.code, got.errOut)
 	assert.Contains(t, got.errOut, roomKey+" (mode 0660) is accessible to its group")
-
-	_, err := crypto.LoadOrCreateIdentity(identity)
-	assert.ErrorContains(t, err, "fsGroupChangePolicy: OnRootMismatch")
 
 	require.NoError(t, os.Chmod(identity, 0o664))
 	got = sottoIn(t, "", env, "recv")

@@ -44,7 +44,7 @@ func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 
 // ReadSecret is like [ReadFile], but refuses a file that other users can access. If warn is not nil, it accepts a file
 // that its group can read or write, or that anybody can read on a read-only mount, and calls warn with the mode.
-// Permissions are not checked on Windows.
+// The group's access is also accepted without warn where [HasFSGroup] explains it. Permissions are not checked on Windows.
 func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error) {
 	f, err := Open(path)
 	if err != nil {
@@ -61,6 +61,7 @@ func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error
 	case mode&0o077 == 0 || runtime.GOOS == "windows":
 	case warn != nil && (isOnlyForGroup(mode) || mode&0o002 == 0 && IsOnReadOnlyMount(path)):
 		warn(mode)
+	case isOnlyForGroup(mode) && isUnderFSGroup(path):
 	default:
 		return "", fmt.Errorf("%s: other users have access to it (mode %04o); %s, "+
 			"and treat the key as exposed if they may have read it%s", path, mode, HowToRestrict(path), fsGroupAdvice(path, mode))
@@ -74,17 +75,6 @@ func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error
 
 // isOnlyForGroup reports whether a mode gives no access beyond the owner, except to the group for reading and writing.
 func isOnlyForGroup(mode fs.FileMode) bool { return mode&0o017 == 0 }
-
-// fsGroupAdvice continues the refusal of a mode that Kubernetes may have set, and would set again after a chmod.
-func fsGroupAdvice(path string, mode fs.FileMode) string {
-	switch {
-	case runtime.GOOS != "linux" || !isOnlyForGroup(mode):
-		return ""
-	case IsOnReadOnlyMount(path):
-		return "; in Kubernetes, fsGroup always gives the group access to a Secret, so use crypto.LoadSharedIdentity"
-	}
-	return "; in Kubernetes, also set fsGroupChangePolicy: OnRootMismatch, or fsGroup gives the group access again at each mount"
-}
 
 // AccessWarning returns the warning for a file that [ReadSecret] has accepted with one. what is like "the identity file".
 func AccessWarning(what, path string) string {

@@ -19,6 +19,8 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
 	"golang.org/x/net/idna"
+
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // ACME gets certificates from an authority that speaks ACME (RFC 8555), and
@@ -43,7 +45,7 @@ type ACMEOptions struct {
 	CacheDir string
 
 	// AllowGroupAccess accepts a CacheDir that its group can use, with a warning in the log.
-	// Kubernetes' fsGroup gives the directories of a volume such a mode.
+	// In a Kubernetes pod, one with the setgid bit is accepted without it, because fsGroup sets that mode.
 	AllowGroupAccess bool
 
 	// Email is where the authority may write to, if not empty.
@@ -80,9 +82,9 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 	case mode&0o007 == 0 && o.AllowGroupAccess:
 		log.Warn("the directory of certificates is accessible to its group; unless it is a mounted volume, restrict it with chmod 700",
 			"dir", o.CacheDir, "mode", fmt.Sprintf("%04o", mode))
+	case mode&0o007 == 0 && input.HasFSGroup(o.CacheDir):
 	case mode&0o007 == 0:
-		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to its group (mode %#o); set it to 0700, "+
-			"and with Kubernetes' fsGroup, also set fsGroupChangePolicy: OnRootMismatch", o.CacheDir, mode)
+		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to its group (mode %#o); set it to 0700", o.CacheDir, mode)
 	default:
 		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to others (mode %#o); set it to 0700", o.CacheDir, mode)
 	}
