@@ -72,7 +72,7 @@ type link struct {
 	sent   uint64
 	buffer []byte
 
-	// Written only by the subscription's goroutine.
+	// Written only by member.onMessage.
 	received uint64
 	heard    recent // any message has arrived
 	working  recent // a heartbeat has confirmed that our messages arrive

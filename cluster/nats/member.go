@@ -44,6 +44,9 @@ type member struct {
 	links atomic.Pointer[map[cluster.NodeID]*link] // replaced by readDirectory, never changed
 	stale atomic.Bool                              // the directory may have changed
 
+	sub       *nats.Subscription // may be nil; owned by sendHeartbeats
+	receiving sync.Mutex         // held by onMessage, which an earlier subscription may still be running
+
 	bus         chan cluster.Event
 	queue       chan cluster.Event // from NATS
 	queuedBytes atomic.Int64
@@ -61,18 +64,29 @@ func newMember(c *Cluster, inner cluster.Member) (*member, error) {
 	if err != nil {
 		return nil, err
 	}
-	// While NATS is down, the subscription is kept for later. After Close, only the bus is used.
-	sub, err := c.conn.Subscribe(m.secret.subject(), func(msg *nats.Msg) { m.onMessage(msg.Data) })
-	if err != nil && !errors.Is(err, nats.ErrConnectionClosed) {
-		return nil, fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
+	if err := m.subscribe(); err != nil {
+		return nil, err
 	}
 	m.ctx, m.end = context.WithCancelCause(context.Background())
 	m.workers.Go(func() { m.end(m.readBus()) })
 	m.workers.Go(func() {
 		m.end(m.sendHeartbeats())
-		_ = sub.Unsubscribe() // fails only if there is no subscription
+		_ = m.sub.Unsubscribe() // fails only if there is no subscription
 	})
 	return m, nil
+}
+
+// subscribe does nothing if there is a subscription. One is kept while NATS is down, but ends with a connection that is
+// closed. Only the bus is used until there is another.
+func (m *member) subscribe() (err error) {
+	if m.sub.IsValid() {
+		return nil
+	}
+	m.sub, err = m.c.conn.Load().Subscribe(m.secret.subject(), func(msg *nats.Msg) { m.onMessage(msg.Data) })
+	if err != nil && !errors.Is(err, nats.ErrConnectionClosed) {
+		return fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
+	}
+	return nil
 }
 
 // readDirectory brings the links up to date. A row never returns once it is gone, so a link is
@@ -106,6 +120,9 @@ func (m *member) sendHeartbeats() error {
 	tick := time.NewTicker(heartbeatInterval)
 	defer tick.Stop()
 	for {
+		if err := m.subscribe(); err != nil {
+			return err
+		}
 		if m.stale.Swap(false) {
 			if err := m.readDirectory(); err != nil {
 				return err
@@ -116,7 +133,7 @@ func (m *member) sendHeartbeats() error {
 			if l.heard.holds() {
 				k = kindHeartbeat
 			}
-			_ = l.send(k, nil, m.c.conn.Publish) // the recipient notices what is missing
+			_ = l.send(k, nil, m.c.conn.Load().Publish) // the recipient notices what is missing
 		}
 		select {
 		case <-tick.C:
@@ -127,6 +144,8 @@ func (m *member) sendHeartbeats() error {
 }
 
 func (m *member) onMessage(message []byte) {
+	m.receiving.Lock()
+	defer m.receiving.Unlock()
 	from, ok := sender(message)
 	if !ok {
 		m.c.rejected.Add(1)
@@ -205,8 +224,8 @@ func (m *member) Send(to cluster.NodeID, payload []byte) error {
 func (m *member) sendNATS(to cluster.NodeID, payload []byte) bool {
 	l := m.link(to)
 	return l != nil && l.working.holds() && m.c.connected.Load() && m.ctx.Err() == nil &&
-		len(payload) > 0 && int64(len(payload)+overhead) <= m.c.conn.MaxPayload() &&
-		l.send(kindPayload, payload, m.c.conn.Publish) == nil
+		len(payload) > 0 && int64(len(payload)+overhead) <= m.c.conn.Load().MaxPayload() &&
+		l.send(kindPayload, payload, m.c.conn.Load().Publish) == nil
 }
 
 func (m *member) Leave() {

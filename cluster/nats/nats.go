@@ -23,6 +23,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,10 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
+
+const reconnectWait = 500 * time.Millisecond
 
 // Options configures [Wrap]. A nil *Options is equivalent to the zero value.
 type Options struct {
@@ -44,7 +48,10 @@ type Options struct {
 type Cluster struct {
 	inner cluster.Cluster
 	vault *crypto.Vault
-	conn  *nats.Conn
+	conn  atomic.Pointer[nats.Conn] // replaced by redial
+
+	stop      context.CancelFunc // ends redial
+	redialing sync.WaitGroup
 
 	connected                            atomic.Bool // conn's own state is behind a lock that it holds during I/O
 	sentNATS, sentBus, received, dropped atomic.Uint64
@@ -77,10 +84,11 @@ func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Clu
 		log.Info("connected to NATS")
 	}
 	w.connected.Store(true)
+	closed := make(chan struct{}, 1)
 	options := []nats.Option{
 		nats.Name("sotto"),
 		nats.MaxReconnects(-1),
-		nats.ReconnectWait(500 * time.Millisecond),
+		nats.ReconnectWait(reconnectWait),
 		nats.IgnoreAuthErrorAbort(),
 		nats.ReconnectBufSize(-1), // fail at once, so that the bus is used
 		nats.FlusherTimeout(time.Second),
@@ -92,26 +100,56 @@ func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Clu
 			log.Warn("disconnected from NATS; live traffic uses the database", "error", err)
 		}),
 		nats.ReconnectHandler(onConnect),
+		nats.ClosedHandler(func(conn *nats.Conn) {
+			w.connected.Store(false)
+			log.Warn("the connection to NATS was closed; dialing again", "error", conn.LastError())
+			closed <- struct{}{} // it has room, since there is one connection at a time
+		}),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { log.Warn("NATS reports an error", "error", err) }),
 	}
-	w.conn, err = nats.Connect(urls, options...)
-	if err != nil && !isRefusal(err) {
+	dialPatiently := func() (*nats.Conn, error) {
+		return nats.Connect(urls, append(options, nats.RetryOnFailedConnect(true), nats.ConnectHandler(onConnect))...)
+	}
+	conn, err := nats.Connect(urls, options...)
+	switch {
+	case err == nil:
+		// After any other error, the connection is replaced like one that breaks later.
+		if err := checkPermissions(conn); isRefusal(err) {
+			conn.Close()
+			return nil, fmt.Errorf("cannot use NATS at %s; the user must be allowed to publish and subscribe to %s*: %w",
+				hosts, subjectPrefix, err)
+		}
+	case !isRefusal(err):
 		log.Warn("cannot reach NATS; live traffic uses the database until it answers", "hosts", hosts, "error", err)
 		w.connected.Store(false)
-		w.conn, err = nats.Connect(urls, append(options, nats.RetryOnFailedConnect(true), nats.ConnectHandler(onConnect))...)
-		if err == nil {
-			return w, nil
-		}
+		conn, err = dialPatiently()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to NATS at %s: %w", hosts, err)
 	}
-	// After any other error, the connection is replaced like one that breaks later.
-	if err := checkPermissions(w.conn); isRefusal(err) {
-		w.conn.Close()
-		return nil, fmt.Errorf("cannot use NATS at %s; the user must be allowed to publish and subscribe to %s*: %w", hosts, subjectPrefix, err)
-	}
+	w.conn.Store(conn)
+	ctx, stop := context.WithCancel(context.Background())
+	w.stop = stop
+	w.redialing.Go(func() { w.redial(ctx, closed, dialPatiently) })
 	return w, nil
+}
+
+// redial replaces each connection that nats.go has closed for good, as it does after an error of the server that it does not know.
+func (c *Cluster) redial(ctx context.Context, closed <-chan struct{}, dial func() (*nats.Conn, error)) {
+	for {
+		select {
+		case <-closed:
+		case <-ctx.Done():
+			return
+		}
+		for retry.Sleep(ctx, reconnectWait) {
+			conn, err := dial()
+			if err == nil {
+				c.conn.Store(conn)
+				break
+			}
+		}
+	}
 }
 
 // isRefusal reports whether an error calls for another configuration, and not just another attempt.
@@ -186,7 +224,9 @@ func (c *Cluster) Join(ctx context.Context) (cluster.Member, error) {
 // Close closes the connection to NATS, but not the wrapped cluster. A membership continues on the
 // bus. Close may be called more than once.
 func (c *Cluster) Close() error {
-	c.conn.Close()
+	c.stop()
+	c.redialing.Wait()
+	c.conn.Load().Close()
 	c.connected.Store(false)
 	return nil
 }

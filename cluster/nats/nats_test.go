@@ -165,6 +165,30 @@ func TestOutage(t *testing.T) {
 	transferNATS(t, a, b, []byte("by NATS again"))
 }
 
+// The server does not tell its clients of a lower max_payload, and nats.go gives up a connection that has exceeded it.
+func TestConnectionThatIsClosedForGood(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	server := natstest.Start(t)
+	a, b := pair(t, server.URL, server.URL)
+	for _, limit := range []int{20_000, 10_000} {
+		old := a.c.conn.Load()
+		server.Reload(fmt.Sprint("max_payload: ", limit))
+		eventually(t, func() bool {
+			_ = old.Publish(subjectPrefix+"nobody", make([]byte, limit+1))
+			return old.IsClosed()
+		})
+		// Payloads can be lost until b has noticed the failure, or has heard the new connection.
+		recovered := time.Now().Add(heartbeatTimeout)
+		eventually(t, func() bool {
+			at := b.link(a.ID()).working.at.Load()
+			return at != nil && at.After(recovered)
+		})
+		transferNATS(t, a, b, []byte("from the new connection"))
+		transferNATS(t, b, a, []byte("to the new connection"))
+	}
+}
+
 func TestStartDuringOutage(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
