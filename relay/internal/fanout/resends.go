@@ -1,15 +1,16 @@
 package fanout
 
 import (
-	"container/list"
 	"encoding/binary"
 	"hash/crc32"
 	"hash/fnv"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -29,20 +30,27 @@ const (
 //
 // It must not skip a publication. If a client's earlier resend were applied and its later one dropped,
 // the topic would end with the earlier value.
-type history struct {
-	key     uint64
-	digests []uint64
-}
+type history struct{ digests []uint64 }
 
 // histories recognizes a publication that a client resends because it has no receipt, also after a
 // restart. It covers the topics that have changed last. It is safe for concurrent use.
 type histories struct {
 	config *TopicsConfig
 
-	mu      sync.Mutex // nothing is locked under it
-	byKey   map[uint64]*list.Element
-	order   list.List // of *history, the longest unchanged first
-	evicted []uint64  // keys that must be deleted from the State
+	mu      sync.Mutex                        // nothing is locked under it
+	byKey   *ttlcache.Cache[uint64, *history] // nothing expires
+	evicted []uint64                          // keys that must be deleted from the State
+}
+
+// reset forgets all histories.
+func (hs *histories) reset() {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	hs.byKey = ttlcache.New[uint64, *history](max(hs.config.RetainedValues, 1))
+	hs.evicted = nil
+	if hs.config.State != nil || hs.config.Shared {
+		hs.byKey.OnRemove = func(key uint64, _ *history) { hs.evicted = append(hs.evicted, key) }
+	}
 }
 
 func historyKey(topic msg.Address) uint64 {
@@ -71,8 +79,8 @@ func (hs *histories) digestOf(m *msg.Message) uint64 {
 func (hs *histories) has(topic msg.Address, digest uint64) bool {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	e := hs.byKey[historyKey(topic)]
-	return e != nil && slices.Contains(e.Value.(*history).digests, digest)
+	h, ok := hs.byKey.Get(historyKey(topic), time.Time{})
+	return ok && slices.Contains(h.digests, digest)
 }
 
 // add appends a digest to the history with a key, unless the digest is zero.
@@ -82,42 +90,27 @@ func (hs *histories) add(key, digest uint64) {
 	}
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	e := hs.byKey[key]
-	if e == nil {
-		hs.makeRoom()
-		e = hs.order.PushBack(&history{key: key})
-		hs.byKey[key] = e
+	h, ok := hs.byKey.Use(key, time.Time{})
+	if !ok {
+		h = new(history)
+		hs.byKey.Put(key, h, time.Time{})
 	}
-	hs.order.MoveToBack(e)
-	h := e.Value.(*history)
 	if len(h.digests) == historyLength {
 		h.digests = slices.Delete(h.digests, 0, 1)
 	}
 	h.digests = append(h.digests, digest)
 }
 
-// makeRoom evicts a history if the table is full. The caller holds mu.
-func (hs *histories) makeRoom() {
-	if hs.order.Len() < max(hs.config.RetainedValues, 1) {
-		return
-	}
-	oldest := hs.order.Remove(hs.order.Front()).(*history)
-	delete(hs.byKey, oldest.key)
-	if hs.config.State != nil || hs.config.Shared {
-		hs.evicted = append(hs.evicted, oldest.key)
-	}
-}
-
 // write returns the write that stores the history of a topic, or none if the topic has no history.
 func (hs *histories) write(topic msg.Address) []cluster.Write {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	e := hs.byKey[historyKey(topic)]
-	if e == nil {
+	key := historyKey(topic)
+	h, ok := hs.byKey.Get(key, time.Time{})
+	if !ok {
 		return nil
 	}
-	h := e.Value.(*history)
-	return []cluster.Write{{Bucket: historyBucket, Key: encodeHistoryKey(h.key), Value: encodeHistory(h.digests), Lazy: true}}
+	return []cluster.Write{{Bucket: historyBucket, Key: encodeHistoryKey(key), Value: encodeHistory(h.digests), Lazy: true}}
 }
 
 // takeEvicted returns the writes that delete the evicted histories. If they fail, the next load evicts as many.
@@ -125,7 +118,7 @@ func (hs *histories) takeEvicted() (writes []cluster.Write) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	for _, key := range hs.evicted {
-		if hs.byKey[key] == nil {
+		if !hs.byKey.Has(key, time.Time{}) {
 			writes = append(writes, cluster.Write{Bucket: historyBucket, Key: encodeHistoryKey(key), Delete: true, Lazy: true})
 		}
 	}
@@ -135,11 +128,7 @@ func (hs *histories) takeEvicted() (writes []cluster.Write) {
 
 // load replaces the histories with those of a State, and returns the number of damaged records.
 func (hs *histories) load(state inbox.State) (damaged int, err error) {
-	hs.mu.Lock()
-	clear(hs.byKey)
-	hs.order.Init()
-	hs.evicted = nil
-	hs.mu.Unlock()
+	hs.reset()
 	for item, err := range state.Range(hs.config.Context, historyBucket, "") {
 		if err != nil {
 			return damaged, err

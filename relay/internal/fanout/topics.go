@@ -1,7 +1,6 @@
 package fanout
 
 import (
-	"container/list"
 	"context"
 	"log/slog"
 	"slices"
@@ -61,7 +60,7 @@ func NewTopics(config TopicsConfig) *Topics {
 	t.retained.config = &t.config
 	t.retained.histories = &t.histories
 	t.histories.config = &t.config
-	t.histories.byKey = make(map[uint64]*list.Element)
+	t.histories.reset()
 	if config.State != nil {
 		t.retained.store = &valueStore{config: &t.config, spaces: &t.spaces, histories: &t.histories}
 	}
