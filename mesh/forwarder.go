@@ -106,3 +106,10 @@ func (m *Mesh) Kept(a relay.Address) {
 		})
 	}
 }
+
+// Removed lets a relay in memory answer the borrowed entries that have left an inbox. The server calls it.
+func (m *Mesh) Removed(a relay.Address) {
+	if client, ok := locate.ClientOf(a); ok && !m.cfg.Durable {
+		m.ifRunning(func(p *parts, _ time.Time) { p.handoff.Borrowed.Removed(client) })
+	}
+}

@@ -2,9 +2,12 @@ package mesh
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
+	"iter"
 	"log/slog"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -88,6 +91,65 @@ func TestLetterToClientOnlineAtRelayWithoutDisk(t *testing.T) {
 		b.store = inbox.NewMemory(nil)
 		b.run("", notDurable)
 		assert.Equal(t, receipt.ID, b.attach(id).next().ID)
+	})
+}
+
+// A searchCounter counts how often an inbox is read.
+type searchCounter struct {
+	inbox.Store
+	searches atomic.Int64
+}
+
+func (s *searchCounter) Entries(ctx context.Context, to inbox.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
+	s.searches.Add(1)
+	return s.Store.Entries(ctx, to, from)
+}
+
+func TestUnreadBorrowedMailCostsNothing(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "", notDurable)
+		b.stop()
+		store := &searchCounter{Store: b.store}
+		b.store = store
+		b.run("", notDurable)
+		settle()
+		ann, id := a.user(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		bob := b.user(id)
+		settle()
+		_, err := ann.Send(t.Context(), id.Public(), relayclient.Text("late"))
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+
+		before := store.searches.Load()
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, before, store.searches.Load())
+		assert.Equal(t, 1, a.stored())
+
+		require.Equal(t, "late", letter(t, bob))
+		require.NoError(t, bob.Close())
+		time.Sleep(time.Second)
+		assert.Zero(t, a.stored())
+	})
+}
+
+// The relay in memory passes its copy on to another one, which is no safer.
+func TestBorrowedMailThatMovesOnIsNotRead(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "", notDurable)
+		c := w.start("c", "b", notDurable, closed(t, "")) // it cannot ask a, which would end the loan
+		settle()
+		ann, id := a.user(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		bob := b.attach(id) // he acknowledges nothing that is sealed
+		settle()
+		receipt, err := ann.Send(t.Context(), id.Public(), relayclient.Text("unread"))
+		require.NoError(t, err)
+		require.Equal(t, receipt.ID, bob.next().ID)
+
+		bob.close()
+		require.Equal(t, receipt.ID, c.attach(id).next().ID)
+		time.Sleep(10 * time.Second)
+		require.Zero(t, b.stored())
+		assert.Equal(t, 1, a.stored())
 	})
 }
 

@@ -60,6 +60,11 @@ type replyForwarder interface {
 	ForwardReply(m *Message) (sent bool)
 }
 
+// A borrowingForwarder is a Forwarder that must know when entries have left an inbox.
+type borrowingForwarder interface {
+	Removed(Address)
+}
+
 // A Forwarded is a message that was handed to a [Forwarder]. It owns a copy of the message's
 // data, so it may be retained.
 type Forwarded struct {
@@ -92,6 +97,12 @@ func (r meshRemote) Comes(a Address) { r.server.Mesh.Comes(a) }
 func (r meshRemote) Came(a Address)  { r.server.Mesh.Came(a) }
 func (r meshRemote) Went(a Address)  { r.server.Mesh.Went(a) }
 func (r meshRemote) Kept(a Address)  { r.server.Mesh.Kept(a) }
+
+func (r meshRemote) Removed(a Address) {
+	if f, ok := r.server.Mesh.(borrowingForwarder); ok {
+		f.Removed(a)
+	}
+}
 
 func (r meshRemote) Forward(m Message, t delivery.Ticket) bool {
 	return r.server.Mesh.Forward(&Forwarded{m, t})

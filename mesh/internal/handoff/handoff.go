@@ -85,6 +85,7 @@ type Parts struct {
 	Replies  *ReplyRoutes
 	Lender   *Lender
 	Fetcher  *Fetcher
+	Borrowed *Borrowed
 
 	cfg        *Config
 	arrivals   *arrivals
@@ -97,9 +98,10 @@ func New(cfg *Config, loc *locate.Parts, fetcher *Fetcher) *Parts {
 		cfg: cfg, arrivals: newArrivals(), departures: newDepartures(cfg),
 		Fetcher: fetcher, Replies: newReplyRoutes(cfg),
 	}
+	p.Borrowed = newBorrowed(cfg)
 	p.Lender = &Lender{
 		cfg: cfg, holdings: loc.Holdings, registry: loc.Registry, attested: loc.Attested,
-		arrivals: p.arrivals, departures: p.departures, current: make(map[crypto.PublicKey]*transfer),
+		arrivals: p.arrivals, departures: p.departures, borrowed: p.Borrowed, current: make(map[crypto.PublicKey]*transfer),
 	}
 	p.Router = newRouter(cfg, loc, p.departures)
 	p.Receipts = newReceiptRoutes(cfg, p.arrivals, p.Router.findAttached)
@@ -109,7 +111,7 @@ func New(cfg *Config, loc *locate.Parts, fetcher *Fetcher) *Parts {
 // NewInbound returns the receiving side of a link.
 func (p *Parts) NewInbound(l *peering.Link, port Port) *Inbound {
 	return &Inbound{
-		cfg: p.cfg, link: l, port: port, borrowed: borrowed{cfg: p.cfg, link: l},
+		cfg: p.cfg, link: l, port: port, borrowed: p.Borrowed,
 		arrivals: p.arrivals, receipts: p.Receipts, replies: p.Replies, fetcher: p.Fetcher,
 	}
 }
@@ -117,6 +119,7 @@ func (p *Parts) NewInbound(l *peering.Link, port Port) *Inbound {
 // Tick repeats failed fetches and removes what has expired. tick counts the calls, which are
 // peering.Tick apart.
 func (p *Parts) Tick(tick uint64, now time.Time) {
+	p.Borrowed.sweep(now)
 	if tick%5 == 0 {
 		p.Fetcher.retry(now)
 	}

@@ -30,7 +30,7 @@ type Inbound struct {
 	replies  *ReplyRoutes
 	fetcher  *Fetcher
 	barriers barriers
-	borrowed borrowed
+	borrowed *Borrowed
 	accepted time.Time // of the next entry, or zero
 }
 
@@ -283,7 +283,7 @@ func (in *Inbound) entrySettled(number uint64, key deliveryKey, o relay.Outcome)
 		in.answer(key, denied) // or the holder would offer it again, ahead of other senders' mail
 	}
 	if o.Status == relay.Stored && in.link.MoreDurable {
-		in.borrowed.add(number, key, now)
+		in.borrowed.add(&loan{key: key, link: in.link, number: number, since: now})
 		return
 	}
 	in.link.Send(frame.TypeDone, linkframe.AppendEntryNumbers(nil, number))

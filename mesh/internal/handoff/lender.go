@@ -21,6 +21,7 @@ type Lender struct {
 	attested   *locate.Attested
 	arrivals   *arrivals
 	departures *departures
+	borrowed   *Borrowed
 	current    map[crypto.PublicKey]*transfer // only of clients in holdings
 }
 

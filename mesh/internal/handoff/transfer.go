@@ -227,6 +227,7 @@ func (t *transfer) send(e *inbox.Entry, now time.Time) (sent bool, err error) {
 			t.lender.departures.add(key, l, frame.ReceiptStored, now)
 		}
 		t.lender.arrivals.leased(key, now)
+		t.lender.borrowed.movesOn(key)
 	}
 	entry := linkframe.Entry{Number: t.leases.add(t, e, now).number, Expires: e.Expires, Frame: withHeader(e.Data, flags+oneHop, id)}
 	l.Touch(now)

@@ -25,6 +25,9 @@ type Remote interface {
 	Came(msg.Address)
 	Went(msg.Address)
 	Kept(msg.Address)
+
+	// Removed is called after entries have left an inbox.
+	Removed(msg.Address)
 }
 
 // A Ticket holds the place of a forwarded message in its recipient's order, until Settle or Return

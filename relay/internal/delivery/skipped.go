@@ -63,8 +63,12 @@ func (s *skippedEntries) count(from msg.Address, messages int, bytes int64) {
 	}
 }
 
-// Removed must be told of the entries that leave the inbox of a, in case its session has skipped them or it has a pool.
+// Removed must be told of the entries that leave the inbox of a, in case its session has skipped them, it has a pool,
+// or they are borrowed from another relay.
 func (r *Router) Removed(a msg.Address, seqs ...uint64) {
+	if remote := r.config.Remote(); remote != nil {
+		remote.Removed(a)
+	}
 	r.pools.Removed(a, seqs)
 	rc := r.recipients.find(a)
 	if rc == nil {
