@@ -134,7 +134,7 @@ func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Clu
 	return w, nil
 }
 
-// redial replaces each connection that nats.go has closed for good, as it does after an error of the server that it does not know.
+// redial replaces each connection that nats.go has closed for good, as it does after an unknown error of the server.
 func (c *Cluster) redial(ctx context.Context, closed <-chan struct{}, dial func() (*nats.Conn, error)) {
 	for {
 		select {

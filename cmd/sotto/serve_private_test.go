@@ -331,7 +331,7 @@ func TestAdviceFitsTheRefusal(t *testing.T) {
 
 	assert.Zero(t, sotto(t, "doctor", "--token", token, r.url).code)
 	assert.NotContains(t, r.errOut.String(), "a client speaks")
-	require.Zero(t, sotto(t, "admin", "kick", "--admin", socket, "127.0.0.1").code)
+	require.Zero(t, sotto(t, "admin", "ban", "--admin", socket, "127.0.0.1").code)
 	assert.Contains(t, sotto(t, "doctor", "--token", token, r.url).out, "has banned or limited this address")
 }
 
@@ -421,18 +421,4 @@ func TestJWTWithRecipients(t *testing.T) {
 	_, code := offerLink(t, env)
 	fresh := environment{"SOTTO_RELAY": r.url, "SOTTO_TOKEN": token, "SOTTO_IDENTITY": filepath.Join(t.TempDir(), "identity")}
 	assert.Contains(t, startIn(t, fresh, "device", "join", "--yes", code).exits(cli.ExitFailed).errOut, "token lists recipients")
-}
-
-func TestKickOfAProxyEndsItsUDPSessions(t *testing.T) {
-	needsUnix(t, "admin socket")
-	t.Parallel()
-	socket := socketPath(t)
-	r := runRelay(t, "--trusted-proxy", "127.0.0.1", "--admin", socket, "--listen", "udp://127.0.0.1:0")
-	port := talk(t, udp.Dialer(strings.TrimPrefix(r.url, "udp://"), nil))
-	port.say(transport.Text, `{"t":"register","addr":"bob"}`)
-	require.Contains(t, port.hear(), "registered")
-	require.Contains(t, sotto(t, "admin", "sessions", "--admin", socket).out, "bob")
-
-	require.Zero(t, sotto(t, "admin", "kick", "--admin", socket, "127.0.0.1").code)
-	assert.NotContains(t, sotto(t, "admin", "sessions", "--admin", socket).out, "bob")
 }

@@ -84,7 +84,8 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 			"dir", o.CacheDir, "mode", fmt.Sprintf("%04o", mode))
 	case mode&0o007 == 0 && input.HasFSGroup(o.CacheDir):
 	case mode&0o007 == 0:
-		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to its group (mode %#o); set it to 0700", o.CacheDir, mode)
+		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to its group (mode %#o); set it to 0700",
+			o.CacheDir, mode)
 	default:
 		return nil, fmt.Errorf("certs: %s holds private keys but is accessible to others (mode %#o); set it to 0700", o.CacheDir, mode)
 	}

@@ -126,9 +126,10 @@ type holder struct {
 	returns []func()
 }
 
-func (h *holder) Comes(msg.Address) {}
-func (h *holder) Came(msg.Address)  {}
-func (h *holder) Went(msg.Address)  {}
+func (h *holder) Comes(msg.Address)   {}
+func (h *holder) Came(msg.Address)    {}
+func (h *holder) Went(msg.Address)    {}
+func (h *holder) Removed(msg.Address) {}
 
 func (h *holder) Forward(m msg.Message, t Ticket) bool {
 	h.returns = append(h.returns, func() { t.Return(&m) })
