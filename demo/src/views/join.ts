@@ -193,7 +193,7 @@ function waitingText({ approval, expires }: Link, isApplicant: boolean, deadline
 }
 
 const refusals = {
-  'used-up': 'This link has been used up. Ask for a new one.',
+  'used-up': 'This link has been used up, or you have left the group since you asked. Ask for a new one.',
   'expired': 'This link has expired. Ask for a new one.',
   'revoked': 'This link has ended. Ask for a new one.',
   'declined': 'Your request was declined.',

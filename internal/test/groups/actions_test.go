@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/sim"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -19,6 +20,7 @@ func (d *device) act(dice sim.Dice) {
 	actions := []func(*run, sim.Dice){
 		(*run).append, (*run).append, (*run).postSeveral,
 		(*run).addAnybody, (*run).addAnybody, (*run).remove, (*run).remove, (*run).setAdmins, (*run).leave,
+		(*run).startManyEpochs,
 		(*run).invite, (*run).invite, (*run).revoke, (*run).join, (*run).join, (*run).join,
 		(*run).retain, (*run).retain, (*run).publishSeveral, (*run).sendToRoom, (*run).subscribeAgain,
 	}
@@ -107,6 +109,19 @@ func (r *run) remove(dice sim.Dice) {
 		defer cancel()
 		c := r.begin(&call{verb: removes, person: p, text: p.name})
 		c.end(r.group.Remove(ctx, p.key))
+	}
+}
+
+// startManyEpochs does what an admin's bot does when it removes one member after the other.
+func (r *run) startManyEpochs(dice sim.Dice) {
+	if r.person == r.world.owner() || !r.isAdmin() || !dice.OneIn(3) {
+		return
+	}
+	for range 40 {
+		if r.group.Remove(r.ctx, testenv.NumberedIdentity(99).Public()) != nil || !sleep(r.ctx, 300*time.Millisecond) {
+			return
+		}
+		r.appendWithin(0)
 	}
 }
 

@@ -510,6 +510,71 @@ func testBusyAdmin(t *testing.T, edit func(*watchedWorld, *roster.Roster)) {
 	})
 }
 
+// Bob is a bot, which removes somebody and posts several times in each of Ann's round trips.
+func TestDismissalUndoesNothingThatAnAdminHasDone(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
+		var crowd []crypto.PublicKey
+		for range 12 {
+			crowd = append(crowd, w.person().key())
+		}
+		require.NoError(w, w.ann.group().Add(w.Context(), crowd...))
+		log := w.bob.open(nil)
+		slow := relaytest.Faults{Delay: 200 * time.Millisecond}
+		w.ann.network.Set(slow, slow)
+
+		var words []string
+		var removed []crypto.PublicKey
+		var bot sync.WaitGroup
+		bot.Go(func() {
+			for i := 0; ; i++ {
+				key := crowd[min(i/8, len(crowd)-1)]
+				if err := w.bob.group().Remove(w.Context(), key); err != nil {
+					assert.ErrorIs(w, err, client.ErrNotOwner)
+					return
+				}
+				removed = append(removed, key)
+				words = append(words, fmt.Sprint(i))
+				assert.NoError(w, log.Append(w.Context(), []byte(words[i])))
+				time.Sleep(70 * time.Millisecond)
+			}
+		})
+		time.Sleep(time.Second)
+		began := time.Now()
+		require.NoError(w, w.ann.group().SetAdmins(w.Context()))
+		bot.Wait()
+		w.expect(w.ann.open(nil), Cursor{}, strings.Join(words, " "))
+		require.NotContains(w, w.ann.group().Members(), removed[len(removed)-1])
+		require.Less(w, time.Since(began), 15*time.Second)
+	})
+}
+
+func TestAdminWaitsOnlyWhileTheOwnerTries(t *testing.T) {
+	for name, ownerGivesUp := range map[string]bool{"the owner succeeds": false, "the owner gives up": true} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, nil, func(w *world) {
+				cat, dan := w.member(), w.member()
+				require.NoError(w, w.ann.group().SetAdmins(w.Context(), w.bob.key()))
+				settle()
+				w.ann.network.Set(relaytest.Faults{Delay: time.Second}, relaytest.Faults{})
+				ctx, giveUp := context.WithCancel(w.Context())
+				defer giveUp()
+				go func() { _ = w.ann.group().SetAdmins(ctx, w.bob.key(), cat.key()) }()
+				time.Sleep(1500 * time.Millisecond) // her roster is on its way
+				require.NoError(w, w.bob.group().Remove(w.Context(), w.person().key()))
+				time.Sleep(time.Second)
+				if ownerGivesUp {
+					giveUp()
+				}
+				began := time.Now()
+				require.NoError(w, w.bob.group().Remove(w.Context(), dan.key()))
+				require.Equal(w, ownerGivesUp, time.Since(began) > 5*time.Second, time.Since(began))
+				require.Equal(w, !ownerGivesUp, slices.Contains(w.bob.group().Admins(), cat.key()))
+			})
+		})
+	}
+}
+
 func TestOwnerRemovesBusyAdmin(t *testing.T) {
 	testBusyAdmin(t, func(*watchedWorld, *roster.Roster) {})
 }

@@ -18,7 +18,8 @@ import (
 
 // Errors that package client exports.
 var (
-	ErrUsedUp  = errors.New("client: the invitation link has been used up; ask for a new one")
+	ErrUsedUp = errors.New("client: the invitation link is used up, or leaving the group has ended this request; " +
+		"join again, or ask for a new link")
 	ErrExpired = errors.New("client: the invitation link has expired; ask for a new one")
 	ErrRevoked = errors.New("client: the invitation link has ended, because a member was removed, " +
 		"its maker was dismissed as an admin, the group has moved, or it was revoked; ask for a new one")

@@ -12,7 +12,9 @@ import { linkID, type refusals, type Terms } from './format.js';
 export type Refusal = (typeof refusals)[number];
 
 const errors = {
-  'used-up': ['quota', 'the invitation link has been used up; ask for a new one'],
+  'used-up': [
+    'quota', 'the invitation link is used up, or leaving the group has ended this request; join again, or ask for a new link',
+  ],
   expired: ['expired', 'the invitation link has expired; ask for a new one'],
   revoked: ['denied', 'the invitation link has ended, because a member was removed, ' +
     'its maker was dismissed as an admin, the group has moved, or it was revoked; ask for a new one'],

@@ -37,6 +37,7 @@ type group struct {
 	renewAfter     atomic.Int64                 // Unix time; see renew
 	foundUnmoved   atomic.Pointer[time.Time]    // when the last load began that found no move; see moveLease
 	moveReported   atomic.Bool                  // a read of this node may have reported the move
+	reservedUntil  atomic.Pointer[time.Time]    // see reserve; nil once the owner has signed a roster
 	committing     atomic.Int32                 // appends that have begun and are not answered
 }
 
@@ -150,6 +151,9 @@ func (g *group) load(ctx context.Context) error {
 		}
 		g.roster.Store(stored)
 		g.cataloged.Store(false)
+		if r.Signer == r.Admins.Owner {
+			g.reservedUntil.Store(nil)
+		}
 	case err == nil && old != nil && mayBeGone:
 		var isGone bool
 		isGone, err = g.keeper.store.isGone(ctx, id)

@@ -198,6 +198,8 @@ func (k *keeper) Wake(a inbox.Address) {
 	case g == nil:
 	case id.Kind() == logs.KindRoster:
 		g.wake()
+	case id.Kind() == kindReservation:
+		g.reserve()
 	case id.Kind() == kindDeletion:
 		if t := g.tails[withKind(id, logs.KindFeed)]; t != nil {
 			t.outdated.Store(true)

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
@@ -241,7 +242,9 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 		case old != nil && old.move != nil && !old.move.IsLiftedBy(r): // a removed member does not learn the address
 			return errNotSuccessor
 		case old != nil && !r.Replaces(&old.Roster, repair):
-			return errNotSuccessor
+			return s.refuseOutrun(old, r)
+		case s.key != r.Admins.Owner && !repair && g.isReserved():
+			return errReserved
 		case old != nil && f.Flags&logs.FlagBased != 0 && !r.Overrules(&old.Roster, binary.BigEndian.Uint32(f.ID[:])):
 			return errNotSuccessor
 		case old != nil && r.DemotesWithinEpoch(&old.Roster):
@@ -271,6 +274,8 @@ func (s *Session) putRoster(f *frame.Brep, encoded []byte) (*group, error) {
 	})
 	if err == nil {
 		s.markUsed(g)
+	} else if err == errReserved {
+		retry.Sleep(s.conn.Context(), reservationPause)
 	}
 	return g, err
 }
