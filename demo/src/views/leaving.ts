@@ -42,7 +42,8 @@ function lastQuestion(app: App, chat: GroupChat): string {
   if (chat.owner !== app.key) return 'Leave this group, and delete its messages and note from your devices?';
   const hasOthers = chat.members.length !== 1;
   return [
-    'You own this group, so leaving ends it for everybody. Its messages, files and note are erased from the relay and your devices.',
+    'You own this group, so leaving ends it for everybody.',
+    'Its messages, files and note are erased from the relay and your devices.',
     hasOthers && 'Members keep only what their devices already have. Anybody who is offline never gets the last messages.',
     hasOthers && !app.groups.canHide(chat) && 'To keep it going, cancel and make somebody an admin under “Members” first.',
     'End the group?',
