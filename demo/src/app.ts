@@ -6,24 +6,24 @@ import {
   Client, type ClientOptions, type Identity, IndexedDBStorage, type Key, loadOrCreateIdentity, MemoryStorage, type Pairing,
   type RelayInfo, replaceIdentity,
 } from '../../sdk/js/src/index.js';
-import type { AlertKind } from './alertqueue.js';
-import { newerData, undelivered, unreadable, unshared, wrongClock } from './alerts.js';
-import { Blocks } from './blocks.js';
-import { Book, isFormer } from './book.js';
-import { Chat, chatOf } from './chat.js';
-import { Choices } from './choices.js';
-import { Copies } from './copies.js';
-import { watchExpiry } from './expiry.js';
+import type { AlertKind } from './notifications/alertqueue.js';
+import { newerData, undelivered, unreadable, unshared, wrongClock } from './notifications/alerts.js';
+import { Blocks } from './people/blocks.js';
+import { Book, isFormer } from './direct/book.js';
+import { Chat, chatOf } from './direct/chat.js';
+import { Choices } from './devices/choices.js';
+import { Copies } from './devices/copies.js';
+import { watchExpiry } from './direct/expiry.js';
 import { isPlay, type Play, type Sent, Tables } from './games/table.js';
-import { Groups, restoredPlace } from './groups.js';
-import { Introductions, isIntroduction } from './introductions.js';
-import { Invites } from './invites.js';
-import { Log } from './log.js';
-import { People } from './people.js';
-import { type Alert, because, isUnsupported } from './problems.js';
+import { Groups, restoredPlace } from './groups/groups.js';
+import { Introductions, isIntroduction } from './people/introductions.js';
+import { Invites } from './groups/invites.js';
+import { Log } from './util/log.js';
+import { People } from './people/people.js';
+import { type Alert, because, isUnsupported } from './util/problems.js';
 import { AllowedRelays, sameRelay } from './relays.js';
-import { GroupRequests } from './requests.js';
-import { messageOf, shortKey } from './text.js';
+import { GroupRequests } from './groups/requests.js';
+import { messageOf, shortKey } from './util/text.js';
 import { Tokens } from './tokens.js';
 
 export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'ended';

@@ -2,10 +2,10 @@
 
 import { App } from './app.js';
 import { browserProblem } from './browser.js';
-import { announce, button, byID, h, ignoreConfirmingEnter, unreadMark } from './dom.js';
-import { icon } from './icons.js';
-import { Notifier } from './notifier.js';
-import { plainly } from './problems.js';
+import { announce, button, byID, h, ignoreConfirmingEnter, unreadMark } from './util/dom.js';
+import { icon } from './util/icons.js';
+import { Notifier } from './notifications/notifier.js';
+import { plainly } from './util/problems.js';
 import { relayBeside } from './relays.js';
 import { AccessForm } from './views/access.js';
 import { showAlerts } from './views/alerts.js';

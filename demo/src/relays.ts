@@ -1,7 +1,7 @@
 // The relays that the page's Content-Security-Policy lets it use.
 
 import { type Key, normalizeRelayURL, parseRelayURL } from '../../sdk/js/src/index.js';
-import { PlainError } from './problems.js';
+import { PlainError } from './util/problems.js';
 
 export interface RelayAddress {
   url: string;

@@ -5,15 +5,15 @@ import { IndexedDBStorage, type Key, loadIdentity } from '../../sdk/js/src/index
 import {
   admitNewcomers, connectWhenNeeded, handlePush, type PushHint, type PushMessage, type PushNotification,
 } from '../../sdk/js/src/push/index.js';
-import { mostGroups } from './acceptance.js';
-import type { Contact } from './book.js';
-import { decodeItem } from './copyformat.js';
-import { type GroupRecord, isGroupRecord, knownTitleOf, newRecord } from './grouprecord.js';
-import { type Person, personOf } from './names.js';
-import { summaryOf } from './letters.js';
-import { contactNotice, groupNotice, joinNotice, requestNotice } from './notices.js';
+import { mostGroups } from './groups/acceptance.js';
+import type { Contact } from './direct/book.js';
+import { decodeItem } from './devices/copyformat.js';
+import { type GroupRecord, isGroupRecord, knownTitleOf, newRecord } from './groups/grouprecord.js';
+import { type Person, personOf } from './people/names.js';
+import { summaryOf } from './direct/letters.js';
+import { contactNotice, groupNotice, joinNotice, requestNotice } from './notifications/notices.js';
 import { loadRelayURLs, relayBeside } from './relays.js';
-import { cutName } from './text.js';
+import { cutName } from './util/text.js';
 import { Tokens } from './tokens.js';
 
 /** The build defines it. A new digest makes this a new worker, which browsers install by themselves. */

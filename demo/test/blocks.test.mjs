@@ -9,7 +9,7 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'blocks.mjs');
-const modules = ['book', 'copyformat', 'copyreader', 'copywriter', 'deletedmessages'];
+const modules = ['direct/book', 'devices/copyformat', 'devices/copyreader', 'devices/copywriter', 'direct/deletedmessages'];
 const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', outfile });

@@ -8,7 +8,8 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const dir = scratch();
-await build({ entryPoints: [fileURLToPath(new URL('../src/book.ts', import.meta.url))], outfile: join(dir, 'book.mjs'), format: 'esm', bundle: true });
+const entryPoints = [fileURLToPath(new URL('../src/direct/book.ts', import.meta.url))];
+await build({ entryPoints, outfile: join(dir, 'book.mjs'), format: 'esm', bundle: true });
 const { Book } = await import(join(dir, 'book.mjs'));
 
 test('strangers make room, contacts do not', async () => {

@@ -8,7 +8,10 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'copies.mjs');
-const modules = ['book', 'chat', 'copies', 'copyformat', 'copyreader', 'deletedmessages', 'earlyreceipts', 'expiry', 'readmarks'];
+const modules = [
+  'direct/book', 'direct/chat', 'direct/deletedmessages', 'direct/earlyreceipts', 'direct/expiry',
+  'devices/copies', 'devices/copyformat', 'devices/copyreader', 'devices/readmarks',
+];
 const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, bundle: true, format: 'esm', outfile });
 const {

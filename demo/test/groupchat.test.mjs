@@ -12,7 +12,7 @@ import { buildSotto, programAt, Relay, scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'groupchat.mjs');
 const entryPoints = ['', 'history/', 'files/'].map((dir) => `../../sdk/js/src/${dir}index.ts`);
-const modules = ['./groupchat.ts', './grouprecord.ts', ...entryPoints];
+const modules = ['./groups/groupchat.ts', './groups/grouprecord.ts', ...entryPoints];
 const contents = modules.map((path) => `export * from '${path}';`).join('');
 await build({ stdin: { contents, resolveDir: fileURLToPath(new URL('../src', import.meta.url)) }, outfile, format: 'esm', bundle: true });
 const sdk = await import(outfile);

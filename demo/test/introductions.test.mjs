@@ -9,7 +9,10 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'people.mjs');
-const modules = ['book', 'choices', 'games/table', 'introductions', 'notices', 'people', '../../sdk/js/src/store/storage'];
+const modules = [
+  'direct/book', 'devices/choices', 'games/table', 'people/introductions', 'notifications/notices', 'people/people',
+  '../../sdk/js/src/store/storage',
+];
 const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, outfile, format: 'esm', bundle: true });

@@ -9,7 +9,7 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'letters.mjs');
-const modules = ['copyformat', 'entrywords', 'filetokens', 'letters', 'outgoing'];
+const modules = ['devices/copyformat', 'direct/entrywords', 'direct/filetokens', 'direct/letters', 'groups/outgoing'];
 const contents = modules.map((name) => `export * from './${name}.ts';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', outfile });

@@ -8,7 +8,8 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'names.mjs');
-await build({ entryPoints: [fileURLToPath(new URL('../src/names.ts', import.meta.url))], outfile, format: 'esm', bundle: true });
+const entryPoints = [fileURLToPath(new URL('../src/people/names.ts', import.meta.url))];
+await build({ entryPoints, outfile, format: 'esm', bundle: true });
 const { apartFromUser, nameFromSuggestion, withAlikeNames } = await import(outfile);
 
 const key = 'ab'.repeat(32);

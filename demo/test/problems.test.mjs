@@ -8,7 +8,7 @@ import { build } from 'esbuild';
 import { scratch } from './kit.mjs';
 
 const outfile = join(scratch(), 'problems.mjs');
-const modules = ['./problems.ts', './alertqueue.ts', '../../sdk/js/src/errors.ts'];
+const modules = ['./util/problems.ts', './notifications/alertqueue.ts', '../../sdk/js/src/errors.ts'];
 const contents = modules.map((name) => `export * from '${name}';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, outfile, format: 'esm', bundle: true });

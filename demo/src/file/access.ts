@@ -4,7 +4,7 @@ import {
   eraseFile, erasePublicFile, type FileRef, openFile, type OpenFileOptions, openPublicFile, type StoredFile,
 } from '../../../sdk/js/src/files/index.js';
 import { Client, type Identity, IndexedDBStorage } from '../../../sdk/js/src/index.js';
-import { byID } from '../dom.js';
+import { byID } from '../util/dom.js';
 import { relayBeside } from '../relays.js';
 import { Tokens } from '../tokens.js';
 

@@ -4,8 +4,8 @@
 import { type FileRef, parseRef } from '../../../sdk/js/src/files/index.js';
 import { Identity, type SottoError } from '../../../sdk/js/src/index.js';
 import { browserProblem } from '../browser.js';
-import { byID } from '../dom.js';
-import { messageOf, size } from '../text.js';
+import { byID } from '../util/dom.js';
+import { messageOf, size } from '../util/text.js';
 import { isLikeRecoveryKey } from '../tokens.js';
 import { type Access, asOutsider, logIn, messengersToken } from './access.js';
 import { date, erasedAfterDialog, explain, explainLink, needsDialog, notForOutsiders } from './problems.js';

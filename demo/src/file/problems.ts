@@ -2,7 +2,7 @@
 
 import type { FileRef } from '../../../sdk/js/src/files/index.js';
 import { SottoError } from '../../../sdk/js/src/index.js';
-import { messageOf } from '../text.js';
+import { messageOf } from '../util/text.js';
 import { TooLarge } from './targets.js';
 
 const tooLarge = 'This file is too large for this browser or window. Open the link in Chrome, Edge or Firefox on a computer, ' +

@@ -1,8 +1,8 @@
 // The form that appears above every page when a private relay refuses the client.
 
 import type { App } from '../app.js';
-import { button, h } from '../dom.js';
-import { plainly, type Problem } from '../problems.js';
+import { button, h } from '../util/dom.js';
+import { plainly, type Problem } from '../util/problems.js';
 import { showProblem } from './problem.js';
 
 const formerGuest = {

@@ -1,8 +1,8 @@
 // The banner for problems that belong to no message and no form.
 
-import { AlertQueue, type QueuedAlert } from '../alertqueue.js';
+import { AlertQueue, type QueuedAlert } from '../notifications/alertqueue.js';
 import type { App } from '../app.js';
-import { button, byID, coalesced, h } from '../dom.js';
+import { button, byID, coalesced, h } from '../util/dom.js';
 import { problemView } from './problem.js';
 
 /** Shows each alert above every page, until it is dismissed or its cause has gone. */

@@ -1,8 +1,8 @@
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { announce, button, h } from '../dom.js';
-import { plainly } from '../problems.js';
-import { shortKey } from '../text.js';
+import { announce, button, h } from '../util/dom.js';
+import { plainly } from '../util/problems.js';
+import { shortKey } from '../util/text.js';
 import { showProblem, showWaiting } from './problem.js';
 
 /** Returns the list of blocked senders, which is hidden while it is empty. */

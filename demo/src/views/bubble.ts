@@ -1,6 +1,6 @@
 // The shape of a message, in chats and in groups.
 
-import { announce, h } from '../dom.js';
+import { announce, h } from '../util/dom.js';
 import { type Actions, menuButton } from './menu.js';
 
 interface Parts {

@@ -1,12 +1,12 @@
 // The list of all chats and groups, the latest first.
 
 import type { App } from '../app.js';
-import type { Contact } from '../book.js';
-import { h, unreadMark } from '../dom.js';
-import type { Drafts } from '../drafts.js';
-import type { GroupChat } from '../groupchat.js';
-import { hasOnlyFile } from '../grouprecord.js';
-import { previewLength, previewOf, shortTime } from '../text.js';
+import type { Contact } from '../direct/book.js';
+import { h, unreadMark } from '../util/dom.js';
+import type { Drafts } from '../util/drafts.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { hasOnlyFile } from '../groups/grouprecord.js';
+import { previewLength, previewOf, shortTime } from '../util/text.js';
 import { avatar, groupAvatar } from './contact.js';
 
 /** All that a row shows. */

@@ -1,10 +1,10 @@
 // The messenger: the list, and beside it or in its place the chat or group that is open.
 
 import type { App } from '../app.js';
-import { coalesced, h } from '../dom.js';
-import { Drafts } from '../drafts.js';
-import type { Notifier } from '../notifier.js';
-import { icon } from '../icons.js';
+import { coalesced, h } from '../util/dom.js';
+import { Drafts } from '../util/drafts.js';
+import type { Notifier } from '../notifications/notifier.js';
+import { icon } from '../util/icons.js';
 import { ChatList } from './chatlist.js';
 import { GroupView } from './group.js';
 import { JoinView } from './join.js';

@@ -1,6 +1,6 @@
 // A question that needs more than the browser's `confirm`: several answers, or something to copy.
 
-import { button, h } from '../dom.js';
+import { button, h } from '../util/dom.js';
 
 /** Resolves to the label of the chosen answer, or to undefined after "Cancel". The first answer is the suggested one. */
 export function choose(title: string, body: (HTMLElement | false)[], answers: string[]): Promise<string | undefined> {

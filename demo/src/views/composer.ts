@@ -1,11 +1,11 @@
 // Where the user writes, in chats and in groups. It asks for the user's name before the first message.
 
 import type { App } from '../app.js';
-import { announce, button, h, submitOnEnter } from '../dom.js';
-import type { Drafts } from '../drafts.js';
-import { icon } from '../icons.js';
-import type { Problem } from '../problems.js';
-import { cutName } from '../text.js';
+import { announce, button, h, submitOnEnter } from '../util/dom.js';
+import type { Drafts } from '../util/drafts.js';
+import { icon } from '../util/icons.js';
+import type { Problem } from '../util/problems.js';
+import { cutName } from '../util/text.js';
 import { FilePicker } from './picker.js';
 import { showProblem, showWaiting } from './problem.js';
 

@@ -1,9 +1,9 @@
 // The state of the connection, above every page.
 
 import type { App } from '../app.js';
-import { button, h } from '../dom.js';
-import { because, plainly, type Problem } from '../problems.js';
-import { messageOf, sentenceOf } from '../text.js';
+import { button, h } from '../util/dom.js';
+import { because, plainly, type Problem } from '../util/problems.js';
+import { messageOf, sentenceOf } from '../util/text.js';
 import { showProblem } from './problem.js';
 
 const words = {

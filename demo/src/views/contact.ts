@@ -2,13 +2,13 @@
 
 import { type Key, type Pairing, parseKey, parsePairing } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { h } from '../dom.js';
-import type { GroupChat } from '../groupchat.js';
-import { icon } from '../icons.js';
-import { withAlikeNames } from '../names.js';
-import { PlainError } from '../problems.js';
+import { h } from '../util/dom.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { icon } from '../util/icons.js';
+import { withAlikeNames } from '../people/names.js';
+import { PlainError } from '../util/problems.js';
 import { probablySameRelay, sameRelay } from '../relays.js';
-import { hue, shortKey } from '../text.js';
+import { hue, shortKey } from '../util/text.js';
 
 export function avatar(c: { key: Key; name: string }): HTMLElement {
   const e = h('span', { class: 'avatar', 'aria-hidden': 'true' }, Array.from(c.name || c.key)[0]!.toUpperCase());

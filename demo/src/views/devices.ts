@@ -4,9 +4,9 @@
 import { type Offer, offerIdentity, type Question, UnconfirmedError } from '../../../sdk/js/src/pairing/index.js';
 import { silenceOthers } from '../../../sdk/js/src/push/index.js';
 import type { App } from '../app.js';
-import { button, copyButton, h } from '../dom.js';
-import { noConnection, plainly, type Problem } from '../problems.js';
-import { time } from '../text.js';
+import { button, copyButton, h } from '../util/dom.js';
+import { noConnection, plainly, type Problem } from '../util/problems.js';
+import { time } from '../util/text.js';
 import { aboutLinking } from './linkingproblems.js';
 import { showProblem } from './problem.js';
 import { qr } from './qr.js';

@@ -1,7 +1,7 @@
 // A photo that fills the window.
 
-import { button, h } from '../dom.js';
-import { icon } from '../icons.js';
+import { button, h } from '../util/dom.js';
+import { icon } from '../util/icons.js';
 
 /** Shows a photo until the user closes it or goes to another page. */
 export function enlarge(url: string, name: string): HTMLDialogElement {

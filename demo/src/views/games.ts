@@ -1,10 +1,10 @@
 // Games with whoever wants to play, too.
 
 import type { App } from '../app.js';
-import { announce, button, h } from '../dom.js';
+import { announce, button, h } from '../util/dom.js';
 import type { Game, Table } from '../games/table.js';
-import { plainly } from '../problems.js';
-import { shortKey } from '../text.js';
+import { plainly } from '../util/problems.js';
+import { shortKey } from '../util/text.js';
 import type { PlayGame } from './playing.js';
 import { playPong } from './pong.js';
 import { problemView } from './problem.js';

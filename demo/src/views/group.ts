@@ -1,13 +1,13 @@
 // One group: its head, and the choice between its messages, note and members.
 
 import type { App } from '../app.js';
-import { button, h, unreadMark } from '../dom.js';
-import type { Drafts } from '../drafts.js';
-import type { GroupChat } from '../groupchat.js';
-import { type Icon, icon } from '../icons.js';
-import type { Notifier } from '../notifier.js';
-import { aboutGroup, because, type Problem } from '../problems.js';
-import { cutName } from '../text.js';
+import { button, h, unreadMark } from '../util/dom.js';
+import type { Drafts } from '../util/drafts.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { type Icon, icon } from '../util/icons.js';
+import type { Notifier } from '../notifications/notifier.js';
+import { aboutGroup, because, type Problem } from '../util/problems.js';
+import { cutName } from '../util/text.js';
 import { backLink, groupAvatar } from './contact.js';
 import { leaveGroup } from './leaving.js';
 import { MembersView } from './members.js';

@@ -1,7 +1,7 @@
 // What a private relay means for those who invite people.
 
 import type { Client, Key } from '../../../sdk/js/src/index.js';
-import { copyRow, h } from '../dom.js';
+import { copyRow, h } from '../util/dom.js';
 
 /** Returns whom a relay admits: anybody, also the guests of its users, or only those whom its operator has listed. */
 export async function admissionAt(client: Client): Promise<'anybody' | 'guests' | 'listed'> {

@@ -1,6 +1,6 @@
 // On an iPhone or iPad, the page on the Home Screen has its own storage, and only it can notify. These texts lead there.
 
-import { button, copyButton, h } from '../dom.js';
+import { button, copyButton, h } from '../util/dom.js';
 
 /** Only Apple's browsers have it. */
 const standalone = (): boolean | undefined => (navigator as { standalone?: boolean }).standalone;

@@ -3,8 +3,8 @@
 import type { Client } from '../../../sdk/js/src/index.js';
 import { type Invitation, invite } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
-import { announce, button, copyButton, copyRow, h } from '../dom.js';
-import { time } from '../text.js';
+import { announce, button, copyButton, copyRow, h } from '../util/dom.js';
+import { time } from '../util/text.js';
 import { addPeer, codeFragment, explainPairing, type OwnName, purpose } from './pairing.js';
 import { showProblem } from './problem.js';
 import { qr } from './qr.js';

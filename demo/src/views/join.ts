@@ -2,9 +2,9 @@
 
 import { JoinError, type Link, parseLink, passOf, type PendingJoin } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
-import { button, h } from '../dom.js';
-import { because, plainly, type Problem } from '../problems.js';
-import { cutName, time } from '../text.js';
+import { button, h } from '../util/dom.js';
+import { because, plainly, type Problem } from '../util/problems.js';
+import { cutName, time } from '../util/text.js';
 import { installFirst, isInSafari, isOnHomeScreen, welcomeCard } from './homescreen.js';
 import { offerRelay } from './otherrelay.js';
 import { showProblem } from './problem.js';

@@ -1,8 +1,8 @@
 // The questions before the user leaves a group. An owner can also step back, and leave it to its admins.
 
 import type { App } from '../app.js';
-import { announce, h } from '../dom.js';
-import type { GroupChat } from '../groupchat.js';
+import { announce, h } from '../util/dom.js';
+import type { GroupChat } from '../groups/groupchat.js';
 import { choose } from './choice.js';
 
 const stepBack = 'Leave it to the admins';

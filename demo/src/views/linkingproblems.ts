@@ -1,7 +1,7 @@
 // What both devices say when linking fails.
 
 import { UnconfirmedError } from '../../../sdk/js/src/pairing/index.js';
-import { aboutInput, because, type Problem } from '../problems.js';
+import { aboutInput, because, type Problem } from '../util/problems.js';
 
 const otherHasLeft = 'The other device has left. Start again with a new code.';
 

@@ -2,12 +2,12 @@
 
 import type { JoinRequest, LinkStatus } from '../../../sdk/js/src/links/index.js';
 import type { App } from '../app.js';
-import { button, copyButton, h, refill } from '../dom.js';
-import type { GroupChat } from '../groupchat.js';
-import { apartFromUser } from '../names.js';
-import type { Notifier } from '../notifier.js';
-import { PlainError } from '../problems.js';
-import { cutName, shortKey, time } from '../text.js';
+import { button, copyButton, h, refill } from '../util/dom.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { apartFromUser } from '../people/names.js';
+import type { Notifier } from '../notifications/notifier.js';
+import { PlainError } from '../util/problems.js';
+import { cutName, shortKey, time } from '../util/text.js';
 import { author } from './contact.js';
 import { admissionAt, promotionCommand } from './guests.js';
 import { problemView } from './problem.js';

@@ -2,8 +2,8 @@
 
 import { fingerprint, formatPairing } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { copyRow, h } from '../dom.js';
-import type { Notifier } from '../notifier.js';
+import { copyRow, h } from '../util/dom.js';
+import type { Notifier } from '../notifications/notifier.js';
 import { DevicesCard } from './devices.js';
 import { homeScreenCard, isInSafari } from './homescreen.js';
 import { InvitationView } from './invitation.js';

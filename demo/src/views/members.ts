@@ -2,13 +2,13 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { announce, button, h, refill } from '../dom.js';
-import type { GroupChat } from '../groupchat.js';
-import { icon } from '../icons.js';
-import { apartFromUser } from '../names.js';
-import type { Notifier } from '../notifier.js';
-import { aboutGroup } from '../problems.js';
-import { duration, shortKey } from '../text.js';
+import { announce, button, h, refill } from '../util/dom.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { icon } from '../util/icons.js';
+import { apartFromUser } from '../people/names.js';
+import type { Notifier } from '../notifications/notifier.js';
+import { aboutGroup } from '../util/problems.js';
+import { duration, shortKey } from '../util/text.js';
 import { choose } from './choice.js';
 import { author, avatar, namesakes, readContact } from './contact.js';
 import { admissionAt, promotionCommand } from './guests.js';

@@ -1,7 +1,7 @@
 // A menu that opens at a button. It is a modal dialog, so the browser closes it with Escape and gives the focus back.
 
-import { button, h } from '../dom.js';
-import { icon } from '../icons.js';
+import { button, h } from '../util/dom.js';
+import { icon } from '../util/icons.js';
 
 /** The actions of a menu, by their labels. */
 export type Actions = Record<string, () => unknown>;

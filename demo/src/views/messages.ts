@@ -2,14 +2,14 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { button, h } from '../dom.js';
-import type { Drafts } from '../drafts.js';
-import type { GroupChat } from '../groupchat.js';
-import { hasOnlyFile, type Line } from '../grouprecord.js';
-import { apartFromUser } from '../names.js';
-import { seemsPhoto } from '../photos.js';
-import { aboutGroup, type Problem } from '../problems.js';
-import { clock, size } from '../text.js';
+import { button, h } from '../util/dom.js';
+import type { Drafts } from '../util/drafts.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { hasOnlyFile, type Line } from '../groups/grouprecord.js';
+import { apartFromUser } from '../people/names.js';
+import { seemsPhoto } from '../util/photos.js';
+import { aboutGroup, type Problem } from '../util/problems.js';
+import { clock, size } from '../util/text.js';
 import { Bubble, copyText } from './bubble.js';
 import { Composer } from './composer.js';
 import { author, namesakes } from './contact.js';

@@ -1,8 +1,8 @@
 // The way to everything that is not the messenger.
 
 import type { App } from '../app.js';
-import { h } from '../dom.js';
-import { type Icon, icon } from '../icons.js';
+import { h } from '../util/dom.js';
+import { type Icon, icon } from '../util/icons.js';
 import { blockedCard } from './blocked.js';
 
 const places: { name: Icon; title: string; about: string }[] = [

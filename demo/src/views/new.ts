@@ -1,7 +1,7 @@
 // The ways to begin a chat: with a contact, a new group, or an invitation link.
 
 import type { App } from '../app.js';
-import { h } from '../dom.js';
+import { h } from '../util/dom.js';
 import { holdLink } from './join.js';
 import { NewContactForm } from './newcontact.js';
 import { NewGroupForm } from './newgroup.js';

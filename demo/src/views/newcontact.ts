@@ -2,9 +2,9 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { announce, h } from '../dom.js';
-import { plainly } from '../problems.js';
-import { cutName, messageOf } from '../text.js';
+import { announce, h } from '../util/dom.js';
+import { plainly } from '../util/problems.js';
+import { cutName, messageOf } from '../util/text.js';
 import { readContact } from './contact.js';
 import { addPeer, codeIn, explainPairing, OwnName, redeem } from './pairing.js';
 import { showProblem } from './problem.js';

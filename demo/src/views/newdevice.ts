@@ -3,11 +3,11 @@
 import { Client, Identity, MemoryStorage, parseRecoveryKey, type SottoError } from '../../../sdk/js/src/index.js';
 import { type Code, parseCode, PurposeError, receiveIdentity } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
-import { h } from '../dom.js';
-import type { Notifier } from '../notifier.js';
-import type { Problem } from '../problems.js';
+import { h } from '../util/dom.js';
+import type { Notifier } from '../notifications/notifier.js';
+import type { Problem } from '../util/problems.js';
 import { probablySameRelay } from '../relays.js';
-import { sentenceOf } from '../text.js';
+import { sentenceOf } from '../util/text.js';
 import { isLikeRecoveryKey } from '../tokens.js';
 import { isInSafari, isOnHomeScreen } from './homescreen.js';
 import { aboutLinking } from './linkingproblems.js';

@@ -1,9 +1,9 @@
 // The form that creates a group.
 
 import type { App } from '../app.js';
-import { h } from '../dom.js';
-import { plainly } from '../problems.js';
-import { cutName } from '../text.js';
+import { h } from '../util/dom.js';
+import { plainly } from '../util/problems.js';
+import { cutName } from '../util/text.js';
 import { showProblem } from './problem.js';
 
 export class NewGroupForm {

@@ -1,10 +1,10 @@
 // A textarea that edits a group's note.
 
 import * as Y from 'yjs';
-import { button, h } from '../dom.js';
-import type { GroupChat } from '../groupchat.js';
-import type { Note } from '../note.js';
-import { aboutGroup } from '../problems.js';
+import { button, h } from '../util/dom.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import type { Note } from '../groups/note.js';
+import { aboutGroup } from '../util/problems.js';
 import { showProblem } from './problem.js';
 
 const mostText = 100_000;

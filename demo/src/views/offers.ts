@@ -1,8 +1,8 @@
 // What the page suggests by itself, above every page: each once, and at most one in a visit.
 
 import type { App } from '../app.js';
-import { button, byID, coalesced, h } from '../dom.js';
-import type { Notifier } from '../notifier.js';
+import { button, byID, coalesced, h } from '../util/dom.js';
+import type { Notifier } from '../notifications/notifier.js';
 import { isInSafari } from './homescreen.js';
 
 export interface Offer {

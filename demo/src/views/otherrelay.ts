@@ -1,11 +1,11 @@
 // What the user can do about a group that is at another relay.
 
 import type { App } from '../app.js';
-import { button, h } from '../dom.js';
-import type { GroupChat } from '../groupchat.js';
-import { plainly } from '../problems.js';
+import { button, h } from '../util/dom.js';
+import type { GroupChat } from '../groups/groupchat.js';
+import { plainly } from '../util/problems.js';
 import type { RelayAddress } from '../relays.js';
-import { shortKey } from '../text.js';
+import { shortKey } from '../util/text.js';
 import { problemView, showProblem } from './problem.js';
 
 const keepSecrets = 'Never give another operator’s page your recovery key or a device code.';

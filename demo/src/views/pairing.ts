@@ -4,11 +4,11 @@ import type { Channel } from '../../../sdk/js/src/channel/index.js';
 import type { Key, SottoError } from '../../../sdk/js/src/index.js';
 import { devicePurpose, exchangeContacts, join, parseCode, PurposeError } from '../../../sdk/js/src/pairing/index.js';
 import type { App } from '../app.js';
-import { h } from '../dom.js';
-import { lacksName, nameInCircle } from '../names.js';
-import { because, PlainError, plainly, type Problem } from '../problems.js';
+import { h } from '../util/dom.js';
+import { lacksName, nameInCircle } from '../people/names.js';
+import { because, PlainError, plainly, type Problem } from '../util/problems.js';
 import { probablySameRelay } from '../relays.js';
-import { cutName, messageOf, sentenceOf } from '../text.js';
+import { cutName, messageOf, sentenceOf } from '../util/text.js';
 import { acceptPairing } from './contact.js';
 
 export const purpose = 'contact';

@@ -1,8 +1,8 @@
 // What conversations and groups have in common: their texts and files.
 
 import { typedByContent } from '../../../sdk/js/src/files/index.js';
-import { h } from '../dom.js';
-import { icon } from '../icons.js';
+import { h } from '../util/dom.js';
+import { icon } from '../util/icons.js';
 import { enlarge } from './enlarged.js';
 import { playable } from './playable.js';
 

@@ -2,7 +2,7 @@
 
 import { type Persistence, persistence, requestPersistence } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { button, h } from '../dom.js';
+import { button, h } from '../util/dom.js';
 import type { Offer } from './offers.js';
 
 const why = 'Your identity and your chats are stored in this browser, which may erase them when the disk is nearly full.';

@@ -1,9 +1,9 @@
 // How files get into a chat: picked, dropped or pasted.
 
 import { preparePhoto } from '../../../sdk/js/src/files/index.js';
-import { h } from '../dom.js';
-import { icon } from '../icons.js';
-import { plainName } from '../text.js';
+import { h } from '../util/dom.js';
+import { icon } from '../util/icons.js';
+import { plainName } from '../util/text.js';
 
 /**
  * The button that picks files. They can also be dropped on `area`, or pasted there. Photos are scaled down and lose their

@@ -1,5 +1,5 @@
 import type { Channel } from '../../../sdk/js/src/channel/index.js';
-import { h } from '../dom.js';
+import { h } from '../util/dom.js';
 import { explainFailure, openChannel } from '../games/live.js';
 import { advance, clampPaddle, field, newState, type Side, type State, step, toState, winner } from '../games/pong.js';
 import type { PlayGame } from './playing.js';

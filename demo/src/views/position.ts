@@ -1,6 +1,6 @@
 // Where the user is in a list of messages, and which of them that makes read.
 
-import { button, h } from '../dom.js';
+import { button, h } from '../util/dom.js';
 
 export interface Unread {
   /** Returns the unread messages in order. One that is not drawn yet has no element. */

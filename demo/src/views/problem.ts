@@ -1,5 +1,5 @@
-import { h } from '../dom.js';
-import type { Problem } from '../problems.js';
+import { h } from '../util/dom.js';
+import type { Problem } from '../util/problems.js';
 
 /** Returns a problem's sentence with the details folded away. It has the colour of its parent. */
 export function problemView(problem: Problem | string): HTMLElement {

@@ -1,5 +1,5 @@
 import { encodeQR } from 'qr';
-import { svg } from '../icons.js';
+import { svg } from '../util/icons.js';
 
 /** Draws a QR code of a text. */
 export function qr(text: string, label: string): SVGElement {

@@ -1,7 +1,7 @@
 // The questions that come up while a device is linked. They are part of the page, so that they can be withdrawn.
 
 import type { Question } from '../../../sdk/js/src/pairing/index.js';
-import { button, h } from '../dom.js';
+import { button, h } from '../util/dom.js';
 
 /** Shows a question in `place`, and resolves to the answer. An aborted signal counts as no. */
 export function ask(place: HTMLElement, title: string, body: HTMLElement[], yes: string, signal: AbortSignal): Promise<boolean> {

@@ -2,10 +2,10 @@
 
 import { fingerprint } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import type { Line } from '../log.js';
-import { button, coalesced, copyButton, h } from '../dom.js';
-import { plainly } from '../problems.js';
-import { messageOf } from '../text.js';
+import type { Line } from '../util/log.js';
+import { button, coalesced, copyButton, h } from '../util/dom.js';
+import { plainly } from '../util/problems.js';
+import { messageOf } from '../util/text.js';
 import { showProblem } from './problem.js';
 import { ServersCard } from './servers.js';
 

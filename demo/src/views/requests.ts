@@ -2,8 +2,8 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { announce, button, h, refill } from '../dom.js';
-import { plainly } from '../problems.js';
+import { announce, button, h, refill } from '../util/dom.js';
+import { plainly } from '../util/problems.js';
 import { groupAvatar } from './contact.js';
 import { showProblem } from './problem.js';
 

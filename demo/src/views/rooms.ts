@@ -3,10 +3,10 @@
 
 import type { JoinedRoom, Key, Room } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { announce, button, h } from '../dom.js';
-import { apartFromUser } from '../names.js';
-import { plainly } from '../problems.js';
-import { cutName, messageOf, time } from '../text.js';
+import { announce, button, h } from '../util/dom.js';
+import { apartFromUser } from '../people/names.js';
+import { plainly } from '../util/problems.js';
+import { cutName, messageOf, time } from '../util/text.js';
 import { author } from './contact.js';
 import { showProblem, showWaiting } from './problem.js';
 

@@ -1,7 +1,7 @@
-import { button, h } from '../dom.js';
+import { button, h } from '../util/dom.js';
 import { Match, picks } from '../games/rps.js';
-import { icon } from '../icons.js';
-import { messageOf } from '../text.js';
+import { icon } from '../util/icons.js';
+import { messageOf } from '../util/text.js';
 import type { PlayGame } from './playing.js';
 
 const withheld = 'Your opponent did not reveal their choice. You have won.';

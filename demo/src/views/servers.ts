@@ -2,8 +2,8 @@
 
 import type { Server } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { button, coalesced, h } from '../dom.js';
-import { aboutInput } from '../problems.js';
+import { button, coalesced, h } from '../util/dom.js';
+import { aboutInput } from '../util/problems.js';
 import { showProblem } from './problem.js';
 
 export class ServersCard {

@@ -2,9 +2,9 @@
 
 import { formatRecoveryKey } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { button, copyRow, h } from '../dom.js';
-import type { Notifier } from '../notifier.js';
-import { plainly } from '../problems.js';
+import { button, copyRow, h } from '../util/dom.js';
+import type { Notifier } from '../notifications/notifier.js';
+import { plainly } from '../util/problems.js';
 import { sharingCost } from './devices.js';
 import { showProblem } from './problem.js';
 

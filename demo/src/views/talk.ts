@@ -2,14 +2,14 @@
 
 import { fingerprint, type Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { isFormer } from '../book.js';
-import { announce, button, coalesced, copyButton, h } from '../dom.js';
-import type { Drafts } from '../drafts.js';
-import { type Entry, unsignedChat } from '../entry.js';
-import { icon } from '../icons.js';
-import type { Person } from '../names.js';
-import { because, PlainError, plainly, type Problem } from '../problems.js';
-import { cutName, shortKey } from '../text.js';
+import { isFormer } from '../direct/book.js';
+import { announce, button, coalesced, copyButton, h } from '../util/dom.js';
+import type { Drafts } from '../util/drafts.js';
+import { type Entry, unsignedChat } from '../direct/entry.js';
+import { icon } from '../util/icons.js';
+import type { Person } from '../people/names.js';
+import { because, PlainError, plainly, type Problem } from '../util/problems.js';
+import { cutName, shortKey } from '../util/text.js';
 import { Composer } from './composer.js';
 import { avatar, backLink } from './contact.js';
 import type { Actions } from './menu.js';

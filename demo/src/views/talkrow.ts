@@ -2,12 +2,12 @@
 
 import type { Key } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
-import { mostFileBytes } from '../book.js';
-import { button, h } from '../dom.js';
-import { type Entry, isFetchable, isLarge, isPhoto } from '../entry.js';
-import { availabilityOf, explanationOf, isDeclined, losses, stateWord, tooLargeFile } from '../entrywords.js';
-import type { Problem } from '../problems.js';
-import { clock, size } from '../text.js';
+import { mostFileBytes } from '../direct/book.js';
+import { button, h } from '../util/dom.js';
+import { type Entry, isFetchable, isLarge, isPhoto } from '../direct/entry.js';
+import { availabilityOf, explanationOf, isDeclined, losses, stateWord, tooLargeFile } from '../direct/entrywords.js';
+import type { Problem } from '../util/problems.js';
+import { clock, size } from '../util/text.js';
 import { Bubble, copyText } from './bubble.js';
 import type { Actions } from './menu.js';
 import { FileView, said, save } from './parts.js';

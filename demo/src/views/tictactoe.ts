@@ -1,4 +1,4 @@
-import { button, h } from '../dom.js';
+import { button, h } from '../util/dom.js';
 import { type Board, emptyBoard, isOver, type Mark, move, turn, winner } from '../games/tictactoe.js';
 import type { PlayGame } from './playing.js';
 

@@ -1,7 +1,7 @@
 // The messages of a chat or group as a list. It draws the latest and the unread ones, and earlier ones as the user scrolls up.
 
-import { h } from '../dom.js';
-import { day } from '../text.js';
+import { h } from '../util/dom.js';
+import { day } from '../util/text.js';
 import { Position } from './position.js';
 
 /** So many rows are made at a time, so that a long chat does not freeze the page. */

@@ -12,7 +12,7 @@ import { commandLine, engines, openFirefox, until } from './kit.mjs';
 const contents = `
   export * from './src/index.ts';
   export * from './src/files/index.ts';
-  export { Book } from '../../demo/src/book.ts';
+  export { Book } from '../../demo/src/direct/book.ts';
   export { runPrimitives } from './test/enginechecks.ts';`;
 
 const seed = process.env.SEED ?? randomUUID();
