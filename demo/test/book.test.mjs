@@ -55,20 +55,17 @@ test('a page that another one has taken over from keeps nothing and takes nothin
   assert.equal(next.get('ann').unread, 2);
 });
 
-test('a stranger’s messages displace only messages, and files only files, and what goes is counted', async () => {
+test('a stranger’s full conversation stays full when it has been read', async () => {
   const storage = { get: async () => undefined, set: async () => {}, delete: async () => {}, list: async () => [] };
   const book = new Book(storage, 'me', () => {});
   const put = (id, kind) => book.put('ann', { id: `ann/${id}`, mine: false, at: 1, kind, text: 'x', size: 1, progress: 'done' });
-  book.files.set('ann/photo', new Blob(['x']));
-  await put('photo', 'file');
   for (let n = 0; n < 99; n++) await put(n, 'text');
-  assert.equal(book.isFull('ann'), true);
-  await book.seen('ann');
   assert.equal(book.isFull('ann'), false);
-  for (let n = 99; n < 105; n++) await put(n, 'text');
-  assert.deepEqual([book.talk('ann').length, book.get('ann').dropped, book.files.size], [101, 5, 1]);
-  for (let n = 0; n < 100; n++) await put(`file${n}`, 'file');
-  assert.deepEqual([book.talk('ann').length, book.get('ann').dropped, book.files.size], [200, 6, 0]);
+  await put('photo', 'file');
+  await book.seen('ann');
+  assert.equal(book.isFull('ann'), true);
+  await book.add('ann', 'Ann');
+  assert.equal(book.isFull('ann'), false);
 });
 
 test('a message goes before a file that has overtaken it, but not before one of ours', async () => {

@@ -75,12 +75,11 @@ test('deletions remove what is unread too, and a copy that comes late is erased 
   assert.equal(book.get(chat), undefined);
 });
 
-test('a contact’s history is kept whole even if it arrives before the contact, and a stranger’s is bounded', async () => {
-  for (const [log, kept] of [['contacts', 300], ['strangers', 100]]) {
+test('what another device has taken is kept whole, even if its sender is not a contact here', async () => {
+  for (const log of ['contacts', 'strangers']) {
     const { book, takeFrom } = device();
     await takeFrom(log, Array.from({ length: 300 }, (_, i) => copyOf(theirs(`${i}`, i))));
-    assert.equal(book.talk(chat).length, kept);
-    assert.ok(book.get(chat).unread <= kept);
+    assert.equal(book.talk(chat).length, 300);
   }
 });
 

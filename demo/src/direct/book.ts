@@ -20,7 +20,7 @@ export interface Contact {
   muted?: boolean;
   /** What the list shows of the latest entry, so that it need not wait for the talks. */
   preview?: string;
-  /** How many old entries have made room for new ones. */
+  /** How many old entries of a stranger's an earlier release has deleted to make room for new ones. */
   dropped?: number;
   /** Another device has had this person as a contact. The news of that can come after the conversation. */
   wasKnown?: boolean;
@@ -31,7 +31,7 @@ export interface Contact {
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
 export const mostFileBytes = 256 << 20;
 
-/** A conversation with a stranger keeps so many messages, and as many files. */
+/** A conversation with a stranger takes so many messages and files. Further ones wait at the relay. */
 const mostOfStranger = 100;
 
 /** Only so many of the latest messages count as unread, because those are loaded and drawn at once. */
@@ -195,12 +195,11 @@ export class Book {
     return this.contacts.has(key) || this.contacts.size < mostContacts || this.stranger !== undefined;
   }
 
-  /** Says whether a stranger has to wait, because more would displace what is unread, or what the user is reading now. */
+  /** Says whether the letters of somebody who is not a contact have to wait at the relay. */
   isFull(key: Key): boolean {
     const c = this.contacts.get(key);
     if (c === undefined || c.known) return false;
-    const isBeingRead = this.view?.key === key && isStranger(c);
-    return (isBeingRead ? this.talk(key).length : c.unread) >= mostOfStranger;
+    return (isStranger(c) ? this.talks.get(key)!.length : c.unread) >= mostOfStranger;
   }
 
   awaitsFile(e: Entry): boolean {
@@ -351,15 +350,10 @@ export class Book {
     this.count(c, e);
   }
 
-  /** Accounts for an entry that has been inserted. A stranger's may displace the oldest of its kind. */
+  /** Accounts for an entry that has been inserted. */
   private count(c: Contact, e: Entry): void {
     c.last = this.talks.get(c.key)!.length === 1 ? e.at : Math.max(c.last, e.at);
     if (!e.mine) c.unread = Math.min(c.unread + 1, mostUnread);
-    if (!isStranger(c)) return;
-    const alike = this.talk(c.key).filter((t) => t !== e && (t.kind === 'file') === (e.kind === 'file'));
-    if (alike.length < mostOfStranger) return;
-    this.drop(c.key, [alike[0]!]);
-    c.dropped = (c.dropped ?? 0) + 1;
   }
 
   /** Stores a file, and then its entry. Both survive a reload once it has resolved. */

@@ -132,10 +132,10 @@ export class Chat {
       await this.copies.withdraw(m.from, retracted, entry.at);
       return this.client().acknowledgeAfter(m, this.copies.finishDeletions());
     }
-    if (!this.hasRoom(chat)) return this.client().skip(m);
-    this.copies.arrived(entry);
     // The sender chooses the id. A repeat must neither replace an old message, nor undo the user's answer to a file.
     const isRepeat = (await this.book.find(chat, entry.id)) !== undefined;
+    if (!isRepeat && !this.hasRoom(chat)) return this.client().skip(m);
+    this.copies.arrived(entry);
     if (m.type === 'file' && !isRepeat) return this.receiveFile(chat, m, entry);
     if (entry.ref !== undefined && this.book.get(chat)?.known) entry.progress = 'done';
     const stored = isRepeat ? this.book.save(chat) : this.book.put(chat, entry);
@@ -151,7 +151,7 @@ export class Chat {
     await this.copies.secure(chat, entry.id);
   }
 
-  /** Returns whether a conversation can take more without losing something unread, and otherwise tells the user. */
+  /** Returns whether a conversation can take more, and otherwise tells the user. */
   private hasRoom(from: Key): boolean {
     if (!this.book.isFull(from)) return true;
     this.postponed.add(from);
