@@ -91,7 +91,10 @@ export class App {
       storage, self: key, book: this.book, copies: this.copies, client: () => this.client,
       alert: (text) => this.tell('alert', 'file', text), onError: (err) => this.log.add(messageOf(err), true),
     });
-    this.blocks = new Blocks(storage, () => this.client, () => this.tell('blocks'));
+    this.blocks = new Blocks({
+      storage, client: () => this.client, choicesArrived: () => this.choices.contactsArrived(),
+      onChange: () => this.tell('blocks'), onError: (err) => this.reportUntoldBlock(err),
+    });
     this.groups = new Groups({
       storage, identity, self: key, client: () => this.client, settled: () => this.settled(),
       visit: (relay) => new Client({
@@ -320,6 +323,7 @@ export class App {
       if (this.pass?.isInUse) this.pass = undefined; // the relay knows the key from now on
       log.add(`connected to ${relay.url}${relay.firstContact ? ', for the first time' : ''}`);
       this.setLink('connected');
+      this.blocks.resume();
       this.checkApplicant().catch(() => undefined); // the next login asks again
     });
     client.on('disconnected', ({ error, retryIn }) => {
@@ -428,6 +432,10 @@ export class App {
     if (this.isShared && !this.isClosed && (err as { code?: string }).code !== 'denied') {
       this.alert('devices', unshared(err, this.untilNextLogin()));
     }
+  }
+
+  private reportUntoldBlock(err: unknown): void {
+    if (this.client.connected) this.alert('failure', because('The relay has not taken a change to whom you block.', err));
   }
 
   /** Ends the client, and stores a restored or linked identity in place of this one. The page must then be reloaded. */

@@ -37,7 +37,7 @@ export class People {
   /** Makes somebody a contact on all devices, under the name that the page shows unless the user gives another. */
   async accept(key: Key, name = ''): Promise<void> {
     await this.book.add(key, name || this.get(key).name);
-    if (await this.blocks.has(key)) this.blocks.unblock(key).catch(this.onError); // it waits for a connection
+    if (await this.blocks.has(key)) await this.blocks.unblock(key);
   }
 
   /** Lets somebody write again. Whoever was a contact before the block becomes one again. */

@@ -3,7 +3,7 @@ import type { App } from '../app.js';
 import { announce, button, h } from '../util/dom.js';
 import { plainly } from '../util/problems.js';
 import { shortKey } from '../util/text.js';
-import { showProblem, showWaiting } from './problem.js';
+import { showProblem } from './problem.js';
 
 /** Returns the list of blocked senders, which is hidden while it is empty. */
 export function blockedCard(app: App): HTMLElement {
@@ -12,7 +12,6 @@ export function blockedCard(app: App): HTMLElement {
   const card = h('section', { class: 'card stack', hidden: true }, h('h2', {}, 'Blocked at this relay'), list, problem);
   const report = (err: unknown): void => showProblem(problem, plainly(err));
   const unblock = async (key: Key): Promise<void> => {
-    if (app.link !== 'connected') showWaiting(problem, 'There is no connection: the sender will be unblocked once it is back.');
     await app.people.unblock(key);
     problem.textContent = '';
     announce(`Unblocked ${shortKey(key)}`);

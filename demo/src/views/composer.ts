@@ -7,7 +7,7 @@ import { icon } from '../util/icons.js';
 import type { Problem } from '../util/problems.js';
 import { cutName } from '../util/text.js';
 import { FilePicker } from './picker.js';
-import { showProblem, showWaiting } from './problem.js';
+import { showProblem } from './problem.js';
 
 /** What a composer writes to. */
 interface Recipient {
@@ -79,10 +79,6 @@ export class Composer {
 
   report(problem: Problem | string): void {
     showProblem(this.problem, problem);
-  }
-
-  reportWaiting(text: string): void {
-    showWaiting(this.problem, text);
   }
 
   /** Runs an action, and shows its error. It resolves to whether the action has succeeded. */

@@ -215,7 +215,6 @@ export class TalkView {
       ? 'Block this contact? You keep the conversation.'
       : 'Block this person, and delete the conversation?';
     if (!confirm(question)) return;
-    if (this.app.link !== 'connected') this.composer.reportWaiting('They will be blocked once the connection is back.');
     try {
       await blocks.block(this.who);
       if (keepsChat) {
@@ -233,10 +232,7 @@ export class TalkView {
   }
 
   private async unblock(): Promise<void> {
-    await this.composer.attempt(() => {
-      if (this.app.link !== 'connected') this.composer.reportWaiting('They will be unblocked once the connection is back.');
-      return this.app.people.unblock(this.who);
-    });
+    await this.composer.attempt(() => this.app.people.unblock(this.who));
   }
 
   private async say(text: string): Promise<void> {
