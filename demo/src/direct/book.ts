@@ -1,6 +1,5 @@
 // Contacts, and what was said with each, as this browser stores them.
 
-import type { Spool } from '../../../sdk/js/src/files/index.js';
 import type { Key, Storage } from '../../../sdk/js/src/index.js';
 import { isBehind } from '../devices/copyformat.js';
 import { awaitsFile, type Entry, interruptedNote, isPending, isTransfer } from './entry.js';
@@ -44,8 +43,6 @@ export class Book {
   private readonly talks = new Map<Key, Talk>();
   /** The stored files of the entries that have been loaded, by their ids. The browser keeps their content on disk. */
   readonly files = new Map<string, Blob>();
-  /** The temporary copies of files that came during this visit. WebKit goes on reading from them after they are stored. */
-  readonly spools = new Map<string, Spool>();
   /** The contacts whose stored records are in an unknown format. Those records are left unchanged. */
   readonly unreadable = new Set<Key>();
   /**
@@ -366,8 +363,6 @@ export class Book {
   }
 
   async deleteFile(id: string): Promise<void> {
-    void this.spools.get(id)?.discard();
-    this.spools.delete(id);
     if (this.files.delete(id) && !this.closed) await this.storage.delete(this.place('file', id));
   }
 

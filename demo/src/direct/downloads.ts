@@ -4,7 +4,7 @@ import type { Client, Key } from '../../../sdk/js/src/index.js';
 import { type Book, mostFileBytes } from './book.js';
 import { awaitsPhoto, type Entry, isFetchable } from './entry.js';
 import { because, plainly, type Problem } from '../util/problems.js';
-import { download, hasCode, inSteps } from '../util/storedfiles.js';
+import { download, hasCode, inSteps, takeContent } from '../util/storedfiles.js';
 
 /** So many photos are fetched at a time. What the user asks for does not count. */
 const mostAtOnce = 3;
@@ -66,8 +66,7 @@ export class Downloads {
         state.done = done;
         redraw();
       }));
-      book.spools.set(id, spool);
-      await this.keep(chat, id, spool.blob(), signal);
+      await this.keep(chat, id, await takeContent(spool), signal);
     } catch (err) {
       if (!signal.aborted) await this.fail(chat, id, err).catch(() => undefined); // the next visit finds the same
     }

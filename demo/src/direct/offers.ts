@@ -6,6 +6,7 @@ import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from '../devices/copies.js';
 import { type Entry, idOf, interruptedNote, isPhoto, isTransfer, notes } from './entry.js';
 import { seemsPhoto } from '../util/photos.js';
+import { takeContent } from '../util/storedfiles.js';
 import { messageOf, plainName, size } from '../util/text.js';
 
 /** How long an offer that another device has answered stays open here, so that the sender hears that device first, in ms. */
@@ -101,12 +102,9 @@ export class Offers {
       abort: (reason) => writer.abort(reason),
       close: async () => {
         await writer.close();
-        if (!this.book.talk(from).some((e) => e.id === entry.id)) {
-          await spool.discard();
-          throw new Error('the conversation no longer has this file');
-        }
-        this.book.spools.set(entry.id, spool);
-        await this.book.putFile(from, { ...entry, done: entry.size!, progress: 'done' }, spool.blob()).catch((err: unknown) => {
+        const content = await takeContent(spool);
+        if (!this.book.talk(from).some((e) => e.id === entry.id)) throw new Error('the conversation no longer has this file');
+        await this.book.putFile(from, { ...entry, done: entry.size!, progress: 'done' }, content).catch((err: unknown) => {
           this.book.deleteFile(entry.id).catch(() => undefined); // the next visit tries again
           throw new Error(`the browser could not store it (${messageOf(err)}); free some space`);
         });

@@ -14,6 +14,18 @@ export async function download(client: Client, ref: string, unwanted: AbortSigna
   return spool;
 }
 
+/**
+ * Returns the content of a spool in a form that can be stored, and discards the spool. A private window of Chromium would store
+ * only a reference to the temporary copy, which the next page deletes.
+ */
+export async function takeContent(spool: Spool): Promise<Blob> {
+  try {
+    return await new Response(spool.blob().stream()).blob();
+  } finally {
+    await spool.discard();
+  }
+}
+
 /** Returns a function that passes progress on in steps of 2%. */
 export function inSteps(show: (done: number) => void): OnProgress {
   let shown = 0;
