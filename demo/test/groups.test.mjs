@@ -228,7 +228,10 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     doc.getText().insertEmbed(0, {});
     await ann.go(`${path}/note`);
     await noteIs(ann, '\ufffc \n'.padEnd(100_000, 'z'));
-    await click(ann, 'Delete the rest');
+    await note(ann).fill('');
+    await noteIs(ann, 'z'.repeat(100_000));
+    await note(ann).fill('');
+    await noteIs(ann, 'zzzoffline aaba😁日本!?a');
     await note(ann).fill('clean');
     await ben.go(`${path}/note`);
     await noteIs(ben, 'clean');

@@ -10,7 +10,7 @@ import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
 import { Offers } from './offers.js';
 import { mostPhotoBytes } from '../util/photos.js';
-import type { Alert } from '../util/problems.js';
+import { type Alert, checkLength } from '../util/problems.js';
 import { Retractions } from './retractions.js';
 import { hasCode } from '../util/storedfiles.js';
 import { duration, messageOf, plainName, shortKey, size } from '../util/text.js';
@@ -25,7 +25,7 @@ const offerPatience = 8000;
 /** A signed file travels in one message, together with its name and signature. */
 const mostSignedBytes = (4 << 20) - 1024;
 
-/** Longer texts are cut. */
+/** The page sends no longer text, and cuts those that other programs send. */
 const mostText = 20_000;
 
 /** The order in which a message gets further: what was handed over and is not acknowledged is kept. */
@@ -164,7 +164,8 @@ export class Chat {
 
   /** Sends a text or a JSON value. */
   async say(to: Key, kind: 'text' | 'json', text: string, signed: boolean): Promise<void> {
-    const entry = newEntry(to, kind, (kind === 'json' ? pretty(text) : text).slice(0, mostText), signed);
+    const entry = newEntry(to, kind, kind === 'json' ? pretty(text) : text, signed);
+    checkLength(entry.text, mostText, 'Split it, or send it as a file.');
     bodyOf(kind, text); // it throws for invalid JSON
     entry.held = text;
     await this.book.put(to, entry).catch((err: unknown) => {

@@ -10,7 +10,7 @@ import { type GroupRecord, knownTitleOf, type Line, textOfFile } from './groupre
 import { Outgoing } from './outgoing.js';
 import type { RelayAddress } from '../relays.js';
 import { serial } from '../util/serial.js';
-import { aboutGroup, type Alert, notAMember, onlyAdminsWrite, type Problem } from '../util/problems.js';
+import { aboutGroup, type Alert, checkLength, notAMember, onlyAdminsWrite, type Problem } from '../util/problems.js';
 import { cutName } from '../util/text.js';
 
 const most = { lines: 1000, keptText: 300_000, text: 4000 };
@@ -252,7 +252,7 @@ export class GroupChat {
   }
 
   say(text: string): void {
-    if (text.length > most.text) throw new Error(`A message can have ${most.text} characters, and this one has ${text.length}. Split it, or put it in the note.`);
+    checkLength(text, most.text, 'Split it, or put it in the note.');
     this.outgoing.add(this.self, text);
   }
 

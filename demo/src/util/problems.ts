@@ -95,6 +95,12 @@ export function plainly(err: unknown, special: Record<string, string> = {}): Pro
   return { text: text ?? unknown, details: messageOf(err) };
 }
 
+/** Throws if a message is too long to be sent whole. */
+export function checkLength(text: string, limit: number, remedy: string): void {
+  if (text.length <= limit) return;
+  throw new PlainError(`A message can have ${limit} characters, and this one has ${text.length}. ${remedy}`);
+}
+
 /** Reports whether one thing cannot be done, as opposed to the client having stopped because its relay is too old. */
 export function isUnsupported(err: unknown): boolean {
   const { code, detail } = (err ?? {}) as Record<string, unknown>;

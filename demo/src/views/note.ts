@@ -8,6 +8,7 @@ import { aboutGroup } from '../util/problems.js';
 import { showProblem } from './problem.js';
 
 const mostText = 100_000;
+const limit = `${mostText.toLocaleString('en')} characters`;
 
 export class NoteView {
   readonly element: HTMLElement;
@@ -17,16 +18,15 @@ export class NoteView {
   private readonly area: HTMLTextAreaElement;
   private readonly state = h('p', { class: 'small muted' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
-  private readonly remedy = h('span', {}, 'To edit it: ',
-    button('Delete the rest', () => this.deleteExcess(), { class: 'quiet' }));
   private readonly excess = h('p', { class: 'problem calm' },
-    `The note is longer than ${mostText.toLocaleString('en')} characters. `, this.remedy);
+    `The note is longer than ${limit}. The rest appears when this part is shortened.`);
   private readonly reading = h('p', { class: 'small' }, 'Only admins can edit this note.');
   private readonly sendAgain = button('Send again', () => void this.chat.note.sendAgain(), { class: 'quiet' });
   private readonly discard = button('Discard', () => this.onDiscard(), { class: 'quiet' });
   private readonly choice = h('p', {}, this.sendAgain, ' ', this.discard);
   private value = ''; // of the textarea, before the edit that is being reported
   private composing = false;
+  private wasTooLong = false; // the user's last edit
   private timer: number | undefined;
 
   constructor(private readonly chat: GroupChat, private readonly note: Note, private readonly onDiscard: () => void) {
@@ -56,12 +56,11 @@ export class NoteView {
     const isRefused = record.noteRefused === true || this.note.refused;
     const problem = this.note.problem === undefined || isRefused ? '' : aboutGroup(this.note.problem);
     this.excess.hidden = this.text.length <= mostText;
-    this.remedy.hidden = isReader;
     this.reading.hidden = !isReader || problem !== '';
-    this.area.readOnly = record.removed === true || isReader || isRefused || !this.excess.hidden;
+    this.area.readOnly = record.removed === true || isReader || isRefused;
     this.choice.hidden = !isRefused || !this.chat.isCurrent;
     this.sendAgain.hidden = isReader;
-    showProblem(this.problem, problem);
+    showProblem(this.problem, this.wasTooLong ? `That was not added, because the note can have only ${limit}.` : problem);
     if (isRefused) this.state.textContent = 'Your last edits were not sent. The group may have a newer note.';
     else if (synced) this.state.textContent = record.noteUnsent ? 'Saving…' : '✓ Shared with the group';
     else this.state.textContent = record.noteUnsent ? 'Your edits are only in this browser so far.' : 'This is your copy; the group may have a newer one.';
@@ -84,7 +83,7 @@ export class NoteView {
     const { selectionStart: start, selectionEnd: end, selectionDirection, scrollTop } = area;
     const ends = [Y.createRelativePositionFromTypeIndex(text, start, start === end ? -1 : 0), Y.createRelativePositionFromTypeIndex(text, end, -1)];
     Y.applyUpdate(shown, Y.encodeStateAsUpdate(note.doc, Y.encodeStateVector(shown)), note);
-    this.value = plain(text).slice(0, mostText);
+    this.value = plain(text).slice(0, mostText).replace(/[\ud800-\udbff]$/, '');
     if (area.value !== this.value) {
       area.value = this.value;
       const [from = 0, to = 0] = ends.map((position) => Y.createAbsolutePositionFromRelativePosition(position, shown)?.index);
@@ -105,18 +104,20 @@ export class NoteView {
     // Yjs replaces the halves of a split surrogate pair.
     if (/[\ud800-\udbff]/.test(old.charAt(head - 1))) head--;
     if (/[\udc00-\udfff]/.test(old.charAt(old.length - tail))) tail--;
+    const growth = now.length - old.length;
+    this.wasTooLong = growth > 0 && this.text.length + growth > mostText;
+    if (this.wasTooLong) {
+      this.area.value = old;
+      this.area.setSelectionRange(head, old.length - tail);
+      return this.draw();
+    }
     this.value = now;
     this.shown.transact(() => {
       this.text.delete(head, old.length - head - tail);
       this.text.insert(head, now.slice(head, now.length - tail));
     });
-    if (now.length > mostText) this.pull();
-  }
-
-  private deleteExcess(): void {
-    this.text.delete(mostText, this.text.length - mostText);
-    this.pull();
-    this.area.focus();
+    if (this.text.length > now.length) this.pullSoon(); // there is room for more of it
+    this.draw();
   }
 }
 

@@ -5,12 +5,13 @@ import type { JoinedRoom, Key, Room } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { announce, button, h } from '../util/dom.js';
 import { apartFromUser } from '../people/names.js';
-import { plainly } from '../util/problems.js';
+import { checkLength, plainly } from '../util/problems.js';
 import { cutName, messageOf, time } from '../util/text.js';
 import { author } from './contact.js';
 import { showProblem, showWaiting } from './problem.js';
 
 const mostLines = 300;
+const mostText = 2000;
 
 export class RoomsView {
   readonly title = 'Rooms';
@@ -92,7 +93,7 @@ class RoomTalk {
   private room: Room | undefined;
 
   constructor(private readonly app: App, private readonly nick: string, leave: () => void) {
-    this.text = h('input', { id: 'room-say', 'aria-label': 'Message the room', placeholder: 'Message the room', autocomplete: 'off', maxlength: 2000 });
+    this.text = h('input', { id: 'room-say', 'aria-label': 'Message the room', placeholder: 'Message the room', autocomplete: 'off' });
     this.element = h('section', { class: 'talk card', 'aria-label': 'Room' },
       h('div', { class: 'talk-head' }, this.title, this.count, button('Leave', leave, { class: 'quiet' })),
       this.scroll,
@@ -119,21 +120,23 @@ class RoomTalk {
       said = { text };
     }
     if (typeof said?.text !== 'string') return;
-    this.line(from, typeof said.name === 'string' ? cutName(said.name) : '', said.text.slice(0, 2000));
+    this.line(from, typeof said.name === 'string' ? cutName(said.name) : '', said.text.slice(0, mostText));
   }
 
   private async say(e: Event): Promise<void> {
     e.preventDefault();
     const text = this.text.value.trim();
     if (text === '' || this.room === undefined) return;
-    this.text.value = '';
-    const state = this.line(this.app.key, this.nick, text, 'waiting for the relay…');
+    let state: HTMLElement | undefined;
     try {
+      checkLength(text, mostText, 'Split it.');
+      this.text.value = '';
+      state = this.line(this.app.key, this.nick, text, 'waiting for the relay…');
       await this.room.send(JSON.stringify({ name: this.nick, text }));
       state.textContent = time(Date.now());
       this.problem.textContent = '';
     } catch (err) {
-      state.textContent = 'failed';
+      if (state !== undefined) state.textContent = 'failed';
       this.text.value ||= text;
       showProblem(this.problem, plainly(err));
     }
