@@ -177,6 +177,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
 
     await cat.go(`${path}/note`);
     await shows(cat, 'Your last edits were not sent');
+    assert.equal(await note(cat).isEditable(), false);
     await click(cat, 'Discard');
     await noteIs(cat, 'offline aaba😁日本!?a');
     await cat.page.reload();
