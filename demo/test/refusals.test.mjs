@@ -72,8 +72,13 @@ test('a removal refuses what is unsent, and the note is connected again only on 
 
 test('a dismissal refuses what is unsent', async (t) => {
   const { chat, dismiss } = await adminWithUnsent(t);
+  const { record } = chat;
+  const unsent = record.unsent.splice(0);
+  chat.follow(chat.group);
+  await until(() => chat.isCurrent && !record.noteUnsent);
+  Object.assign(record, { unsent, noteUnsent: true }); // as while the relay has not answered
   await dismiss();
-  assertRefused(chat.record, /Only admins/);
+  assertRefused(record, /Only admins/);
 });
 
 test('a dismissal that the client knew of before the page began refuses what is unsent', async (t) => {
