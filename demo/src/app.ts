@@ -418,6 +418,11 @@ export class App {
     void Promise.resolve(until).then(restart, restart);
   }
 
+  /** Reports whether another device would get this one's contacts and chats from the relay. */
+  async isCopied(): Promise<boolean> {
+    return !this.book.hasUncopied && (await this.choices.flush());
+  }
+
   private async restart(options: StartOptions = {}): Promise<void> {
     const { client } = this;
     if (this.isClosed) return;

@@ -25,7 +25,7 @@ export interface ChoicesOptions {
   onError(err: unknown): void;
 }
 
-/** How long leaving a group waits for the relay to take the news for the other devices, in ms. */
+/** How long the page waits for the relay to take the news for the other devices, in ms. */
 const flushPatience = 2000;
 
 /** How long letters, files and invitations of unknown senders wait for the contacts, in ms. */
@@ -87,6 +87,12 @@ export class Choices {
     if (!this.options.isShared()) return;
     this.arrival ??= this.fetchMap?.().catch(() => undefined); // the map reports its own failures
     await this.arrival;
+  }
+
+  /** Reports whether the relay has this device's choices, after waiting a moment for that. */
+  async flush(): Promise<boolean> {
+    if (this.map === undefined) return false;
+    return this.map.flush(AbortSignal.timeout(flushPatience)).then(() => true, () => false);
   }
 
   private async open(client: Client): Promise<void> {
@@ -198,7 +204,7 @@ export class Choices {
   /** The other devices should know before they see the membership end, or they would report a removal. */
   private async setLeft(id: string, hasLeft: boolean): Promise<void> {
     await this.set(`left/${shortID(id)}`, hasLeft || undefined);
-    if (hasLeft) await this.map?.flush(AbortSignal.timeout(flushPatience)).catch(() => undefined); // it is sent later
+    if (hasLeft) await this.flush(); // otherwise it is sent later
   }
 
   private takeAnswers(changed: string[]): void {

@@ -158,6 +158,10 @@ export class Book {
     return this.talks.get(key);
   }
 
+  get hasUncopied(): boolean {
+    return [...this.talks.values()].some((talk) => talk.hasUncopied);
+  }
+
   /** Returns the entry that has an id, or was sent under it. */
   async find(key: Key, id: string): Promise<Entry | undefined> {
     const isWanted = (e: Entry): boolean => e.id === id || e.sentAs === id;

@@ -64,6 +64,11 @@ export class Talk {
     return this.blocks.some(canLoad);
   }
 
+  /** Whether the user's other devices, if there are any, lack an entry. */
+  get hasUncopied(): boolean {
+    return this.loaded.some(this.options.isUncopied) || this.blocks.some((block) => canLoad(block) && block.summary!.hasUncopied);
+  }
+
   get isDamaged(): boolean {
     return this.blocks.some((block) => block.isDamaged);
   }

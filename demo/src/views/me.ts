@@ -85,6 +85,7 @@ export class MeView {
     if (page !== this.cards) return;
     this.followName();
     this.invitation.show();
+    this.recovery.show();
     if (rest !== '') document.getElementById(rest)?.scrollIntoView();
   }
 

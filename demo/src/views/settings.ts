@@ -5,6 +5,7 @@ import type { App } from '../app.js';
 import { button, copyRow, h } from '../util/dom.js';
 import type { Notifier } from '../notifications/notifier.js';
 import { plainly } from '../util/problems.js';
+import { serial } from '../util/serial.js';
 import { sharingCost } from './devices.js';
 import { showProblem } from './problem.js';
 
@@ -13,6 +14,13 @@ const noPush = {
   details: 'The operator can start it with --push-contact, or set node.Config.Push.',
 };
 const notYet = 'This relay is private. You can turn notifications on once you have been let in, if it sends any.';
+
+const copied = 'Your contacts and chats are copied to the relay, in encrypted form.';
+const notCopied = 'Copying is not finished, so the key would not bring all your contacts and chats yet. ' +
+  'Keep this page open and online.';
+
+/** How often the recovery card looks whether copying is finished, in ms. */
+const copyingInterval = 1000;
 
 export function notificationsCard(app: App, notifier: Notifier): HTMLElement {
   const [about, problem] = [h('p', { class: 'muted small', role: 'status' }), h('p', { class: 'problem small', role: 'alert' })];
@@ -43,6 +51,12 @@ export class RecoveryCard {
   readonly element: HTMLElement;
   private readonly shown = h('div', { class: 'stack' });
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
+  private readonly copying = h('p', { class: 'small', role: 'status' });
+  private timer: number | undefined;
+
+  private readonly checkCopying = serial(async () => {
+    if (this.app.isShared) this.drawCopying(await this.app.isCopied());
+  });
 
   constructor(private readonly app: App) {
     this.element = h('section', { class: 'card stack', id: 'recovery' }, h('h2', {}, 'Recovery key'),
@@ -50,23 +64,38 @@ export class RecoveryCard {
         ? 'If you lose this device, the key brings your name, contacts, groups and chats to another browser. ' +
           'Several can be connected at once. Whoever has the key can be you, so keep it secret.'
         : 'This identity was made before there were recovery keys, and cannot be exported. If you clear the browser’s data, you lose it for good.'),
-      this.shown, this.problem,
+      this.shown, this.copying, this.problem,
       h('a', { class: 'small', href: '#/me/link' }, 'Enter a saved recovery key'));
     this.hide();
   }
 
+  show(): void {
+    this.timer ??= setInterval(this.checkCopying, copyingInterval);
+    this.checkCopying();
+  }
+
   hide(): void {
     const { identity, isShared } = this.app;
+    clearInterval(this.timer);
+    this.timer = undefined;
+    this.copying.textContent = '';
     this.problem.textContent = '';
     this.shown.replaceChildren();
     if (!identity.extractable) return;
-    this.shown.append(button('Show my recovery key', () => this.show(), { class: 'quiet' }));
+    this.shown.append(button('Show my recovery key', () => this.showKey(), { class: 'quiet' }));
     if (!isShared) this.shown.append(h('p', { class: 'muted small' }, sharingCost));
   }
 
-  private async show(): Promise<void> {
+  private drawCopying(isCopied: boolean): void {
+    const text = isCopied ? copied : notCopied;
+    if (this.copying.textContent !== text) this.copying.textContent = text;
+    this.copying.classList.toggle('bad', !isCopied);
+  }
+
+  private async showKey(): Promise<void> {
     try {
       const key = await formatRecoveryKey(this.app.identity);
+      if (!this.app.isShared) this.drawCopying(false);
       await this.app.share();
       const href = `data:text/plain,${key}%0A`;
       const save = h('a', { class: 'button quiet', href, download: 'sotto-recovery-key.txt' }, 'Save as a file');
