@@ -10,7 +10,7 @@ import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
 import { Offers } from './offers.js';
 import { mostPhotoBytes } from '../util/photos.js';
-import { type Alert, checkLength } from '../util/problems.js';
+import { type Alert, because, checkLength } from '../util/problems.js';
 import { Retractions } from './retractions.js';
 import { hasCode } from '../util/storedfiles.js';
 import { duration, messageOf, plainName, shortKey, size } from '../util/text.js';
@@ -79,7 +79,9 @@ export class Chat {
     this.uploads = new Uploads({ book, tokens, client, onEnd: () => this.sendAllWaiting() });
     this.downloads = new Downloads(book, client);
     const deleteOwn = (chat: Key, id: string): Promise<void> => copies.withdraw(chat, id);
-    this.retractions = new Retractions({ storage, self, tokens, client, deleteOwn, onError });
+    const onRefused = (chat: Key, err: unknown): void =>
+      alert(because(`A message could not be deleted for ${this.labelOf(chat)}, who may still have it.`, err));
+    this.retractions = new Retractions({ storage, self, tokens, client, deleteOwn, onRefused, onError });
   }
 
   /** Takes up what an earlier visit has left. The book must be loaded. */
@@ -310,11 +312,11 @@ export class Chat {
     if (progress === 'read' && e.kind === 'file' && e.size! > mostPhotoBytes) await this.book.deleteFile(e.id);
   }
 
-  /** Marks a message as failed, and returns whether a conversation has it. */
+  /** Marks a message as failed, and returns whether the user is told of it. */
   async refused(r: Receipt & { error: Error }): Promise<boolean> {
     const entry = await this.book.find(r.to, r.id);
     if (entry !== undefined) await this.book.change(r.to, entry.id, () => ({ progress: 'failed', note: r.error.message }));
-    return entry !== undefined;
+    return entry !== undefined || this.retractions.refused(r);
   }
 
   /** Offers a file, and sends it once it is accepted. Without an answer it is left at the relay. */

@@ -5,6 +5,7 @@ import { type Entry, lettersOf } from './entry.js';
 import type { FileTokens } from './filetokens.js';
 import { isInTime, retractionLetter } from './letters.js';
 import { serial } from '../util/serial.js';
+import { hasCode } from '../util/storedfiles.js';
 
 /** How long a deletion is repeated for a recipient who does not confirm it, in ms. */
 const patience = 365 * 86_400_000;
@@ -22,6 +23,8 @@ interface Retraction {
   at: number;
   /** The letter that the relay has taken last. */
   letter?: { id: string; at: number };
+  /** The user has been told that it was refused. */
+  isReported?: boolean;
 }
 
 export interface RetractionsOptions {
@@ -31,6 +34,8 @@ export interface RetractionsOptions {
   client(): Client;
   /** Deletes a message on the user's own devices, if it is still there. */
   deleteOwn(chat: Key, id: string): Promise<void>;
+  /** The other person still has a message, because the relay or their device has refused its deletion. */
+  onRefused(chat: Key, err: unknown): void;
   onError(err: unknown): void;
 }
 
@@ -86,18 +91,40 @@ export class Retractions {
     await this.options.storage.delete(place);
   }
 
+  /** Takes a refusal that has come after the relay took the letter, and returns whether that was a deletion. */
+  async refused({ id, error }: Receipt & { error: Error }): Promise<boolean> {
+    const place = this.unconfirmed.get(id);
+    if (place === undefined) return false;
+    await this.report(place, error);
+    return true;
+  }
+
+  /** Tells the user once, although the deletion is repeated. */
+  private async report(place: string, err: unknown): Promise<void> {
+    const { storage, onRefused } = this.options;
+    const record = (await storage.get(place)) as Retraction | undefined;
+    if (record === undefined || record.isReported || hasCode(err, 'closed')) return;
+    onRefused(record.chat, err);
+    await storage.set(place, { ...record, isReported: true });
+  }
+
   private async send(place: string, record: Retraction): Promise<void> {
     const { storage, tokens, deleteOwn } = this.options;
     const { chat, id, sentAs, letter } = record;
     const client = this.options.client();
+    const wasTried = letter !== undefined || record.isReported;
+    if (wasTried && Date.now() - record.at > patience) return storage.delete(place);
     if (letter === undefined) {
       await deleteOwn(chat, id);
       if (record.erasesFile) await tokens.erase(id).catch(this.options.onError); // a full log must not keep the letter back
-    } else {
-      if (Date.now() - record.at > patience) return storage.delete(place);
-      if (Date.now() - letter.at < (await client.lifetimes()).letters) return;
+    } else if (Date.now() - letter.at < (await client.lifetimes()).letters) {
+      return;
     }
-    const receipt = await client.send(chat, retractionLetter(sentAs), { quiet: true, idempotencyKey: `delete ${sentAs}` });
+    const options = { quiet: true, idempotencyKey: `delete ${sentAs}` };
+    const receipt = await client.send(chat, retractionLetter(sentAs), options).catch(async (err: unknown) => {
+      await this.report(place, err);
+      throw err;
+    });
     this.unconfirmed.set(receipt.id, place);
     await storage.set(place, { ...record, letter: { id: receipt.id, at: Date.now() } });
     await this.receipt(receipt);
