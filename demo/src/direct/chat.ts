@@ -5,7 +5,7 @@ import { type Book, mostFileBytes } from './book.js';
 import type { Copies } from '../devices/copies.js';
 import { Downloads } from './downloads.js';
 import { EarlyReceipts } from './earlyreceipts.js';
-import { type Entry, idOf, isLarge, isPhoto, lettersOf, notes, type Progress, unsignedChat } from './entry.js';
+import { type Entry, idOf, isLarge, isPhoto, isTransfer, lettersOf, notes, type Progress, unsignedChat } from './entry.js';
 import { FileTokens } from './filetokens.js';
 import { attachmentLetter, recognizeAttachment, retractedBy } from './letters.js';
 import { Offers } from './offers.js';
@@ -194,10 +194,10 @@ export class Chat {
 
   /** Sends what waits, also since an earlier visit. Uploads start at once, and letters go in order. */
   private sendWaiting(to: Key): void {
-    const { connected } = this.client();
+    if (!this.client().connected) return; // what the client has queued cannot be taken back
     const waiting = this.book.talk(to).filter((t) => t.mine && (t.progress === 'sending' || t.progress === 'running'));
     for (const e of waiting) {
-      if (!connected || e.kind !== 'file') continue;
+      if (e.kind !== 'file') continue;
       if (!this.turns.has(e)) this.awaitOffer(to, e);
       this.uploads.start(to, e);
     }
@@ -205,13 +205,13 @@ export class Chat {
     for (const e of waiting) {
       const { held } = e;
       if (e.kind === 'file') {
-        if (connected && !isBehindUpload) this.dispatch(to, e);
+        if (!isBehindUpload) this.dispatch(to, e);
         if (isLarge(e)) continue;
         if ((this.turns.get(e) ?? 'awaited') === 'awaited') return;
         isBehindUpload ||= this.uploads.routeOf(e) === undefined;
       } else if (held !== undefined) {
         this.book.change(to, e.id, () => ({ held: undefined })).catch(() => undefined); // deliver stores the entry again
-        void this.deliver(to, e, bodyOf(e.kind, held), held);
+        void this.deliverStoppably(to, e, bodyOf(e.kind, held), held);
       }
     }
   }
@@ -222,18 +222,24 @@ export class Chat {
     if (route === undefined || this.sending.has(e.id)) return;
     if (route === 'stored') return void this.announce(to, e);
     const file = this.book.files.get(e.id);
-    const running = this.book.talk(to).filter((t) => this.sending.has(t.id) && t.ref === undefined && t.progress !== 'stored');
+    const running = this.book.talk(to).filter((t) => this.sending.has(t.id) && isTransfer(t) && t.progress !== 'stored');
     const places = isPhoto(e) ? mostAtOnce : mostAtOnce - 1; // other files wait for consent, and leave a place for photos
     if (file !== undefined && running.length < places) void this.transfer(to, e, file);
   }
 
   /** Sends the letter for a stored file. If a reload makes the page repeat it, it has the same id. */
   private async announce(to: Key, e: Entry): Promise<void> {
+    const options = { idempotencyKey: `${e.ref!} ${e.attempt ?? 0}` };
+    const delivered = this.deliverStoppably(to, e, attachmentLetter(e.text, e.ref!), undefined, options);
+    this.takePlace(to, e);
+    await delivered;
+  }
+
+  /** Like `deliver`, but `end` stops the letter until the client has queued it. */
+  private async deliverStoppably(to: Key, e: Entry, body: Body, held?: string, more: SendOptions = {}): Promise<void> {
     const stop = new AbortController();
     this.sending.set(e.id, { to, stop });
-    this.takePlace(to, e);
-    const options = { idempotencyKey: `${e.ref!} ${e.attempt ?? 0}`, signal: stop.signal };
-    await this.deliver(to, e, attachmentLetter(e.text, e.ref!), undefined, options).finally(() => this.sending.delete(e.id));
+    await this.deliver(to, e, body, held, { ...more, signal: stop.signal }).finally(() => this.sending.delete(e.id));
   }
 
   private awaitOffer(to: Key, e: Entry): void {
@@ -265,11 +271,10 @@ export class Chat {
     this.uploads.reset(e);
     const attempt = (e.attempt ?? 0) + 1;
     const sentBefore = lettersOf(e).join(' ');
-    const { held } = e;
+    const held = e.kind === 'file' ? undefined : e.held ?? e.text;
     const note = e.signed ? notes.signed : undefined;
-    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, sentBefore, done: 0, note, held: undefined }));
-    if (e.kind === 'file') this.sendWaiting(to);
-    else await this.deliver(to, e, bodyOf(e.kind, held ?? e.text), held);
+    await this.book.change(to, e.id, () => ({ progress: 'sending', attempt, sentBefore, done: 0, note, held }));
+    this.sendWaiting(to);
   }
 
   /** Calls send. A card is forgotten only after that has failed, because the contact may have returned since the last attempt. */
@@ -381,21 +386,22 @@ export class Chat {
     await changed;
   }
 
-  /** Deletes a message on all of the user's devices. The other person keeps it. */
+  /** Deletes a message on all of the user's devices. The other person keeps it, unless it was still waiting here. */
   async delete(who: Key, e: Entry): Promise<void> {
     this.end([e]);
     await this.book.delete(who, e);
     this.sendWaiting(who);
   }
 
-  /** Refuses the offers among some entries, and gives up their transfers. */
+  /** Refuses the offers among some entries, and gives up what has not been sent of them. */
   end(entries: Entry[]): void {
     const ids = new Set(entries.map(({ id }) => id));
     this.downloads.stop((id) => ids.has(id));
     for (const e of entries) {
+      this.sending.get(e.id)?.stop.abort();
+      if (e.progress === 'sending') e.held = undefined; // deleting it takes a moment, in which a connection may come
       if (e.kind !== 'file') continue;
       this.offers.answer(e.id, false);
-      this.sending.get(e.id)?.stop.abort();
       this.uploads.stop(e);
       if (isUnannounced(e)) this.tokens.discard(e.id).catch(() => undefined); // the file expires
     }

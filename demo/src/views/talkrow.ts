@@ -86,7 +86,7 @@ export class TalkRow {
   }
 
   private async delete(): Promise<void> {
-    if (!confirm('Delete this message from your devices? The other person keeps their copy.')) return;
+    if (!confirm(`Delete this message from your devices? ${fateOf(this.entry)}`)) return;
     await this.app.chat.delete(this.who, this.entry);
   }
 
@@ -146,4 +146,11 @@ export class TalkRow {
     if (e.progress !== 'done') return undefined;
     return isShared ? 'This file is only on the device that has received it.' : 'This file is no longer here. Ask for it again.';
   }
+}
+
+/** Says what becomes of a message for the other person if the user deletes it. */
+function fateOf({ mine, progress }: Entry): string {
+  if (mine && progress === 'sending') return 'It will not be sent.';
+  if (progress === 'queued' || progress === 'written') return 'It is on its way, and cannot be stopped.';
+  return 'The other person keeps their copy.';
 }
