@@ -279,6 +279,11 @@ export class Groups implements GroupHost {
     await Promise.all([this.onRename(cutName(name)), this.storeName(cutName(name))]);
   }
 
+  /** Takes a name that was entered for one occasion, but only as the user's first. */
+  async nameIfUnnamed(name: string): Promise<void> {
+    if (this.name === '') await this.rename(name);
+  }
+
   /** Takes the name that the user has chosen on another device. */
   async adoptName(name: string): Promise<void> {
     if (cutName(name) !== this.name && !this.closed) await this.storeName(cutName(name));

@@ -30,6 +30,9 @@ export class JoinView {
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly elsewhere = h('div', { class: 'stack small', role: 'status', hidden: true });
   private readonly status = h('p', { class: 'muted small', role: 'status' });
+  private readonly name = h('input', { id: 'join-as', autocomplete: 'nickname', maxlength: 40 });
+  private readonly naming = h('div', { class: 'stack' }, h('label', { for: 'join-as' }, 'Your name'), this.name);
+  private readonly named = h('p', { class: 'small' });
   private readonly welcome = welcomeCard((text) => {
     holdLink(text);
     this.draw();
@@ -43,7 +46,17 @@ export class JoinView {
 
   constructor(private readonly app: App) {
     this.element = h('div', { class: 'stack joins' }, this.question, this.list);
-    app.watch({ link: () => this.draw() });
+    app.watch({ link: () => this.draw(), groups: () => this.drawName() });
+    this.drawName();
+  }
+
+  /** All groups show the same name, so only somebody without one is asked. */
+  private drawName(): void {
+    const { name } = this.app.groups;
+    this.name.required = name === '';
+    this.naming.hidden = name !== '';
+    this.named.hidden = name === '';
+    this.named.replaceChildren('You join as ', h('bdi', {}, name), '. You can change your name under “Me”.');
   }
 
   private drawQuestion(text: string | null): void {
@@ -100,11 +113,10 @@ export class JoinView {
     }
     this.link = link;
     this.app.offerPass(passOf(link), link.relay);
-    const name = h('input', { id: 'join-as', required: true, autocomplete: 'nickname', maxlength: 40, value: groups.name });
     const submit = (e: Event): void => {
       e.preventDefault();
       problem.textContent = '';
-      groups.rename(name.value).then(() => {
+      groups.nameIfUnnamed(this.name.value).then(() => {
         if (sessionStorage.getItem(place) === text) sessionStorage.setItem(agreedPlace, '');
         this.draw();
       }, (err: unknown) => showProblem(problem, plainly(err)));
@@ -119,13 +131,13 @@ export class JoinView {
     ];
     const form = h('form', { class: 'card stack', submit }, ...heading(),
       h('p', { class: 'muted small' }, `${source}Join only if you trust whoever sent you this link. ${seen}`),
-      h('label', { for: 'join-as' }, 'Your name'), name, problem, this.elsewhere, this.status,
+      this.naming, this.named, problem, this.elsewhere, this.status,
       h('p', { class: 'actions' }, h('button', { class: 'primary' }, 'Join'), button('Not now', () => this.forget(), { class: 'quiet' })));
     // Whoever has chats here already would get a second identity on the Home Screen.
     if (!isInSafari() || !this.isPageEmpty() || sessionStorage.getItem(agreedPlace) !== null) return form;
     const joinHere = (): void => {
       this.question.replaceChildren(form);
-      name.focus();
+      this.name.focus();
     };
     return h('section', { class: 'card stack' }, ...heading(), installFirst(link.url, joinHere));
   }

@@ -4,6 +4,7 @@ import { fingerprint, formatPairing } from '../../../sdk/js/src/index.js';
 import type { App } from '../app.js';
 import { copyRow, h } from '../util/dom.js';
 import type { Notifier } from '../notifications/notifier.js';
+import { messageOf } from '../util/text.js';
 import { DevicesCard } from './devices.js';
 import { homeScreenCard, isInSafari } from './homescreen.js';
 import { InvitationView } from './invitation.js';
@@ -31,6 +32,9 @@ export class MeView {
     const words = h('strong', { class: 'words' }, '…');
     void fingerprint(app.key).then((w) => (words.textContent = w));
     this.name = new OwnName(app, 'invite-name');
+    this.name.input.addEventListener('change', () => {
+      app.groups.rename(this.name.value).catch((err: unknown) => app.log.add(messageOf(err), true));
+    });
     this.devices = new DevicesCard(app);
     this.newDevice = new NewDeviceView(app, notifier);
     this.invitation = new InvitationView(app, this.name);

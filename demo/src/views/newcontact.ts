@@ -94,6 +94,7 @@ export class NewContactForm {
   private async addByCode(code: string): Promise<Key | undefined> {
     this.joining = new AbortController();
     this.drawForm();
+    await this.app.groups.nameIfUnnamed(this.ownName.value);
     const channel = await redeem(this.app, code, this.joining.signal);
     return channel && addPeer(this.app, channel, this.ownName.value, cutName(this.name.value));
   }

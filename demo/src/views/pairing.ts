@@ -8,7 +8,7 @@ import { h } from '../util/dom.js';
 import { lacksName, nameInCircle } from '../people/names.js';
 import { because, PlainError, plainly, type Problem } from '../util/problems.js';
 import { probablySameRelay } from '../relays.js';
-import { cutName, messageOf, sentenceOf } from '../util/text.js';
+import { cutName, sentenceOf } from '../util/text.js';
 import { acceptPairing } from './contact.js';
 
 export const purpose = 'contact';
@@ -23,14 +23,13 @@ export function codeIn(text: string): string | undefined {
   return /^\W*\d+[\s\p{Dash}][^@]{0,40}(@|$)/u.test(text) ? text : undefined;
 }
 
-/** The field for what the user wants to be called. Groups show the same name. */
+/** The field for what the user wants to be called. */
 export class OwnName {
   readonly element: HTMLElement;
   readonly input: HTMLInputElement;
 
   constructor(private readonly app: App, id: string) {
-    const save = (): void => void app.groups.rename(this.input.value).catch((err: unknown) => app.log.add(messageOf(err), true));
-    this.input = h('input', { id, autocomplete: 'nickname', maxlength: 40, placeholder: 'What they should call you', change: save });
+    this.input = h('input', { id, autocomplete: 'nickname', maxlength: 40, placeholder: 'What they should call you' });
     this.element = h('div', { class: 'stack' }, h('label', { for: id }, 'Your name'), this.input);
   }
 
