@@ -355,7 +355,7 @@ describe('side by side', { concurrency: true }, () => {
     await getUp();
   });
 
-  test('who closes the page has left, and loses what was not shown', { skip }, async () => {
+  test('who closes the page before showing a choice ends the game', { skip }, async () => {
     const [cat, dan] = await Promise.all([Person.come(chromium, relay), Person.come(chromium, relay)]);
     for (const p of [cat, dan]) {
       await p.go('games');
@@ -365,7 +365,7 @@ describe('side by side', { concurrency: true }, () => {
     await says(cat, 'Your opponent has chosen');
     await crash(dan); // without a chance to say so
     await cat.page.getByRole('button', { name: 'paper' }).click();
-    await says(cat, 'Your opponent did not reveal their choice. You have won.');
+    await says(cat, 'The game ends without a result.');
     assert.deepEqual(cat.faults, []);
     await Promise.all([cat, dan].map((p) => p.context.close()));
   });

@@ -83,7 +83,7 @@ test('rock, paper, scissors: nothing is shown before the other one has committed
   assert.equal(ben.hasChosen, false);
 });
 
-test('rock, paper, scissors: who does not show his choice within 20 seconds has lost', async () => {
+test('rock, paper, scissors: who does not show his choice within 20 seconds ends the game', async () => {
   const { matches: [ann, ben], queue, rounds, run } = rpsPair();
   await ann.choose('rock');
   await ben.choose('scissors');

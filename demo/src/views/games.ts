@@ -16,7 +16,7 @@ const games: { name: Game; title: string; about: string; play: PlayGame }[] = [
   {
     name: 'rock-paper-scissors',
     title: 'Rock, paper, scissors',
-    about: 'First to win two rounds. Nobody can see the other’s choice early. Whoever holds up the result for 20 seconds loses.',
+    about: 'First to win two rounds. Nobody can see the other’s choice early. It ends if a result is held up for 20 seconds.',
     play: playRPS,
   },
   { name: 'pong', title: 'Pong', about: 'First to three points. Move with the arrow keys, mouse or touch.', play: playPong },

@@ -4,7 +4,8 @@ import { icon } from '../util/icons.js';
 import { messageOf } from '../util/text.js';
 import type { PlayGame } from './playing.js';
 
-const withheld = 'Your opponent did not reveal their choice. You have won.';
+/** Silence is no win: after a network drop, the other player may have both choices, and the opposite result. */
+const withheld = 'Your opponent’s choice has not arrived. The game ends without a result.';
 
 /** Three buttons, and what has happened in the rounds before. */
 export const playRPS: PlayGame = (table, say, over) => {
