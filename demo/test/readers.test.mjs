@@ -25,7 +25,8 @@ async function createWithReader(owner, title, reader) {
   const path = await owner.createGroup(title, 'Ann');
   await reader.page.goto(await makeLink(owner));
   await shows(reader, 'This link is for reading');
-  await reader.page.locator('#join-as').fill('Ben');
+  const name = reader.page.locator('#join-as');
+  if (await name.isVisible()) await name.fill('Ben');
   await auditPage(reader, 'the link');
   await reader.click('Join');
   await shows(reader, 'Only admins can write in this group');
