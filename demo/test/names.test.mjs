@@ -1,6 +1,7 @@
 // The names of contacts that are added by a code, without a browser.
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -23,7 +24,7 @@ test('a suggestion is used unless it is blank', () => {
 });
 
 test('a suggestion does not pass for another contact', () => {
-  for (const name of ['Ann', 'ANN', 'Ann.', 'A\u200dnn', 'Аnn', 'Ａnn', 'Ánn', 'BiII M00re', 'Alexandra Konstantinovna', '李明', '🦊', '555555…5555']) {
+  for (const name of ['Ann', 'ANN', 'Ann.', 'A\u200dnn', 'Аnn', 'Ａnn', 'Ánn', 'BiII M00re', '李明', '🦊', '555555…5555']) {
     assert.equal(nameFor(name), `Contact ababab: ${name}`);
   }
 });
@@ -49,6 +50,12 @@ test('an imitation in another script is marked', () => {
     ['דני', 'דָני'], ['李明', '李\u0307明'], ['🦊', '🦊\u200b'],
   ];
   for (const [name, imitation] of imitations) assert.equal(withAlikeNames([['a', name], ['b', imitation]]).size, 2, imitation);
+});
+
+test('names resemble each other as they do in the program', () => {
+  const pairs = JSON.parse(readFileSync(new URL('../../cmd/sotto/internal/account/testdata/names.json', import.meta.url)));
+  const isAlike = ([a, b]) => withAlikeNames([['a', a], ['b', b]]).size === 2;
+  assert.deepEqual([pairs.alike.filter(isAlike), pairs.different.filter(isAlike)], [pairs.alike, []]);
 });
 
 test('a name keeps its spelling, and is cut visibly between characters', () => {

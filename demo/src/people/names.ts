@@ -1,24 +1,10 @@
 // Names that people choose themselves, and which of them could be confused.
 
 import type { Key } from '../../../sdk/js/src/index.js';
-import { confusables } from './confusables.js';
 import { unsignedChat } from '../direct/entry.js';
 import type { GroupRecord } from '../groups/grouprecord.js';
 import { cutName, shortKey } from '../util/text.js';
-
-/** How many letters of a name a narrow list shows. */
-const visibleLetters = 12;
-
-/** White space, and what looks like it. */
-const blanks = /[\s\u2800\u115f\u1160\u3164\uffa0]+/g;
-
-/**
- * The marks that a reader may overlook: any on a Latin letter, and accents and vowel points elsewhere. Vowel signs, as in Hindi
- * and Thai, and the voicing marks of Japanese make another name.
- */
-const accents = /(?<=[a-z\d]|^)\p{M}+|(?=\p{M})(?![\u3099\u309a])[\p{sc=Inherited}\p{sc=Cyrl}\p{sc=Hebr}\p{sc=Arab}]/gu;
-
-const asciiByLookalike = new Map(Object.entries(confusables).flatMap(([ascii, all]) => Array.from(all, (one) => [one, ascii])));
+import { blanks, outlinesOf } from './lookalike.js';
 
 /** Everybody whom the user knows. The page and the service worker name people from it alike. */
 export interface Circle {
@@ -75,36 +61,31 @@ export function nameFromSuggestion(key: Key, suggestion: string, contacts: { key
   const name = cutName(suggestion.replace(blanks, (run) => (/^\p{Zs}$/u.test(run) ? run : ' ')));
   const byKey = nameByKey(key);
   if (!/[\p{L}\p{N}\p{S}]/u.test(name)) return byKey;
-  const own = outline(name);
-  const isAlike = contacts.some((c) => c.key !== key && outline(c.name || shortKey(c.key)) === own);
+  const isAlike = resemblesAny(name, contacts.filter((c) => c.key !== key).map((c) => c.name || shortKey(c.key)));
   return isAlike ? cutName(`${byKey}: ${name}`) : name;
 }
 
 /** Returns the name that somebody else has chosen, in a form that cannot pass for the user. */
 export function apartFromUser(name: string, ownName: string): string {
-  const isAlike = ['You', ownName].some((own) => own !== '' && outline(name) === outline(own));
-  return isAlike ? `Somebody called “${name}”` : name;
+  return resemblesAny(name, ['You', ownName]) ? `Somebody called “${name}”` : name;
 }
 
 /** Returns the keys whose names are blank, or look like that of another key. A key may be listed with several names. */
 export function withAlikeNames(people: [Key, string][]): Set<Key> {
-  const all = people.map(([key, name]) => ({ key, isBlank: !/[\p{L}\p{N}\p{S}]/u.test(name.replace(blanks, '')), letters: outline(name) }));
-  return new Set(all.filter((a) => a.isBlank || all.some((b) => a.key !== b.key && a.letters === b.letters)).map((a) => a.key));
+  const alike = new Set<Key>();
+  const firstWith = new Map<string, Key>();
+  for (const [key, name] of people) {
+    if (!/[\p{L}\p{N}\p{S}]/u.test(name.replace(blanks, ''))) alike.add(key);
+    for (const outline of outlinesOf(name)) {
+      const first = firstWith.get(outline) ?? key;
+      firstWith.set(outline, first);
+      if (first !== key) alike.add(first).add(key);
+    }
+  }
+  return alike;
 }
 
-/** Returns the first letters and digits of a name, without case, accents and the differences that fonts hide. */
-function outline(name: string): string {
-  const visible = name.replace(blanks, '').replace(/\p{Default_Ignorable_Code_Point}/gu, '');
-  // Some lookalikes decompose into letters that resemble nothing, so they are replaced first.
-  const decomposed = visible.replace(/\P{ASCII}/gu, (letter) => asciiByLookalike.get(letter) ?? letter).normalize('NFKD');
-  const folded = decomposed.replace(/\P{ASCII}/gu, foldLetter).toLowerCase().replace(/[i1|]/g, 'l').replaceAll('0', 'o');
-  const letters = folded.replace(/[^\p{L}\p{N}\p{M}]/gu, '').replace(accents, '').normalize('NFC');
-  if (letters === '') return visible; // symbols only, which resemble nothing but themselves
-  return Array.from(letters.replaceAll('rn', 'm').replaceAll('vv', 'w')).slice(0, visibleLetters).join('');
-}
-
-/** Returns the ASCII that a letter resembles in either case, or else the letter, in lower case. */
-function foldLetter(letter: string): string {
-  const lower = letter.toLowerCase();
-  return asciiByLookalike.get(letter) ?? asciiByLookalike.get(lower) ?? asciiByLookalike.get(letter.toUpperCase()) ?? lower;
+function resemblesAny(name: string, others: string[]): boolean {
+  const own = outlinesOf(name);
+  return others.some((other) => outlinesOf(other).some((outline) => own.includes(outline)));
 }

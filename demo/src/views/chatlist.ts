@@ -113,8 +113,10 @@ class Row {
     this.link.replaceChildren(
       isGroup ? groupAvatar(id) : avatar({ key: id, name }),
       h('span', { class: 'grow' },
-        h('span', { class: 'title' }, h('span', { class: 'name clip' }, label), tag !== '' && h('span', { class: 'tag' }, tag)),
-        h('span', { class: 'muted small clip' }, draft !== '' && h('span', { class: 'draft' }, 'Draft: '), draft || preview)),
+        h('span', { class: 'title' },
+          h('span', { class: 'name clip', dir: 'auto' }, label), tag !== '' && h('span', { class: 'tag' }, tag)),
+        h('span', { class: 'muted small clip', dir: 'auto' },
+          draft !== '' && h('span', { class: 'draft' }, 'Draft: '), draft || preview)),
       h('span', { class: 'aside' }, h('span', { class: 'muted' }, muted && 'muted · ', shortTime(last)), unreadMark(unread)),
     );
   }

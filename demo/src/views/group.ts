@@ -19,7 +19,7 @@ import { problemView, showProblem } from './problem.js';
 
 export class GroupView {
   readonly element: HTMLElement;
-  private readonly title = h('h2', { class: 'clip' });
+  private readonly title = h('h2', { class: 'clip', dir: 'auto' });
   private readonly subtitle = h('p', { class: 'muted clip' });
   private readonly back = backLink();
   private readonly tabs: Record<'chat' | 'note' | 'members', HTMLElement>;

@@ -60,7 +60,7 @@ export class MembersView {
     this.count.textContent = members.length === 0 ? 'The members are not known' : `${members.length} ${members.length === 1 ? 'member' : 'members'}`;
     refill(this.members, members.map((key) => this.member(key)));
     refill(this.contacts, contacts.filter((c) => members.length > 0 && !members.includes(c.key)).map((c) => h('li', {},
-      avatar(c), h('span', { class: 'grow clip' }, this.app.people.label(c.key)),
+      avatar(c), h('span', { class: 'grow clip', dir: 'auto' }, this.app.people.label(c.key)),
       button('Add', () => this.attempt(() => this.add(c.key)), {
         class: 'quiet', 'aria-label': `Add ${this.app.people.label(c.key)}`, 'data-key': c.key,
       }))));

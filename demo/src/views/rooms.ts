@@ -91,7 +91,7 @@ export class RoomsView {
 class RoomTalk {
   readonly element: HTMLElement;
   readonly position: Position;
-  private readonly title = h('h2', { class: 'grow clip' });
+  private readonly title = h('h2', { class: 'grow clip', dir: 'auto' });
   private readonly count = h('span', { class: 'muted small', role: 'status' });
   private readonly list = h('ol');
   private readonly scroll = h('div', { class: 'messages', role: 'log', 'aria-label': 'Room messages', tabindex: 0 }, this.list);
@@ -102,7 +102,9 @@ class RoomTalk {
   private client: Client | undefined; // that has joined the room
 
   constructor(private readonly app: App, private readonly nick: string, leave: () => void) {
-    this.text = h('input', { id: 'room-say', 'aria-label': 'Message the room', placeholder: 'Message the room', autocomplete: 'off' });
+    this.text = h('input', {
+      id: 'room-say', 'aria-label': 'Message the room', placeholder: 'Message the room', autocomplete: 'off',
+    });
     const { signal } = this.closed;
     this.position = new Position(this.scroll, { list: () => [], seen: () => undefined }, signal);
     signal.addEventListener('abort', app.watch({ link: () => this.followClient() }));

@@ -144,7 +144,7 @@ export class TalkView {
     const state = JSON.stringify([person, !known && hasWritten]);
     if (this.head.dataset.state === state) return;
     this.head.dataset.state = state;
-    this.head.replaceChildren(backLink(), avatar(person), h('h2', { class: 'grow clip' }, label), this.opener);
+    this.head.replaceChildren(backLink(), avatar(person), h('h2', { class: 'grow clip', dir: 'auto' }, label), this.opener);
     this.stranger.hidden = known;
     this.stranger.replaceChildren(...this.introduction(person, hasWritten));
     const actions: Actions = known ? { Rename: () => this.rename(), Remove: () => this.remove(), Block: () => this.block() } : {};

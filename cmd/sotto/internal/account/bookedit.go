@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -114,10 +115,13 @@ func (b *Book) SavePeer(ctx context.Context, peer Contact, suggestion string) (n
 func unusedName(lines []contactLine, base string) string {
 	taken := make(map[string]bool)
 	for _, c := range lines {
-		taken[outline(c.Name)] = true
+		for _, outline := range outlinesOf(c.Name) {
+			taken[outline] = true
+		}
 	}
+	isTaken := func(outline string) bool { return taken[outline] }
 	name := base
-	for n := 2; taken[outline(name)]; n++ {
+	for n := 2; slices.ContainsFunc(outlinesOf(name), isTaken); n++ {
 		suffix := "-" + strconv.Itoa(n)
 		name = cutName(base, maxName-len(suffix)) + suffix
 	}

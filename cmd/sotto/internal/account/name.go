@@ -129,28 +129,6 @@ func foldName(name string) string {
 	}, norm.NFKC.String(cases.Fold().String(norm.NFKD.String(name))))
 }
 
-// lookalikes has pairs of a folded character and the Latin one that it, or its capital, resembles.
-var lookalikes = strings.NewReplacer(strings.Split(
-	"0o1lilıl"+"аaвbеeѕsіlјjкkмmнhоoрpсcтtуyхxһhԁdԛqԝwӏl"+"αaβbεeζzηhιlκkμmνnοoρpτtυyχx", "")...)
-
-// outline returns the same string for most names that a reader could take for each other.
-func outline(name string) string {
-	return lookalikes.Replace(strings.Map(func(r rune) rune {
-		if isAccent(r) || strings.ContainsRune(namePunctuation, r) {
-			return -1
-		}
-		return r
-	}, norm.NFKD.String(foldName(VisiblePart(name)))))
-}
-
-// isAccent reports whether r is a mark that a reader may overlook. Vowel signs, as in Hindi and Thai, and the voicing marks of
-// Japanese make another name.
-func isAccent(r rune) bool {
-	isVoicing := r == '\u3099' || r == '\u309a'
-	return unicode.Is(unicode.Mn, r) && !isVoicing &&
-		unicode.In(r, unicode.Inherited, unicode.Cyrillic, unicode.Hebrew, unicode.Arabic)
-}
-
 // CleanName makes a valid name of a stranger's text. It may return "".
 // Parentheses are removed, since they could imitate the address that follows a name in the output.
 func CleanName(text string) string {
