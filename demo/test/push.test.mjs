@@ -13,7 +13,7 @@ const shows = (p, text) => p.page.locator('#main').getByText(text).filter({ visi
 
 async function joinAs(p, link, name) {
   await p.page.goto(link);
-  await p.page.getByLabel('Your name').first().fill(name);
+  if (name !== undefined) await p.page.getByLabel('Your name').first().fill(name);
   await p.connected();
   assert.equal(new URL(p.page.url()).hash, '#/groups');
   await p.click('Join');
@@ -170,7 +170,7 @@ describe('links and notifications', { skip: !existsSync(browser) && `there is no
     const link = await makeLink();
     const svg = alice.page.locator('.qr svg');
     assert.equal(readQR(await svg.locator('path').getAttribute('d'), +(await svg.getAttribute('viewBox')).split(' ')[2]), link);
-    await joinAs(bob, link, 'Bob');
+    await joinAs(bob, link);
     await shows(alice, 'asks to join');
     await auditPage(alice, 'links and requests');
     await alice.page.getByRole('button', { name: 'Approve Bob' }).click();
