@@ -440,7 +440,8 @@ export class App {
   }
 
   private reportUntoldBlock(err: unknown): void {
-    if (this.client.connected) this.alert('failure', because('The relay has not taken a change to whom you block.', err));
+    if (!this.client.connected || this.isApplicant) return;
+    this.alert('failure', because('The relay has not taken a change to whom you block.', err));
   }
 
   /** Ends the client, and stores a restored or linked identity in place of this one. The page must then be reloaded. */

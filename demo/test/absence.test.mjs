@@ -107,7 +107,7 @@ describe('long absences', { skip }, () => {
 
       const text = `come back after ${days}`;
       await ann.go(`chats/${bob.key}`);
-      if (days === 100) await ann.say(`${text} ${'x'.repeat(20_000)}`); // more than an entry shows
+      if (days === 100) await ann.say(`${text} `.padEnd(20_000, 'x')); // the longest that can be sent
       else await ann.page.setInputFiles('#pick', { name: `${text}.png`, mimeType: 'image/png', buffer: png() });
       const anyway = () => ann.page.getByRole('button', { name: 'Send anyway' }).click();
       ann.agrees = false;
@@ -123,7 +123,6 @@ describe('long absences', { skip }, () => {
       await bob.open();
       await reads(bob, family, `missed for ${days}`);
       await reads(bob, `chats/${ann.key}`, text);
-      if (days === 100) await bob.sees(text, 'truncated from');
       await ann.say(`welcome after ${days}`);
       await ann.sees(`welcome after ${days}`, /✓✓ received/); // without the note about weaker encryption
       assert.deepEqual(await Promise.all([ann, bob].map(alertsOf)), [[], []]);

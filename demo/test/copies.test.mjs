@@ -115,11 +115,12 @@ test('only a stored message expires, and not if its recipient has written while 
 
 test('a lifetime starts at the relay, also if the receipt comes before the browser has stored the letter', async () => {
   const { book } = device();
-  const client = { send: async () => ({ id: 'letter', to: chat, status: 'stored' }), isLegacy: async () => false };
+  const client = { connected: true, send: async () => ({ id: 'letter', to: chat, status: 'stored' }) };
   const entry = { ...mine('m', 0, 'failed'), storedAt: 100 };
   await book.put(chat, entry);
   const sentAt = Date.now();
   await new Chat({ book, client: () => client }).retry(chat, entry);
+  await new Promise(setImmediate);
   assert.equal(entry.progress, 'stored');
   assert.ok(expiryOf(entry, [entry], 50) >= sentAt + 50);
 });

@@ -79,6 +79,8 @@ describe('what the messenger keeps', { skip: !existsSync(browser) && `there is n
     await ann.say('y'.repeat(20_000));
     await ann.sees('yyy', '✓✓');
     assert.deepEqual(lengths, [20_000]);
+    await bob.send(ann.key, 'z'.repeat(20_001));
+    await ann.sees('zzz', 'Only the beginning is shown');
   });
 
   test('a room refuses a long paste too', async (t) => {

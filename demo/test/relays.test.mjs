@@ -36,7 +36,7 @@ async function addRelay(address) {
   await click('Add and use');
 }
 
-test('a relay that is too old is named as such, and a message can be sent again after its upgrade', options, async (t) => {
+test('a relay that is too old is named as such, and a message waits for its upgrade', options, async (t) => {
   let isOld = false;
   const hideFeature = (context) => context.routeWebSocket(/brep/, (page) => {
     const older = (m) => Buffer.from(m.toString('latin1').replace('"readers"', '"unknown"'), 'latin1');
@@ -50,13 +50,11 @@ test('a relay that is too old is named as such, and a message can be sent again 
   await cat.page.reload();
   await cat.page.locator('#connection').getByText('This relay is too old. Ask its operator to upgrade it.').waitFor();
   await cat.say('hello');
-  await cat.sees('hello', 'not delivered');
+  await cat.sees('hello', 'waiting to be sent');
   assert.equal(await cat.page.getByText('needs a newer version').count(), 0);
 
   isOld = false;
   await cat.click('Reconnect');
-  await cat.connected();
-  await cat.click('Send again');
   await dan.sees('hello');
   assert.deepEqual(cat.faults, []);
 });

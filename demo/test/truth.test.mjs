@@ -9,7 +9,6 @@ import { until } from './pushkit.mjs';
 
 const shows = (p, text) => p.page.getByText(text).filter({ visible: true }).first().waitFor();
 const lacks = (p, text) => p.page.locator('.messages li').filter({ hasText: text }).waitFor({ state: 'detached' });
-const isOffline = (p) => p.page.locator('#link:not([data-link="connected"])').waitFor({ state: 'attached' });
 
 async function nameOf(p) {
   await p.go('me');
@@ -189,7 +188,6 @@ describe('what the messenger says', { skip: !existsSync(browser) && `there is no
     await dan.click('rock');
     await state(cat).getByText('0 to 1. Your opponent has chosen').waitFor();
     await dan.offline(true);
-    await isOffline(dan);
     await cat.click('scissors');
     assert.doesNotMatch(await result(cat), /won/);
     await dan.offline(false);

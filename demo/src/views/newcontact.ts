@@ -94,9 +94,10 @@ export class NewContactForm {
   private async addByCode(code: string): Promise<Key | undefined> {
     this.joining = new AbortController();
     this.drawForm();
-    await this.app.groups.nameIfUnnamed(this.ownName.value);
     const channel = await redeem(this.app, code, this.joining.signal);
-    return channel && addPeer(this.app, channel, this.ownName.value, cutName(this.name.value));
+    if (channel === undefined) return undefined;
+    this.app.groups.nameIfUnnamed(this.ownName.value).catch((err: unknown) => this.app.log.add(messageOf(err), true));
+    return addPeer(this.app, channel, this.ownName.value, cutName(this.name.value));
   }
 
   /** With a code, names are exchanged, and there is no fingerprint to compare. */
