@@ -28,6 +28,8 @@ import { Tokens } from './tokens.js';
 
 export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'ended';
 
+const tooManyStrangers = 'Messages from more strangers are waiting at the relay. Delete some chats, then reload the page.';
+
 /** What pages want to know. */
 export interface Watcher {
   link(): void;
@@ -343,7 +345,8 @@ export class App {
       const what = `${m.protection} ${m.type} from ${shortKey(m.from)}, ${m.bytes.length} bytes`;
       if (!this.book.hasPlaceFor(chat) || this.book.unreadable.has(chat)) {
         client.skip(m);
-        return log.add(`${what}: left at the relay, because the contact list is full or the conversation is unreadable`, true);
+        if (!this.book.unreadable.has(chat)) this.alert('file', tooManyStrangers);
+        return log.add(`${what}: left at the relay, because there are too many strangers or the conversation is unreadable`, true);
       }
       log.add(what);
       await this.chat.receive(m);

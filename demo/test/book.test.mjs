@@ -12,22 +12,17 @@ const entryPoints = [fileURLToPath(new URL('../src/direct/book.ts', import.meta.
 await build({ entryPoints, outfile: join(dir, 'book.mjs'), format: 'esm', bundle: true });
 const { Book } = await import(join(dir, 'book.mjs'));
 
-test('strangers make room, contacts do not', async () => {
+test('no chat is deleted to make room, and strangers take none from contacts', async () => {
   const storage = { get: async () => undefined, set: async () => {}, delete: async () => {}, list: async () => [] };
   const book = new Book(storage, 'me', () => {});
   const message = (id) => ({ id, mine: false, at: 1, kind: 'text', text: 'hello', progress: 'received' });
-  for (let n = 0; n < 499; n++) await book.add(`contact ${n}`, '');
-  assert.equal(book.hasPlaceFor('eve'), true);
-  await book.put('eve', message('1'));
-  assert.equal(book.hasPlaceFor('mallory'), true);
-  await book.put('mallory', message('2'));
-  assert.equal(book.get('eve'), undefined);
-  await book.add('mallory', 'Mallory');
-  assert.equal(book.list().length, 500);
+  for (let n = 0; n < 500; n++) await book.put(`stranger ${n}`, message(`${n}`));
   assert.equal(book.hasPlaceFor('eve'), false);
-  assert.equal(book.hasPlaceFor('contact 3'), true);
+  assert.equal(book.hasPlaceFor('stranger 3'), true);
+  for (let n = 0; n < 500; n++) await book.add(`contact ${n}`, '');
+  assert.equal(book.list().length, 1000);
   await assert.rejects(book.add('eve', ''), /too many contacts/);
-  await book.remove('contact 3');
+  await book.remove('stranger 3');
   assert.equal(book.hasPlaceFor('eve'), true);
 });
 

@@ -91,7 +91,7 @@ export class CopyReader {
     const copy = entryOf(item);
     let entry = book.talk(chat).findLast(({ id }) => id === message.id);
     if (entry === undefined) {
-      if (!book.hasPlaceFor(chat)) return;
+      if (!book.hasPlaceFor(chat, log === 'contacts')) return;
       entry = copy;
       book.insertCopy(chat, entry, after, log === 'contacts');
     }

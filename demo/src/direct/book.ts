@@ -36,7 +36,8 @@ const mostOfStranger = 100;
 /** Only so many of the latest messages count as unread, because those are loaded and drawn at once. */
 const mostUnread = 1000;
 
-const mostContacts = 500;
+/** There can be so many chats with contacts, and as many with strangers. None is deleted to make room. */
+const mostChats = 500;
 
 export class Book {
   private readonly contacts = new Map<Key, Contact>();
@@ -191,9 +192,9 @@ export class Book {
     return this.talk(key).filter((e) => !e.mine).sort((a, b) => arrivalOf(a) - arrivalOf(b)).slice(-mostUnread);
   }
 
-  /** Says whether there is a place for somebody: strangers make room, contacts don't. */
-  hasPlaceFor(key: Key): boolean {
-    return this.contacts.has(key) || this.contacts.size < mostContacts || this.stranger !== undefined;
+  /** Says whether there is a place for a chat with a stranger, or with a contact. */
+  hasPlaceFor(key: Key, isContact = false): boolean {
+    return this.contacts.has(key) || [...this.contacts.values()].filter((c) => isStranger(c) !== isContact).length < mostChats;
   }
 
   /** Says whether the letters of somebody who is not a contact have to wait at the relay. */
@@ -208,6 +209,7 @@ export class Book {
   }
 
   async add(key: Key, name: string): Promise<void> {
+    if (!this.hasPlaceFor(key, true)) throw new Error('there are too many contacts; remove one first');
     const c = this.ensure(key);
     await Promise.all([this.onContact(key, name || c.name), this.onFormer(key, undefined)]);
     c.known = true;
@@ -224,7 +226,7 @@ export class Book {
       Object.assign(old, { known: false, wasKnown: true, name: '' });
       return this.isEmpty(key) ? this.forget(key) : this.saveContact(old);
     }
-    if ((old?.known && old.name === added.name) || !this.hasPlaceFor(key)) return;
+    if ((old?.known && old.name === added.name) || !this.hasPlaceFor(key, true)) return;
     await this.saveContact(Object.assign(this.ensure(key), { known: true, name: added.name, last: old?.last ?? added.at }));
   }
 
@@ -393,23 +395,11 @@ export class Book {
     if (this.unreadable.has(key)) throw new Error('this conversation is damaged or from a newer version of the page; upgrade the relay');
     let c = this.contacts.get(key);
     if (c === undefined) {
-      if (this.contacts.size >= mostContacts) this.makeRoom();
       c = { key, name: '', known: false, unread: 0, last: Date.now() };
       this.contacts.set(key, c);
       if (!this.talks.has(key)) this.talks.set(key, this.newTalk(key, [], noBlocks));
     }
     return c;
-  }
-
-  /** The one of whom nothing was heard for longest. */
-  private get stranger(): Contact | undefined {
-    return this.list().findLast(isStranger);
-  }
-
-  private makeRoom(): void {
-    const { stranger } = this;
-    if (stranger === undefined) throw new Error('there are too many contacts; remove one first');
-    void this.forget(stranger.key);
   }
 
   private previewOf(key: Key): string {

@@ -51,7 +51,7 @@ export class Offers {
     let waiting = 0;
     for (const id of this.offers.keys()) {
       const sender = id.split('/')[0]!;
-      if (!this.book.talk(sender).some((e) => e.id === id)) this.answer(id, false); // its conversation has made room
+      if (!this.book.talk(sender).some((e) => e.id === id)) this.answer(id, false); // its conversation has been deleted
       else if (!this.book.get(sender)?.known) waiting++;
     }
     const hasRoom = waiting < mostFromStrangers && this.book.hasPlaceFor(from);
