@@ -47,7 +47,6 @@ import { Visibility, type Watch, Watches } from './subscription/presence.js';
 import { type GroupOption, type JoinedRoom, type Publication, Publications } from './subscription/publications.js';
 import { Receiver } from './inbound/receiver.js';
 import { Records } from './store/records.js';
-import { markRefused } from './store/refused.js';
 import { Refusals } from './outbox/refusal.js';
 import { type Answer, Requests } from './session/requests.js';
 import { Retry } from './session/retry.js';
@@ -276,9 +275,6 @@ export class Client extends Emitter<ClientEvents> {
       onEpoch: (group) => this.publications.followEpoch(group),
       emit: (event, group) => {
         if (event === 'groupRemoved') this.publications.endGroup(group);
-        if (event === 'groupRemoved' || (event === 'groupMembers' && group.readOnly && !group.canWrite)) {
-          markRefused(storage, identity.key, group).catch((err: unknown) => onError(asError(err)));
-        }
         if (!isDeviceGroup(group, identity.key)) this.emit(event, group);
       },
       onError,

@@ -42,7 +42,7 @@ export class SottoError extends Error {
   /** Tells apart some causes that share a code. Use it instead of the message, which may change. */
   declare readonly detail?: ErrorDetail;
 
-  /** Is `unknown` if a post, a publication or a change of a group may have taken effect in spite of this error. */
+  /** Is `unknown` if a post, an edit, a publication or a change of a group may have taken effect in spite of this error. */
   declare readonly outcome?: 'unknown' | 'not-delivered' | 'remote-error';
 
   /** `byRelay` is true if the error came from the relay. */
@@ -102,6 +102,9 @@ export function asError(err: unknown): SottoError {
 /** Returns a copy of an error, for a call that may have taken effect all the same. */
 export function withUnknownOutcome(cause: unknown, reason: string): SottoError {
   const err = asError(cause);
-  const copy = err instanceof MovedError ? new MovedError(err.url, err.relayKey) : new SottoError(err.code, '', err.byRelay, err.detail);
+  if (err.outcome !== undefined) return err;
+  const copy = err instanceof MovedError
+    ? new MovedError(err.url, err.relayKey)
+    : new SottoError(err.code, '', err.byRelay, err.detail);
   return Object.assign(copy, { message: `${err.message}; the outcome is unknown, because ${reason}`, outcome: 'unknown' });
 }

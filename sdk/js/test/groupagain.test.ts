@@ -1,25 +1,32 @@
 // Members that are added again, and changes during which the relay cannot look up cards.
 
 import assert from 'node:assert/strict';
-import { after, before, test, type TestContext } from 'node:test';
+import { after, before, mock, test, type TestContext } from 'node:test';
 import { hex } from '../src/util/bytes.js';
+import { isLasting } from '../src/crypto/lastingcard.js';
+import { groupAddress } from '../src/crypto/roster.js';
+import { encodeLetter } from '../src/groups/letters.js';
+import { latest } from '../src/groups/machine/state.js';
+import { framesOf } from '../src/groups/rosters.js';
 import { Identity, SottoError } from '../src/index.js';
 import { Type } from '../src/wire/frame.js';
-import { agree, filtered, recorded, withoutLastingCards } from './groupsetup.js';
+import { agree, filtered, recorded, viewOf, withoutLastingCards, withoutLetters } from './groupsetup.js';
 import { type Mate, Team } from './groupteam.js';
-import { collect, Disk } from './helpers.js';
-import { closeClients, type Relay, scratch, startRelay, until } from './relay.js';
+import { collect, Disk, mockTime, pass as passTime, settled } from './helpers.js';
+import { closeClients, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
 
 let relay: Relay;
 before(async () => void (relay = await startRelay(['--data', scratch()])));
 after(() => closeClients().then(() => relay.stop()));
 
 /** Makes a client's requests with some verbs fail while `fails` holds. */
-function failLookups(t: TestContext, { client }: Mate, verbs: string[], fails: () => boolean): void {
+function failLookups(
+  t: TestContext, { client }: Pick<Mate, 'client'>, verbs: string[], fails: () => boolean, code: SottoError['code'] = 'internal',
+): void {
   const requests = client['requests'];
   const ask = requests.ask.bind(requests);
   const failing: typeof ask = async (verb, ...rest) => {
-    if (verbs.includes(verb) && fails()) throw new SottoError('internal', 'the store has failed', true);
+    if (verbs.includes(verb) && fails()) throw new SottoError(code, 'the store has failed', true);
     return ask(verb, ...rest);
   };
   t.mock.method(requests, 'ask', failing);
@@ -102,4 +109,103 @@ test('only "changed" signals share an id', async () => {
   const signals = sent.filter((f) => f.type === Type.sealed && hex(f.payload.subarray(0, 32)) === absent.key);
   const count = (wanted: boolean) => new Set(signals.filter((f) => isChanged(f.id) === wanted).map((f) => hex(f.id))).size;
   assert.deepEqual({ changed: count(true), removed: count(false) }, { changed: 1 + 2, removed: 2 });
+});
+
+test('a change succeeds at a relay that keeps no lasting cards', async (t) => {
+  const team = await Team.start(relay);
+  const carol = await team.member();
+  failLookups(t, team.admin, ['get_lasting_cards'], () => true, 'unknown-verb');
+  await team.admin.client.expel(team.admin.group, carol.key);
+  assert.ok(!team.admin.group.members.includes(carol.key));
+});
+
+test('a change outlasts a connection that ends during a lookup', async (t) => {
+  const team = await Team.start(relay);
+  const carol = await team.member();
+  const { client } = team.admin;
+  let lookups = 0;
+  const cutFirst = (): boolean => {
+    if (lookups++ > 0) return false;
+    client['connection'].reconnect();
+    return true;
+  };
+  failLookups(t, team.admin, ['get_lasting_cards'], cutFirst, 'disconnected');
+  await client.expel(team.admin.group, carol.key);
+  assert.ok(lookups > 1);
+});
+
+test('a lasting card is published again after a failure', async (t) => {
+  const { owner } = await Team.start(relay);
+  let attempts = 0;
+  failLookups(t, owner, ['put_lasting_card'], () => attempts++ === 0);
+  owner.client['connection'].reconnect();
+  await until(() => attempts === 2);
+});
+
+test('resealing outlasts a failed lookup', async (t) => {
+  const options = { identity: await Identity.generate(), storage: new Disk() };
+  const owner = await newClient(relay, { ...options, WebSocket: withoutLastingCards });
+  const bob = await newClient(relay, { storage: new Disk() });
+  await bob.shutdown();
+  await owner.invite(await owner.createGroup(), bob.key);
+  await viewOf(owner);
+  await owner.shutdown();
+
+  const client = idleClient(relay, options);
+  const isResealed = (): boolean => isLasting(framesOf(client.groups[0]!.state!.roster!).get(bob.key));
+  let lookups = 0;
+  failLookups(t, { client }, ['get_lasting_cards'], () => {
+    if (lookups++ === 0) mockTime();
+    return lookups === 1;
+  });
+  t.after(() => mock.timers.reset());
+  await client.connect();
+  await settled(() => lookups > 0);
+  assert.ok(!isResealed());
+  await passTime(61);
+  await settled(isResealed);
+});
+
+test('a device that has missed its removal records its return for the others', async () => {
+  const team = await Team.start(relay);
+  const letters = withoutLetters();
+  const phone = await team.member({ sharedIdentity: true, WebSocket: letters.WebSocket });
+  const { groupKeys } = phone.client;
+  await groupKeys.settleRecord();
+  letters.start();
+  await team.owner.client.expel(team.owner.group, phone.key);
+  await team.owner.client.invite(team.owner.group, phone.key);
+  await groupKeys.request(phone.group, { op: 'compare', keys: [] });
+  await groupKeys.settleRecord();
+  assert.equal(groupKeys.accepted.recorded(phone.group)!.since, team.owner.group.epoch);
+});
+
+test('a waiting key does not undo a leaving', async () => {
+  const team = await Team.start(relay);
+  let questions = 0;
+  const bob = await team.member({ acceptGroup: () => ++questions > 0 });
+  const carol = await team.member();
+  const { client, group } = team.owner;
+  bob.client.disconnect();
+  await until(() => !bob.client.connected);
+  await client.expel(group, carol.key);
+  await bob.client.leaveGroup(bob.group);
+  const letter = { kind: 'keyLetter', peer: bob.key, key: latest(group.state)!, marked: true } as const;
+  const { content, id } = encodeLetter(letter, group.owner, await groupAddress(group.owner, group.id), true);
+  await Promise.all([client.close(), team.admin.client.close()]);
+  await bob.client.connect();
+  await bob.client.groupKeys.receive(group.owner, id!, content);
+  assert.deepEqual([questions, bob.client.groups.length], [1, 0]);
+});
+
+test('adding a member again signs a roster if it has no frame that its identity opens', async () => {
+  const team = await Team.start(relay);
+  await Promise.all([team.owner, team.admin].map(({ client }) => client.shutdown()));
+  const owner = await team.owner.again({ WebSocket: withoutLastingCards });
+  const bob = await team.stranger();
+  await bob.client.shutdown();
+  await owner.client.invite(owner.group, bob.key);
+  const first = rosterOf(owner);
+  await owner.client.invite(owner.group, bob.key);
+  assert.notEqual(rosterOf(owner), first);
 });

@@ -2,16 +2,18 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { random } from '../src/util/bytes.js';
 import { encodeLetter } from '../src/groups/letters.js';
 import type { Letter } from '../src/groups/machine/events.js';
+import { type Bytes, hex, random } from '../src/util/bytes.js';
 import { openLog } from '../src/history/index.js';
-import { type ClientOptions, Identity } from '../src/index.js';
+import { type ClientOptions, Identity, SottoError } from '../src/index.js';
 import { encodeLinkLetter } from '../src/links/format.js';
 import { type JoinError, type Link, type LinkOptions, Links, type PendingJoin } from '../src/links/index.js';
 import { type Join, joinName } from '../src/links/rules.js';
+import { decodeFrame, Type } from '../src/wire/frame.js';
+import { filtered, isNotice } from './groupsetup.js';
 import { Disk } from './helpers.js';
-import { closeClients, idleClient, type Relay, scratch, startRelay, until } from './relay.js';
+import { closeClients, idleClient, type Relay, scratch, startRelay, until, type WebSocket } from './relay.js';
 
 let relay: Relay;
 before(async () => void (relay = await startRelay(['--data', scratch()])));
@@ -29,7 +31,8 @@ type Device = Awaited<ReturnType<typeof device>>;
 
 const another = ({ options }: Device): Promise<Device> => device({ ...options, storage: new Disk(), acceptGroup: undefined });
 const linkOf = ({ client, links }: Device, options?: LinkOptions): Promise<Link> => links.create(client.groups[0]!, options);
-const membersOf = ({ client }: Device): string[] => [...client.groups[0]!.members].filter((key) => key !== client.groups[0]!.owner);
+const membersOf = ({ client }: Device): string[] =>
+  [...client.groups[0]!.members].filter((key) => key !== client.groups[0]!.owner);
 
 function outcomeOf(request: PendingJoin): Promise<string> {
   return request.wait(AbortSignal.timeout(5000)).then(() => 'joined', (err: JoinError) => err.reason ?? 'waits');
@@ -70,6 +73,45 @@ async function revokedLinkOf(owner: Device): Promise<Link> {
   return link;
 }
 
+/**
+ * Returns a WebSocket class that holds back the letters after the first so many of a sender. They arrive when the client writes
+ * to itself, or changes a roster.
+ */
+function withSlowInbox(self: string, sender: string, passing: number): typeof WebSocket {
+  let held: (() => void)[] | undefined = [];
+  const Slow = filtered((f, pass) => {
+    if (held === undefined || f.type !== Type.sealed) return pass(f);
+    if (passing === 0) return void held.push(() => pass(f));
+    if (hex(f.sender) === sender) passing--;
+    pass(f);
+  });
+  return class extends Slow {
+    override send(data: Bytes): void {
+      super.send(data);
+      const { type, payload } = decodeFrame(data);
+      if (type !== Type.roster && !(type === Type.sealed && hex(payload.subarray(0, 32)) === self)) return;
+      const late = held ?? [];
+      held = undefined;
+      for (const pass of late) pass();
+    }
+  };
+}
+
+test('leaving withdraws a request although it arrives much later', async () => {
+  const owner = await newOwner();
+  const admin = await newAdmin(owner);
+  const link = await linkOf(admin, { uses: 2 });
+  await admin.client.shutdown();
+  const [bob, carol] = await Promise.all([device(), device()]);
+  await bob.links.join(link);
+  await joinAndLeave(bob, owner);
+  const later = await carol.links.join(link);
+  await carol.client.flush();
+  const returned = await device({ ...admin.options, WebSocket: withSlowInbox(admin.key, bob.key, 1) });
+  await later.wait();
+  assert.equal((await returned.links.list(returned.client.groups[0]!))[0]!.used, 1);
+});
+
 test('leaving withdraws a request that is a window ahead of it in the inbox', async () => {
   const owner = await newOwner();
   const admin = await newAdmin(owner);
@@ -101,7 +143,7 @@ test('leaving withdraws a request that waits for approval', async () => {
   await new Promise((resolve) => admin.links.on('request', resolve));
   await admin.client.shutdown();
   await joinAndLeave(bob, owner);
-  const { client, links } = await device(admin.options);
+  const { client, links } = await device({ ...admin.options, WebSocket: withSlowInbox(admin.key, bob.key, 0) });
   await assert.rejects(links.approve(client.groups[0]!, bob.key), { code: 'not-found' });
   assert.deepEqual(await links.requests(), []);
 });
@@ -210,4 +252,77 @@ test("a request ends if its link's maker was removed, and has only a new device"
   await owner.client.expel(owner.client.groups[0]!, admin.key);
   await another(admin);
   assert.equal(await outcomeOf(await (await device()).links.join(link)), 'revoked');
+});
+
+test("a request ends if its link's maker has left on a device that is behind", async () => {
+  const owner = await newOwner();
+  const phone = await newAdmin(owner);
+  const other = await newMember(owner);
+  await phone.client.groupKeys.settleRecord();
+  phone.client.disconnect();
+  await owner.client.expel(owner.client.groups[0]!, other.key);
+  const laptop = await another(phone);
+  await until(() => laptop.client.groups[0]?.epoch === owner.client.groups[0]!.epoch);
+  const link = await linkOf(laptop);
+  await Promise.all([laptop.client.shutdown(), owner.client.shutdown()]);
+  await phone.client.leaveGroup(phone.client.groups[0]!);
+  await phone.client.connect();
+  assert.equal(await outcomeOf(await (await device()).links.join(link)), 'revoked');
+});
+
+test('the refusals of two devices are both passed on', async () => {
+  const owner = await newOwner();
+  const link = await revokedLinkOf(owner);
+  await owner.client.shutdown();
+  const phone = await device({ sharedIdentity: true });
+  const laptop = await another(phone);
+  await until(() => laptop.client.secondary);
+  const request = await laptop.links.join(link);
+  await laptop.client.flush();
+  laptop.client.disconnect();
+  const tablet = await another(phone);
+  const later = await tablet.links.join(link);
+  await device(owner.options);
+  assert.equal(await outcomeOf(later), 'revoked');
+  await laptop.client.connect();
+  assert.equal(await outcomeOf(request), 'revoked');
+});
+
+test('a refusal reaches a device that could not record its request at first', async (t) => {
+  const owner = await newOwner();
+  const link = await revokedLinkOf(owner);
+  await owner.client.shutdown();
+  const laptop = await another(await device({ sharedIdentity: true }));
+  const { accepted, login } = laptop.client.groupKeys;
+  t.mock.method(accepted, 'setRequested').mock.mockImplementationOnce(async () => undefined); // as after a failure
+  const request = await laptop.links.join(link);
+  const later = login.now() + 61_000;
+  t.mock.method(login, 'now', () => later);
+  await laptop.links.pending(); // which repeats what is due
+  await until(() => accepted.wasRequested(link.group));
+  await device(owner.options);
+  assert.equal(await outcomeOf(request), 'revoked');
+});
+
+test('a request that is stored and cannot be queued has an unknown outcome', async (t) => {
+  const link = await linkOf(await newOwner());
+  const bob = await device();
+  t.mock.method(bob.client.groupKeys.options, 'send', () => Promise.reject(new SottoError('closed', 'the client is closed')));
+  await assert.rejects(bob.links.join(link), { code: 'closed', outcome: 'unknown' });
+  assert.equal((await bob.links.pending()).length, 1);
+});
+
+test('a refusal does not end the request of a key that has been added meanwhile', async () => {
+  const owner = await newOwner();
+  const admin = await newAdmin(owner);
+  const link = await revokedLinkOf(admin);
+  await admin.client.shutdown();
+  const fromAdminOnly = filtered((f, pass) => {
+    if (f.type === Type.sealed ? hex(f.sender) === admin.key : !isNotice(f)) pass(f);
+  });
+  const bob = await device({ WebSocket: fromAdminOnly });
+  const request = await bob.links.join(link);
+  await owner.client.invite(owner.client.groups[0]!, bob.key);
+  await device(admin.options);
+  assert.equal(await outcomeOf(request), 'joined');
 });

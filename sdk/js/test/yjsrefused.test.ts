@@ -3,13 +3,15 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test, type TestContext } from 'node:test';
 import * as Y from 'yjs';
+import type { SottoError } from '../src/index.js';
 import { SottoProvider } from '../src/yjs/index.js';
 import { viewOf } from './groupsetup.js';
+import { Disk, gate } from './helpers.js';
 import type { Person } from './historykit.js';
 import { expect, open } from './logkit.js';
 import { owner, person, reader, readOnly, setWriters } from './readerkit.js';
 import { closeClients, idleClient, startRelay, until } from './relay.js';
-import { copyOf, edit } from './yjskit.js';
+import { copyOf, edit, eventually } from './yjskit.js';
 
 const relay = await startRelay(['--log-level', 'error', '--limit', 'brep-connect-rate=1000']);
 afterEach(closeClients);
@@ -31,6 +33,24 @@ const losses: Loss[] = [
     give: (ann, bob) => ann.client.invite(ann.group, bob.client.key),
   },
 ];
+
+async function snapshotOf({ options }: Person): Promise<Disk> {
+  const copy = new Disk();
+  for (const [name, value] of await options.storage!.list('')) await copy.set(name, value);
+  return copy;
+}
+
+/** Leaves a post in Bob's storage, takes his right to write, and closes his client. */
+async function postOffline(loss: Loss): Promise<[Person, Person]> {
+  const [ann, bob] = await twoWriters(loss);
+  const log = await open(bob);
+  bob.client.disconnect();
+  await until(() => !bob.client.connected);
+  await log.post('refused');
+  await loss.take(ann, bob);
+  await bob.client.close();
+  return [ann, bob];
+}
 
 const canWrite = (p: Person): boolean => p.client.group(p.group.name).canWrite;
 
@@ -82,7 +102,7 @@ for (const loss of losses) {
     await assert.rejects(bobs.provider.sendAgain());
     await giveBack(loss, ann, bob);
     bobs.provider.connect();
-    await assert.rejects(bobs.type('!'), readOnly);
+    await assert.rejects(bobs.type('!'), (err: SottoError) => err.detail === 'read-only' && err.outcome === undefined);
     await edit(t, ann).shows('ours');
     assert.deepEqual([bobs.provider.refused, bobs.provider.readOnly], [true, true]);
 
@@ -134,7 +154,25 @@ for (const loss of losses) {
     await giveBack(loss, ann, again);
     await (await open(again)).append('later');
     await expect(await open(ann), '', 'later');
-    assert.equal(again.errors.filter((err) => err.message.includes(id)).length, 1);
+    const reports = again.errors.filter((err) => err.message.includes(id)) as SottoError[];
+    assert.deepEqual(reports.map((err) => err.outcome), ['unknown']);
+  });
+
+  test(`the queued post of ${loss.name} is dropped after a crash that follows the news`, async () => {
+    const [ann, bob] = await postOffline(loss);
+    const client = idleClient(relay, bob.options);
+    const crashed = new Promise<Disk>((resolve) => {
+      client.on(loss.isReadOnly ? 'groupMembers' : 'groupRemoved', () => resolve(snapshotOf(bob)));
+    });
+    await client.connect();
+    const storage = await crashed;
+    await client.close();
+    await loss.give(ann, bob);
+    const again = await person(relay, { ...bob.options, storage });
+    again.group = again.client.group(ann.group.name);
+    await until(() => canWrite(again));
+    await (await open(again)).append('later');
+    await expect(await open(ann), '', 'later');
   });
 
   test(`${loss.name} whose edits the relay has goes on without being asked`, async (t) => {
@@ -206,4 +244,65 @@ test('sending again with a provider that has stopped causes no error afterwards'
   await bobs.provider.sendAgain();
   await anns.shows('his');
   assert.deepEqual(late, []);
+});
+
+test('marking a post as refused does not bring it back once it has been deleted', async (t) => {
+  const [ann, bob] = await postOffline(losses[1]!);
+  const storage = bob.options.storage!;
+  const list = storage.list.bind(storage);
+  t.mock.method(storage, 'list', async (prefix: string) => {
+    const found = await list(prefix);
+    if (prefix.startsWith('append/')) for (const [name] of found) await storage.delete(name); // as another tab would
+    return found;
+  });
+  const { client } = await person(relay, bob.options);
+  await until(() => !client.group(ann.group.name).canWrite);
+  await client.flush();
+  assert.deepEqual(await list('append/'), []);
+});
+
+test('a refusal that cannot be stored has an unknown outcome', async (t) => {
+  const { bob, bobs } = await replaceOffline(t, losses[0]!);
+  const storage = bob.options.storage!;
+  await eventually(async () => (await storage.list('edits/')).length > 0);
+  const set = storage.set.bind(storage);
+  t.mock.method(storage, 'set', async (name: string, value: unknown) => {
+    if (/^(edits|refused)\//.test(name)) throw new Error('the disk is full');
+    return set(name, value);
+  });
+  await bob.client.connect();
+  await assert.rejects(bobs.provider.flush(), { ...readOnly, outcome: 'unknown' });
+  assert.ok(bob.errors.some((err) => /the disk is full; the outcome is unknown/.test(err.message)));
+});
+
+test('flush reports a refusal only when that is stored', async (t) => {
+  const { bob, bobs } = await replaceOffline(t, losses[0]!);
+  const storage = bob.options.storage!;
+  const set = storage.set.bind(storage);
+  const disk = gate();
+  t.mock.method(storage, 'set', async (name: string, value: { refused?: boolean }) => {
+    if (value.refused) await disk.opened;
+    return set(name, value);
+  });
+  let isTold = false;
+  const failed = assert.rejects(bobs.provider.flush().finally(() => (isTold = true)), readOnly);
+  await bob.client.connect();
+  await until(() => bob.errors.length > 0);
+  const wasToldEarly = isTold;
+  disk.open();
+  await failed;
+  assert.equal(wasToldEarly, false);
+});
+
+test('a failed flush has an unknown outcome if the edit can still arrive', async (t) => {
+  const [ann, bob] = await twoWriters(losses[1]!);
+  const bobs = edit(t, bob);
+  await bobs.shows('');
+  bob.client.disconnect();
+  const failed = assert.rejects(bobs.type('his'), { code: 'closed', outcome: 'unknown' });
+  const again = await restart(bob);
+  await failed;
+  await assert.rejects(bobs.provider.flush(), { outcome: 'unknown' });
+  edit(t, again);
+  await edit(t, ann).shows('his');
 });

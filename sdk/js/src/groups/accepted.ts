@@ -222,7 +222,8 @@ export class Accepted {
       const merged = this.withOwn(group, old);
       // A full record drops the lowest, and its epoch may be 1.
       if (hasEnded(state) && group.owner === self) merged.ended = Math.max(merged.ended, Math.floor(now() / 1000) >>> 0);
-      const hasReturned = isActive(merged) && merged.since > old.since; // another device may have found the earlier membership over
+      // Another device may have found the earlier membership over.
+      const hasReturned = isActive(merged) && merged.since > old.since;
       let entry = (wasJoined(old) ? isActive(merged) !== isActive(old) || hasReturned : isHosted(state)) ? merged : old;
       if (isRequested(entry) && isJoined(state) && isActive(merged)) entry = { ...entry, requests: entry.requests + 1 };
       if (entry === old) continue;

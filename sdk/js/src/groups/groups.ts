@@ -13,6 +13,7 @@ import type { LogLink, LogPort, RosterView } from '../logport.js';
 import { sleep } from '../session/pacer.js';
 import type { Patience } from '../util/patience.js';
 import type { Answer } from '../session/requests.js';
+import { markRefused } from '../store/refused.js';
 import { tabChannel } from '../session/tabs.js';
 import { Turns } from '../util/turns.js';
 import { Accepted } from './accepted.js';
@@ -36,7 +37,7 @@ import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from 
 import { Mailer, type MailerOptions } from './mailer.js';
 import { formatGroupName, type GroupName, parseGroupName } from './name.js';
 import { decodeRosterNotice } from './notice.js';
-import { readersMarker } from './readers.js';
+import { hasLostWriting, readersMarker } from './readers.js';
 import type { GroupRecord } from './record.js';
 import { Resealer } from './reseal.js';
 import { Rosters, type RostersOptions } from './rosters.js';
@@ -135,6 +136,10 @@ export class Groups {
       show: async (group, snapshot, cause) => {
         const hasChanged = snapshot.state !== this.table.get(group)?.state;
         const isConfirmed = snapshot.synced !== undefined && (hasChanged || snapshot.synced !== this.table.get(group)?.synced);
+        // This comes before the application hears of it, and is repeated at each start, in case of a crash.
+        if (hasChanged && hasLostWriting(snapshot.state, group.id, this.self)) {
+          await markRefused(storage, this.self, group).catch((err: unknown) => this.report(err));
+        }
         await this.table.show(group, snapshot, cause).finally(() => this.accepted.wake());
         if (isConfirmed) this.links?.confirmed(formatGroupName(group));
         if (hasChanged && cause?.type === 'fetched') this.resealer.fetched(group);

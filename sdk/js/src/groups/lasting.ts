@@ -31,7 +31,9 @@ export class LastingCards {
     return (this.made ??= newLastingCard(this.options.identity));
   }
 
-  /** Stores the client's card at the relay, and reports whether that did not have it. It rejects after a failure that may pass. */
+  /**
+   * Stores the client's card at the relay, and reports whether that did not have it. It rejects after a failure that may pass.
+   */
   async publish(signal: AbortSignal): Promise<boolean> {
     const { card } = await this.own;
     const answer = await this.options.ask('put_lasting_card', { card: base64(card) }, signal).catch((err: unknown) => {

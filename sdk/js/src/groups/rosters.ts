@@ -211,7 +211,7 @@ export class Rosters {
 
 const errorFor = (err: unknown): SottoError => (asError(err).code === 'disconnected' ? groupError('disconnected') : asError(err));
 
-/** Reports whether sealing has failed because the member has nothing to seal to. Any other error says nothing about the member. */
+/** Reports whether sealing has failed because the member has nothing to seal to. Other errors say nothing about the member. */
 function lacksCard({ peer, err }: Failure): boolean {
   try {
     checkedKeyBytes(peer);

@@ -126,7 +126,8 @@ export class Log {
    *
    * An abort withdraws the entry, unless it is already on its way. If the client or the page is closed first, the entry
    * waits in the client's storage, and the next `openLog` sends it. Either way, readers get it at most once. If they may
-   * get it in spite of an error other than an abort, as when its confirmation was lost before a removal, the error's `outcome` is `unknown`.
+   * get it in spite of an error other than an abort, as when its confirmation was lost before a removal, the error's
+   * `outcome` is `unknown`.
    */
   async append(items: string | Uint8Array | (string | Uint8Array)[], options?: AbortSignal | AppendOptions): Promise<void> {
     return this.#writer.append(itemsIn(items), optionsIn(options));

@@ -428,7 +428,8 @@ export class Writer {
       this.number = 0;
       const failure = mayBeStored(p) ? doubted(err) : err;
       if (p.name === undefined) p.reject(failure);
-      else void p.saved!.then(() => p.reject(failure)); // until it has left the storage, a crash would have it sent again
+      // Until it has left the storage, the next client would send it.
+      else void p.saved!.then(() => p.reject(p.item.isStored() ? doubted(err) : failure));
     }
     this.admit();
     this.wakeup.notify();

@@ -117,7 +117,8 @@ export class Desk {
       return 'done';
     }
     if (arrival.needsPass()) return 'needsPass';
-    const isHostedHere = this.client.groupKeys.accepted.wasHosted(request.group) && offer.terms.relayKey === this.client.links.link?.relay;
+    const isHere = offer.terms.relayKey === this.client.links.link?.relay;
+    const isHostedHere = isHere && this.client.groupKeys.accepted.wasHosted(request.group);
     const own = this.stateOf(request.group);
     if (isHostedHere && isAhead(offer, own) && !isJoined(own)) { // the maker is no member any more
       await this.refuse(offer, { key, nonce: request.nonce }, 'revoked');

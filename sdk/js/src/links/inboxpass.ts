@@ -29,7 +29,9 @@ export class InboxPass {
 
   constructor(private readonly client: Client, private readonly stopped: AbortSignal) {}
 
-  /** Notes the arrival of a request. The result reports whether letters that were behind it in the inbox may still have to arrive. */
+  /**
+   * Notes the arrival of a request. The result reports whether letters that were behind it in the inbox may still have to arrive.
+   */
   note({ waited }: Frame): () => boolean {
     const number = ++this.arrivals;
     const cameOn = this.client.links.link;
@@ -42,8 +44,8 @@ export class InboxPass {
   }
 
   /**
-   * Resolves when the letters that wait at the relay have arrived. It sends this identity a marker that every device acknowledges:
-   * a departure from a group that does not exist.
+   * Resolves when the letters that wait at the relay have arrived. It sends this identity a marker that every device
+   * acknowledges: a departure from a group that does not exist.
    */
   async pass(): Promise<void> {
     const { key, links: { link }, groupKeys: { options } } = this.client;

@@ -90,7 +90,8 @@ export class Joiner {
 
   /** Does with a repeat what may have failed for the first request. */
   private async catchUp(group: string): Promise<void> {
-    if (!this.client.groupKeys.accepted.wasRequested(group)) await this.share(group, true); // or no other device passes the refusal on
+    // Without that record, no other device passes the refusal on.
+    if (!this.client.groupKeys.accepted.wasRequested(group)) await this.share(group, true);
     await this.look(group);
   }
 
@@ -124,12 +125,15 @@ export class Joiner {
     });
   }
 
-  /** Shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can verify it. */
+  /**
+   * Shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can verify it.
+   */
   private async passOn(from: Key, letter: RefusalLetter): Promise<void> {
     const { recordTable, groupKeys } = this.client;
     try {
       await recordTable.refresh();
-      if (groupKeys.accepted.wasRequested(letter.group)) await recordTable.update(refusalsName, (old) => withRefusal(old, from, letter));
+      if (!groupKeys.accepted.wasRequested(letter.group)) return;
+      await recordTable.update(refusalsName, (old) => withRefusal(old, from, letter));
     } catch (err) {
       ignoreCannotShare(err);
     }

@@ -8,7 +8,9 @@ import { hex } from '../util/bytes.js';
 import { atDeadline } from '../util/deadline.js';
 import { asError, SottoError, withUnknownOutcome } from '../errors.js';
 import { Line } from '../util/line.js';
-import { isPublication, newPending, type Pending, recipientOf, type Sealing, type Status, statuses, type Traits } from './message.js';
+import {
+  isPublication, newPending, type Pending, recipientOf, type Sealing, type Status, statuses, type Traits,
+} from './message.js';
 import { Outcomes } from './outcomes.js';
 import { OutboxStore, type StoredMessage } from '../store/outboxstore.js';
 import { retryTime } from '../util/patience.js';

@@ -96,8 +96,7 @@ interface Format {
 const formats: Record<string, Format> = {
   append: {
     check: object({
-      version: (v) => v === 1 || v === 2 || v === 3 || v === 4, body: bytes(), deletion: optional(bytes()), quiet: optional(isBoolean),
-      refused: optional(isBoolean),
+      version: (v) => v === 1 || v === 2 || v === 3, body: bytes(), deletion: optional(bytes()), quiet: optional(isBoolean),
     }),
   },
   card: { check: object({ card: isCard, secret: bytes(64) }) },
@@ -105,7 +104,9 @@ const formats: Record<string, Format> = {
   departures: { check: object({ version: (v) => v === 1, departures: listOf(object({ from: isNumber, to: isNumber })) }) },
   devicecursor: { check: object({ version: (v) => v === 1, cursor: isString }) },
   edits: {
-    check: object({ version: (v) => v === 1 || v === 2, update: bytes(), authors: listOf(isNumber), refused: optional(isBoolean) }),
+    check: object({
+      version: (v) => v === 1 || v === 2, update: bytes(), authors: listOf(isNumber), refused: optional(isBoolean),
+    }),
   },
   group: { check: (v) => isGroup(v) || isEarlierGroup(v) },
   join: {
@@ -136,6 +137,7 @@ const formats: Record<string, Format> = {
     }),
   },
   record: { check: object({ version: (v) => v === 1, recordVersion: isString, sealed: bytes() }) },
+  refused: { check: object({ version: (v) => v === 1, names: listOf(isString) }) },
   relay: { check: (v) => typeof v === 'string' && /^[0-9a-f]{64}$/.test(v), unpin: 'forgetRelay' },
   seen: { check: isNumber, dispensable: true },
   seenbatch: { check: object({ version: (v) => v === 1, at: isNumber, keys: listOf(isString) }), dispensable: true },

@@ -3,21 +3,30 @@
 
 import { groupAddress } from '../crypto/roster.js';
 import type { Key } from '../crypto/identity.js';
-import type { Group } from '../groups/group.js';
+import { withUnknownOutcome } from '../errors.js';
+import { formatGroupName, type GroupName } from '../groups/name.js';
 import { hex } from '../util/bytes.js';
 import type { Storage } from './storage.js';
 
-/** Marks the stored edits and entries of a group in which the client may not write. */
-export async function markRefused(storage: Storage, self: Key, group: Group): Promise<void> {
+/**
+ * Marks the stored edits and entries of a group in which the client may not write. The marks are a record of their own, because
+ * a writer may delete the others at any time. No name of an edit or an entry is used twice.
+ */
+export async function markRefused(storage: Storage, self: Key, group: GroupName): Promise<void> {
+  const groupName = formatGroupName(group);
   const address = hex(await groupAddress(group.owner, group.id)); // with which the id of each of its logs begins
-  const kinds = [{ prefix: `edits/${self}/${group.name}/`, version: 2 }, { prefix: `append/${self}/${address}`, version: 4 }];
-  for (const { prefix, version } of kinds) {
-    for (const [name, record] of await storage.list(prefix)) {
-      if (!isRefused(record)) await storage.set(name, { ...(record as object), version, refused: true });
-    }
+  try {
+    const edits = await storage.list(`edits/${self}/${groupName}/`);
+    const entries = await storage.list(`append/${self}/${address}`);
+    const names = [...edits, ...entries].map(([name]) => name);
+    if (names.length > 0) await storage.set(`refused/${self}/${groupName}`, { version: 1, names });
+  } catch (err) {
+    throw withUnknownOutcome(err, 'unsent entries and edits may go out once this client can write again');
   }
 }
 
-export function isRefused(record: unknown): boolean {
-  return (record as { refused?: boolean }).refused === true;
+/** Returns the names of the records that are marked. */
+export async function refusedNames(storage: Storage, self: Key): Promise<Set<string>> {
+  const marks = await storage.list(`refused/${self}/`);
+  return new Set(marks.flatMap(([, mark]) => (mark as { names: string[] }).names));
 }

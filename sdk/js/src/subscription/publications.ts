@@ -514,7 +514,10 @@ export class Publications {
   }
 }
 
-/** Reports whether a live publication is a member's for a group, even if its epoch is one that the client has skipped or joined after. */
+/**
+ * Reports whether a live publication is a member's for a group, even if its epoch is one that the client has skipped or joined
+ * after.
+ */
 function isMeantFor(group: Group, { from, content, retained }: Arrival): boolean {
   return !retained && epochOf(content, group.id) > 0 && has(group.state, from);
 }

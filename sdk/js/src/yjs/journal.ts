@@ -1,6 +1,8 @@
 import * as Y from 'yjs';
 import { hex, random } from '../util/bytes.js';
+import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
+import { refusedNames } from '../store/refused.js';
 import type { Storage } from '../store/storage.js';
 import { Burst, type Edit } from './burst.js';
 import { MiB } from './limits.js';
@@ -55,7 +57,7 @@ export class Journal {
   private readonly writes = new Set<Promise<void>>();
 
   constructor(
-    private readonly storage: Storage, readonly prefix: string, private readonly doc: Y.Doc,
+    private readonly storage: Storage, private readonly self: Key, readonly prefix: string, private readonly doc: Y.Doc,
     private readonly onChange: () => void, private readonly onError: (err: SottoError) => void,
   ) {}
 
@@ -125,8 +127,10 @@ export class Journal {
   async list(): Promise<StoredEdits[]> {
     const names = this.records.map(({ name }) => name); // they may be deleted meanwhile
     const found = await this.storage.list(this.prefix);
+    const marked = await refusedNames(this.storage, this.self);
     const known = new Set([...names, ...this.records.map(({ name }) => name)]);
-    return found.filter(([name]) => !known.has(name) && !name.startsWith(this.ownPrefix)).map(([name, record]) => ({ ...(record as StoredEdits), name }));
+    const others = found.filter(([name]) => !known.has(name) && !name.startsWith(this.ownPrefix));
+    return others.map(([name, record]) => ({ refused: marked.has(name), ...(record as StoredEdits), name }));
   }
 
   /** Counts stored edits that have been applied to the document as its own. */

@@ -3,12 +3,12 @@ import * as Y from 'yjs';
 import { fromHex, fromUTF8, hex, utf8 } from '../util/bytes.js';
 import { aBoolean, check, checkOptions, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
-import { asError, malformed, SottoError } from '../errors.js';
+import { asError, malformed, SottoError, withUnknownOutcome } from '../errors.js';
 import { Emitter, onEvents } from '../util/events.js';
 import type { Group } from '../groups/group.js';
 import { hasEnded, isJoined } from '../groups/machine/state.js';
 import { checkLog } from '../history/log.js';
-import { readOnlyError } from '../history/readonly.js';
+import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { untilAborted } from '../util/abort.js';
 import { SharedAwareness } from './awareness.js';
 import { Journal } from './journal.js';
@@ -93,7 +93,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     checkOptions(options, { connect: aBoolean, keepHistory: aBoolean });
     const report = (err: SottoError): void => this.#report(err);
     const prefix = `${editsOf(client, group)}${hex(utf8(name))}/`;
-    this.#journal = new Journal(client.logPort.storage, prefix, this.doc, () => this.#onJournalChange(), report);
+    this.#journal = new Journal(client.logPort.storage, client.key, prefix, this.doc, () => this.#onJournalChange(), report);
     this.#removals = new Removals(() => client.group(group));
     this.#wasReadOnly = this.readOnly;
     this.#wasRefused = this.refused;
@@ -105,7 +105,10 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     if (options.connect ?? true) this.connect();
   }
 
-  /** Returns the names of a group's documents that have unsent edits in the client's storage. Opening them sends those, unless they were refused. */
+  /**
+   * Returns the names of a group's documents that have unsent edits in the client's storage. Opening them sends those, unless
+   * they were refused.
+   */
   static async listUnsaved(client: Client, group: Group): Promise<string[]> {
     checkLog(client, group, 'any');
     const prefix = editsOf(client, group);
@@ -182,12 +185,22 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     this.#detach(disconnected());
   }
 
-  /** Resolves when the relay has stored the edits so far. It waits while offline, and rejects for refused edits. */
+  /**
+   * Resolves when the relay has stored the edits so far. It waits while offline, and rejects for refused edits. If the edits may
+   * have arrived in spite of an error, or may still do so, its `outcome` is `unknown`.
+   */
   async flush(): Promise<void> {
-    if (this.#connection === undefined) throw this.#reason;
-    await this.#session!.flush().catch((err: unknown) => {
-      if (this.unsaved || asError(err).code !== 'closed') throw err;
+    if (this.#connection === undefined) return this.#failSaving(this.#reason);
+    await this.#session!.flush().catch(async (err: unknown) => {
+      if (this.unsaved || asError(err).code !== 'closed') await this.#failSaving(err);
     });
+  }
+
+  /** Rejects with an error. Only a refusal that the storage has is certain, since a later provider sends all other edits. */
+  async #failSaving(err: unknown): Promise<never> {
+    if (isReadOnly(err)) await this.#journal.flush();
+    if (!this.unsaved || (isReadOnly(err) && !this.#journal.failed)) throw err;
+    throw withUnknownOutcome(err, 'the edits may have reached the relay, or may be sent later');
   }
 
   /**
@@ -196,7 +209,7 @@ export class SottoProvider extends Emitter<ProviderEvents> {
    */
   async sendAgain(): Promise<void> {
     this.connect();
-    await this.#session!.sendAgain();
+    await this.#session!.sendAgain().catch((err: unknown) => this.#failSaving(err));
   }
 
   /**

@@ -67,7 +67,6 @@ export function epochError(epoch: number): SottoError {
 
 /** Returns the error of a change whose roster the relay may have stored all the same. */
 export function doubted(err: SottoError): SottoError {
-  if (err.outcome !== undefined) return err;
   const copy = withUnknownOutcome(err, 'the group may be changed all the same; repeat the call to be sure');
   const reason = reasonOf(err);
   return reason === undefined ? copy : withReason(reason, copy);
