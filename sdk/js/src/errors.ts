@@ -42,7 +42,7 @@ export class SottoError extends Error {
   /** Tells apart some causes that share a code. Use it instead of the message, which may change. */
   declare readonly detail?: ErrorDetail;
 
-  /** Is `unknown` if a post, an edit, a publication or a change of a group may have taken effect in spite of this error. */
+  /** Is `unknown` if the call may have taken effect in spite of this error, or may still do so. */
   declare readonly outcome?: 'unknown' | 'not-delivered' | 'remote-error';
 
   /** `byRelay` is true if the error came from the relay. */
@@ -96,7 +96,7 @@ export function severalLinks(): SottoError {
 /** Returns err, or what was thrown in its place, as a SottoError. */
 export function asError(err: unknown): SottoError {
   if (err instanceof SottoError) return err;
-  return new SottoError('internal', err instanceof Error ? err.message : String(err));
+  return new SottoError('internal', err instanceof Error ? err.message || err.name : String(err));
 }
 
 /** Returns a copy of an error, for a call that may have taken effect all the same. */

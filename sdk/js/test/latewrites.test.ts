@@ -142,16 +142,17 @@ test('a later letter has the earlier ones to its recipient written, and waits fo
 });
 
 test('the writes for one recipient overlap, and no call ends before an earlier write', async (t) => {
-  const { storage, send } = await producer(t);
+  const { storage, send, answer } = await producer(t);
   const calls = [await send({ until: 'queued' }), await send({ until: 'queued' }), await send({ until: 'queued' })];
   assert.equal(storage.writes.length, 3);
   storage.writes[2]!();
   storage.writes[0]!();
   await turn();
   assert.deepEqual(calls.map(({ result }) => result), ['queued', undefined, undefined]);
-  const failure = new Error('the disk has failed');
-  await storage.endWrites(failure);
-  assert.deepEqual(calls.map(({ result }) => result), ['queued', failure, 'queued']);
+  await storage.endWrites(new Error('the disk has failed'));
+  assert.deepEqual(calls.map(({ result }) => result), ['queued', undefined, 'queued']);
+  await answer(calls[1]!, ReceiptStatus.stored);
+  assert.equal(calls[1]!.result, 'stored');
   assert.deepEqual(idsOf(await storage.left()), [hex(calls[0]!.id), hex(calls[2]!.id)]);
 });
 
@@ -193,7 +194,7 @@ for (const failure of [undefined, new Error('the disk has failed')]) {
   });
 }
 
-test('a late write that fails ends its letter, unless the relay has stored that', async (t) => {
+test('after a late write has failed, the relay decides on the letter', async (t) => {
   const { client, storage, send, answer } = await producer(t);
   const [stored, unconfirmed] = [await send(), await send()];
   const refused: string[] = [];
@@ -202,8 +203,9 @@ test('a late write that fails ends its letter, unless the relay has stored that'
   await answer(stored, ReceiptStatus.stored);
   assert.equal(stored.result, 'stored');
   await storage.endWrites(new Error('the disk has failed'));
-  assert.match(String(unconfirmed.result), /the disk has failed/);
-  assert.ok(!refused.includes(hex(stored.id)));
+  assert.equal(unconfirmed.result, undefined);
+  await answer(unconfirmed, ReceiptStatus.stored);
+  assert.deepEqual([unconfirmed.result, refused], ['stored', []]);
   assert.deepEqual(await storage.left(), []);
 });
 

@@ -108,7 +108,7 @@ test('leaving withdraws a request although it arrives much later', async () => {
   const later = await carol.links.join(link);
   await carol.client.flush();
   const returned = await device({ ...admin.options, WebSocket: withSlowInbox(admin.key, bob.key, 1) });
-  await later.wait();
+  assert.equal(await outcomeOf(later), 'joined');
   assert.equal((await returned.links.list(returned.client.groups[0]!))[0]!.used, 1);
 });
 

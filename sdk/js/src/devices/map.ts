@@ -4,6 +4,7 @@ import { utf8 } from '../util/bytes.js';
 import { aString, check, checkSignal, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
+import { Turns } from '../util/turns.js';
 import { Emitter } from '../util/events.js';
 import { sleep } from '../session/pacer.js';
 import {
@@ -27,8 +28,10 @@ export interface SharedMapEvents {
  */
 export class SharedMap extends Emitter<SharedMapEvents> {
   readonly #parts: Part[] = Array.from({ length: partCount }, () => new Map());
-  /** The changes that the relay may lack. */
+  /** The stored changes that the relay may lack. */
   readonly #unsent: Part = new Map();
+  readonly #writes = new Set<Promise<void>>();
+  readonly #turns = new Turns(); // of the storage, by key
   readonly #client: Client;
   readonly #name: string;
   #isUploading = false;
@@ -75,7 +78,8 @@ export class SharedMap extends Emitter<SharedMapEvents> {
 
   /**
    * Changes a value at once, and resolves when the client's storage has it. The other devices get it as soon as there is a
-   * connection. The value undefined deletes the key. It rejects with `quota` if the map is full.
+   * connection. The value undefined deletes the key. It rejects with `quota` if the map is full. If the storage
+   * fails, it rejects too, and the key has its earlier value again.
    */
   async set(key: string, value: unknown): Promise<void> {
     check('the key', key, aString);
@@ -98,6 +102,7 @@ export class SharedMap extends Emitter<SharedMapEvents> {
    */
   async flush(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
+    await Promise.allSettled(this.#writes);
     const failures: unknown[] = [];
     for (const index of new Set([...this.#unsent.keys()].map(partOf))) {
       await this.#upload(index, signal).catch((err: unknown) => failures.push(err));
@@ -149,9 +154,29 @@ export class SharedMap extends Emitter<SharedMapEvents> {
       throw new SottoError('quota', 'the shared map has no room for this value; delete or shorten some');
     }
     part.set(key, value);
-    this.#unsent.set(key, value);
-    const stored = this.#client.logPort.storage.set(this.#storageName(key), { version: 1, ...value });
-    await stored.finally(() => void this.#keepUploading());
+    const stored = this.#turns.run(key, async () => {
+      await this.#client.logPort.storage.set(this.#storageName(key), { version: 1, ...value });
+      this.#unsent.set(key, value);
+    });
+    this.#writes.add(stored);
+    try {
+      await stored;
+    } catch (err) {
+      if (part.get(key) === value) this.#revert(key);
+      throw err;
+    } finally {
+      this.#writes.delete(stored);
+    }
+    void this.#keepUploading();
+  }
+
+  /** Gives a key the latest value that the storage or the relay has. */
+  #revert(key: string): void {
+    const part = this.#parts[partOf(key)]!;
+    const unsent = this.#unsent.get(key);
+    if (unsent === undefined) part.delete(key);
+    else part.set(key, unsent);
+    this.#read(partOf(key));
   }
 
   async #keepUploading(): Promise<void> {
@@ -177,11 +202,11 @@ export class SharedMap extends Emitter<SharedMapEvents> {
       sent = new Map([...this.#unsent].filter(([key]) => partOf(key) === index));
       return encodePart(mergeParts(decodePart(old ?? new Uint8Array(0)), sent));
     }, signal === undefined ? {} : { signal });
-    const settled = [...sent].filter(([key, value]) => this.#unsent.get(key) === value);
-    await Promise.all(settled.map(([key]) => {
+    await Promise.all([...sent].map(([key, value]) => this.#turns.run(key, async () => {
+      if (this.#unsent.get(key) !== value) return;
       this.#unsent.delete(key);
-      return this.#client.logPort.storage.delete(this.#storageName(key));
-    }));
+      await this.#client.logPort.storage.delete(this.#storageName(key));
+    })));
   }
 
   #report(err: unknown): void {

@@ -31,7 +31,7 @@ import { byRank, pagesOfGroups, type Row } from './list.js';
 import { Lister } from './lister.js';
 import { LogAccess, requireLogs } from './logaccess.js';
 import { Login } from './login.js';
-import { reasonOf } from './machine/errors.js';
+import { doubted, reasonOf } from './machine/errors.js';
 import type { Call, Departed, Done, Event, Letter, Op } from './machine/events.js';
 import { admins, epoch, errorOf, isAdmin, isHosted, isJoined, type State } from './machine/state.js';
 import { Mailer, type MailerOptions } from './mailer.js';
@@ -472,7 +472,7 @@ export class Groups {
     const { err, failures } = await (op === 'leave' ? request() : this.consent.grant(group, request));
     const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
     for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
-    if (fatal !== undefined) throw fatal;
+    if (fatal !== undefined) throw err ?? doubted(fatal); // otherwise the change is made, and only a letter has failed
     // The page may be closed next. After a failure, this is repeated in the background.
     if (op === 'leave') await this.settleRecord();
   }

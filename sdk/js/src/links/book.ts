@@ -3,7 +3,7 @@
 
 import { type Bytes, equal } from '../util/bytes.js';
 import type { Client } from '../client.js';
-import { SottoError } from '../errors.js';
+import { SottoError, withUnknownOutcome } from '../errors.js';
 import { maxData } from '../identityrecords/seal.js';
 import { NoRecords, NoRoom, type RecordTable } from '../identityrecords/table.js';
 import { sleep } from '../session/pacer.js';
@@ -183,7 +183,10 @@ export class Book {
       return [...offers.filter((o) => !isSameLink(o, offer)), after];
     });
     if (!included.includes(after)) return undefined;
-    if (after !== before) await this.save(after, changedApplicants(before, after));
+    if (after === before) return after;
+    await this.save(after, changedApplicants(before, after)).catch((err: unknown) => {
+      throw withUnknownOutcome(err, 'the relay has the change of the link');
+    });
     return after;
   }
 

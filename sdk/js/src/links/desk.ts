@@ -4,7 +4,7 @@ import { type Bytes, equal } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { groupAddress } from '../crypto/roster.js';
-import { MovedError, SottoError } from '../errors.js';
+import { MovedError, SottoError, withUnknownOutcome } from '../errors.js';
 import { reasonOf } from '../groups/machine/errors.js';
 import { admins, epoch, has, hasEnded, isAdmin, isHosted, isJoined, type State } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
@@ -159,6 +159,12 @@ export class Desk {
   /** Ends a link, and refuses those who wait for approval. */
   async revoke(offer: Offer): Promise<void> {
     await this.book.save({ ...offer, revoked: true }, []); // first, so that it reaches the relay later if it cannot now
+    await this.spreadRevocation(offer).catch((err: unknown) => {
+      throw withUnknownOutcome(err, 'the link is revoked on this device; repeat the call to be sure');
+    });
+  }
+
+  private async spreadRevocation(offer: Offer): Promise<void> {
     let waiting: Applicant[] = [];
     await this.book.change(offer, (o) => {
       waiting = o.applicants.filter((a) => a.waiting);

@@ -6,7 +6,7 @@ import type { Client } from '../client.js';
 import { isWellFormed } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
 import { groupAddress } from '../crypto/roster.js';
-import { malformed, SottoError } from '../errors.js';
+import { malformed, SottoError, withUnknownOutcome } from '../errors.js';
 import { Emitter } from '../util/events.js';
 import type { Group } from '../groups/group.js';
 import { groupError } from '../groups/machine/errors.js';
@@ -182,8 +182,12 @@ export class Links extends Emitter<LinkEvents> {
       page: options.page ?? undefined, uses: options.uses ?? 1, epoch: epoch(state), admins: state!.roster?.admins.serial ?? 0, revoked: false, applicants: [],
     };
     await this.book.save(offer, []);
-    await this.book.share(options.signal);
-    await this.passes.sync(options.signal);
+    try {
+      await this.book.share(options.signal);
+      await this.passes.sync(options.signal);
+    } catch (failure) {
+      throw options.signal?.aborted ? failure : withUnknownOutcome(failure, 'the link is stored; look for it in the list');
+    }
     return linkOf(termsOf(offer), offer.page);
   }
 

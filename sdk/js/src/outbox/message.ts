@@ -70,6 +70,7 @@ export interface Pending extends Traits {
   number?: number; // its place in the storage, if it is to be kept there
   isPostponed?: boolean; // its write has not begun; see Writes
   saved?: Promise<void>; // its write, once that has begun
+  isUnsaved?: boolean; // that has failed when the letter was on its way, so it goes on without a record
 
   lane?: Lane<Pending>; // once it has been in the outbox
   place: number; // in the order of sending

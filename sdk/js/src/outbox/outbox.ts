@@ -67,10 +67,16 @@ export class Outbox {
     private readonly onReport: (p: Pending) => void = () => undefined,
   ) {
     this.store = new OutboxStore(storage, prefix, encode);
-    this.writes = new Writes(this.store, (p, err) => {
-      if (this.isSecure(p)) delete p.saved; // so that a repeat does not get the error
-      else this.fail(p, asError(err));
-    });
+    this.writes = new Writes(this.store, (p, err) => this.takeFailedWrite(p, asError(err)));
+  }
+
+  /** A letter that is on its way cannot be taken back, so the relay's answer decides on it. */
+  private takeFailedWrite(p: Pending, err: SottoError): void {
+    const isOnItsWay = p.error === undefined && p.reported && p.transmissions > 0;
+    if (!isOnItsWay && !this.isSecure(p)) return this.fail(p, err);
+    p.isUnsaved = true;
+    this.store.remove(p);
+    this.onError(err);
   }
 
   /** Reads what an earlier client left, once: it goes out before anything newer. */
@@ -206,14 +212,14 @@ export class Outbox {
     return p;
   }
 
-  /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do they. */
+  /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do those that are unsent. */
   save(messages: Pending[]): Promise<void> {
     return this.writes.write(messages.filter((p) => this.needsRecord(p)));
   }
 
   /**
-   * Must be awaited before a call reports a message's receipt, or that the outbox is closed. It rejects if the storage has failed
-   * to write a message that only this client has for certain.
+   * Must be awaited before a call reports a message's receipt, or that the outbox is closed. It rejects if the message has failed
+   * with its write.
    */
   awaitWrite(p: Pending): Promise<void> | undefined {
     this.writes.hasten(p);
@@ -222,7 +228,7 @@ export class Outbox {
 
   /** Says whether a message has failed only because the outbox was closed. */
   isLeftBehind(p: Pending): boolean {
-    return this.closed && p.error === this.error;
+    return this.closed && p.error?.code === this.error?.code;
   }
 
   private needsRecord(p: Pending): boolean {
@@ -355,8 +361,9 @@ export class Outbox {
   fail(p: Pending, err: SottoError): void {
     if (p.stage === 'inFlight') this.onAbandoned?.(p);
     if (!this.remove(p) && !this.forget(p)) return;
-    const mayHaveArrived = isPublication(p) && p.transmissions > 0;
-    p.error = mayHaveArrived ? withUnknownOutcome(err, 'the relay may have passed the publication on') : err;
+    // The relay's other refusals of a letter, and the recipient's, are certain.
+    const mayHaveArrived = p.transmissions > 0 && (isPublication(p) || this.closed || err.code === 'internal');
+    p.error = mayHaveArrived ? withUnknownOutcome(err, 'the relay may have passed the message on') : err;
     endReceiptWait(p);
     for (const watch of [...p.watchers]) watch();
   }
@@ -382,15 +389,20 @@ export class Outbox {
     if (p.deadline !== undefined && now >= p.deadline) {
       this.onDeadline?.(p);
     } else if (now - p.made >= retryTime) {
-      this.fail(p, new SottoError('expired', 'the message was not confirmed within 7 days; send it again'));
+      const err = new SottoError('expired', 'the message was not confirmed within 7 days; send it again');
+      this.fail(p, p.transmissions > 0 ? withUnknownOutcome(err, 'it may have arrived') : err);
     }
   }
 
   /** Takes nothing more. What is kept in the storage is left to the next client. */
   async close(err: SottoError): Promise<void> {
     this.error = err;
-    const stored = [this.writes.hastenAll(), this.store.close()];
-    for (const p of [...this.all.values(), ...this.done.values()]) this.fail(p, err);
+    const written = this.writes.hastenAll();
+    const left = new Set([...this.all.values()].filter((p) => this.outlasts(p)));
+    const stored = [written, this.store.close()];
+    for (const p of [...this.all.values(), ...this.done.values()]) {
+      this.fail(p, left.has(p) ? withUnknownOutcome(err, 'the next client with this storage sends the message') : err);
+    }
     await Promise.all(stored);
   }
 }

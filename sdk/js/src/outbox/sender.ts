@@ -15,7 +15,7 @@ import type { LetterKeys } from '../crypto/letterkeys.js';
 import { derivedSealKey, seal, type Suite } from '../crypto/seal.js';
 import { signContent } from '../crypto/signed.js';
 import { atDeadline, beforeDeadline, deadlineError } from '../util/deadline.js';
-import { malformed, SottoError } from '../errors.js';
+import { malformed, SottoError, withUnknownOutcome } from '../errors.js';
 import { isDispensable } from '../groups/letters.js';
 import type { Body } from '../letter.js';
 import { isLasting, type Kind, type Pending, reaches, recipientOf, type Sealing, sizeOf, type Status } from './message.js';
@@ -144,7 +144,8 @@ export class Sender {
     if (p.isAnsweredHere && o.until === 'queued') return receiptOf(p); // as for any queued letter, an event has the outcome
     try {
       // If a relay hands a letter over although it was asked to store it, it has no inbox for it.
-      const until = o.until === 'stored' && p.kind === 'letter' ? 'handed' : o.until;
+      const isHandedEnough = o.until === 'stored' && p.kind === 'letter';
+      const until = isHandedEnough || (o.until === 'queued' && p.isUnsaved) ? 'handed' : o.until;
       await this.reach(p, until ?? 'handed', o.signal, o.deadline?.getTime());
     } finally {
       this.endWait(p, o);
@@ -174,9 +175,15 @@ export class Sender {
     }));
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     await this.options.outbox.save(queued);
-    for (const result of results) {
-      if (result.status === 'rejected') throw result.reason;
-      if (result.value.error !== undefined && !result.value.isAnsweredHere) throw result.value.error;
+    try {
+      for (const result of results) {
+        if (result.status === 'rejected') throw result.reason;
+        if (result.value.isUnsaved) await this.reach(result.value, 'handed', signal);
+        if (result.value.error !== undefined && !result.value.isAnsweredHere) throw result.value.error;
+      }
+    } catch (err) {
+      const isPartial = !signal?.aborted && queued.some((p) => p.error === undefined || p.error.outcome !== undefined);
+      throw isPartial ? withUnknownOutcome(err, 'other messages of the batch are sent') : err;
     }
     return queued.map(receiptOf);
   }
@@ -419,7 +426,10 @@ function flagsOf(o: SendOptions, how: Handling): number {
   return Flag.receipt | (o.until === 'stored' ? Flag.storeFirst : 0);
 }
 
-const unconfirmed = () => deadlineError('the message was not confirmed before its deadline; it may have been handled in time');
+function unconfirmed(): SottoError {
+  const err = deadlineError('the message was not confirmed before its deadline');
+  return withUnknownOutcome(err, 'it may have been handled in time');
+}
 
 export function receiptOf(p: Pending): Receipt {
   const { type, payload } = p.frame;

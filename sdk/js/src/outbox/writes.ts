@@ -3,6 +3,7 @@
 // The write of a letter whose caller waits for a durable relay is postponed, and usually never happens. The letter has its
 // number from the start, so it keeps its place if it is written after all.
 
+import { withUnknownOutcome } from '../errors.js';
 import type { OutboxStore } from '../store/outboxstore.js';
 import { type Pending, recipientOf } from './message.js';
 
@@ -60,8 +61,8 @@ export class Writes {
   }
 
   /**
-   * Writes messages together. The result, which is also their `saved`, need not be awaited. It settles only after the writes of
-   * the earlier ones to their recipients: those run at the same time, and a storage may complete them in any order.
+   * Writes messages together. The result never rejects, unlike their `saved`. Both settle only after the writes of the earlier
+   * ones to their recipients: those run at the same time, and a storage may complete them in any order.
    */
   write(messages: Pending[]): Promise<void> {
     for (const p of messages) this.hastenEarlier(p);
@@ -82,9 +83,12 @@ export class Writes {
     });
     for (const to of recipients) this.running.set(to, ended);
 
-    const saved = ended.then(() => own);
-    for (const p of messages) p.saved = saved;
-    saved.catch(() => undefined); // onFailure has reported it
-    return saved;
+    for (const p of messages) {
+      p.saved = ended.then(() => own).catch((err: unknown) => {
+        if (!p.isUnsaved) throw p.transmissions > 0 ? withUnknownOutcome(err, 'the message was on its way') : err;
+      });
+      p.saved.catch(() => undefined); // onFailure has reported it
+    }
+    return ended;
   }
 }

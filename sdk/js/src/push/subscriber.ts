@@ -4,7 +4,7 @@ import { anySignal, untilAborted } from '../util/abort.js';
 import { base64url, type Bytes, concat, equal, fromBase64url, random } from '../util/bytes.js';
 import type { Client } from '../client.js';
 import { keyBytes } from '../crypto/identity.js';
-import { asError, SottoError } from '../errors.js';
+import { asError, SottoError, withUnknownOutcome } from '../errors.js';
 import { disconnected } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
 import { type Answer, textField } from '../session/requests.js';
@@ -53,6 +53,12 @@ export class Subscriber {
     return (await this.client.logPort.storage.get(this.name)) as PushRecord | undefined;
   }
 
+  private async save(record: PushRecord): Promise<void> {
+    await this.client.logPort.storage.set(this.name, record).catch((err: unknown) => {
+      throw withUnknownOutcome(err, 'the relay may have the new choice');
+    });
+  }
+
   async logs(): Promise<SubscribedLog[]> {
     return (await this.load())?.logs ?? [];
   }
@@ -63,7 +69,7 @@ export class Subscriber {
       const defaults: PushRecord = { version: 1, title: defaultTitle, url: this.registration.scope, logs: [], muted: [] };
       const record = await this.merge((await this.load()) ?? defaults, choice);
       await this.put(record, link, signal);
-      await this.client.logPort.storage.set(this.name, record);
+      await this.save(record);
     }), signal), signal);
   }
 
@@ -77,7 +83,7 @@ export class Subscriber {
       }
       const record = await this.merge(stored, choice);
       if (permission() === 'granted') await this.ifOnline((link) => this.put(record, link, signal));
-      await this.client.logPort.storage.set(this.name, record);
+      await this.save(record);
     });
   }
 
@@ -88,7 +94,7 @@ export class Subscriber {
       if (stored === undefined) return;
       const record = { ...stored, logs: union(stored.logs, logs) };
       await this.put(record, link);
-      await this.client.logPort.storage.set(this.name, record);
+      await this.save(record);
     });
   }
 

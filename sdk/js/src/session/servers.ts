@@ -151,9 +151,14 @@ export class Servers {
       const before = JSON.stringify([this.all, this.current]);
       const stored = await this.read();
       const { current } = this;
+      const all = [...this.all];
       edit();
       const selected = this.current === current ? stored ?? current.url : this.current.url;
-      await this.storage.set('servers', { others: this.all.slice(this.fixed), selected });
+      await this.storage.set('servers', { others: this.all.slice(this.fixed), selected }).catch((err: unknown) => {
+        this.all = all;
+        this.current = current;
+        throw err;
+      });
       if (JSON.stringify([this.all, this.current]) !== before) this.onChange();
     }, lockPatience);
   }

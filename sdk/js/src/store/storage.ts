@@ -123,6 +123,12 @@ function unavailable(api: string): never {
   throw malformed(`${api} is not available; in Node, use FileStorage from @sotto-relay/client/node`);
 }
 
+/** Chromium gives this error no message. */
+function explained(err: DOMException | null): DOMException | null {
+  if (err?.name !== 'QuotaExceededError') return err;
+  return new DOMException("the browser's storage is full; free some space on the device, or delete data of this site", err.name);
+}
+
 /** Keeps values in IndexedDB, which can hold non-extractable CryptoKeys. A write resolves once it is on disk. */
 export class IndexedDBStorage implements Storage {
   readonly holdsKeys = true;
@@ -176,7 +182,7 @@ export class IndexedDBStorage implements Storage {
       const finish = (): void => resolve(request.result);
       // After `commit`, Chromium can report the end before it has loaded a large value.
       tx.oncomplete = () => (request.readyState === 'done' ? finish() : Object.assign(request, { onsuccess: finish, onerror: () => reject(request.error) }));
-      tx.onabort = () => reject(tx.error ?? request.error);
+      tx.onabort = () => reject(explained(tx.error ?? request.error));
       tx.commit?.(); // or a tab that is frozen now would block the others
     });
   }
