@@ -771,7 +771,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Joins a room and calls f for each message from the others. After a reconnect the client
-   * rejoins and emits `gap`.
+   * rejoins and emits `gap`. A room can be joined several times, and is left when each of them has called `leave`.
    */
   async join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<JoinedRoom> {
     check('the room', room, aString);
@@ -803,7 +803,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Waits for another client that asks for the same game, and resolves to its key. One search
-   * per game may run at a time.
+   * per game may run at a time, and the next can begin as soon as it is aborted.
    */
   async findMatch(game: string, signal?: AbortSignal): Promise<Key> {
     check('the game', game, aString);

@@ -9,7 +9,8 @@ import type { Group } from '../groups/group.js';
 import { type Log, openLog } from '../history/log.js';
 import type { Entry } from '../history/sequencer.js';
 import type { LogLink } from '../logport.js';
-import { untilAborted } from '../util/abort.js';
+import { onAbort, untilAborted } from '../util/abort.js';
+import { Turns } from '../util/turns.js';
 import { isUnusable, listDeviceGroups, openForWriting } from './groups.js';
 
 /** The most entries that a reader gets at a time, and the bytes after which a batch ends early. */
@@ -35,7 +36,8 @@ export class DeviceLog {
   #writable = new WeakMap<LogLink, Promise<{ group: Group; log: Log }>>();
   /** Has the reader look for groups that it does not read yet. */
   #discover = (): void => {};
-  #isFollowed = false;
+  #follower: { signal: AbortSignal | undefined } | undefined;
+  readonly #readers = new Turns(); // by group, so that one that was aborted has stored its cursor
 
   /** The name has 1 to 100 characters. Make only one DeviceLog of a name for each client. */
   constructor(client: Client, name: string) {
@@ -95,20 +97,22 @@ export class DeviceLog {
    * `hasGap` says that entries may have expired or been lost before this device could read them.
    *
    * A failure is an `error` event of the client, and reading continues after the next login. It ends with the client or the
-   * signal.
+   * signal, and can be called again after an abort.
    */
   follow(take: Take, signal?: AbortSignal): void {
     check('take', take, aFunction);
     checkSignal(signal);
-    if (this.#isFollowed) throw malformed('follow may be called only once for a device log');
-    this.#isFollowed = true;
+    if (this.#follower !== undefined && !this.#follower.signal?.aborted) {
+      throw malformed('the device log is already being followed; abort that call first');
+    }
+    this.#follower = { signal };
     const reading = new Map<Group, Promise<void>>(); // each resolves when its reader has caught up or failed
     const report = (err: unknown): void => {
       const { logPort } = this.#client;
       if (!signal?.aborted && logPort.stopped() === undefined && !isUnusable(err)) logPort.onError(asError(err));
     };
     const start = (group: Group): Promise<void> => new Promise((resolve) => {
-      void this.#read(group, take, resolve, signal).catch(report).finally(() => {
+      void this.#readers.run(group.name, () => this.#read(group, take, resolve, signal)).catch(report).finally(() => {
         reading.delete(group);
         resolve();
       });
@@ -128,7 +132,7 @@ export class DeviceLog {
       // A device that is closed can open a push only if it has the group's key, so the group is made before the first entry.
       if (!signal?.aborted) this.#forWriting().catch(report);
     };
-    this.#client.on('connected', onLogin);
+    onAbort(signal, this.#client.on('connected', onLogin));
     if (this.#client.connected) onLogin();
   }
 

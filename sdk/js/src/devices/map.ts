@@ -15,6 +15,8 @@ import {
 const collectPause = 500;
 const failurePause = 60_000;
 
+const opened = new WeakMap<Client, Map<string, Promise<SharedMap>>>();
+
 export interface SharedMapEvents {
   /** Another device has changed or deleted the values of these keys. */
   change: { keys: string[] };
@@ -44,8 +46,8 @@ export class SharedMap extends Emitter<SharedMapEvents> {
   }
 
   /**
-   * Returns the map with a name of 1 to 100 bytes, as this device knows it. It does not wait for the relay. Open a map only once
-   * for each client.
+   * Returns the map with a name of 1 to 100 bytes, as this device knows it. It does not wait for the relay. A client has one
+   * map of each name, which every call returns.
    */
   static async open(client: Client, name: string): Promise<SharedMap> {
     check('the client', client?.logPort, withMethod('retry', 'a Client'));
@@ -53,9 +55,16 @@ export class SharedMap extends Emitter<SharedMapEvents> {
     if (name === '' || name.includes('/') || utf8(name).length > 100) {
       throw malformed('the name of a shared map must have 1 to 100 bytes, and no slash');
     }
-    const map = new SharedMap(client, name);
-    await map.#load();
-    return map;
+    const maps = opened.get(client) ?? new Map<string, Promise<SharedMap>>();
+    opened.set(client, maps);
+    if (!maps.has(name)) {
+      const map = new SharedMap(client, name);
+      maps.set(name, map.#load().then(() => map, (err: unknown) => {
+        maps.delete(name); // the storage may work at the next call
+        throw err;
+      }));
+    }
+    return maps.get(name)!;
   }
 
   /** Returns a copy of a key's value, or undefined if it has none. */

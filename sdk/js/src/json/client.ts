@@ -1,4 +1,4 @@
-import { anySignal, untilAborted } from '../util/abort.js';
+import { anySignal, onAbort, untilAborted } from '../util/abort.js';
 import { base64, type Bytes, fromUTF8, hex, random, utf8 } from '../util/bytes.js';
 import {
   aFlag, aFunction, aSignal, aString, bytesOf, check, checkClientOptions, checkOptions, checkSignal, oneOf, optional,
@@ -109,7 +109,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   private readonly storage: Storage;
   private readonly calls = new Set<Call>();
   private readonly topics = new Map<string, Set<Listener>>();
-  private readonly rooms = new Map<string, Listener>();
+  private readonly rooms = new Map<string, Set<Listener>>(); // one for each call of join
   private readonly games = new Map<string, { found(peer: string): void; waits: boolean }>(); // waits: the relay has answered
   private readonly url: string;
   private link: Link | undefined; // that is registered
@@ -303,8 +303,9 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     check('the listener', f, aFunction);
     const there = this.topics.get(filter) ?? new Set<Listener>();
     this.topics.set(filter, there);
-    there.add(f);
-    const leave = () => there.delete(f) && there.size === 0 && this.topics.delete(filter);
+    const listener: Listener = (p) => f(p); // another subscription may have the same function
+    there.add(listener);
+    const leave = () => there.delete(listener) && there.size === 0 && this.topics.delete(filter);
     try {
       await this.call({ t: 'subscribe', topic: filter }, (m) => m.t === 'subscribed' && m.topic === filter);
     } catch (err) {
@@ -331,13 +332,14 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   async join(room: string, f: Listener): Promise<number> {
     check('the room', room, aString);
     check('the listener', f, optional(aFunction));
-    if (this.rooms.has(room)) throw malformed('already in that room; leave it before joining again');
-    this.rooms.set(room, f);
+    const listener: Listener = (p) => f?.(p);
+    const there = this.rooms.get(room) ?? new Set<Listener>();
+    this.rooms.set(room, there.add(listener));
     try {
       const answer = await this.call({ t: 'join_room', room }, (m) => m.t === 'joined_room' && m.room === room);
       return Number(answer.members);
     } catch (err) {
-      this.rooms.delete(room);
+      if (there.delete(listener) && there.size === 0) this.rooms.delete(room);
       throw err;
     }
   }
@@ -349,8 +351,13 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     return this.post({ t: 'room_send', room, ct });
   }
 
+  /** Ends the earliest `join` of a room, and leaves the room unless there is another. */
   async leave(room: string): Promise<void> {
     check('the room', room, aString);
+    const there = this.rooms.get(room) ?? new Set<Listener>();
+    const [earliest] = there;
+    there.delete(earliest!);
+    if (there.size > 0) return;
     this.rooms.delete(room);
     await this.call({ t: 'leave_room', room }, (m) => m.t === 'left_room' && m.room === room);
   }
@@ -359,19 +366,23 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   async findMatch(game: string, signal?: AbortSignal): Promise<string> {
     check('the game', game, aString);
     checkSignal(signal);
+    await Promise.resolve(); // a search that is aborted at once must not use up somebody who waits
+    signal?.throwIfAborted();
     if (this.games.has(game)) throw malformed('already searching for that game; abort that search first');
     const search = { found: (_: string): void => undefined, waits: false };
     const matched = new Promise<string>((resolve) => (search.found = resolve));
     this.games.set(game, search);
     const answers = (m: JsonObject) => (m.t === 'waiting' || m.t === 'matched') && m.game === game;
     const asked = this.call({ t: 'find_match', game }, answers, signal).then(() => (search.waits = true));
+    const unwatch = onAbort(signal, () => {
+      this.games.delete(game);
+      this.post({ t: 'cancel_match', game }).catch(() => undefined); // the end cancels it, too
+    });
     try {
       return await untilAborted(untilAborted(Promise.race([matched, asked.then(() => matched)]), this.life.signal), signal);
-    } catch (err) {
-      if (signal?.aborted) this.post({ t: 'cancel_match', game }).catch(() => undefined); // the end cancels it, too
-      throw err;
     } finally {
-      this.games.delete(game);
+      unwatch();
+      if (this.games.get(game) === search) this.games.delete(game);
     }
   }
 
@@ -473,7 +484,9 @@ export class JsonClient extends Emitter<JsonClientEvents> {
       case 'queued':
         return this.emit('queued', { to: text('to'), ...(text('id') && { id: text('id') }) });
       case 'room_deliver':
-        return this.hand([this.rooms.get(text('room'))], { name: text('room'), from: text('from'), ct: text('ct'), retained: false });
+        return this.hand([...(this.rooms.get(text('room')) ?? [])], {
+          name: text('room'), from: text('from'), ct: text('ct'), retained: false,
+        });
       case 'message': {
         const p = { name: text('topic'), from: text('from'), ct: text('ct'), retained: m.retained === true };
         return this.hand([...this.topics].filter(([f]) => matches(f, p.name)).flatMap(([, set]) => [...set]), p);
@@ -485,9 +498,9 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     }
   }
 
-  private hand(to: (Listener | undefined)[], p: JsonPublication): void {
+  private hand(to: Listener[], p: JsonPublication): void {
     for (const f of to) {
-      void (async () => f?.(p))().catch((err: unknown) => this.emit('error', asError(err)));
+      void (async () => f(p))().catch((err: unknown) => this.emit('error', asError(err)));
     }
   }
 

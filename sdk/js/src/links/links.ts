@@ -86,19 +86,22 @@ const aLifetime: Rule = { wanted: 'a positive number of ms, and at most 365 days
 const aCount: Rule = { wanted: 'an integer from 1 to 1,000', test: (v) => Number.isInteger(v) && (v as number) >= 1 && (v as number) <= 1000 };
 const aPage: Rule = { wanted: 'an absolute URL without a fragment', test: (v) => typeof v === 'string' && URL.canParse(v) && !/[#\s]/.test(v) };
 
+const linksOf = new WeakMap<Client, Links>();
+
 const noRequest = (): SottoError => new SottoError('not-found', 'no request of that key waits for approval; links.requests lists them');
 
 /**
  * A client's invitation links, and its requests to join by those of others. Make one for each client, before `connect`
  * and at every start, since it answers and repeats requests in the background. Both are kept in the client's storage,
  * so neither side has to be online when the other is. Links are also kept in the identity's records, for its other devices.
+ * A second `new Links(client)` returns the first.
  */
 export class Links extends Emitter<LinkEvents> {
-  private readonly book: Book;
-  private readonly desk: Desk;
-  private readonly joiner: Joiner;
-  private readonly passes: Passes;
-  private readonly inboxPass: InboxPass;
+  private readonly book!: Book;
+  private readonly desk!: Desk;
+  private readonly joiner!: Joiner;
+  private readonly passes!: Passes;
+  private readonly inboxPass!: InboxPass;
   private readonly unsettled = new Unsettled();
   private openLetters = 0;
   private readonly turns = new Turns();
@@ -107,7 +110,8 @@ export class Links extends Emitter<LinkEvents> {
   constructor(private readonly client: Client) {
     super();
     check('the client', client?.logPort, withMethod('retry', 'a Client'));
-    if (client.groupKeys.links !== undefined) throw malformed('the client already has a Links; use that one');
+    if (linksOf.has(client)) return linksOf.get(client)!; // a framework may run an initializer twice
+    linksOf.set(client, this);
     let channel = tabChannel(`link/${client.key}/`);
     const change = (): void => {
       channel?.postMessage(null);

@@ -1,14 +1,14 @@
 // Gives a person's new device the identity of an old one (docs/spec/pairing.md, "Linking a device").
 
 import { fromUTF8 } from '../util/bytes.js';
-import { aFlag, aFunction, aSignal, aString, check, checkOptions, checkSignal, withMethod } from '../util/check.js';
+import { aFlag, aFunction, aSignal, aString, check, checkOptions, withMethod } from '../util/check.js';
 import type { Client } from '../client.js';
 import { Identity, type Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { Code, parseCode } from './code.js';
 import { Deadline } from './deadline.js';
 import { type Confirm, Handover, Kind } from './handover.js';
-import { type InviteOptions, type JoinOptions, meetInviter, prepareInvitation } from './meeting.js';
+import { type InviteOptions, type JoinOptions, meetInviter, onceUnlessAborted, prepareInvitation } from './meeting.js';
 
 /** The purpose of the codes of `offerIdentity`, as a `PurposeError` reports it. */
 export const devicePurpose = 'sotto/device/1';
@@ -43,7 +43,7 @@ export interface Offer {
   /**
    * Waits for the new device, calls `confirm`, and sends the identity if the users of both devices agree. It resolves only
    * when the new device has stored it. It rejects with `cancelled` if either declines, with an `UnconfirmedError`, or as the
-   * `wait` of an invitation does. It may be called only once.
+   * `wait` of an invitation does. Like that, it can be called again after an abort.
    */
   handOver(signal?: AbortSignal): Promise<void>;
 }
@@ -72,10 +72,10 @@ export function offerIdentity(client: Client, options: OfferOptions): Offer {
       + 'only a new one, made with { extractable: true }, can be');
   }
   const hasPass = client.links.link?.offers('device-passes') === true;
-  const { code, expires, wait } = prepareInvitation(client, { ...options, purpose: devicePurpose }, hasPass);
-  const meet = async (signal: AbortSignal | undefined): Promise<void> => {
+  const { code, expires, meet, isSpent } = prepareInvitation(client, { ...options, purpose: devicePurpose }, hasPass);
+  const transfer = async (signal: AbortSignal | undefined): Promise<void> => {
     const text = await identity.export();
-    await Handover.run(await wait(signal), signal, async (handover) => {
+    await Handover.run(await meet(signal), signal, async (handover) => {
       await handover.ask(confirm, offerWarning, identity.key);
       await handover.receive(Kind.accept);
       await handover.send(Kind.identity, text);
@@ -84,18 +84,14 @@ export function offerIdentity(client: Client, options: OfferOptions): Offer {
       });
     });
   };
-  let isUsed = false;
-  const handOver = async (signal?: AbortSignal): Promise<void> => {
-    checkSignal(signal);
-    if (isUsed) throw new SottoError('closed', 'handOver may be called only once; make a new offer');
-    isUsed = true;
+  const handOver = onceUnlessAborted('handOver may be called only once; make a new offer', isSpent, async (signal) => {
     try {
       if (hasPass) await registerPass(client, code, expires, signal);
-      await meet(signal);
+      await transfer(signal);
     } finally {
       if (hasPass) client.requests.tell('delete_device_pass', { number: code.number }); // without a connection, it expires
     }
-  };
+  });
   return { code, expires, handOver };
 }
 

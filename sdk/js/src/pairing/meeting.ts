@@ -7,7 +7,8 @@ import type { Client } from '../client.js';
 import { fingerprint } from '../crypto/fingerprint.js';
 import { type Key, keyBytes } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
-import { untilAborted } from '../util/abort.js';
+import { onAbort, untilAborted } from '../util/abort.js';
+import { Turns } from '../util/turns.js';
 import { sleep } from '../session/pacer.js';
 import { Code, newCode, parseCode } from './code.js';
 import { Deadline } from './deadline.js';
@@ -37,7 +38,8 @@ export interface Invitation {
   readonly expires: number;
   /**
    * Waits for the other side, and resolves to a channel whose `peer` knows the code. It rejects with
-   * `refused` after a wrong attempt, and with `expired`. It may be called only once.
+   * `refused` after a wrong attempt, and with `expired`. It can be called again after an abort, unless somebody has tried the
+   * code by then.
    */
   wait(signal?: AbortSignal): Promise<Channel>;
 }
@@ -62,26 +64,37 @@ const defaultChannels = new WeakMap<Client, Channels>();
 
 /** Makes a code. It can be redeemed only while the invitation's `wait` runs. */
 export function invite(client: Client, options: InviteOptions = {}): Invitation {
-  const { code, expires, wait } = prepareInvitation(client, options);
+  const { code, expires, meet, isSpent } = prepareInvitation(client, options);
+  const wait = onceUnlessAborted('wait may be called only once; make a new invitation', isSpent, meet);
   return { code, expires, wait: async (signal) => (await wait(signal)).channel };
 }
 
-/** @internal Like `invite`, but its `wait` also resolves to the words. */
+/** @internal Returns a function that calls `run` again only after an abort, and never once the code is spent. */
+export function onceUnlessAborted<T>(
+  refusal: string, isSpent: () => boolean, run: (signal?: AbortSignal) => Promise<T>,
+): (signal?: AbortSignal) => Promise<T> {
+  const turns = new Turns();
+  let last: { signal: AbortSignal | undefined } | undefined;
+  return async (signal) => {
+    checkSignal(signal);
+    if (last !== undefined && !last.signal?.aborted) throw new SottoError('closed', refusal);
+    last = { signal };
+    return turns.run('', async () => {
+      if (isSpent()) throw new SottoError('closed', refusal);
+      return run(signal);
+    });
+  };
+}
+
+/** @internal Like `invite`, but `meet` also resolves to the words. It needs `onceUnlessAborted`. */
 export function prepareInvitation(
   client: Client, options: InviteOptions, hasPass = false,
-): { code: Code; expires: number; wait(signal?: AbortSignal): Promise<Met> } {
+): { code: Code; expires: number; meet(signal?: AbortSignal): Promise<Met>; isSpent(): boolean } {
   checkOptions(options, { relay: aString });
   const code = newCode(options.relay, hasPass);
-  let meeting: Meeting | undefined = new Meeting(client, Role.inviter, code, options);
+  const meeting = new Meeting(client, Role.inviter, code, options);
   const expires = Date.now() + (options.timeout || inviteTimeout);
-  const wait = async (signal?: AbortSignal): Promise<Met> => {
-    checkSignal(signal);
-    const unused = meeting;
-    meeting = undefined;
-    if (unused === undefined) throw new SottoError('closed', 'wait may be called only once; make a new invitation');
-    return unused.run(expires - Date.now(), signal);
-  };
-  return { code, expires, wait };
+  return { code, expires, meet: (signal) => meeting.run(expires - Date.now(), signal), isSpent: () => meeting.isSpent };
 }
 
 /**
@@ -101,6 +114,8 @@ export async function meetInviter(client: Client, code: Code | string, options: 
 }
 
 class Meeting {
+  /** A peer has had its one guess at the code. */
+  isSpent = false;
   private readonly party: Party;
   private readonly channels: Channels;
   private readonly name: string; // of the service and of the game
@@ -151,6 +166,7 @@ class Meeting {
     const admitted = new Promise<Key | undefined>((resolve) => (admit = resolve));
     // A dial may arrive before our notice of the match. A new listener holds no channel of an earlier round.
     const listener = await this.channels.listen(this.name, async (peer) => peer === (await admitted), searching).catch(explainListen);
+    const unwatch = onAbort(signal, () => listener.close()); // at once, for a call that follows the abort
     try {
       const peer = await this.client.findMatch(this.name, searching).catch(explainSearch);
       if (peer === undefined) return undefined;
@@ -158,6 +174,7 @@ class Meeting {
       admit(peer);
       return await this.attempt((limit) => listener.accept(limit), signal);
     } finally {
+      unwatch();
       admit(undefined);
       listener.close();
     }
@@ -199,6 +216,7 @@ class Meeting {
       this.hasMissedPeer ||= channel === undefined || asError(err).code === 'denied';
       return undefined;
     } finally {
+      this.isSpent ||= exchange?.spent === true;
       deadline.release();
     }
   }

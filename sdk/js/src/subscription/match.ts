@@ -1,6 +1,6 @@
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { malformed, type SottoError } from '../errors.js';
-import { untilAborted } from '../util/abort.js';
+import { onAbort, untilAborted } from '../util/abort.js';
 import { type Answer, type Ask, type Requests, textField } from '../session/requests.js';
 
 interface Search {
@@ -18,6 +18,8 @@ export class Matches {
 
   /** Waits for somebody, and returns who it is. An abort ends the search. */
   async find(game: string, signal?: AbortSignal): Promise<Key> {
+    await Promise.resolve(); // a search that is aborted at once must not use up somebody who waits
+    signal?.throwIfAborted();
     if (this.searches.has(game)) throw malformed('already searching for that game; abort that search first');
     let search!: Search;
     const peer = new Promise<Key>((resolve, reject) => (search = { resolve, reject, waits: false }));
@@ -26,13 +28,15 @@ export class Matches {
       this.take(answer);
       return peer;
     });
+    const unwatch = onAbort(signal, () => {
+      this.searches.delete(game);
+      this.requests.ask('cancel_match', { game }).catch(() => undefined); // the end cancels it, too
+    });
     try {
       return await untilAborted(Promise.race([asked, peer]), signal);
-    } catch (err) {
-      if (signal?.aborted) this.requests.ask('cancel_match', { game }).catch(() => undefined); // the end cancels it, too
-      throw err;
     } finally {
-      this.searches.delete(game);
+      unwatch();
+      if (this.searches.get(game) === search) this.searches.delete(game);
     }
   }
 

@@ -109,8 +109,14 @@ export interface JoinedRoom extends Room {
   on<K extends keyof RoomEvents>(name: K, f: (value: RoomEvents[K]) => unknown): Off;
 }
 
+/** One call of `join`. */
 interface Joined extends Target {
   roster: Roster;
+}
+
+/** The client's place in a room. */
+interface Seat {
+  joins: Set<Joined>;
   isRestoring?: boolean;
   confirmed: boolean; // by this relay or an earlier one
 }
@@ -136,7 +142,7 @@ export interface PublicationsOptions {
 
 export class Publications {
   private readonly topics = new Map<string, Subscription>(); // by filter, as relays see it
-  private readonly rooms = new Map<string, Joined>();
+  private readonly rooms = new Map<string, Seat>();
   private readonly turns = new Turns(); // keeps publications in order while held ones are released
   private readonly keeper: ValueKeeper;
   private hadSpares = false;
@@ -248,19 +254,18 @@ export class Publications {
 
   /** Ends the subscriptions and rooms of a group that this client no longer belongs to. */
   endGroup(group: Group): void {
-    const { requests, onError } = this.options;
+    const { onError } = this.options;
     this.keeper.end(group);
     for (const subscriber of this.subscribersIn(group)) {
       if (this.end(subscriber)) this.unsubscribe(subscriber).catch(() => undefined);
       onError(notAMember(`the subscription to ${JSON.stringify(subscriber.asked)} has ended`));
     }
-    for (const [room, { how, roster, held }] of this.rooms) {
-      if (how.group !== group) continue;
-      this.rooms.delete(room);
-      roster.close();
-      held.take();
-      requests.ask('leave_room', { room }).catch(() => undefined);
-      onError(notAMember(`left the room ${JSON.stringify(room)}`));
+    for (const [room, { joins }] of this.rooms) {
+      for (const joined of joins) {
+        if (joined.how.group !== group) continue;
+        if (this.endJoin(room, joined)) this.leaveRoom(room).catch(() => undefined);
+        onError(notAMember(`left the room ${JSON.stringify(room)}`));
+      }
     }
   }
 
@@ -315,19 +320,23 @@ export class Publications {
     });
   }
 
-  /** Joins a room, once the relay has agreed. */
+  /** Joins a room, once the relay has agreed. The client stays in it until each of several calls has left. */
   async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<JoinedRoom> {
-    if (this.rooms.has(name)) throw malformed('already in that room; leave it before joining again');
+    signal?.throwIfAborted();
     if (hasEnded(how.group?.state)) throw notAMember();
     const roster = new Roster(this.options.onError);
-    const joined: Joined = { f, how, held: this.hold({ room: name }), roster, confirmed: false };
-    this.rooms.set(name, joined);
+    const joined: Joined = { f, how, held: this.hold({ room: name }), roster };
+    const room = this.rooms.get(name) ?? { joins: new Set(), confirmed: false };
+    this.rooms.set(name, room);
+    room.joins.add(joined);
     try {
-      await this.options.requests.ask('join_room', { room: name, roster: true }, signal, (answer) => (joined.confirmed = roster.count(answer)));
-      if (!joined.confirmed) throw malformed('the answer of the relay has no member count');
+      await this.options.requests.ask('join_room', { room: name, roster: true }, signal, (answer) => {
+        if (roster.count(answer)) room.confirmed = true;
+      });
+      if (roster.members === 0) throw malformed('the answer of the relay has no member count');
     } catch (err) {
-      this.rooms.delete(name);
-      if (signal?.aborted) this.options.requests.ask('leave_room', { room: name }).catch(() => undefined); // it may have been asked
+      // The relay may have been asked, also by a call that has left since.
+      if (this.endJoin(name, joined) && (signal?.aborted || room.confirmed)) this.leaveRoom(name).catch(() => undefined);
       throw err;
     }
     return {
@@ -340,7 +349,7 @@ export class Publications {
       },
       on: (event, listener) => roster.on(event, listener),
       send: async (body) => {
-        if (this.rooms.get(name) !== joined) throw new SottoError('not-in-room', name);
+        if (!room.joins.has(joined)) throw new SottoError('not-in-room', name);
         const content = bytesOf(body);
         await this.options.publish(Type.roomSend, 0, async () => {
           if (how.group) await this.options.awaitKey(how.group);
@@ -348,13 +357,26 @@ export class Publications {
         });
       },
       leave: async () => {
-        if (this.rooms.get(name) !== joined) return;
-        this.rooms.delete(name);
-        roster.close();
-        joined.held.take();
-        await this.options.requests.ask('leave_room', { room: name });
+        if (this.endJoin(name, joined)) await this.leaveRoom(name);
       },
     };
+  }
+
+  /** Ends a call of `join`, and reports whether it was the last one of its room. */
+  private endJoin(name: string, joined: Joined): boolean {
+    const joins = this.rooms.get(name)?.joins;
+    if (!joins?.delete(joined)) return false;
+    joined.roster.close();
+    joined.held.take();
+    return joins.size === 0 && this.rooms.delete(name);
+  }
+
+  private leaveRoom(room: string): Promise<unknown> {
+    return this.options.requests.ask('leave_room', { room });
+  }
+
+  private joinsOf(room: unknown): Joined[] {
+    return [...(this.rooms.get(room as string)?.joins ?? [])];
   }
 
   /** Returns what has to be asked for after a login. What was joined before has a gap. */
@@ -372,19 +394,21 @@ export class Publications {
       this.options.onGap({ topic: s.shown });
       asks.push(this.renewal(topic, s));
     }
-    for (const [room, joined] of this.rooms) {
-      if (!joined.confirmed) continue;
+    for (const [room, seat] of this.rooms) {
+      if (!seat.confirmed) continue;
       this.options.onGap({ room });
-      joined.isRestoring = true;
+      seat.isRestoring = true;
       asks.push({
         verb: 'join_room', fields: { room, roster: true },
-        isWanted: () => this.rooms.get(room) === joined,
+        isWanted: () => this.rooms.get(room) === seat,
         onRecovered: () => this.options.onGap({ room }),
         settle: (answer, err) => {
-          joined.isRestoring = false;
-          if (err === undefined) return void joined.roster.count(answer!);
-          joined.roster.forgetKeys();
-          this.options.onError(err);
+          seat.isRestoring = false;
+          for (const { roster } of seat.joins) {
+            if (err === undefined) roster.count(answer!);
+            else roster.forgetKeys();
+          }
+          if (err !== undefined) this.options.onError(err);
         },
       });
     }
@@ -407,12 +431,12 @@ export class Publications {
 
   /** Takes a notice about the members of a room. */
   roster(notice: Answer): void {
-    this.rooms.get(notice.room as string)?.roster.apply(notice);
+    for (const { roster } of this.joinsOf(notice.room)) roster.apply(notice);
   }
 
   /** Empties the lists of visible members, because the current relay sends none. */
   forgetPresent(): void {
-    for (const { roster } of this.rooms.values()) roster.forgetKeys();
+    for (const { joins } of this.rooms.values()) for (const { roster } of joins) roster.forgetKeys();
   }
 
   /** Takes a notice that publications were dropped. */
@@ -439,8 +463,8 @@ export class Publications {
       const arrival = { name, content, from: hex(f.sender), id: hex(f.id), retained: (f.flags & Flag.retain) !== 0, clears: isTopic && content.length === 0 };
       await this.turns.run('', async () => {
         if (isTopic) this.keeper.see(name, arrival.from, content);
-        for (const [to, shown] of isTopic ? this.subscribersOf(arrival) : [[this.rooms.get(name), name] as const]) {
-          if (to === undefined || to.values?.admit(f, name, arrival.clears) === false) continue;
+        for (const [to, shown] of isTopic ? this.subscribersOf(arrival) : this.joinsOf(name).map((j) => [j, name] as const)) {
+          if (to.values?.admit(f, name, arrival.clears) === false) continue;
           await this.deliver(to, { ...arrival, shown });
         }
       });
@@ -456,7 +480,7 @@ export class Publications {
   }
 
   private targets(): Target[] {
-    return [...this.subscribers(), ...this.rooms.values()];
+    return [...this.subscribers(), ...[...this.rooms.values()].flatMap(({ joins }) => [...joins])];
   }
 
   /** Returns the subscribers to a publication, each with the name to show. */
