@@ -1,6 +1,6 @@
 // What clients tell one another: content on its way out, and letters that came in.
 
-import { type Bytes, equal, fromUTF8, hex, utf8 } from './util/bytes.js';
+import { type Bytes, equal, fromUTF8, hex, isBytes, utf8 } from './util/bytes.js';
 import { aString, check, copyBytes } from './util/check.js';
 import { type Content, ContentType, isWellFormed } from './crypto/content.js';
 import { decodeDeadline } from './crypto/deadline.js';
@@ -33,7 +33,7 @@ export function contentOf(body: Body): Content {
     if (!isWellFormed(body)) throw malformed('the text contains a lone surrogate; call toWellFormed on it, or send bytes');
     return { type: ContentType.text, data: utf8(body) };
   }
-  if (body instanceof Uint8Array) return { type: ContentType.raw, data: new Uint8Array(body) };
+  if (isBytes(body)) return { type: ContentType.raw, data: new Uint8Array(body) };
   check('the body', body, {
     wanted: 'a string, a Uint8Array, { json: value } or a file as { name, bytes }',
     test: () => typeof body === 'object' && body !== null && ('json' in body || 'bytes' in body),
@@ -131,6 +131,11 @@ export class Letter {
   /** Parses the content as JSON. It can throw a SyntaxError only if `type` is not `json`. */
   json(): unknown {
     return JSON.parse(this.text);
+  }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'Letter';
   }
 }
 

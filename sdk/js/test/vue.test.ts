@@ -13,7 +13,8 @@ import { FileStorage } from '../src/node/index.js';
 import { invite } from '../src/pairing/index.js';
 import { SottoProvider } from '../src/yjs/index.js';
 import { World } from './historykit.js';
-import { next, scratch, until, WebSocket } from './relay.js';
+import { next, scratch, startRelay, until, WebSocket } from './relay.js';
+import { tour } from './tour.js';
 
 const holders: Record<string, <T extends object>(value: T) => T> = {
   reactive: <T>(value: T) => reactive({ value }).value as T,
@@ -67,6 +68,12 @@ for (const [name, held] of Object.entries(holders)) {
     await storage.close();
   });
 }
+
+test('all other objects work inside ref', async (t) => {
+  const relay = await startRelay(['--data', scratch(), '--log-level', 'error']);
+  t.after(() => relay.stop());
+  await tour(relay, holders.ref!);
+});
 
 test('the tags add nothing to what inspection shows', async () => {
   assert.match(inspect(await Identity.generate()), /^Identity \{/);

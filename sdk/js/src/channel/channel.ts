@@ -1,4 +1,4 @@
-import type { Bytes } from '../util/bytes.js';
+import { type Bytes, isBytes } from '../util/bytes.js';
 import { bytesOf, checkSignal } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
@@ -117,7 +117,7 @@ export class Channel implements AsyncIterable<Bytes> {
 
 /** @internal Returns the bytes of what the application sends, not necessarily as a copy. */
 export function checkedBytes(what: string, value: Uint8Array | string, max: number): Uint8Array {
-  const bytes = value instanceof Uint8Array ? value : bytesOf(value);
+  const bytes = isBytes(value) ? value : bytesOf(value);
   if (bytes.length > max) throw new SottoError('too-large', `the ${what} has ${bytes.length} bytes, but the limit is ${max}; split it, or use a stream`);
   return bytes;
 }

@@ -1,7 +1,7 @@
 // The X25519 half of X-Wing. In Node, a call to WebCrypto costs three times as much as the same call to its own module.
 
 import { builtinModule } from '../util/builtin.js';
-import { base64url, type Bytes, fromBase64url, isZero, random } from '../util/bytes.js';
+import { base64url, type Bytes, fromBase64url, isZero, own, random } from '../util/bytes.js';
 import { encodePKCS8, exchangeUnreduced, generateX25519, importPair } from './x25519.js';
 
 /** A private key. */
@@ -41,7 +41,7 @@ export const inNode: NewExchanger = async (secret) => {
       const key = { kty: 'OKP', crv: 'X25519', x: base64url(peer) };
       const shared = node.diffieHellman({ privateKey, publicKey: node.createPublicKey({ format: 'jwk', key }) });
       if (isZero(shared)) throw new Error('the key has a low order'); // OpenSSL checks that too, but other runtimes may not
-      return shared;
+      return own(shared);
     },
   };
 };

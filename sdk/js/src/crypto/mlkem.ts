@@ -100,7 +100,7 @@ export const inNode: MLKEM = {
     return {
       async encapsulate() {
         const { sharedKey, ciphertext } = node().encapsulate(key);
-        return { secret: sharedKey, enc: ciphertext };
+        return { secret: own(sharedKey), enc: own(ciphertext) };
       },
     };
   },
@@ -111,7 +111,7 @@ export const inNode: MLKEM = {
     encoded.fill(0);
     return {
       public: new Uint8Array(node().createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(spkiHead.length)),
-      decapsulate: async (enc) => node().decapsulate(key, enc),
+      decapsulate: async (enc) => own(node().decapsulate(key, enc)),
       erase: () => undefined,
     };
   },

@@ -167,6 +167,11 @@ export class DeviceLog {
       if (caughtUp) onCaughtUp();
     }
   }
+
+  /** @internal Keeps Vue from wrapping it in a proxy; see Emitter. */
+  get [Symbol.toStringTag](): string {
+    return 'DeviceLog';
+  }
 }
 
 async function* inBatches(entries: AsyncIterable<Entry>): AsyncGenerator<Entry[]> {

@@ -1,7 +1,7 @@
 // A client's groups. It passes calls, letters and logins to the driver of the group that they concern.
 
 import { anySignal, untilAborted } from '../util/abort.js';
-import { type Bytes, equal, hex, random, u32 } from '../util/bytes.js';
+import { type Bytes, equal, hex, isBytes, random, u32 } from '../util/bytes.js';
 import type { Content } from '../crypto/content.js';
 import { checkedKeyBytes, type Key } from '../crypto/identity.js';
 import { logKeyOf } from '../crypto/logkeys.js';
@@ -486,7 +486,7 @@ export class Groups {
 
   /** Calls f with the driver for a name or an address. An idle driver may be dropped, so f must use it at once. */
   private async withDriver<T>(group: GroupName | Bytes, f: (driver: Driver) => Promise<T>): Promise<T> {
-    const name = group instanceof Uint8Array ? undefined : { owner: group.owner, id: group.id };
+    const name = isBytes(group) ? undefined : { owner: group.owner, id: group.id };
     const address = name === undefined ? (group as Bytes) : await this.turns.run('', () => groupAddress(name.owner, name.id));
     if (this.closed) throw this.closed;
     return f(this.drivers.open(address, name));

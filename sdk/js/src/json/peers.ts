@@ -1,7 +1,7 @@
 // The keys of others in the json dialect, and what is sealed to them. The first key
 // that an address is seen with is pinned; another one never replaces it silently.
 
-import { base64, type Bytes, equal, fromBase64, sha256 } from '../util/bytes.js';
+import { base64, type Bytes, equal, fromBase64, isBytes, sha256 } from '../util/bytes.js';
 import { aRawKey, check } from '../util/check.js';
 import { checkWebCrypto } from '../util/platform.js';
 import { type BoxCipher, openBox, sealBox } from '../crypto/naclbox.js';
@@ -45,7 +45,7 @@ export class Peers {
   /** Returns the key that is pinned for an address. */
   async lookup(address: string): Promise<Bytes | undefined> {
     const key = await this.storage.get(this.prefix + address);
-    return key instanceof Uint8Array ? (key as Bytes) : undefined;
+    return isBytes(key) ? (key as Bytes) : undefined;
   }
 
   /** Returns the key of a peer who says that it is pub, or says nothing; `fresh` says that it is to be pinned. */

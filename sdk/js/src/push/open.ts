@@ -1,6 +1,6 @@
 // Verifies and opens the frame in a push, with the keys that the page has stored (spec push.md, "The push").
 
-import { type Bytes, equal, fromBase64url, fromUTF8, hex } from '../util/bytes.js';
+import { type Bytes, equal, fromBase64url, fromUTF8, hex, isBytes } from '../util/bytes.js';
 import { type Content, ContentType } from '../crypto/content.js';
 import { decodePart } from '../crypto/filepart.js';
 import type { Identity, Key } from '../crypto/identity.js';
@@ -136,7 +136,7 @@ export class Opener {
   private async openInvitation(f: Frame, content: Content): Promise<PushContent | undefined> {
     const { letter, group } = await decodeLetter(hex(f.sender), f.id, content);
     if (!mayInvite(letter)) return undefined;
-    const isAddress = group instanceof Uint8Array;
+    const isAddress = isBytes(group);
     const address = isAddress ? group : await groupAddress(group.owner, group.id);
     if (await this.hasJoined(address)) return undefined;
     const name = !isAddress && group.owner === letter.peer ? formatGroupName(group) : undefined;

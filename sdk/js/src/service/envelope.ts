@@ -1,6 +1,6 @@
 // The raw content of a request or a job (docs/spec/services.md, "Envelopes"): marker ‖ version u8 ‖ length u16 ‖ head ‖ body.
 
-import { type Bytes, concat, equal, fromUTF8, u16, utf8, view } from '../util/bytes.js';
+import { type Bytes, concat, equal, fromUTF8, isBytes, u16, utf8, view } from '../util/bytes.js';
 import { anObject, check, optional, type Rule } from '../util/check.js';
 import { isWellFormed } from '../crypto/content.js';
 import type { Key } from '../crypto/identity.js';
@@ -94,7 +94,7 @@ export const serviceName = (process: string): string => `answers/${process}`;
 const aBody: Rule = {
   wanted: 'a string, a Uint8Array or { json: value }; to pass on a request or an answer, use its bytes',
   test: (value) => {
-    if (typeof value === 'string' || value instanceof Uint8Array) return true;
+    if (typeof value === 'string' || isBytes(value)) return true;
     return anObject.test(value) && 'json' in (value as object) && !(value instanceof Payload);
   },
 };

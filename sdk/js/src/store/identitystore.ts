@@ -1,6 +1,6 @@
 // Saving and loading identities.
 
-import { hex, random } from '../util/bytes.js';
+import { hex, isBytes, random } from '../util/bytes.js';
 import { aFlag, anIdentity, aStorage, check, checkOptions } from '../util/check.js';
 import { Identity, type IdentityKeys } from '../crypto/identity.js';
 import { mayBeLibgcrypt } from '../crypto/libgcrypt.js';
@@ -84,7 +84,7 @@ async function holdsX25519(storage: Storage): Promise<boolean> {
 
 /** Returns undefined if the record is in no known format. */
 async function fromRecord(record: IdentityKeys | WrappedIdentity | null): Promise<Identity | undefined> {
-  if (!(record?.public instanceof Uint8Array && record.signing instanceof CryptoKey && record.seed instanceof CryptoKey)) return undefined;
+  if (!(isBytes(record?.public) && record.signing instanceof CryptoKey && record.seed instanceof CryptoKey)) return undefined;
   if (!('version' in record)) return record.derived instanceof CryptoKey ? Identity.fromKeys(record) : undefined;
   const { version, derived, separate, ...others } = record;
   if (version !== 2) return undefined;

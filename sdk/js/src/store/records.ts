@@ -1,5 +1,6 @@
 // The formats of stored records, and the protection of records in other formats.
 
+import { isBytes } from '../util/bytes.js';
 import { SottoError } from '../errors.js';
 import type { Storage } from './storage.js';
 
@@ -8,8 +9,8 @@ type Check = (value: unknown) => boolean;
 const isNumber: Check = (v) => typeof v === 'number';
 const isString: Check = (v) => typeof v === 'string';
 const isBoolean: Check = (v) => typeof v === 'boolean';
-const isCard: Check = (v) => v instanceof Uint8Array && v[0] === 1;
-const bytes = (size?: number): Check => (v) => v instanceof Uint8Array && (size === undefined || v.length === size);
+const isCard: Check = (v) => isBytes(v) && v[0] === 1;
+const bytes = (size?: number): Check => (v) => isBytes(v) && (size === undefined || v.length === size);
 const optional = (check: Check): Check => (v) => v === undefined || check(v);
 const listOf = (check: Check): Check => (v) => Array.isArray(v) && v.every(check);
 

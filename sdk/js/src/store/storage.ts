@@ -1,6 +1,6 @@
 // Where a client keeps what has to survive it.
 
-import { base64, fromBase64 } from '../util/bytes.js';
+import { base64, fromBase64, isBytes } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { persistence } from './persistence.js';
 
@@ -111,7 +111,7 @@ export class WebStorage implements Storage {
 export function toText(value: unknown): string {
   return JSON.stringify(value, function (this: Record<string, unknown>, name, v) {
     const original = this[name]; // v is the result of toJSON, which a Buffer has
-    return original instanceof Uint8Array ? { $bytes: base64(original) } : v;
+    return isBytes(original) ? { $bytes: base64(original) } : v;
   });
 }
 

@@ -20,9 +20,19 @@ export function concat(...parts: Uint8Array[]): Bytes {
   return all;
 }
 
-/** Returns a copy, or the same bytes if they already stand on an ArrayBuffer. */
+/** Like `instanceof Uint8Array`, but also for one of another realm, such as a frame or a test's DOM. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
+}
+
+/**
+ * Returns a copy, or the same bytes if they already stand on an ArrayBuffer. The result is of this realm, since the noble
+ * packages refuse a Buffer of another.
+ */
 export function own(b: Uint8Array): Bytes {
-  return b.buffer instanceof ArrayBuffer ? (b as Bytes) : new Uint8Array(b);
+  const { buffer, byteOffset, length } = b;
+  if (buffer[Symbol.toStringTag] !== 'ArrayBuffer') return new Uint8Array(b);
+  return b instanceof Uint8Array ? (b as Bytes) : new Uint8Array(buffer as ArrayBuffer, byteOffset, length);
 }
 
 /** Reports whether two public values are the same. The time it takes tells where they differ. */

@@ -1,7 +1,7 @@
 // Checks of what callers pass, for programs that no compiler has checked. They accept whatever
 // has a clear meaning, even if the types do not allow it. Errors never quote a value, since it may be secret.
 
-import type { Bytes } from './bytes.js';
+import { type Bytes, isBytes } from './bytes.js';
 import { malformed } from '../errors.js';
 
 /** A test for a value, and the words for what passes it. */
@@ -76,7 +76,7 @@ const isByte = (value: unknown): boolean => Number.isInteger(value) && (value as
 /** Reports whether the constructor of Uint8Array copies a value without loss. */
 function holdsBytes(value: unknown): boolean {
   if (!isObject(value)) return false;
-  if (value instanceof Uint8Array || String(Reflect.get(value, Symbol.toStringTag)).endsWith('ArrayBuffer')) return true;
+  if (isBytes(value) || String(Reflect.get(value, Symbol.toStringTag)).endsWith('ArrayBuffer')) return true;
   return typeof value.length === 'number' && Array.from(value as unknown as ArrayLike<unknown>).every(isByte);
 }
 
