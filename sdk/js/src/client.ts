@@ -132,6 +132,7 @@ export class Client extends Emitter<ClientEvents> {
   private readonly known: Servers;
   private readonly listening: (() => void)[] = []; // wait for a listener of messages, or for the relay's time
   private running: Promise<SottoError> | undefined;
+  private readonly ended = new AbortController(); // with the result of `running`
   private session: Session | undefined;
   private sessionSignal: AbortSignal | undefined;
   private login: Promise<void> | undefined; // pending until the session's card is published
@@ -389,12 +390,10 @@ export class Client extends Emitter<ClientEvents> {
     checkSignal(signal);
     if (this.connected) return;
     this.connection.resume();
-    const up = new Promise<void>((resolve) => this.once('connected', () => resolve()));
+    let off!: Off;
+    const up = new Promise<void>((resolve) => (off = this.on('connected', () => resolve())));
     this.running ??= this.run();
-    const ended = this.running.then((err) => {
-      throw err;
-    });
-    await untilAborted(Promise.race([up, ended]), signal);
+    await untilAborted(up, signal ? anySignal([signal, this.ended.signal]) : this.ended.signal).finally(off);
   }
 
   /** Goes offline until the next `connect`. Pending calls wait, and subscriptions and rooms are restored then. */
@@ -433,6 +432,7 @@ export class Client extends Emitter<ClientEvents> {
     }
     this.emit('disconnected', { error: why, retryIn: undefined });
     await untilAborted(stored, AbortSignal.timeout(1000)).catch(() => undefined); // a storage that hangs must not block `close`
+    this.ended.abort(why);
     return why;
   }
 

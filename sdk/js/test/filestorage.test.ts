@@ -10,6 +10,7 @@ import { build } from 'esbuild';
 import { loadOrCreateIdentity, SottoError } from '../src/index.js';
 import { FileStorage } from '../src/node/index.js';
 import { decodeRecord, encodeRecord, fileNameOf, logName } from '../src/node/recordfile.js';
+import { watchDisk } from './diskfaults.js';
 import { collect } from './helpers.js';
 import { closeClients, idleClient, newClient, scratch, startRelay, until } from './relay.js';
 import { seeded } from './seeded.js';
@@ -91,6 +92,40 @@ test('a directory has one user at a time, however long its path is', async () =>
     const results = await Promise.allSettled([1, 2, 3, 4].map(() => FileStorage.open(dir)));
     assert.ok(results.filter((r) => r.status === 'fulfilled').length <= 1);
   }
+});
+
+test('a directory that is open to its group is accepted only as fsGroup leaves it in a pod', async (t) => {
+  const { env } = process;
+  t.after(() => void (process.env = env));
+  const dir = scratch();
+  const open = async (service: string, mode: number): Promise<void> => {
+    process.env = { ...env, KUBERNETES_SERVICE_HOST: service };
+    chmodSync(dir, mode);
+    await (await FileStorage.open(dir)).close();
+  };
+  await open('pod', 0o2770);
+  await open('pod', 0o2775);
+  for (const [service, mode] of [['', 0o2770], ['pod', 0o770], ['pod', 0o2777]] as const) {
+    await assert.rejects(open(service, mode), { code: 'denied' });
+  }
+});
+
+test('a rename that is blocked is repeated on Windows, and only there', async (t) => {
+  const storage = await FileStorage.open(scratch());
+  const { platform } = process;
+  let blocks = 0;
+  t.after(await watchDisk((name) => {
+    if (name === 'rename' && blocks-- > 0) throw Object.assign(new Error('the file is in use'), { code: 'EPERM' });
+  }));
+  t.after(() => Object.defineProperty(process, 'platform', { value: platform }));
+  await storage.set('identity', 'first');
+  blocks = 1;
+  await assert.rejects(storage.set('identity', 'second'), { code: 'EPERM' });
+  Object.defineProperty(process, 'platform', { value: 'win32' });
+  blocks = 3;
+  await storage.set('identity', 'third');
+  assert.deepEqual([blocks, await storage.get('identity')], [-1, 'third']);
+  await storage.close();
 });
 
 test('only the owner has access', async () => {

@@ -3,11 +3,11 @@
 
 import { randomBytes } from 'node:crypto';
 import { closeSync, fdatasync, fstatSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { malformed } from '../errors.js';
-import { syncDirectory } from './directory.js';
+import { replaceFile, syncDirectory } from './directory.js';
 import { type Change, decodeLog, encodeFrame, encodeHeader, headerSize, type Place, sizeOf, type Source } from './logformat.js';
 import { logName } from './recordfile.js';
 
@@ -78,7 +78,7 @@ export class LogFile {
     try {
       const end = await writeLog(temporary, content);
       this.release(); // Windows cannot replace an open file
-      await rename(temporary, this.path);
+      await replaceFile(temporary, this.path);
       this.end = end;
       this.allocated = end.offset;
     } catch (err) {

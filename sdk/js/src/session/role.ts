@@ -157,7 +157,8 @@ export class Role {
   private take(options: LockOptions): Promise<boolean> {
     this.turn.abort();
     this.turn = new AbortController();
-    return hold(this.lock, options, anySignal([this.turn.signal, this.life.signal]), () => this.stepDown());
+    const until = AbortSignal.any([this.turn.signal, this.life.signal]); // oxlint-disable-line no-restricted-properties
+    return hold(this.lock, options, until, () => this.stepDown());
   }
 
   private stepDown(): void {

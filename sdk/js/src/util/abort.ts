@@ -36,14 +36,46 @@ export async function untilAborted<T>(p: Promise<T>, signal: AbortSignal | undef
   }
 }
 
-const sourcesOf = new WeakMap<AbortSignal, AbortSignal[]>();
+/** It refers to its sources, but they refer to it only while it has a listener. */
+class AnySignal {
+  private source: AbortSignal | undefined; // the one that has aborted it
+  private readonly watches = new Map<EventListenerOrEventListenerObject, (() => void)[]>();
+
+  constructor(private readonly sources: AbortSignal[]) {}
+
+  get aborted(): boolean {
+    this.source ??= this.sources.find((source) => source.aborted);
+    return this.source !== undefined;
+  }
+
+  get reason(): unknown {
+    return this.aborted ? this.source!.reason : undefined;
+  }
+
+  throwIfAborted(): void {
+    if (this.aborted) throw this.reason;
+  }
+
+  addEventListener(type: 'abort', listener: EventListenerOrEventListenerObject): void {
+    if (this.aborted || this.watches.has(listener)) return;
+    this.watches.set(listener, this.sources.map((source) => onAbort(source, () => {
+      this.source ??= source;
+      this.removeEventListener(type, listener);
+      if (typeof listener === 'function') listener(new Event(type));
+      else listener.handleEvent(new Event(type));
+    })));
+  }
+
+  removeEventListener(_type: 'abort', listener: EventListenerOrEventListenerObject): void {
+    for (const unwatch of this.watches.get(listener) ?? []) unwatch();
+    this.watches.delete(listener);
+  }
+}
 
 /**
- * Like AbortSignal.any, but keeps the sources alive. Node 20 holds them weakly, so that a signal from AbortSignal.timeout
- * never fires after a garbage collection.
+ * Like AbortSignal.any, but only for this package's own waits: neither the platform nor the application may get the result.
+ * Node 20's AbortSignal.any leaves something in each source for good, and lets one from AbortSignal.timeout be collected.
  */
 export function anySignal(sources: AbortSignal[]): AbortSignal {
-  const signal = AbortSignal.any(sources); // oxlint-disable-line no-restricted-properties
-  sourcesOf.set(signal, sources);
-  return signal;
+  return new AnySignal(sources) as unknown as AbortSignal;
 }
