@@ -1,7 +1,9 @@
 // The SDK as front ends use it, in a real Chromium.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -15,20 +17,51 @@ async function bundle(contents) {
   return (await build({ stdin: { contents, resolveDir }, bundle: true, write: false })).outputFiles[0].text;
 }
 
-/** Opens a tab with a connected `window.client`. Its function `listen` collects the texts of letters in `texts`. */
+/** Opens a tab with a connected `window.client`. `listen` collects the texts of letters in `texts`. */
 async function openTab(context) {
   const page = await context.newPage();
   await page.goto(`${relay.url}demo/licenses.txt`);
   await page.evaluate(sdk);
-  await page.evaluate(async () => {
-    const storage = new sotto.IndexedDBStorage();
-    const identity = await sotto.loadOrCreateIdentity(storage);
-    window.client = new sotto.Client({ url: `ws://${location.host}/brep`, storage, identity });
-    window.texts = [];
-    window.listen = () => void (window.stopListening = client.on('message', (letter) => texts.push(letter.text)));
-    await client.connect();
-  });
+  await page.evaluate(startClient, relayURL());
   return page;
+}
+
+/** Runs in a page or a worker. */
+async function startClient(url) {
+  const storage = new sotto.IndexedDBStorage();
+  const identity = await sotto.loadOrCreateIdentity(storage);
+  self.client = new sotto.Client({ url, storage, identity, acceptGroup: () => true });
+  self.texts = [];
+  self.listen = () => void client.on('message', (letter) => texts.push(letter.text));
+  await client.connect();
+}
+
+const relayURL = () => `ws://${new URL(relay.url).host}/brep`;
+const keyOf = (page) => page.evaluate(() => client.key);
+
+async function expectTexts(page, expected) {
+  await page.waitForFunction((count) => texts.length >= count, expected.length);
+  assert.deepEqual(await page.evaluate(() => texts), expected);
+}
+
+/** Has a tab queue letters while it is offline. */
+function queueOffline(page, to, texts) {
+  return page.evaluate(async (letters) => {
+    await client.send(letters.to, 'first', { until: 'read' });
+    client.disconnect();
+    for (const text of letters.texts) await client.send(letters.to, text, { until: 'queued' });
+  }, { to, texts });
+}
+
+/** Serves some files by their paths, and returns the URL of the root. */
+async function serve(t, files) {
+  const server = createServer(({ url }, response) => {
+    response.writeHead(url in files ? 200 : 404, { 'content-type': url.endsWith('.js') ? 'text/javascript' : 'text/html' });
+    response.end(files[url]);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  return `http://127.0.0.1:${server.address().port}/`;
 }
 
 async function newProfile(t) {
@@ -41,12 +74,12 @@ async function newProfile(t) {
 async function openPeer(t) {
   const page = await openTab(await newProfile(t));
   await page.evaluate(() => listen());
-  return { page, key: await page.evaluate(() => client.key) };
+  return { page, key: await keyOf(page) };
 }
 
-describe('in Chromium', { skip: !existsSync(browser) }, () => {
+describe('in Chromium', { skip: !existsSync(browser), concurrency: 3 }, () => {
   before(async () => {
-    sdk = await bundle("import * as sotto from './index.js'; window.sotto = sotto;");
+    sdk = await bundle("import * as sotto from './index.js'; self.sotto = sotto;");
     relay = new Relay(buildSotto());
     [chromium] = await Promise.all([launch(), relay.start()]);
   });
@@ -54,6 +87,86 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
   after(async () => {
     await chromium?.close();
     await relay?.stop();
+  });
+
+  const obstacles = {
+    'has no listener': () => undefined,
+    'has called disconnect': () => {
+      listen();
+      client.disconnect();
+    },
+  };
+
+  for (const [name, obstacle] of Object.entries(obstacles)) {
+    test(`the tab that listens gets the letters if the first one ${name}`, async (t) => {
+      const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
+      const first = await openTab(context);
+      await first.evaluate(obstacle);
+      await peer.page.evaluate((to) => Promise.all(['one', 'two'].map((text) => client.send(to, text))), await keyOf(first));
+      const idle = await openTab(context);
+      await idle.evaluate(() => client.disconnect());
+      const second = await openTab(context);
+      await second.evaluate(() => listen());
+      await expectTexts(second, ['one', 'two']);
+      assert.deepEqual(await Promise.all([first, idle].map((page) => page.evaluate(() => client.secondary))), [true, true]);
+
+      await first.evaluate(() => (listen(), client.connect()));
+      await Promise.all([idle.close(), second.close()]);
+      await peer.page.evaluate((to) => client.send(to, 'three'), await keyOf(first));
+      await first.waitForFunction(() => texts.includes('three'));
+      assert.deepEqual([...new Set(await first.evaluate(() => texts))], ['three']);
+    });
+  }
+
+  test('a tab gets the letters although a service worker has connected first', async (t) => {
+    const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
+    const script = `${sdk}\naddEventListener('install', (event) => event.waitUntil((${startClient})('${relayURL()}')));`;
+    const origin = await serve(t, { '/': '<!doctype html>', '/worker.js': script });
+    const page = await context.newPage();
+    await page.goto(origin);
+    await page.evaluate(() => navigator.serviceWorker.register('worker.js').then(() => navigator.serviceWorker.ready));
+    await page.evaluate(sdk);
+    await page.evaluate(startClient, relayURL());
+    assert.equal(await page.evaluate(() => (listen(), client.secondary)), true);
+    await peer.page.evaluate((to) => client.send(to, 'one'), await keyOf(page));
+    await page.waitForFunction(() => texts.length > 0, undefined, { timeout: 15_000 }); // before the browser ends the worker
+  });
+
+  test('without any listener, the role goes only to a tab that is connected, and groups arrive there', async (t) => {
+    const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
+    const first = await openTab(context);
+    const second = await openTab(context);
+    await second.waitForTimeout(4500); // longer than yielding takes
+    assert.equal(await first.evaluate(() => client.secondary), false);
+    await first.evaluate(() => client.disconnect());
+    await peer.page.evaluate(async (to) => client.invite(await client.createGroup(), to), await keyOf(second));
+    await second.waitForFunction(() => client.groups.length === 1);
+  });
+
+  test("the primary tab sends a closed tab's letters, in their order", async (t) => {
+    const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
+    await openTab(context);
+    const second = await openTab(context);
+    const texts = Array.from({ length: 12 }, (_, n) => `letter ${n}`);
+    await queueOffline(second, peer.key, texts);
+    await second.close();
+    await expectTexts(peer.page, ['first', ...texts]);
+  });
+
+  test("flush waits for a closed tab's letters, also in a secondary tab", async (t) => {
+    const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
+    const first = await openTab(context);
+    const second = await openTab(context);
+    const third = await openTab(context);
+    await queueOffline(third, peer.key, ['one', 'two']);
+    await Promise.all([first, second].map((page) => page.evaluate(() => client.disconnect())));
+    await third.evaluate(() => client.close());
+    await third.close();
+    const flush = (page) => page.evaluate(() => client.flush(AbortSignal.timeout(300)).then(() => 'done', (err) => err.name));
+    assert.deepEqual(await Promise.all([first, second].map(flush)), ['TimeoutError', 'TimeoutError']);
+    await second.evaluate(() => client.connect().then(() => client.flush()));
+    await context.close();
+    await expectTexts(peer.page, ['first', 'one', 'two']);
   });
 
   test('with a full storage, only the letters whose send succeeds arrive, and errors name the cause', async (t) => {

@@ -50,7 +50,8 @@ import { Records } from './store/records.js';
 import { Refusals } from './outbox/refusal.js';
 import { type Answer, Requests } from './session/requests.js';
 import { Retry } from './session/retry.js';
-import { Role } from './session/role.js';
+import { Siblings } from './session/siblings.js';
+import { Ability, Role } from './session/role.js';
 import { Seen } from './store/seen.js';
 import { type Outgoing, type Receipt, receiptOf, Sender, type SendOptions } from './outbox/sender.js';
 import type { SendFileOptions, SendPart } from './transfer/sending.js';
@@ -112,10 +113,11 @@ export class Client extends Emitter<ClientEvents> {
   /** @internal */
   readonly worker: Worker | undefined;
   private readonly role: Role;
+  private readonly siblings: Siblings;
   private readonly pacer = new Pacer();
   private readonly work = new Work();
   private readonly finisher = new Finisher(this.work, {
-    load: () => this.outbox.load(),
+    load: () => this.siblings.check().then(() => this.outbox.load()),
     stop: () => this.stop(false),
     warn: (warning) => this.log(warning),
   });
@@ -166,7 +168,12 @@ export class Client extends Emitter<ClientEvents> {
     const pool = Boolean(options.pool);
     const isShared = pool || Boolean(options.sharedIdentity);
     const secondary = pool ? false : options.secondary; // a worker does not yield to another tab
-    this.role = new Role(`sotto/${of('primary')}${addressOf(this.known.selected.url)}`, secondary, storage.persistent);
+    const lock = `sotto/${of('primary')}${addressOf(this.known.selected.url)}`;
+    this.role = new Role(lock, secondary, storage.persistent, () => this.ability);
+    this.siblings = new Siblings(`${lock}/client/`, () => {
+      this.outbox.expectMore();
+      if (!this.role.secondary) this.outbox.load().catch((err: unknown) => onError(asError(err)));
+    });
     this.standby = isShared || Boolean(options.standby);
     this.role.onClaim = () => this.claimPrimary();
     const patience = new Patience(options.retryTimeout ?? undefined, Boolean(options.durable));
@@ -427,6 +434,7 @@ export class Client extends Emitter<ClientEvents> {
     this.groupKeys.close(why);
     this.relay.giveUp();
     this.role.close();
+    this.siblings.close();
     if (why.code !== 'closed' && this.listenersOf('message').length > 0) {
       this.logIfUnheard('disconnected', `the client has stopped, and handles no more messages (${why.message})`);
     }
@@ -438,9 +446,14 @@ export class Client extends Emitter<ClientEvents> {
 
   private async prepare(): Promise<void> {
     const takeOver = async () => {
-      await Promise.all([this.inbox.load(), this.outbox.read()]).catch((err: unknown) => this.emit('error', asError(err)));
+      this.outbox.expectMore();
+      await Promise.all([this.inbox.load(), this.outbox.load()]).catch((err: unknown) => this.emit('error', asError(err)));
     };
-    await this.role.start(takeOver, () => this.connection.reconnect());
+    await this.role.start(takeOver, () => {
+      this.connection.reconnect();
+      this.resumeDelivery();
+    });
+    if (this.storage.persistent) await this.siblings.start();
     await this.recordTable.load();
     await Promise.all([this.known.load(), this.inbox.load(), this.outbox.load(), this.groupKeys.load()]);
     void this.contacts.prune();
@@ -522,6 +535,11 @@ export class Client extends Emitter<ClientEvents> {
 
   private get isListening(): boolean {
     return this.listenersOf('message').length > 0 && !this.work.handlers.closed.aborted;
+  }
+
+  private get ability(): number {
+    if (!this.connection.isAvailable) return Ability.offline;
+    return this.isListening ? Ability.listening : Ability.online;
   }
 
   /** Must be called when something has come for which messages may be waiting. */
@@ -1154,7 +1172,13 @@ export class Client extends Emitter<ClientEvents> {
     const lacksTime = () => letter.deadline !== undefined && !this.relay.hasTime;
     const mustWait = () => !this.isListening || lacksTime();
     if (this.worker !== undefined && mustWait()) return 'closed'; // another worker can have it
-    while (!this.inbox.isClosed && mustWait()) await new Promise<void>((resolve) => this.listening.push(resolve));
+    while (!this.inbox.isClosed && mustWait()) {
+      if (this.role.promotion !== undefined) { // the tab that has taken the role waits for this letter's lock
+        this.skip(letter);
+        return 'handled';
+      }
+      await new Promise<void>((resolve) => this.listening.push(resolve));
+    }
     if (this.inbox.isClosed) return 'closed';
     letter.signal.throwIfAborted();
     if (this.relay.timeUntil(letter.deadline) <= 0) return 'late';

@@ -81,11 +81,19 @@ export class Outbox {
 
   /** Reads what an earlier client left, once: it goes out before anything newer. */
   load(): Promise<void> {
-    return (this.loaded ??= this.read());
+    return (this.loaded ??= this.read().catch((err: unknown) => {
+      this.loaded = undefined; // the storage may work at the next call
+      throw err;
+    }));
   }
 
-  /** Takes over the stored messages that are not known yet, such as those of a tab that has closed. */
-  read(): Promise<void> {
+  /** Makes the next `load` read the storage again, because another client may have left messages there. */
+  expectMore(): void {
+    this.loaded = undefined;
+  }
+
+  /** Takes over the stored messages that are not known yet. */
+  private read(): Promise<void> {
     return this.store.read((stored) => {
       try {
         const p = decode(stored);

@@ -43,6 +43,7 @@ export class Connection {
   private firstAttempt: Promise<void> | undefined;
   private paused: { over: Promise<void>; end(): void } | undefined;
   private attempted: (() => void) | undefined;
+  private isReachable = false; // the latest attempt has reached the relay, and only this client has ended it
 
   constructor(private readonly options: ConnectionOptions) {}
 
@@ -53,6 +54,11 @@ export class Connection {
   async online(): Promise<AbortSignal> {
     await this.firstAttempt;
     return this.loggedIn ?? AbortSignal.abort();
+  }
+
+  /** Whether it has a session, or lacks one only because of another tab or a change of roles. */
+  get isAvailable(): boolean {
+    return this.paused === undefined && this.isReachable;
   }
 
   /** Waits for `prepared`, then stays connected until it is closed or refused for good; returns why it ended. */
@@ -80,6 +86,7 @@ export class Connection {
       const start = Date.now();
       const { up, end } = await this.connect();
       if (this.life.signal.aborted) break;
+      if (end !== reconnecting) this.isReachable = end === standingBy;
       this.attempted?.();
       if (end === standingBy) {
         onDown(end.reason, Infinity);
@@ -164,6 +171,7 @@ export class Connection {
       ended.signal.throwIfAborted();
       if (options.role.promotion !== undefined && !session.confirmedSecondary) return { up, end: standingBy };
       up = true;
+      this.isReachable = true;
       this.loggedIn = ended.signal;
       this.attempted?.();
       options.onUp(session, ended.signal);

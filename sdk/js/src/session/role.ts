@@ -2,11 +2,17 @@ import { anySignal } from '../util/abort.js';
 import { hex, random } from '../util/bytes.js';
 import { asError, SottoError } from '../errors.js';
 import { sleep } from './pacer.js';
-import { hold, isAnyHeld, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
+import { heldLocks, hold, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
 
 /** The primary tab loses its role if it leaves this many questions in a row unanswered, each for askTime ms. */
-const maxUnanswered = 3;
-const askTime = 1500;
+const maxUnanswered = 5;
+const askTime = 1000;
+
+/** It also loses it to a tab that is more able at so many questions in a row, which span 2 s. */
+const maxOutdone = 3;
+
+/** What a client could do with the primary role, in ascending order. Without a listener, it still takes what groups need. */
+export const Ability = { offline: 0, online: 1, listening: 2 } as const;
 
 /** For so many ms the browser's word holds that this tab is primary. It takes far longer to lose the role unawares. */
 const confirmTime = 50;
@@ -26,7 +32,7 @@ interface ClaimMessage {
  * that holds a lock is primary, and the others wait for it in turn.
  *
  * A frozen tab keeps its locks. So a tab gives the lock up when it is told that it will be frozen,
- * and the others take it from one that has stopped answering.
+ * and the others take it from one that has stopped answering. They also take it from one that cannot receive, if they can.
  *
  * With the option standby, the primary tab is only the one that asks the relay for the role.
  */
@@ -48,7 +54,10 @@ export class Role {
   private prepare!: () => Promise<void>;
   private onChange!: () => void;
 
-  constructor(private readonly lock: string, private readonly chosen: boolean | undefined, private readonly sharesStorage: boolean) {
+  constructor(
+    private readonly lock: string, private readonly chosen: boolean | undefined, private readonly sharesStorage: boolean,
+    private readonly ability: () => number,
+  ) {
     this.secondary = chosen ?? false;
   }
 
@@ -59,7 +68,8 @@ export class Role {
     this.onChange = () => undefined; // there is no session yet
     await this.answerOthers();
     if (!(await this.take({ ifAvailable: true }))) this.stepDown();
-    if (await isAnyHeld(`${this.lock}/message/`)) this.hadRival = true; // a former primary tab has yet to finish one
+    // A former primary tab may have yet to finish a message.
+    if ((await heldLocks(`${this.lock}/message/`)).length > 0) this.hadRival = true;
     this.onChange = onChange;
     onFreeze(() => this.freeze(), () => this.turn.signal.aborted && this.stepDown(), this.life.signal);
   }
@@ -146,7 +156,11 @@ export class Role {
   private async answerOthers(): Promise<void> {
     const name = `${this.lock}/tab/${this.tab}`;
     const channel = tabChannel(name)!;
-    channel.addEventListener('message', ({ data }) => data === 'ask' && !isFrozen() && channel.postMessage('answer'));
+    channel.addEventListener('message', ({ data }) => {
+      if (data !== 'ask' || isFrozen()) return;
+      channel.postMessage('answer'); // which is all that release 0536fc56 sends and understands
+      if (!this.secondary) channel.postMessage(this.ability()); // one page may have several clients
+    });
     channel.addEventListener('message', ({ data }) => void this.answerClaim(data as ClaimMessage, channel));
     await hold(name, { mode: 'shared' }, this.life.signal);
     if (this.life.signal.aborted) channel.close();
@@ -179,7 +193,7 @@ export class Role {
   }
 
   /** Waits for the lock, and then promotes the client. */
-  private async wait(options: LockOptions): Promise<void> {
+  private async wait(options: LockOptions, isHolderSilent = false): Promise<void> {
     const taken = this.take(options);
     const signal = anySignal([this.turn.signal, this.life.signal]);
     void this.watch(signal).catch(() => undefined); // it ends with the turn
@@ -187,31 +201,39 @@ export class Role {
     await this.prepare();
     if (signal.aborted) return;
     this.secondary = false;
-    this.hasStolenLock = options.steal === true;
+    this.hasStolenLock = isHolderSilent;
     this.promotion = undefined;
     this.promoted();
     this.onChange();
   }
 
-  /** Takes the lock from a tab that has stopped answering. */
+  /** Takes the lock from a tab that has stopped answering, or that is less able than this one. */
   private async watch(signal: AbortSignal): Promise<void> {
-    for (let asked: string | undefined, unanswered = 0; this.secondary; ) {
+    let asked: string | undefined;
+    let unanswered = 0;
+    let outdone = 0;
+    while (this.secondary) {
       const [holder] = await tabsAt(this.lock);
       signal.throwIfAborted();
-      if (holder !== asked) unanswered = 0;
-      if (unanswered === maxUnanswered) return this.wait({ steal: true });
+      if (holder !== asked) unanswered = outdone = 0;
+      if (unanswered === maxUnanswered || outdone === maxOutdone) return this.wait({ steal: true }, unanswered > 0);
       asked = holder;
-      unanswered = (await this.isSilent(holder, signal)) ? unanswered + 1 : 0;
+      const { isSilent, ability } = await this.ask(holder, signal);
+      unanswered = isSilent ? unanswered + 1 : 0;
+      outdone = ability !== undefined && ability < this.ability() ? outdone + 1 : 0;
     }
   }
 
-  /** Asks a tab whether it is running, and reports after askTime whether it has not answered. */
-  private async isSilent(tab: string | undefined, signal: AbortSignal): Promise<boolean> {
+  /** Asks a tab whether it is running, and returns after askTime what it has answered. */
+  private async ask(tab: string | undefined, signal: AbortSignal): Promise<{ isSilent: boolean; ability?: number }> {
     const channel = tabChannel(`${this.lock}/tab/${tab}`)!;
-    let silent = true;
-    channel.addEventListener('message', ({ data }) => (silent &&= data !== 'answer'));
+    const answer: { isSilent: boolean; ability?: number } = { isSilent: true };
+    channel.addEventListener('message', ({ data }) => {
+      if (data === 'answer') answer.isSilent = false;
+      if (typeof data === 'number') answer.ability = data;
+    });
     channel.postMessage('ask');
     await sleep(askTime, signal).finally(() => channel.close());
-    return silent;
+    return answer;
   }
 }

@@ -62,8 +62,8 @@ export function hold(name: string, options: LockOptions, until: AbortSignal, onS
 }
 
 /** Waits until no tab holds a lock, or the signal is aborted. */
-export async function untilFree(name: string, signal: AbortSignal): Promise<void> {
-  await locks()?.request(name, { signal }, () => undefined).catch(() => undefined);
+export async function untilFree(name: string, signal: AbortSignal, mode: LockMode = 'exclusive'): Promise<void> {
+  await locks()?.request(name, { signal, mode }, () => undefined).catch(() => undefined);
 }
 
 /** Returns the ids of the tabs that hold a lock. */
@@ -72,10 +72,10 @@ export async function tabsAt(name: string): Promise<(string | undefined)[]> {
   return (snapshot?.held ?? []).filter((lock) => lock.name === name).map((lock) => lock.clientId);
 }
 
-/** Reports whether any tab holds a lock whose name begins with prefix. */
-export async function isAnyHeld(prefix: string): Promise<boolean> {
+/** Returns the names of the exclusive locks that any tab holds, and that begin with prefix. */
+export async function heldLocks(prefix: string): Promise<string[]> {
   const snapshot = await locks()?.query().catch(() => undefined);
-  return snapshot?.held?.some((lock) => lock.name?.startsWith(prefix)) ?? false;
+  return (snapshot?.held ?? []).flatMap(({ name, mode }) => (mode === 'exclusive' && name?.startsWith(prefix) ? [name] : []));
 }
 
 /** Returns the id by which tabsAt names this tab, or undefined if it cannot use locks. */
