@@ -9,12 +9,13 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { browser, buildSotto, launch, Relay } from './kit.mjs';
 
-const resolveDir = fileURLToPath(new URL('../../sdk/js/src', import.meta.url));
+const pathOf = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 
 let chromium, relay, sdk;
 
-async function bundle(contents) {
-  return (await build({ stdin: { contents, resolveDir }, bundle: true, write: false })).outputFiles[0].text;
+async function bundle(options) {
+  const nodePaths = [pathOf('../../sdk/js/node_modules')];
+  return (await build({ bundle: true, write: false, nodePaths, ...options })).outputFiles[0].text;
 }
 
 /** Opens a tab with a connected `window.client`. `listen` collects the texts of letters in `texts`. */
@@ -56,8 +57,9 @@ function queueOffline(page, to, texts) {
 /** Serves some files by their paths, and returns the URL of the root. */
 async function serve(t, files) {
   const server = createServer(({ url }, response) => {
-    response.writeHead(url in files ? 200 : 404, { 'content-type': url.endsWith('.js') ? 'text/javascript' : 'text/html' });
-    response.end(files[url]);
+    const [path] = url.split('?');
+    response.writeHead(path in files ? 200 : 404, { 'content-type': path.endsWith('.js') ? 'text/javascript' : 'text/html' });
+    response.end(files[path]);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close());
@@ -79,7 +81,8 @@ async function openPeer(t) {
 
 describe('in Chromium', { skip: !existsSync(browser), concurrency: 3 }, () => {
   before(async () => {
-    sdk = await bundle("import * as sotto from './index.js'; self.sotto = sotto;");
+    const contents = "import * as a from './index.js'; import * as b from './chat/index.js'; self.sotto = { ...a, ...b };";
+    sdk = await bundle({ stdin: { contents, resolveDir: pathOf('../../sdk/js/src') } });
     relay = new Relay(buildSotto());
     [chromium] = await Promise.all([launch(), relay.start()]);
   });
@@ -168,6 +171,51 @@ describe('in Chromium', { skip: !existsSync(browser), concurrency: 3 }, () => {
     await context.close();
     await expectTexts(peer.page, ['first', 'one', 'two']);
   });
+
+  for (const framework of ['react', 'vue']) {
+    test(`an app in ${framework} uses letters, a room and a chat in two tabs`, async (t) => {
+      const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
+      const group = await peer.page.evaluate(async () => {
+        self.group = await client.createGroup();
+        self.chat = await sotto.openChat(client, self.group);
+        return self.group.name;
+      });
+      const origin = await serve(t, {
+        '/': '<!doctype html><div></div><script type="module" src="app.js"></script>',
+        '/blank': '<!doctype html>',
+        '/app.js': await bundle({ entryPoints: [pathOf(`frontends/${framework}.mjs`)], format: 'esm' }),
+      });
+      const tabs = [await context.newPage(), await context.newPage()];
+      await tabs[0].goto(`${origin}blank`);
+      await tabs[0].evaluate(sdk);
+      const key = await tabs[0].evaluate(async () => (await sotto.loadOrCreateIdentity(new sotto.IndexedDBStorage())).key);
+      await peer.page.evaluate((member) => client.invite(self.group, member), key);
+
+      const errors = [];
+      for (const [n, tab] of tabs.entries()) {
+        tab.on('pageerror', (err) => errors.push(err.message));
+        await tab.goto(`${origin}?${new URLSearchParams({ relay: relayURL(), group, peer: peer.key })}`);
+        await tab.evaluate((name) => (window.name = name), `tab ${n}`);
+        await tab.locator('#room button:enabled').waitFor();
+      }
+      const shows = async (tab, id, expected) => {
+        await tab.locator(`#${id} p`).nth(expected.length - 1).waitFor();
+        assert.deepEqual(await tab.locator(`#${id} p`).allTextContents(), expected);
+      };
+      for (const [n, tab] of tabs.entries()) {
+        for (const id of ['letter', 'room', 'chat']) await tab.click(`#${id} button`);
+        await peer.page.waitForFunction((text) => texts.includes(text), `letter from tab ${n}`);
+        await shows(tabs[1 - n], 'room', [`room from tab ${n}`]);
+        await shows(tabs[1 - n], 'chat', ['chat from tab 0', 'chat from tab 1'].slice(0, n + 1));
+      }
+      await peer.page.evaluate((to) => client.send(to, 'one', { until: 'read' }), key);
+      await shows(tabs[0], 'letter', ['one']);
+      await tabs[0].close();
+      await peer.page.evaluate((to) => client.send(to, 'two'), key);
+      await shows(tabs[1], 'letter', ['two']);
+      assert.deepEqual(errors, []);
+    });
+  }
 
   test('with a full storage, only the letters whose send succeeds arrive, and errors name the cause', async (t) => {
     const peer = await openPeer(t);
