@@ -344,8 +344,11 @@ test('a batch can exceed the outbox, and fails if it cannot be stored', async (t
   const jobs = numbers(10).map((body) => ({ to: peer.key, body }));
   assert.equal((await (await newClient(real, { pending: { messages: 2 } })).sendBatch(jobs)).length, 10);
   const storage = new Watched('outbox/');
+  const { client, queue } = await connected(t, { storage });
+  await queue(); // which looks up the card
+  client.disconnect(); // or the letters would be on their way, and go on without the storage
   storage.gate = () => Promise.reject(new Error('the disk is full'));
-  await assert.rejects((await connected(t, { storage })).client.sendBatch(jobs), /the disk is full/);
+  await assert.rejects(client.sendBatch(jobs), /the disk is full$/);
 });
 
 for (const mayRepeat of [1, 10]) {

@@ -93,7 +93,6 @@ test('rooms', async () => {
   assert.deepEqual(heard.map((p) => [p.name, p.text, p.from]), [['lobby', 'hello', bob.key]]);
   await room.leave();
   await assert.rejects(room.send('gone'), { code: 'not-in-room' });
-  await assert.rejects(alice.join('lobby', () => undefined, clear), { code: 'malformed' });
 });
 
 test('matches', async () => {

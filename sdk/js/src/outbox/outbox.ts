@@ -158,7 +158,7 @@ export class Outbox {
     if (awaitsRead) p.readWaits = (p.readWaits ?? 0) + 1;
     if (keep !== true || !this.needsRecord(p)) return p;
     const mayPostpone = awaitsStored && this.isNode && this.isAtDurableRelay;
-    if (!mayPostpone) void this.writes.write([p]);
+    if (!mayPostpone) this.writes.write([p]);
     else if (joined === undefined) this.writes.postpone(p);
     return p;
   }
@@ -221,8 +221,10 @@ export class Outbox {
   }
 
   /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do those that are unsent. */
-  save(messages: Pending[]): Promise<void> {
-    return this.writes.write(messages.filter((p) => this.needsRecord(p)));
+  async save(messages: Pending[]): Promise<void> {
+    const kept = messages.filter((p) => this.needsRecord(p));
+    this.writes.write(kept);
+    await Promise.all(kept.map((p) => p.saved));
   }
 
   /**

@@ -174,8 +174,8 @@ export class Sender {
       }
     }));
     const queued = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-    await this.options.outbox.save(queued);
     try {
+      await this.options.outbox.save(queued);
       for (const result of results) {
         if (result.status === 'rejected') throw result.reason;
         if (result.value.isUnsaved) await this.reach(result.value, 'handed', signal);

@@ -40,7 +40,7 @@ export class Writes {
 
   /** Begins the write of a letter, if that is postponed. */
   hasten(p: Pending): void {
-    if (p.isPostponed) void this.write([p]);
+    if (p.isPostponed) this.write([p]);
   }
 
   /** Begins all postponed writes, and resolves when no write is running. */
@@ -56,20 +56,20 @@ export class Writes {
     if (this.postponed.size === 0) return;
     for (const earlier of this.postponed.get(recipientOf(p.frame))?.keys() ?? []) {
       if (earlier.number! >= p.number!) return;
-      void this.begin([earlier]);
+      this.begin([earlier]);
     }
   }
 
   /**
-   * Writes messages together. The result never rejects, unlike their `saved`. Both settle only after the writes of the earlier
+   * Writes messages together. Their `saved` need not be awaited. It settles only after the writes of the earlier
    * ones to their recipients: those run at the same time, and a storage may complete them in any order.
    */
-  write(messages: Pending[]): Promise<void> {
+  write(messages: Pending[]): void {
     for (const p of messages) this.hastenEarlier(p);
-    return this.begin(messages);
+    this.begin(messages);
   }
 
-  private begin(messages: Pending[]): Promise<void> {
+  private begin(messages: Pending[]): void {
     for (const p of messages) this.cancel(p);
     const fresh = messages.filter((p) => !this.store.has(p)); // the others were written by the calls that they repeat
     const own = this.store.save(messages);
@@ -89,6 +89,5 @@ export class Writes {
       });
       p.saved.catch(() => undefined); // onFailure has reported it
     }
-    return ended;
   }
 }
