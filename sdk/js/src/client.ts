@@ -571,7 +571,8 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Sends messages as `send` does with `{ until: 'queued' }`, but with one write of the storage for up to 256 of them. Follow
    * them with `flush`, or the events `receipt` and `refused`. After an invalid argument, none is sent. If one fails otherwise, it
-   * rejects with the first error and the others are still sent, so give each an `idempotencyKey` if you repeat batches.
+   * rejects with the first error and the others are still sent. Its `outcome` is then `unknown`, so give each an
+   * `idempotencyKey` if you repeat batches.
    */
   async sendBatch(messages: Outgoing[], signal?: AbortSignal): Promise<Receipt[]> {
     check('the messages', messages, aList);

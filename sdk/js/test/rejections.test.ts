@@ -6,7 +6,12 @@ import { SharedMap } from '../src/devices/index.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, Identity, SottoError } from '../src/index.js';
 import { Links } from '../src/links/index.js';
-import { collect, Disk } from './helpers.js';
+import { u16 } from '../src/util/bytes.js';
+import { type Frame, Type } from '../src/wire/frame.js';
+import { ReceiptStatus } from '../src/wire/payload.js';
+import type { FakeConn } from './fakerelay.js';
+import { collect, Disk, withFakeRelay } from './helpers.js';
+import { codes } from './inboxmodel.js';
 import { closeClients, newClient, scratch, startRelay, until } from './relay.js';
 
 const relay = await startRelay(['--data', scratch(), '--log-level', 'error']);
@@ -86,6 +91,22 @@ test('a letter that is left to the next client has an unknown outcome', async ()
   await failed;
   await newClient(relay, { identity, storage });
   await until(() => texts().includes('left'));
+});
+
+test('the refusal of a letter is certain, unless an earlier attempt has had no answer', async (t) => {
+  let attempts = 0;
+  const onFrame = (f: Frame, conn: FakeConn): void => {
+    if (f.type === Type.sealed && attempts++ > 0) conn.receipt(f.id, ReceiptStatus.refused, u16(codes.denied));
+  };
+  const { client } = await withFakeRelay(t, { onFrame });
+  const { key } = await Identity.generate();
+  await client.connect();
+  const failed = assert.rejects(client.send(key, 'unanswered'), { code: 'denied', outcome: 'unknown' });
+  await until(() => attempts === 1);
+  client.disconnect();
+  await client.connect();
+  await failed;
+  await assert.rejects(client.send(key, 'refused'), (err: SottoError) => err.code === 'denied' && err.outcome === undefined);
 });
 
 test('a change of a shared map that cannot be stored is undone, and can be repeated', async () => {

@@ -371,8 +371,9 @@ export class Outbox {
   fail(p: Pending, err: SottoError): void {
     if (p.stage === 'inFlight') this.onAbandoned?.(p);
     if (!this.remove(p) && !this.forget(p)) return;
+    const refusesRepeat = err.byRelay && err.code !== 'expired' && p.transmissions > 1;
     // The relay's other refusals of a letter, and the recipient's, are certain.
-    const mayHaveArrived = p.transmissions > 0 && (isPublication(p) || this.closed || err.code === 'internal');
+    const mayHaveArrived = p.transmissions > 0 && (isPublication(p) || this.closed || err.code === 'internal' || refusesRepeat);
     p.error = mayHaveArrived ? withUnknownOutcome(err, 'the relay may have passed the message on') : err;
     endReceiptWait(p);
     for (const watch of [...p.watchers]) watch();
