@@ -32,6 +32,7 @@ type Accepted struct {
 	records *records.Table
 	needed  chan struct{} // closed when the identity may have hosted groups
 	need    func()
+	atStart acceptedRecord // a login may replace it before run begins
 
 	mu      sync.Mutex
 	data    []byte         // the latest copy of the record
@@ -42,6 +43,7 @@ func newAccepted(d *Driver) *Accepted {
 	a := &Accepted{driver: d, records: d.cfg.Records, needed: make(chan struct{})}
 	a.need = sync.OnceFunc(func() { close(a.needed) })
 	a.records.SetMerge(acceptedName, mergeAccepted)
+	a.atStart = a.current()
 	return a
 }
 
@@ -126,7 +128,7 @@ func (a *Accepted) refresh(ctx context.Context) {
 // run follows the changes of the groups and of the record, until the client ends.
 func (a *Accepted) run() {
 	life, table := a.driver.life, a.driver.Table
-	seen := a.current()
+	seen := a.atStart
 	if len(seen) > 0 || a.driver.cfg.Shared {
 		a.need()
 	}
