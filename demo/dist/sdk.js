@@ -1,1 +1,1 @@
-import{H as t,a as r,h as o}from"./chunk-MDR4MILQ.js";import{gb as e}from"./chunk-WFGSI3SY.js";export{r as CallError,o as Channels,t as Client,e as Identity};
+import{B as t,a as r,d as o}from"./chunk-63QPMKW3.js";import{gb as e}from"./chunk-OMMIEFPA.js";export{r as CallError,o as Channels,t as Client,e as Identity};
