@@ -1,2 +1,2 @@
 // This folder has no Go code. A go.mod keeps it out of the zip that "go get" downloads.
-module github.com/sotto-relay/sotto/docs/spec
+module github.com/sotto-relay/sotto/docs
