@@ -6,10 +6,11 @@ import { SharedMap } from '../src/devices/index.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, Identity, SottoError } from '../src/index.js';
 import { Links } from '../src/links/index.js';
-import { u16 } from '../src/util/bytes.js';
+import { fromUTF8, u16 } from '../src/util/bytes.js';
 import { type Frame, Type } from '../src/wire/frame.js';
 import { ReceiptStatus } from '../src/wire/payload.js';
 import type { FakeConn } from './fakerelay.js';
+import { filtered } from './groupsetup.js';
 import { collect, Disk, withFakeRelay } from './helpers.js';
 import { codes } from './inboxmodel.js';
 import { closeClients, newClient, scratch, startRelay, until } from './relay.js';
@@ -155,4 +156,25 @@ test('changes of links and groups that fail halfway have an unknown outcome', as
   storage.full = /^outbox/;
   await assert.rejects(ann.invite(group, bob.key), { outcome: 'unknown' });
   assert.deepEqual(group.members, [bob.key]);
+});
+
+test('a file whose confirmation is lost has an unknown outcome', async () => {
+  const bob = await newClient(relay, { acceptFile: () => true });
+  const progress = collect(bob, 'file');
+  const WebSocket = filtered((f, pass) => {
+    if (f.type !== Type.sealed) pass(f);
+  });
+  const ann = await newClient(relay, { WebSocket });
+  const sent = ann.sendFile(bob.key, new Blob(['small']), { name: 'a.txt' });
+  await until(() => progress.some(({ whole }) => whole) && ann['outbox']['all'].size === 0);
+  await Promise.all([assert.rejects(sent, { code: 'closed', outcome: 'unknown' }), ann.close()]);
+});
+
+test('a record whose confirmation is lost has an unknown outcome', async () => {
+  const WebSocket = filtered((f, pass) => {
+    if (f.type === Type.response && fromUTF8(f.payload)!.includes('"put_record"')) void ann.close();
+    else pass(f);
+  });
+  const ann: Client = await newClient(relay, { WebSocket });
+  await assert.rejects(ann.recordTable.update('name', () => u16(1)), { code: 'closed', outcome: 'unknown' });
 });

@@ -3,7 +3,7 @@
 
 import { base64url, type Bytes, equal, fromBase64url } from '../util/bytes.js';
 import type { Identity } from '../crypto/identity.js';
-import { asError, malformed, SottoError } from '../errors.js';
+import { asError, malformed, SottoError, withUnknownOutcome } from '../errors.js';
 import type { Off } from '../util/events.js';
 import type { LogLinks } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
@@ -309,6 +309,8 @@ export class RecordTable {
     }
     await this.ask(turn, 'put_record', { id, replaces: old?.version, version, data }).catch((err: unknown) => {
       const isFull = err instanceof SottoError && err.byRelay && ['quota', 'storage-full'].includes(err.code);
+      const isInDoubt = err instanceof SottoError && ['closed', 'internal'].includes(err.code);
+      if (isInDoubt) throw withUnknownOutcome(err, 'the relay may have stored the record');
       throw isFull ? new NoRoom(err, capacity) : err;
     });
     this.slots.set(id, { version, size: sealed.length });
