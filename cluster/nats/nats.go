@@ -50,8 +50,7 @@ type Cluster struct {
 	vault *crypto.Vault
 	conn  atomic.Pointer[nats.Conn] // replaced by redial
 
-	stop      context.CancelFunc // ends redial
-	redialing sync.WaitGroup
+	redialing *task
 
 	connected                            atomic.Bool // conn's own state is behind a lock that it holds during I/O
 	sentNATS, sentBus, received, dropped atomic.Uint64
@@ -129,9 +128,15 @@ func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Clu
 	}
 	w.conn.Store(conn)
 	ctx, stop := context.WithCancel(context.Background())
-	w.stop = stop
+	w.redialing = &task{stop: stop}
 	w.redialing.Go(func() { w.redial(ctx, closed, dialPatiently) })
 	return w, nil
+}
+
+// A task is a goroutine that can be stopped and awaited.
+type task struct {
+	sync.WaitGroup
+	stop context.CancelFunc
 }
 
 // redial replaces each connection that nats.go has closed for good, as it does after an unknown error of the server.
@@ -224,7 +229,7 @@ func (c *Cluster) Join(ctx context.Context) (cluster.Member, error) {
 // Close closes the connection to NATS, but not the wrapped cluster. A membership continues on the
 // bus. Close may be called more than once.
 func (c *Cluster) Close() error {
-	c.stop()
+	c.redialing.stop()
 	c.redialing.Wait()
 	c.conn.Load().Close()
 	c.connected.Store(false)
