@@ -12,7 +12,7 @@ const modules = ['./util/problems.ts', './notifications/alertqueue.ts', '../../s
 const contents = modules.map((name) => `export * from '${name}';`).join('');
 const resolveDir = fileURLToPath(new URL('../src', import.meta.url));
 await build({ stdin: { contents, resolveDir }, outfile, format: 'esm', bundle: true });
-const { aboutGroup, AlertQueue, isUnsupported, plainly, relayCode, SottoError } = await import(outfile);
+const { aboutGroup, AlertQueue, checkLength, isUnsupported, plainly, relayCode, SottoError } = await import(outfile);
 
 test('whatever a relay says stays in the details of a short sentence', () => {
   for (let n = 1; n < 30; n++) {
@@ -21,6 +21,11 @@ test('whatever a relay says stays in the details of a short sentence', () => {
     assert.doesNotMatch(text, /jargon/);
     assert.match(details, /jargon/);
   }
+});
+
+test('a text that is too long says how emoji are counted', () => {
+  assert.throws(() => checkLength('😀😀', 3, 'Split it.'), /this one has 4\. An emoji counts as two or more\. Split it\./);
+  assert.throws(() => checkLength('abcd', 3, 'Split it.'), /this one has 4\. Split it\./);
 });
 
 test('the most exact cause chooses the sentence', () => {

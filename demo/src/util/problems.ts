@@ -98,7 +98,8 @@ export function plainly(err: unknown, special: Record<string, string> = {}): Pro
 /** Throws if a message is too long to be sent whole. */
 export function checkLength(text: string, limit: number, remedy: string): void {
   if (text.length <= limit) return;
-  throw new PlainError(`A message can have ${limit} characters, and this one has ${text.length}. ${remedy}`);
+  const counting = /[\ud800-\udbff]/.test(text) ? ' An emoji counts as two or more.' : '';
+  throw new PlainError(`A message can have ${limit} characters, and this one has ${text.length}.${counting} ${remedy}`);
 }
 
 /** Reports whether one thing cannot be done, as opposed to the client having stopped because its relay is too old. */
