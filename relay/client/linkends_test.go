@@ -314,6 +314,24 @@ func TestLateInvitationEndsNoRequest(t *testing.T) {
 	})
 }
 
+// A secondary session leaves the request in the Store, and no comparison outlasts its connection.
+func TestAdmissionOutlastsTheConnection(t *testing.T) {
+	withHost(t, func(t *testing.T, owner *teammate) {
+		var isOff atomic.Bool
+		bob := owner.meet(2, offlineWhile(&isOff), func(c *Config) { c.Secondary = true })
+		request, err := bob.JoinGroup(t.Context(), owner.newLink(t, LinkOptions{}), "Bob")
+		require.NoError(t, err)
+		quiesce()
+		isOff.Store(true)
+		owner.r.restartOnState(owner.r.state)
+		quiesce()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err = request.Wait(ctx)
+		require.NoError(t, err)
+	})
+}
+
 func TestRequestEndsIfItsRemovedMakerHasOnlyANewDevice(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		admin := owner.inviteAdmin(t, 2)

@@ -134,6 +134,7 @@ type runningGroup struct {
 	storing chan struct{}             // closed when storeSoon has ended; may be nil
 	cost    int                       // of fetching its invitation, which is refunded if the client joins
 	rank    int                       // of that invitation
+	listed  uint32                    // see View.ListedIn
 
 	handlers atomic.Int32 // that are in call, and so wait for the group's letters to be queued
 }
@@ -194,6 +195,9 @@ func (d *Driver) step(g *runningGroup, e groups.Event) {
 		}
 	}
 	fetched, _ := e.(groups.Fetched)
+	if fetched.Roster != nil {
+		g.listed = fetched.Roster.Epoch
+	}
 	if !g.State.IsJoined() {
 		d.listAgainAfter(fetched.Err)
 	}
@@ -242,7 +246,7 @@ func combine(first, second groups.Output) groups.Output {
 }
 
 func (d *Driver) show(g *runningGroup) {
-	now := status{err: g.Err(), moved: g.Moved(), holding: g.Holding(), absence: g.Absence()}
+	now := status{err: g.Err(), moved: g.Moved(), holding: g.Holding(), absence: g.Absence(), listedIn: g.listed}
 	if g.InSync() {
 		now.synced = d.link
 	}

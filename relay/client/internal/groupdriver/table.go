@@ -34,6 +34,7 @@ type View struct {
 	logKey     roster.EpochKey // that of its latest key
 	Holding    bool            // publications must wait
 	synced     *exchange.Link  // on which the relay has the same roster; may be nil
+	ListedIn   uint32          // the epoch of the last roster that the relay has sent, which it does only to those on it; may be zero
 	Membership int             // counts the times that the client has joined or returned
 	absence    absence         // from the relay's roster, during which the client has kept its keys
 	ended      chan struct{}   // closed when the latest membership ends; may be nil
@@ -113,11 +114,12 @@ func (t *Table) canWrite(n Name, v *View) bool {
 
 // A status is what a machine knows of a group beyond its State. See View.
 type status struct {
-	err     error
-	moved   error
-	absence error
-	holding bool
-	synced  *exchange.Link
+	err      error
+	moved    error
+	absence  error
+	holding  bool
+	listedIn uint32
+	synced   *exchange.Link
 }
 
 // show replaces a group's view, and has the subscriptions follow. Its calls must not overlap.
@@ -126,6 +128,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	v := new(*old)
 	v.State, v.Err, v.Holding, v.synced = s, now.err, now.holding, now.synced
 	v.Moved = now.moved
+	v.ListedIn = now.listedIn
 	removalChanged := (v.Err == groups.ErrRemoved) != (old.Err == groups.ErrRemoved)
 	if v.Holding && !old.Holding {
 		v.released = make(chan struct{})

@@ -76,8 +76,10 @@ func (j *Joiner) hasJoined(v *groupdriver.View, r *invite.Join) bool {
 		return false
 	case r == nil || v.InSync():
 		return true
+	case v.IsHosted() && v.Roster.Relay == r.Link.RelayKey:
+		return v.ListedIn > r.Left
 	}
-	return v.Epoch() > r.Left && !(v.IsHosted() && v.Roster.Relay == r.Link.RelayKey)
+	return v.Epoch() > r.Left
 }
 
 // isIn is hasJoined, once the client also has the group's key.

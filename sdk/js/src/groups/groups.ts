@@ -135,13 +135,12 @@ export class Groups {
       hold: (group) => this.table.hold(group),
       show: async (group, snapshot, cause) => {
         const hasChanged = snapshot.state !== this.table.get(group)?.state;
-        const isConfirmed = snapshot.synced !== undefined && (hasChanged || snapshot.synced !== this.table.get(group)?.synced);
         // This comes before the application hears of it, and is repeated at each start, in case of a crash.
         if (hasChanged && hasLostWriting(snapshot.state, group.id, this.self)) {
           await markRefused(storage, this.self, group).catch((err: unknown) => this.report(err));
         }
         await this.table.show(group, snapshot, cause).finally(() => this.accepted.wake());
-        if (isConfirmed) this.links?.confirmed(formatGroupName(group));
+        if (cause?.type === 'fetched' && cause.roster) this.links?.listed(formatGroupName(group), cause.roster.epoch);
         if (hasChanged && cause?.type === 'fetched') this.resealer.fetched(group);
       },
       onStored: (group) => this.channel?.postMessage(formatGroupName(group)),

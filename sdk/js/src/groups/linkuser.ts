@@ -12,8 +12,8 @@ export interface LinkUser {
   wanted(): string[];
   /** It must call `delivery.proceed`. */
   receive(delivery: Delivery, data: Bytes): Promise<void>;
-  /** The relay has turned out to have the client's roster of a group. */
-  confirmed(group: string): void;
+  /** The relay has sent a group's roster of an epoch, which it does only to those on it. */
+  listed(group: string, epoch: number): void;
   /** A "leave" signal has arrived. It is acknowledged when this has resolved. */
   left(from: Key, address: Bytes, epoch: number, id: Bytes): Promise<void>;
   /** This client has replaced an epoch only because a member left. */

@@ -30,6 +30,8 @@ export interface PendingJoin {
 const hasProvenKey = (state: State | undefined): boolean => hasKey(state) && !isUnproven(state);
 
 export class Joiner {
+  /** By group, the epoch of the last roster that the relay has sent. */
+  readonly listedIn = new Map<string, number>();
   /** By group, as the storage had them at the latest review. Undefined before the first. */
   private joins: Map<string, Join> | undefined;
   private readonly repeated = new Map<string, number>(); // when, by nonce
@@ -245,7 +247,8 @@ export class Joiner {
    */
   private isIn(join: Join, isWaiting = true): boolean {
     const { state, synced } = this.client.groupKeys.table.get(parseGroupName(join.terms.group)) ?? {};
-    const needsConfirmation = isWaiting && synced === undefined && state?.roster?.relay === join.terms.relayKey;
+    const isConfirmed = synced !== undefined || (this.listedIn.get(join.terms.group) ?? 0) > (join.left ?? 0);
+    const needsConfirmation = isWaiting && !isConfirmed && state?.roster?.relay === join.terms.relayKey;
     return this.hasNewKey(join) && !needsConfirmation && !this.isApplicant();
   }
 

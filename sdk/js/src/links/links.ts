@@ -152,7 +152,8 @@ export class Links extends Emitter<LinkEvents> {
     client.useLinks({
       loaded: review(), wants: (group) => this.joiner.wants(group), wanted: () => this.joiner.wanted(),
       receive: (delivery, data) => this.receive(delivery, data),
-      confirmed: (group) => {
+      listed: (group, listedIn) => {
+        this.joiner.listedIn.set(group, listedIn);
         if (this.joiner.wants(group)) void review();
       },
       left: (...args) => this.left(...args),
