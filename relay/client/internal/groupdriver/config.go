@@ -52,7 +52,8 @@ type Config struct {
 	// Accepts is the application's Config.AcceptGroup, and may be nil.
 	Accepts func(n Name, inviter crypto.PublicKey) bool
 
-	// Barred is called when the client has lost the right to write to a group's logs, or starts without it, before anybody else can see that.
+	// Barred is called when the client has lost the right to write to a group's logs, or starts without it.
+	// The call comes before anybody else can see that.
 	Barred func(n Name)
 
 	// Drop counts and reports a message that is discarded.

@@ -34,7 +34,7 @@ type View struct {
 	logKey     roster.EpochKey // that of its latest key
 	Holding    bool            // publications must wait
 	synced     *exchange.Link  // on which the relay has the same roster; may be nil
-	ListedIn   uint32          // the epoch of the last roster that the relay has sent, which it does only to those on it; may be zero
+	ListedIn   uint32          // the last epoch in which the relay has listed the client, or zero
 	Membership int             // counts the times that the client has joined or returned
 	absence    absence         // from the relay's roster, during which the client has kept its keys
 	ended      chan struct{}   // closed when the latest membership ends; may be nil

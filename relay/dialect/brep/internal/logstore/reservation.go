@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// This file reserves a group's next roster for its owner (spec logs.md, "Rosters"). An owner that cannot get ahead of a busy admin
-// would have to overrule it, which undoes the admin's latest removals, and loses the keys of those epochs.
+// This file reserves a group's next roster for its owner (spec logs.md, "Rosters"). An owner that cannot get ahead of a busy
+// admin would have to overrule it, which undoes the admin's latest removals, and loses the keys of those epochs.
 
 // kindReservation is the kind in the announcement that a group's next roster is reserved.
 const kindReservation = 0x40 | logs.KindRoster
