@@ -1,4 +1,4 @@
-// Hello is the README's first program: a relay and two clients that talk in memory.
+// Hello is the README's program: a relay and two clients that talk in memory.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Client writes to itself through the relay of ../server.
+// Client is the client of docs/start.md. It writes to itself through the relay of ../server.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// This is the test that docs/embedding.md shows.
+// This is the test that docs/start.md shows.
 
 package app
 

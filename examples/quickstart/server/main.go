@@ -1,4 +1,4 @@
-// Server is the README's service: a relay with a disk store, which stops gracefully.
+// Server is the relay of docs/start.md: a relay with a disk store, which stops gracefully.
 package main
 
 import (

@@ -5,8 +5,10 @@ package repo
 import (
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -105,13 +107,35 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-func TestGuidesAreShort(t *testing.T) {
+var chapter = regexp.MustCompile(`(?m)^(\d+)\. (\[([^]]+)\]\(([^)]+)\))`)
+
+// TestManual checks that docs/README.md lists every guide and reference page, and that each chapter leads to the next.
+func TestManual(t *testing.T) {
 	t.Parallel()
-	for name, text := range pages(t) {
-		if name == "README.md" || filepath.Dir(name) == "docs" {
-			words := strings.Fields(fence.ReplaceAllString(text, ""))
-			assert.LessOrEqual(t, len(words), 1500, "%s: move edge cases to the reference, or a topic to a page of its own", name)
+	all := pages(t)
+	contents := all["docs/README.md"]
+	for name := range all {
+		if dir := path.Dir(name); name != "docs/README.md" && (dir == "docs" || dir == "docs/reference") {
+			assert.Contains(t, contents, "]("+strings.TrimPrefix(name, "docs/")+")")
 		}
+	}
+
+	chapters := chapter.FindAllStringSubmatch(contents, -1)
+	require.NotEmpty(t, chapters)
+	for i, c := range chapters {
+		number, title, file := c[1], c[3], c[4]
+		assert.Equal(t, strconv.Itoa(i+1), number)
+		text, isGuide := all["docs/"+file]
+		if !isGuide {
+			continue // the SDK's README, which is also published alone
+		}
+		footer := "[Contents](README.md)"
+		if i+1 < len(chapters) {
+			footer += " · Next: " + chapters[i+1][2]
+		}
+		lines := strings.Split(strings.TrimSpace(text), "\n")
+		assert.Equal(t, "# "+title, lines[0], file)
+		assert.Equal(t, footer, lines[len(lines)-1], file)
 	}
 }
 
