@@ -94,6 +94,12 @@ test('the example of invitation links does what it says', async (t) => {
   assert.deepEqual(await runExample(t, 'groups#Invitation links', { ann, ben }), [`joined Team of ${ann.key}`]);
 });
 
+test('the example of chats does what it says', async (t) => {
+  const client = await newClient(relay);
+  t.after(() => client.close());
+  assert.deepEqual(await runExample(t, 'chat', { client, group: await client.createGroup() }), ['Ann: hello', 'Ann: bye']);
+});
+
 test('the shared list with a viewer has at most 60 lines, and does what it says', async (t) => {
   const code = /```js\n([^]*?)```/.exec(readFileSync(new URL('docs/documents.md', sdk), 'utf8'))![1]!;
   assert.ok(code.split('\n').length <= 60);
