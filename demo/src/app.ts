@@ -41,7 +41,7 @@ export interface Watcher {
   alert(kind: AlertKind, problem: Alert | string): void;
 }
 
-/** What holds for one client, and not for the next. */
+/** The options that apply to one client only, and are not passed on to the client that replaces it. */
 type StartOptions = Pick<ClientOptions, 'discardUnreadable'>;
 
 /** The record that says that an identity has, or may get, other devices. */
@@ -346,7 +346,9 @@ export class App {
       if (!this.book.hasPlaceFor(chat) || this.book.unreadable.has(chat)) {
         client.skip(m);
         if (!this.book.unreadable.has(chat)) this.alert('file', tooManyStrangers);
-        return log.add(`${what}: left at the relay, because there are too many strangers or the conversation is unreadable`, true);
+        return log.add(
+          `${what}: left at the relay, because there are too many strangers or the conversation is unreadable`, true,
+        );
       }
       log.add(what);
       await this.chat.receive(m);
@@ -421,7 +423,7 @@ export class App {
     void Promise.resolve(until).then(restart, restart);
   }
 
-  /** Reports whether another device would get this one's contacts and chats from the relay. */
+  /** Reports whether another device would get this device's contacts and chats from the relay. */
   async isCopied(): Promise<boolean> {
     return !this.book.hasUncopied && (await this.choices.flush());
   }

@@ -25,7 +25,7 @@ export interface ChoicesOptions {
   onError(err: unknown): void;
 }
 
-/** How long the page waits for the relay to take the news for the other devices, in ms. */
+/** How long the page waits for the relay to accept the changes for the other devices, in ms. */
 const flushPatience = 2000;
 
 /** How long letters, files and invitations of unknown senders wait for the contacts, in ms. */
@@ -204,7 +204,7 @@ export class Choices {
   /** The other devices should know before they see the membership end, or they would report a removal. */
   private async setLeft(id: string, hasLeft: boolean): Promise<void> {
     await this.set(`left/${shortID(id)}`, hasLeft || undefined);
-    if (hasLeft) await this.flush(); // otherwise it is sent later
+    if (hasLeft) await this.flush(); // if the relay does not confirm in time, the change is sent later
   }
 
   private takeAnswers(changed: string[]): void {

@@ -150,7 +150,7 @@ export class Copies {
     await book.save(chat);
   }
 
-  /** Acts on an entry if it is a request for a deletion, which has been stored or copied as a text. */
+  /** Carries out a request for a deletion that has been stored or copied as an ordinary text. It ignores other entries. */
   async actOnText(chat: Key, entry: Entry): Promise<void> {
     const id = retractedBy(chat, entry);
     if (id === undefined) return;

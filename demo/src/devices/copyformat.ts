@@ -47,7 +47,7 @@ export function stateOf({ progress, note, sentAs, sentBefore, attempt, storedAt 
   return { progress, note, sentAs, sentBefore, attempt, storedAt };
 }
 
-/** Returns the copy of an entry. That of an attachment is its letter. */
+/** Returns the copy of an entry. An attachment is copied as the text of its letter. */
 export function copyOf(entry: Entry): Message {
   if (entry.ref === undefined) return messageOf(entry);
   return messageOf({ ...entry, kind: 'text', text: attachmentLetter(entry.text, entry.ref) });
@@ -83,7 +83,10 @@ export function decodeItem(data: Uint8Array): Item | undefined {
   return isComplete(item, item.chat) ? apartIfUnsigned(value as Item) : undefined;
 }
 
-/** A device with an earlier release copies an unsigned letter as part of the conversation with the sender that it claims. */
+/**
+ * Moves the copy of an unsigned letter to `unsignedChat`. A device with an earlier release files such a letter under the sender
+ * that the letter claims.
+ */
 function apartIfUnsigned(item: Item): Item {
   return item.type === 'message' && isUnsigned(item.message) ? { ...item, chat: unsignedChat } : item;
 }

@@ -19,7 +19,7 @@ export interface Contact {
   muted?: boolean;
   /** What the list shows of the latest entry, so that it need not wait for the talks. */
   preview?: string;
-  /** How many old entries of a stranger's an earlier release has deleted to make room for new ones. */
+  /** How many of a stranger's old entries an earlier release has deleted to make room for new entries. */
   dropped?: number;
   /** Another device has had this person as a contact. The news of that can come after the conversation. */
   wasKnown?: boolean;
@@ -30,13 +30,13 @@ export interface Contact {
 /** Larger files are neither taken nor kept: a private window collects them in memory. */
 export const mostFileBytes = 256 << 20;
 
-/** A conversation with a stranger takes so many messages and files. Further ones wait at the relay. */
+/** A conversation with a stranger holds up to this many messages and files. Any more wait at the relay. */
 const mostOfStranger = 100;
 
 /** Only so many of the latest messages count as unread, because those are loaded and drawn at once. */
 const mostUnread = 1000;
 
-/** There can be so many chats with contacts, and as many with strangers. None is deleted to make room. */
+/** The limit on chats with contacts, and separately on chats with strangers. No chat is deleted to make room. */
 const mostChats = 500;
 
 export class Book {

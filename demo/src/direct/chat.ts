@@ -25,7 +25,7 @@ const offerPatience = 8000;
 /** A signed file travels in one message, together with its name and signature. */
 const mostSignedBytes = (4 << 20) - 1024;
 
-/** The page sends no longer text, and cuts those that other programs send. */
+/** The longest text that the page sends. Longer texts from other programs are cut to this length. */
 const mostText = 20_000;
 
 /** The order in which a message gets further: what was handed over and is not acknowledged is kept. */
@@ -84,7 +84,7 @@ export class Chat {
     this.retractions = new Retractions({ storage, self, tokens, client, deleteOwn, onRefused, onError });
   }
 
-  /** Takes up what an earlier visit has left. The book must be loaded. */
+  /** Resumes the work that an earlier visit has left unfinished. The book must be loaded. */
   async restore(): Promise<void> {
     await Promise.all([this.copies.load(), this.retractions.load(), this.early.load()]);
     this.offers.restore();
@@ -194,7 +194,7 @@ export class Chat {
 
   /** Sends what waits, also since an earlier visit. Uploads start at once, and letters go in order. */
   private sendWaiting(to: Key): void {
-    if (!this.client().connected) return; // what the client has queued cannot be taken back
+    if (!this.client().connected) return; // do not queue letters while offline, because a queued letter cannot be taken back
     const waiting = this.book.talk(to).filter((t) => t.mine && (t.progress === 'sending' || t.progress === 'running'));
     for (const e of waiting) {
       if (e.kind !== 'file') continue;
@@ -235,7 +235,7 @@ export class Chat {
     await delivered;
   }
 
-  /** Like `deliver`, but `end` stops the letter until the client has queued it. */
+  /** Like `deliver`, but `end` can stop the letter until the client has queued it. */
   private async deliverStoppably(to: Key, e: Entry, body: Body, held?: string, more: SendOptions = {}): Promise<void> {
     const stop = new AbortController();
     this.sending.set(e.id, { to, stop });
@@ -393,13 +393,14 @@ export class Chat {
     this.sendWaiting(who);
   }
 
-  /** Refuses the offers among some entries, and gives up what has not been sent of them. */
+  /** Ends the transfers of these entries: it refuses incoming offers, and gives up whatever has not been sent. */
   end(entries: Entry[]): void {
     const ids = new Set(entries.map(({ id }) => id));
     this.downloads.stop((id) => ids.has(id));
     for (const e of entries) {
       this.sending.get(e.id)?.stop.abort();
-      if (e.progress === 'sending') e.held = undefined; // deleting it takes a moment, in which a connection may come
+      // Deleting the entry takes a moment, and a new connection must not send it meanwhile.
+      if (e.progress === 'sending') e.held = undefined;
       if (e.kind !== 'file') continue;
       this.offers.answer(e.id, false);
       this.uploads.stop(e);

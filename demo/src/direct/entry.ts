@@ -9,7 +9,7 @@ export type Progress = 'sending' | Status | 'received' | 'offered' | 'running' |
 export interface Entry {
   /** Of what has come in, with the sender's key before it: whoever sends may choose any. */
   id: string;
-  /** The id by which receipts name an entry of ours. A stored entry without it has that in `id`. */
+  /** The id by which receipts name an entry of ours. If a stored entry lacks this field, receipts name it by `id`. */
   sentAs?: string;
   /** The ids of its earlier attempts, separated by spaces. Those may have arrived, and only their receipts been lost. */
   sentBefore?: string | undefined;
@@ -63,8 +63,8 @@ export const notes = {
 };
 
 /**
- * The conversation that has the letters without a valid signature, since a relay can make those up under any contact's key.
- * Nobody can own this key, and earlier releases show the copies as a stranger's.
+ * The key of the conversation that collects the letters without a valid signature, since a relay can make up such letters under
+ * any contact's key. Nobody can own this key. Earlier releases show copies of the conversation as a chat with a stranger.
  */
 export const unsignedChat: Key = '0'.repeat(64);
 

@@ -80,7 +80,7 @@ const year = 365 * 86_400_000;
 
 /**
  * Says how long the relay keeps a file, unless that is over a year. The date is only the sender's word, and the relay may have
- * extended it, so a past one says nothing.
+ * extended it, so nothing is said about a date in the past.
  */
 export function availabilityOf(ref: string): string {
   const { expires } = parseRef(ref);

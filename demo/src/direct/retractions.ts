@@ -23,7 +23,7 @@ interface Retraction {
   at: number;
   /** The letter that the relay has taken last. */
   letter?: { id: string; at: number };
-  /** The user has been told that it was refused. */
+  /** The user has been told that the deletion was refused. */
   isReported?: boolean;
 }
 
@@ -91,7 +91,7 @@ export class Retractions {
     await this.options.storage.delete(place);
   }
 
-  /** Takes a refusal that has come after the relay took the letter, and returns whether that was a deletion. */
+  /** Handles a refusal that has come after the relay accepted the letter, and returns whether the letter was a deletion. */
   async refused({ id, error }: Receipt & { error: Error }): Promise<boolean> {
     const place = this.unconfirmed.get(id);
     if (place === undefined) return false;
@@ -99,7 +99,7 @@ export class Retractions {
     return true;
   }
 
-  /** Tells the user once, although the deletion is repeated. */
+  /** Tells the user of a refusal only once, although the deletion is sent repeatedly. */
   private async report(place: string, err: unknown): Promise<void> {
     const { storage, onRefused } = this.options;
     const record = (await storage.get(place)) as Retraction | undefined;

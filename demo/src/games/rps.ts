@@ -74,7 +74,7 @@ export class Match {
     private readonly send: (m: Message) => Promise<boolean>,
     /** Is told of the end of each round. */
     private readonly onRound: (mine: Pick, theirs: Pick, result: -1 | 0 | 1) => void,
-    /** Is told that the other's choice has not arrived in time, after ours was shown. */
+    /** Called if the other player's choice has not arrived in time, after ours was shown. */
     private readonly onWithheld: () => void,
   ) {}
 

@@ -206,7 +206,10 @@ export class GroupChat {
     this.changed();
   }
 
-  /** If the user may not write, this keeps the waiting messages and edits from being sent when that changes. */
+  /**
+   * If the user may not write, marks the waiting messages and edits as refused, so that they are not sent when the user may write
+   * again.
+   */
   refuseUnsent(): void {
     const { record } = this;
     if (!record.removed && !this.isReader) return;

@@ -19,7 +19,7 @@ export class GroupNote {
 
   constructor(private readonly record: GroupRecord, private readonly host: GroupNoteHost) {}
 
-  /** Returns the note, which stays in step from then on, unless it has refused edits. */
+  /** Returns the note. From then on it is kept in sync with the group, unless it has refused edits. */
   async open(): Promise<Note> {
     const { record, host } = this;
     this.note ??= import('./note.js').then(({ Note }) => Note.load({ ...host, onUnsent: (unsent) => this.setUnsent(unsent) }));
@@ -38,7 +38,9 @@ export class GroupNote {
     this.note?.then((note) => note.disconnect(), () => undefined);
   }
 
-  /** Keeps the unsent edits from being sent. A provider would not know of those that were made while there was none. */
+  /**
+   * Keeps the unsent edits from being sent. A provider would not know of the edits that were made while no provider was running.
+   */
   refuse(): void {
     if (this.record.noteUnsent) this.record.noteRefused = true;
   }

@@ -26,7 +26,7 @@ export interface Line {
   upload?: string;
   /** Why the relay did not store it. */
   error?: string;
-  /** The technical message. A stored line without this field has it in `error`. */
+  /** The technical message. If a stored line lacks this field, the technical message is in `error`. */
   errorDetails?: string;
 }
 
@@ -68,7 +68,10 @@ export interface GroupRecord {
   opened?: boolean;
   /** The note has edits that the relay may lack. */
   noteUnsent?: boolean;
-  /** The user lost the right to write before they were sent. They wait until the user sends them again, or discards them. */
+  /**
+   * The user lost the right to write before the note's edits were sent. The edits wait until the user sends them again, or
+   * discards them.
+   */
   noteRefused?: boolean;
   /** The references that erase the user's files, by the ids of their entries. */
   uploads?: Record<string, string>;
@@ -97,6 +100,6 @@ export function textOfFile(name: string): string {
 /** Reports whether a line's text only stands in for its file. */
 export function hasOnlyFile({ file, text }: Line): boolean {
   const name = /^\[File: (.*)\]$/s.exec(text)?.[1];
-  // A stored line may have the writer's text, which has the name before it was cleaned.
+  // A stored line may have the text as its writer sent it, with the file's name before it was cleaned.
   return file !== undefined && name !== undefined && (name === file.name || keptFileName(name) === file.name);
 }

@@ -195,7 +195,7 @@ export class Groups implements GroupHost {
     await this.settleLeave(chat.id, false);
   }
 
-  /** Removes all members of a group, and erases its files and its logs, which cannot be opened without its key. */
+  /** Removes all members of a group, and erases its files and its logs, which cannot be opened without the group's key. */
   private async dissolve(client: Client, group: Group, chat: GroupChat): Promise<void> {
     const hasKey = !chat.waiting;
     for (const key of group.members) await client.expel(group, key, { acceptLoss: true }); // the history ends anyway
@@ -245,7 +245,7 @@ export class Groups implements GroupHost {
     return owner === this.options.self && record.hasAdmin === true && !record.removed;
   }
 
-  /** A group is back in the list while it has no admin, or if it is not muted. */
+  /** Reports whether a group is left out of the list. A hidden group reappears while it has no admin, or if it is not muted. */
   isHidden(chat: GroupChat): boolean {
     return chat.record.hidden === true && chat.record.muted === true && this.canHide(chat);
   }
@@ -279,7 +279,7 @@ export class Groups implements GroupHost {
     await Promise.all([this.onRename(cutName(name)), this.storeName(cutName(name))]);
   }
 
-  /** Takes a name that was entered for one occasion, but only as the user's first. */
+  /** Adopts a name that the user has entered for one occasion, but only if the user has no name yet. */
   async nameIfUnnamed(name: string): Promise<void> {
     if (this.name === '') await this.rename(name);
   }
@@ -361,7 +361,7 @@ async function createHosted(client: Client, readOnly: boolean): Promise<Group> {
   return group;
 }
 
-/** Erases a group's chat and note, and returns the files that stay. */
+/** Erases a group's chat and note, and returns the files that could not be erased. */
 async function eraseLogs(client: Client, group: Group): Promise<Deletion['kept']> {
   await (await openLog(client, group, noteLog, { document: true })).erase();
   return (await openChat(client, group, { lazy: true })).erase();

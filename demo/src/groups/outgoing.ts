@@ -13,7 +13,10 @@ import { plainName, size } from '../util/text.js';
 
 const mostUnsent = 100;
 
-/** How many of the user's latest files are erased when an admin deletes their messages without being able to. */
+/**
+ * How many of the user's latest uploads are remembered. If an admin deletes a message but cannot erase its file, this page erases
+ * it.
+ */
 const mostUploads = 1000;
 
 export interface OutgoingHost {
@@ -74,7 +77,7 @@ export class Outgoing {
     }
   }
 
-  /** Erases all of the user's files that this browser has the tokens of, and reports whether none is left. */
+  /** Erases all of the user's files whose tokens this browser has, and reports whether none is left. */
   async eraseUploads(): Promise<boolean> {
     const { unsent, uploads = {}, toErase = [] } = this.record;
     let isComplete = true;

@@ -9,7 +9,7 @@ export interface BlocksOptions {
   /** Resolves when this device has the choices of the user's other devices. */
   choicesArrived(): Promise<void>;
   onChange(): void;
-  /** The relay could not be told of a choice. That is tried again after the next login. */
+  /** The relay could not be told of a choice. The page tries again after the next login. */
   onError(err: unknown): void;
 }
 
@@ -69,7 +69,7 @@ export class Blocks {
 
   private async choose(key: Key, isBlocked: boolean): Promise<void> {
     const name = this.nameOf(key);
-    // Each choice has its own mark, so that the answer to an earlier request does not remove it.
+    // Each choice has its own mark, so that the answer to an earlier request does not remove the mark of a later choice.
     const mark = this.untoldPrefix + crypto.randomUUID();
     await this.onBlock(name, isBlocked);
     await Promise.all([this.store(name, isBlocked), this.options.storage.set(mark, key)]);

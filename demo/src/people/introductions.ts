@@ -18,7 +18,7 @@ export interface IntroductionsOptions {
 /** How long a question may go unanswered before it is repeated, in ms. */
 const askingPause = 7 * 86_400_000;
 
-/** These letters have the form of a game's message: that of leaving a table which never exists. */
+/** These letters have the form of a game's message about leaving a table. This is the id of that table, which never exists. */
 const noTable = '0'.repeat(32);
 
 export function isIntroduction(play: Play): boolean {
@@ -57,7 +57,7 @@ export class Introductions {
     this.check();
   }
 
-  /** Somebody who writes may use the messenger by now, and so answer. */
+  /** Considers a key again when it writes, since its owner may have started to use the messenger, and so may answer. */
   heardFrom(key: Key): void {
     if (this.considered.delete(key)) this.check();
   }

@@ -8,17 +8,20 @@ export const blanks = /[\s\u2800\u115f\u1160\u3164\uffa0]+/g;
 /** The marks that a reader may overlook. Vowel signs, as in Hindi and Thai, and Japanese voicing marks make another name. */
 const accents = /(?=\p{M})(?![\u3099\u309a])[\p{sc=Inherited}\p{sc=Cyrl}\p{sc=Hebr}\p{sc=Arab}]/gu;
 
-/** A skeleton of Latin letters or digits. That of Б is b with a macron, and must not become the same as that of В. */
+/**
+ * Matches a skeleton of Latin letters or digits. It excludes a macron, because the skeleton of Б is b with a macron, and Б must
+ * not become the same as В.
+ */
 const latin = /^[a-z\d]+(?!\u0304)\p{M}*$/iu;
 
 const prototypes = new Map(Object.entries(confusables.lookalikes).flatMap(([prototype, letters]) =>
   Array.from(letters, (letter) => [letter, prototype])));
 
-/** The list of chats compares each stranger with all contacts whenever it is drawn. */
+/** A cache of outlines. The list of chats compares each stranger with all contacts whenever it is drawn. */
 const remembered = new Map<string, string[]>();
 const mostRemembered = 10_000;
 
-/** Returns texts of which two names share at least one if they resemble each other. */
+/** Returns the outlines of a name. Two names resemble each other if they share at least one outline. */
 export function outlinesOf(name: string): string[] {
   if (remembered.size >= mostRemembered) remembered.clear();
   if (!remembered.has(name)) remembered.set(name, computeOutlines(name));
@@ -47,7 +50,10 @@ function looseSkeleton(text: string): string {
   return plain.replaceAll('i', 'l').replaceAll('rn', 'm').replaceAll('vv', 'w');
 }
 
-/** Returns the Latin that a character resembles in either case, or else its skeleton, in lower case. Punctuation has none. */
+/**
+ * Returns the Latin letters that a character resembles in upper or lower case, or else the character's skeleton. The result is in
+ * lower case, and is empty for punctuation.
+ */
 function foldLetter(letter: string): string {
   const own = skeleton(letter);
   if (!/[\p{L}\p{N}\p{M}]/u.test(letter + own)) return '';

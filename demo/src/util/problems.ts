@@ -10,7 +10,7 @@ export interface Problem {
 
 /** A problem that is shown above every page. */
 export interface Alert extends Problem {
-  /** Where the user can do something about it, or a button that does. */
+  /** A link to where the user can solve the problem, or a button that solves it. */
   action?: { label: string; href: string } | { label: string; run(): void };
   /** Reports whether the cause has gone. It is asked whenever the connection, a chat or a group changes. */
   isOver?(): boolean;
@@ -102,7 +102,10 @@ export function checkLength(text: string, limit: number, remedy: string): void {
   throw new PlainError(`A message can have ${limit} characters, and this one has ${text.length}.${counting} ${remedy}`);
 }
 
-/** Reports whether one thing cannot be done, as opposed to the client having stopped because its relay is too old. */
+/**
+ * Reports whether an error means that a single feature is unsupported. It is false if the client has stopped because its relay is
+ * too old.
+ */
 export function isUnsupported(err: unknown): boolean {
   const { code, detail } = (err ?? {}) as Record<string, unknown>;
   return code === 'unsupported-version' && detail !== 'relay-too-old';

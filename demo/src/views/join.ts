@@ -50,7 +50,7 @@ export class JoinView {
     this.drawName();
   }
 
-  /** All groups show the same name, so only somebody without one is asked. */
+  /** All groups show the same name, so the page asks for a name only if the user has none. */
   private drawName(): void {
     const { name } = this.app.groups;
     this.name.required = name === '';

@@ -26,7 +26,7 @@ export class NoteView {
   private readonly choice = h('p', {}, this.sendAgain, ' ', this.discard);
   private value = ''; // of the textarea, before the edit that is being reported
   private composing = false;
-  private wasTooLong = false; // the user's last edit
+  private wasTooLong = false; // whether the user's last edit was too long
   private timer: number | undefined;
 
   constructor(private readonly chat: GroupChat, private readonly note: Note, private readonly onDiscard: () => void) {
@@ -116,7 +116,8 @@ export class NoteView {
       this.text.delete(head, old.length - head - tail);
       this.text.insert(head, now.slice(head, now.length - tail));
     });
-    if (this.text.length > now.length) this.pullSoon(); // there is room for more of it
+    // The note has more text than is shown, and there may now be room to show it.
+    if (this.text.length > now.length) this.pullSoon();
     this.draw();
   }
 }

@@ -56,7 +56,8 @@ export class Position {
       if (previous.nextElementSibling !== row) previous.after(row);
       previous = row;
     }
-    if (this.atEnd) this.top = this.scroll.scrollTop; // the browser scrolls up when earlier rows go, and that is not the user
+    // The browser scrolls up when earlier rows are removed, and this must not count as scrolling by the user.
+    if (this.atEnd) this.top = this.scroll.scrollTop;
   }
 
   /** Moves the divider up to a new row that has arrived after later ones. */

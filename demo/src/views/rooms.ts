@@ -99,7 +99,7 @@ class RoomTalk {
   private readonly problem = h('p', { class: 'problem', role: 'alert' });
   private readonly closed = new AbortController();
   private room: Room | undefined;
-  private client: Client | undefined; // that has joined the room
+  private client: Client | undefined; // the client that has joined the room
 
   constructor(private readonly app: App, private readonly nick: string, leave: () => void) {
     this.text = h('input', {

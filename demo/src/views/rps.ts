@@ -4,7 +4,10 @@ import { icon } from '../util/icons.js';
 import { messageOf } from '../util/text.js';
 import type { PlayGame } from './playing.js';
 
-/** Silence is no win: after a network drop, the other player may have both choices, and the opposite result. */
+/**
+ * The other player's silence does not count as a win: after a network drop, the other player may have both choices, and the
+ * opposite result.
+ */
 const withheld = 'Your opponent’s choice has not arrived. The game ends without a result.';
 
 /** Three buttons, and what has happened in the rounds before. */

@@ -148,7 +148,7 @@ export class TalkRow {
   }
 }
 
-/** Says what becomes of a message for the other person if the user deletes it. */
+/** Says whether the other person gets or keeps a message that the user deletes. */
 function fateOf({ mine, progress }: Entry): string {
   if (mine && progress === 'sending') return 'It will not be sent.';
   if (progress === 'queued' || progress === 'written') return 'It is on its way, and cannot be stopped.';

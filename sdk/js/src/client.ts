@@ -71,7 +71,7 @@ import { Worker } from './inbound/worker.js';
 /** For so many ms, a client that has lost its connection takes the primary role back when it has a new one. */
 const reclaimTime = 120_000;
 
-/** For so many ms a worker that closes waits for the receipts of its notices, which precede its answers. */
+/** How long a worker that is closing waits for the receipts of its notices, in ms. A job is answered only after its notice. */
 const noticeTime = 5000;
 
 /**
@@ -134,14 +134,14 @@ export class Client extends Emitter<ClientEvents> {
   private readonly known: Servers;
   private readonly listening: (() => void)[] = []; // wait for a listener of messages, or for the relay's time
   private running: Promise<SottoError> | undefined;
-  private readonly ended = new AbortController(); // with the result of `running`
+  private readonly ended = new AbortController(); // aborted with the result of `running`
   private session: Session | undefined;
   private sessionSignal: AbortSignal | undefined;
   private login: Promise<void> | undefined; // pending until the session's card is published
   private warned = false;
   private warnedOfMemory = false;
   private warnedOfUnsealed = false;
-  private loggedUnreadable = 0; // how many were waiting then
+  private loggedUnreadable = 0; // the value of `unreadableCount` when it was last logged
   private readonly standby: boolean;
   private lacksRole = false; // as a standby client, in its latest session
   private heldRoleAt = -Infinity; // when the latest session ended, if it was the primary one
@@ -362,7 +362,7 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * How many messages wait at the relay that this client cannot read, as far as its present session has seen. See the event
+   * The number of messages that this client cannot read and has left at the relay during its present session. See the event
    * `unreadable` and the option `discardUnreadable`.
    */
   get unreadableCount(): number {
@@ -373,7 +373,7 @@ export class Client extends Emitter<ClientEvents> {
    * Takes the primary role from another client with the option `standby`, which stays connected. Call it when a person turns
    * to this device. In a further tab of a browser, it gives the role to the tab that receives messages there.
    *
-   * It rejects with `denied` if the primary session is not a standby one, and with `overloaded` if the role has been
+   * It rejects with `denied` if the current primary client is not a standby client, and with `overloaded` if the role has been
    * claimed too often.
    */
   async claimPrimary(): Promise<void> {
@@ -389,8 +389,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Starts the client and resolves once it is logged in and has published its card, for which it
-   * gives the relay 5 s. A new device also waits for the groups of its identity. Failed attempts are retried, so it rejects only
-   * on a permanent error, such as `denied`, `key-mismatch`, or `unsupported-version` with the detail `relay-too-old`.
+   * gives the relay 5 s. A new device also waits for the groups of its identity. Failed attempts are retried, so the call rejects
+   * only on a permanent error, such as `denied`, `key-mismatch`, or `unsupported-version` with the detail `relay-too-old`.
    * Aborting the signal ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {
@@ -464,8 +464,8 @@ export class Client extends Emitter<ClientEvents> {
    * While offline, it waits for a connection. It rejects if one fails meanwhile, or if one for which no call was waiting has
    * failed since the previous flush. After an abort, they stay queued.
    *
-   * Without `durable`, it stops waiting for a full inbox after 2 minutes without progress. It then rejects with an error
-   * that counts the messages, and has the detail `waiting`. They stay queued too.
+   * Without the option `durable`, it stops waiting for a full inbox after 2 minutes without progress. It then rejects with an
+   * error that has the detail `waiting` and says how many messages are waiting. Those messages stay queued too.
    */
   async flush(signal?: AbortSignal): Promise<void> {
     checkSignal(signal);
@@ -492,12 +492,13 @@ export class Client extends Emitter<ClientEvents> {
    * shared documents get 5 s to reach the relay, and a group that was just joined gets 1 s to be recorded
    * for the other devices.
    *
-   * If there is a connection, it also waits up to 5 s for the relay to accept the queued messages and log entries that no storage
-   * keeps, and passes no messages to the listeners meanwhile. It does not wait for files, for ephemeral messages, for those
-   * that a call is waiting for, or for a full inbox. It resolves with the number of queued messages that this call has
-   * dropped, or that were refused meanwhile. See also `shutdown`.
+   * If there is a connection, `close` also waits up to 5 s for the relay to accept the queued messages and log entries that are
+   * not saved in a storage. It passes no messages to the listeners meanwhile. It does not wait for files, for ephemeral messages,
+   * for messages whose `send` is still pending, or for room in a full inbox. It resolves with the number of queued messages that
+   * this call has dropped, or that were refused meanwhile. See also `shutdown`.
    *
-   * A worker of a pool waits up to 5 s for the relay to accept its notices, and as long again for it to read its answers.
+   * A worker of a pool waits up to 5 s for the relay to accept its notices, and up to 5 s more for the relay to read the outcomes
+   * of its jobs.
    */
   close(): Promise<number> {
     return this.stop(true);
@@ -542,7 +543,7 @@ export class Client extends Emitter<ClientEvents> {
     return this.isListening ? Ability.listening : Ability.online;
   }
 
-  /** Must be called when something has come for which messages may be waiting. */
+  /** Wakes the deliveries that wait for a listener, for the relay's time or for a change of role. Call it after each of these. */
   private resumeDelivery(): void {
     for (const wake of this.listening.splice(0)) wake();
     this.worker?.update();
@@ -555,9 +556,10 @@ export class Client extends Emitter<ClientEvents> {
    * A listener that awaits them is held up for about 2 s in all by one recipient; after that, a message
    * that the relay has no room for rejects with `quota` or `inbox-full`.
    *
-   * In Node.js, at a durable relay, it writes the message to the storage only if `stored` takes 100 ms, the connection ends, or a
-   * later message to the recipient is written. With `until` set to `queued` or `read`, it always does. A crash before it has
-   * settled may lose the message, so repeat it with an `idempotencyKey`.
+   * In Node.js, at a durable relay, the message is usually not written to the client's storage. It is written only if the status
+   * `stored` takes over 100 ms, if the connection ends, or if a later message to the same recipient is written. With `until` set
+   * to `queued` or `read`, it is always written. A crash before the call has settled may lose the message, so give the message an
+   * `idempotencyKey`, and send it again after a crash.
    *
    * It rejects with `too-large` if the message exceeds 4 MiB once padded and sealed, with `card`
    * if the recipient's card cannot be trusted or it uses MERK-BREP (with the detail `legacy-recipient`), and with the relay's
@@ -571,8 +573,8 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Sends messages as `send` does with `{ until: 'queued' }`, but with one write of the storage for up to 256 of them. Follow
    * them with `flush`, or the events `receipt` and `refused`. After an invalid argument, none is sent. If one fails otherwise, it
-   * rejects with the first error and the others are still sent. Its `outcome` is then `unknown`, so give each an
-   * `idempotencyKey` if you repeat batches.
+   * rejects with the first error, and the other messages are still sent. The error's `outcome` is then `unknown`, so give each
+   * message an `idempotencyKey` if you repeat batches.
    */
   async sendBatch(messages: Outgoing[], signal?: AbortSignal): Promise<Receipt[]> {
     check('the messages', messages, aList);
@@ -589,7 +591,7 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Passes a message to the listeners again after `delay` ms, at most 7 days, with the next `attempt`. Meanwhile it stays at the
    * relay, its sender's later messages wait, and those of others go on. At its deadline it is discarded. Call it from a `message`
-   * listener. In a pool, it counts as a failed attempt, no other message waits, and any worker may get the next attempt.
+   * listener. In a pool, the call counts as a failed attempt, no other message waits, and any worker may get the next attempt.
    */
   retryAfter(letter: Letter, delay: number): void {
     check('the delay', delay, aDelay);
@@ -607,7 +609,7 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Acknowledges a message only once `work` has resolved, and leaves it at the relay if that rejects. Unlike a listener that
    * awaits the work, it lets up to 31 further messages reach the listeners meanwhile. Call it from a `message` listener.
-   * In a pool, it is the same as awaiting the work.
+   * In a pool, calling it is the same as awaiting the work.
    */
   acknowledgeAfter(letter: Letter, work: Promise<unknown>): void {
     this.receiver.acknowledgeAfter(letter, work);
@@ -664,10 +666,9 @@ export class Client extends Emitter<ClientEvents> {
   }
 
   /**
-   * Adds members to a group and queues the group key for them. Those who are members already are only invited again. Pass
-   * many in one call, because all members are told of each change. Rejects with `denied` unless this client is
-   * the owner or an admin. In a group with logs or admins, changes wait for the group's relay, and there can be
-   * 256 members.
+   * Adds members to a group and queues the group key for them. A key that is already a member only gets another invitation. Pass
+   * many keys in one call, because all members are told of each change. Rejects with `denied` unless this client is the owner or
+   * an admin. In a group with logs or admins, changes wait for the group's relay, and there can be 256 members.
    */
   async invite(group: Group, members: Key | Key[], options: ChangeOptions = {}): Promise<void> {
     const acceptsLoss = checkChange(group, options);
@@ -716,8 +717,9 @@ export class Client extends Emitter<ClientEvents> {
    * `former` is a client of the owner at that relay, and needs no storage. From then on, appends, snapshots and changes reject
    * there with a MovedError, and readers get one after the last entry.
    *
-   * It then repeats the removals that the move has missed, and returns those members. It can be called again, also to correct
-   * the URL. The signal ends the wait for a connection.
+   * A member may have been removed at the former relay, but still be on the roster that was moved. The call removes such members
+   * at the new relay too, and returns their keys. It can be called again, for example to correct the URL. The signal ends the
+   * wait for a connection.
    */
   async announceMove(group: Group, former: Client, url: string, signal?: AbortSignal): Promise<Key[]> {
     check('the group', group, aGroup);
@@ -790,7 +792,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Joins a room and calls f for each message from the others. After a reconnect the client
-   * rejoins and emits `gap`. A room can be joined several times, and is left when each of them has called `leave`.
+   * rejoins and emits `gap`. A room can be joined several times, and the client stays in it until `leave` has been called for
+   * every join.
    */
   async join(room: string, f: (p: Publication) => void, options: GroupOption & { signal?: AbortSignal }): Promise<JoinedRoom> {
     check('the room', room, aString);
@@ -803,7 +806,7 @@ export class Client extends Emitter<ClientEvents> {
   /**
    * Sets whether others at the same relay can see this identity: in `present` of its rooms, and
    * with `watch` unless they are blocked. The choice is restored after every reconnect.
-   * After an error, the client is invisible from its next login on.
+   * If the call fails, the client is invisible from its next login on.
    */
   async setVisible(visible: boolean): Promise<void> {
     check('visible', visible, aBoolean);
@@ -822,7 +825,7 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Waits for another client that asks for the same game, and resolves to its key. One search
-   * per game may run at a time, and the next can begin as soon as it is aborted.
+   * per game may run at a time, but a new search can begin as soon as the previous search is aborted.
    */
   async findMatch(game: string, signal?: AbortSignal): Promise<Key> {
     check('the game', game, aString);
@@ -869,7 +872,10 @@ export class Client extends Emitter<ClientEvents> {
     return lifetimesOf(await this.capabilities());
   }
 
-  /** Renews the authorization of the connection with a token. It rejects with `denied` at a relay that gets no `token`. */
+  /**
+   * Renews the authorization of the connection with a token. It rejects with `denied` if the client may not send tokens to this
+   * relay; see `shareToken`.
+   */
   async authorize(token: string): Promise<void> {
     check('the token', token, aString);
     await this.requests.ask('auth', { token });
@@ -977,7 +983,10 @@ export class Client extends Emitter<ClientEvents> {
     if (this.groupKeys.hasSkipped) this.refetch();
   }
 
-  /** Has the relay deliver the skipped letters again. A worker has none, and a reconnect would repeat its running jobs. */
+  /**
+   * Has the relay deliver the skipped letters again. A pool's worker does not do this: it has no letters that wait for a new
+   * login, and a reconnect would repeat its running jobs.
+   */
   private refetch(): void {
     if (this.worker === undefined) this.connection.reconnect();
   }
@@ -1013,7 +1022,7 @@ export class Client extends Emitter<ClientEvents> {
       ...this.matches.again(),
     ]);
     if (session.legacy) {
-      // Such a relay has no presence, so what another one has said of it would never be corrected.
+      // A legacy relay has no presence, so it would never correct the presence that an earlier relay has reported.
       this.publications.forgetPresent();
       this.watches.forget();
       this.loggedIn({ session, signal, capabilities: {} });
@@ -1142,7 +1151,10 @@ export class Client extends Emitter<ClientEvents> {
     else this.emit('error', error);
   }
 
-  /** Without a listener, the console gets the number of unreadable messages whenever that has grown tenfold. */
+  /**
+   * Emits `unreadable`. If neither that event nor `error` has a listener, the error also goes to the console, each time the count
+   * has grown tenfold.
+   */
   private reportUnreadable(message: ClientEvents['unreadable']): void {
     if (this.unreadableCount >= Math.max(10 * this.loggedUnreadable, 1) && this.listenersOf('unreadable').length === 0) {
       this.loggedUnreadable = this.unreadableCount;

@@ -13,7 +13,7 @@ import { decodeFrame, headerSize, isLetter, maxPayload } from './wire/frame.js';
 
 /** A job that stays at the relay, and does not run until it is revived. */
 export interface DeadLetter {
-  /** The sender. Without `letter`, this is only the relay's word. */
+  /** The sender. Without `letter`, this is only the relay's unverified claim. */
   from: Key;
   /** The message id in hex. */
   id: string;
@@ -30,7 +30,9 @@ export interface DeadLetter {
   size: number;
   /** Its number among the dead jobs. */
   seq: number;
-  /** The job, unless this client cannot open it, does not admit it, or it exceeds 4 MiB. */
+  /**
+   * The job. It is missing if this client cannot open the job, if it refuses the job as unsealed, or if the job exceeds 4 MiB.
+   */
   letter?: Letter;
 }
 
@@ -44,8 +46,8 @@ interface Page {
 }
 
 /**
- * Lists the dead jobs of the client's identity, oldest first, and waits for a connection if there is none. It lists no more
- * than there were at the start, so it ends even if revived jobs die again. A client that is no worker needs the option
+ * Lists the dead jobs of the client's identity, oldest first, and waits for a connection if there is none. It lists no more jobs
+ * than were dead at the start, so it ends even if revived jobs die again. A client that is not a worker needs the option
  * `secondary`.
  */
 export async function* deadLetters(client: Client, signal?: AbortSignal): AsyncGenerator<DeadLetter, void> {
@@ -67,7 +69,8 @@ export async function* deadLetters(client: Client, signal?: AbortSignal): AsyncG
 
 /**
  * Gives a dead job to the workers again, with its sender and deadline, and a new count of attempts. It rejects with `not-found`
- * if the job is no longer dead, which can also be this call's doing if the connection was lost meanwhile.
+ * if the job is no longer dead. If the connection was lost during the call, `not-found` can also mean that this call has revived
+ * the job.
  */
 export function revive(client: Client, dead: DeadLetter, signal?: AbortSignal): Promise<void> {
   return change(client, 'revive_dead', dead, signal);

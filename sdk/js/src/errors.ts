@@ -42,7 +42,7 @@ export class SottoError extends Error {
   /** Tells apart some causes that share a code. Use it instead of the message, which may change. */
   declare readonly detail?: ErrorDetail;
 
-  /** Is `unknown` if the call may have taken effect in spite of this error, or may still do so. */
+  /** It is `unknown` if the call may have taken effect in spite of this error, or may still take effect. */
   declare readonly outcome?: 'unknown' | 'not-delivered' | 'remote-error';
 
   /** `byRelay` is true if the error came from the relay. */

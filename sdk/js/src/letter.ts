@@ -69,7 +69,7 @@ export type Protection = 'sealed' | 'encrypted' | 'signed' | 'legacy' | 'unsigne
 export class Letter {
   /**
    * When the relay accepted the message, if it has waited there, and otherwise when it arrived. It is never
-   * later than the arrival. The relay's time is its unverified word, and a legacy relay does not tell it.
+   * later than the arrival. The time that the relay reports is not verified, and a legacy relay reports none.
    */
   readonly time: Date;
   #signal: AbortSignal | undefined;
@@ -87,8 +87,8 @@ export class Letter {
     /** The sender's deadline, which had not passed when the listeners were called. */
     readonly deadline?: Date,
     /**
-     * Starts at 1, and grows with each `retryAfter` and each failure of a listener. A new Client starts again, except in a
-     * pool, where the relay counts.
+     * Starts at 1, and grows with each `retryAfter` and each failure of a listener. A new Client starts at 1 again, except in a
+     * pool, where the relay counts the attempts.
      */
     readonly attempt = 1,
     signal?: AbortSignal,
@@ -173,7 +173,7 @@ export async function openFrame(self: Identity, keys: OpenKey[], frame: Frame): 
 export function letterOf(f: Frame, opened: Opened, attempt = 1, signal?: AbortSignal): Letter {
   const time = new Date(f.time ?? Date.now());
   const deadline = opened.deadline === undefined ? undefined : new Date(opened.deadline);
-  // An application that remembers ids would otherwise take the real letter for a repeat.
+  // A substitute gets a different id. Otherwise an application that remembers ids would take the real letter for a repeat.
   const id = isSubstitute(f) ? markID(f.id, false) : f.id;
   return new Letter(hex(f.sender), hex(id), opened.protection, opened.content, opened.suite, time, deadline, attempt, signal);
 }

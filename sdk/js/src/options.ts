@@ -33,9 +33,9 @@ export interface ClientOptions {
    */
   storage?: Storage;
   /**
-   * Requires `storage`, and never gives up on a full inbox: queueing, `flush` and `shutdown` wait for room until their signal
-   * ends, instead of for 2 minutes without progress. `retryTimeout` then does not apply to queued messages and log entries.
-   * Default: false.
+   * Keeps the client from giving up on a full inbox. Queueing a message, `flush` and `shutdown` then wait for room until their
+   * signal is aborted, instead of giving up after 2 minutes without progress. `retryTimeout` does not apply to queued messages
+   * and log entries. This option requires `storage`. Default: false.
    */
   durable?: boolean;
   /**
@@ -59,12 +59,13 @@ export interface ClientOptions {
   /**
    * Makes the client one of up to 64 workers that share this identity's inbox, and implies `sharedIdentity`. The relay gives
    * each message to one worker at a time, in no order, and counts its attempts. A worker gets messages only while it has a
-   * `message` listener, and needs no storage. It excludes `secondary`, `acceptFile` and `allowLegacy`. Default: false.
+   * `message` listener, and needs no storage. This option cannot be combined with `secondary`, `acceptFile` or `allowLegacy`.
+   * Default: false.
    */
   pool?: boolean;
   /** How many messages a worker of a pool passes to its listeners at a time. From 1 to 256. Default: 1. */
   concurrency?: number;
-  /** After so many failed attempts, a worker of a pool sets a message aside; see `deadLetters`. Default: 10. */
+  /** After this many failed attempts, a worker of a pool sets a message aside; see `deadLetters`. Default: 10. */
   maxAttempts?: number;
   /** Lets others at the relay see that this identity is online, and in which of their rooms. Default: false. */
   visible?: boolean;
@@ -79,26 +80,26 @@ export interface ClientOptions {
    */
   fetchesFiles?: boolean;
   /**
-   * Passes messages that are not sealed to the listeners too. A relay can make up an unsigned message from any sender, and
-   * repeat a signed one, so check `Letter.protection`. By default they stay at the relay, with an `error` event whose detail is
-   * `not-sealed`, unless `x25519` or `allowLegacy` admits them.
+   * Passes messages that are not sealed to the listeners too. A relay can make up an unsigned message from any sender, and can
+   * replay a signed message, so check `Letter.protection`. By default, unsealed messages stay at the relay, unless `x25519` or
+   * `allowLegacy` admits them. Each message that stays causes an `error` event with the detail `not-sealed`.
    */
   acceptUnsealed?: boolean;
   /**
-   * Deletes every message that is not sealed, whatever other options admit, with an `error` event whose detail is `not-sealed`.
-   * Default: false.
+   * Deletes every message that is not sealed, even if other options admit it. Each causes an `error` event with the detail
+   * `not-sealed`. Default: false.
    */
   sealedOnly?: boolean;
   /**
-   * Deletes the messages of the event `unreadable`, instead of leaving them at the relay. Set it only if no other device has
-   * keys of this identity. Default: false.
+   * Deletes the messages that the event `unreadable` reports, instead of leaving them at the relay. Set it only if no other
+   * device has keys of this identity. Default: false.
    */
   discardUnreadable?: boolean;
   /**
    * Accepts that up to so many messages, including those being handled, reach the listeners again after a crash or in another
    * tab. The ids of handled messages are then stored in batches, which is much faster. From 1 to 10,000. By default, each
-   * id is stored before its message is acknowledged. A worker of a pool stores no ids, but takes up to so many messages in
-   * advance.
+   * id is stored before its message is acknowledged. A worker of a pool stores no ids, and instead prefetches up to this many
+   * messages.
    */
   mayRepeat?: number;
   /** The WebSocket class. Default: the global one, which Node has from version 22 on. */
@@ -115,7 +116,7 @@ export interface ClientOptions {
   token?: Token;
   /**
    * Presents the token to added and discovered relays too. Set it in a private mesh that no stranger can link with, or if
-   * `token` is a function that returns each relay's own. Default: false.
+   * `token` is a function that returns a separate token for each relay. Default: false.
    */
   shareToken?: boolean;
   /** Extra HTTP headers for a proxy in front of the relays in `url`. In a browser, the constructor throws. */
@@ -143,17 +144,17 @@ export interface ClientOptions {
    */
   backoff?: { min?: number; max?: number };
   /**
-   * For how many ms the client repeats what the relay refuses with `internal` or `overloaded`: publications, `append`, reading a
-   * log, and restoring subscriptions, rooms and watches. Time without a connection does not count. With 0 it repeats nothing.
-   * Default: 2 minutes.
+   * How long, in ms, the client repeats an operation that the relay refuses with `internal` or `overloaded`. This applies to
+   * publications, `append`, reading a log, and restoring subscriptions, rooms and watches. Time without a connection does not
+   * count. With 0, the client repeats nothing. Default: 2 minutes.
    *
-   * Queued messages and log entries are repeated for 7 days, messages also while their recipient has no room. If this option is
-   * set and `durable` is not, it shortens that too.
+   * Queued messages and log entries are repeated for 7 days instead. Queued messages are also repeated while their recipient has
+   * no room. If you set this option without `durable`, it shortens these 7 days too.
    */
   retryTimeout?: number;
   /**
-   * Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. Those that are
-   * held after a refusal have a limit of their own, of four times the messages and twice the bytes.
+   * Limits on pending outgoing messages, beyond which `send` waits. Defaults: 1,024 messages and 32 MiB. Messages that are held
+   * after a refusal have separate limits: four times as many messages, and twice as many bytes.
    */
   pending?: { messages?: number; bytes?: number };
 }
@@ -174,10 +175,11 @@ export interface ClientEvents {
   /**
    * A message arrived. Messages are delivered one at a time, and wait while there is no
    * listener. A message is acknowledged once all listeners have returned and their promises have
-   * resolved. If one fails, all are called again after a growing pause, while that sender's later messages wait.
+   * resolved. If a listener fails, all listeners are called again after a growing pause, while that sender's later messages wait.
    * After ten attempts, which take about two minutes, the message stays at the relay until the next login.
    *
-   * With the option `pool`, `concurrency` messages are delivered at a time, and one that fails goes back to the relay.
+   * With the option `pool`, `concurrency` messages are delivered at a time, and a message whose listener fails goes back to the
+   * relay.
    */
   message: Letter;
   /**
@@ -192,8 +194,8 @@ export interface ClientEvents {
    */
   refused: Receipt & { error: SottoError };
   /**
-   * A message cannot be read here. It stays at the relay, and counts in `unreadableCount`, unless `discardUnreadable` is set.
-   * Without a listener it is an `error` event.
+   * This client cannot read a message. The message stays at the relay and counts in `unreadableCount`, unless `discardUnreadable`
+   * is set. If this event has no listener, the client emits an `error` event instead.
    */
   unreadable: Unreadable;
   /** At a login, the local clock was over 5 minutes off the relay's. Without a listener it is an `error` event. */
@@ -216,10 +218,15 @@ export interface ClientEvents {
   /** The relay is away for long or is back, or queued messages were dropped. Without a listener it goes to `console.warn`. */
   warning: Warning;
   /**
-   * An error that no method call reports. It is ignored if there is no listener, except that the failure of a `message`
-   * listener, the first message that is left at the relay because it is not sealed, the first wait because unread messages
-   * fill `pending`, the wait after a refusal, the warning of the option `durable`, a job that has used up its attempts, and
-   * a pool's wait for another client then go to `console.warn`.
+   * An error that no method call reports. If there is no listener, most errors are ignored, but these go to `console.warn`:
+   *
+   * - the failure of a `message` listener
+   * - the first message that is left at the relay because it is not sealed
+   * - the first time that sending waits because unread messages fill `pending`
+   * - messages that begin to wait after a refusal
+   * - the warning that the option `durable` is set, but the relay's inbox is in memory
+   * - a job that has used up its attempts
+   * - a pool that waits because another client receives the identity's messages
    */
   error: Error;
   /** The list of servers or the selected server changed. */

@@ -5,7 +5,7 @@ import { asError, SottoError } from './errors.js';
 import type { Warning } from './warnings.js';
 import type { Queued, Work } from './work.js';
 
-/** For so many ms `close` waits for queued messages. */
+/** How long `close` waits for queued messages, in ms. */
 const closePatience = 5000;
 
 /** Says what `Client.shutdown` could not finish. A message without a receipt may have arrived all the same. */
@@ -69,7 +69,7 @@ export class Finisher {
     return [...this.work.queue.items].some(isWorthSending);
   }
 
-  /** Waits briefly for those messages, unless the connection ends, and takes no new ones. */
+  /** Waits briefly for the messages that `hasUnstored` reports, unless the connection ends. New sends are refused meanwhile. */
   async sendUnstored(connection: AbortSignal): Promise<void> {
     const { sends, queue } = this.work;
     void sends.drain();
@@ -127,7 +127,10 @@ export class Finisher {
     return { running, stored, dropped: queue.items.size - stored };
   }
 
-  /** Waits for the queued messages, except those for a stalled inbox. It returns an error that counts these. */
+  /**
+   * Waits for the queued messages, except those for a stalled inbox. If there are such messages, it returns an error that counts
+   * them.
+   */
   private async flushQueue(stop: AbortSignal): Promise<SottoError | undefined> {
     stop.throwIfAborted();
     await untilAborted(this.parts.load(), stop);
@@ -135,7 +138,7 @@ export class Finisher {
     const stalled = left.filter((item) => isAccepted(item) && !item.isFleeting);
     const refusal = stalled[0]?.lane?.noRoom;
     if (refusal === undefined) return undefined;
-    // The text of the refusal would advise sending them again.
+    // The refusal's own text is not used, because it would advise sending the messages again.
     const message = `${stalled.length} of the queued messages wait for room in an inbox that stays full; ` +
       'they stay queued until the client ends, and then in its storage, so send again only if it has dropped some';
     return new SottoError(refusal.code, message, true, 'waiting');

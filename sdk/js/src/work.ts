@@ -46,7 +46,9 @@ export interface Queued {
   unattended: boolean;
   /** The client has sent it on its own behalf, and copes with its failure. */
   isOwn?: boolean;
-  /** It is ephemeral, a control, a publication or a part of a file, or its loss does not concern the application. */
+  /**
+   * Whether the message is ephemeral, a control, a publication or a part of a file, or its loss does not concern the application.
+   */
   isFleeting?: boolean;
   /** Says why the recipient has no room, and whether that has lasted so long that nobody waits for it. */
   lane?: { readonly noRoom: SottoError | undefined; readonly isStalled: boolean };
@@ -55,7 +57,7 @@ export interface Queued {
 export class Queue {
   /** How many messages have failed unattended, or while a flush was waiting, and the latest error. */
   failures: { count: number; latest?: SottoError } = { count: 0 };
-  /** How many of those were unattended. */
+  /** How many of the `failures` were unattended. */
   unattendedFailures = 0;
   readonly items = new Set<Queued>();
   private readonly watchers = new Set<() => void>();
@@ -85,7 +87,7 @@ export class Queue {
   async waitWhile(isWorthWaiting: (item: Queued) => boolean, signal: AbortSignal): Promise<Queued[]> {
     const present = [...this.items];
     const blocks = (item: Queued): boolean => this.items.has(item) && isWorthWaiting(item);
-    let next = 0; // the items before it have not blocked at the latest look
+    let next = 0; // the items before this index were not blocking when they were last checked
     let watch!: () => void;
     const over = new Promise<void>((resolve) => (watch = () => {
       while (next < present.length && !blocks(present[next]!)) next++;
@@ -110,7 +112,7 @@ export class Work {
   readonly handlers = new Gate();
   /** The application's calls that send something. */
   readonly sends = new Gate();
-  /** The channels whose callers may still wait for an answer, and the jobs of a pool for which the relay does. */
+  /** Counts the channels whose callers may still wait for an answer, and a pool's jobs whose outcome the relay waits for. */
   readonly callers = new Gate();
   readonly queue = new Queue();
   /** Each of these flushes a shared document that has unsaved edits. */

@@ -31,7 +31,7 @@ export type Handler = (body: Bytes, context: CallContext) => Uint8Array | string
 /** The running calls of a channel, by id. */
 type Running = Map<number, { stop: AbortController; done: Promise<void> }>;
 
-/** A channel on which calls are served, as far as giving way is concerned. */
+/** A channel on which calls are served. It tracks its idle time, so that it can be closed to make room for a new channel. */
 class Served implements Dismissible {
   readonly running: Running = new Map();
   private lastUsed = performance.now();
@@ -53,7 +53,10 @@ class Served implements Dismissible {
     this.isGivingWay = true;
   }
 
-  /** Requests that still come are answered. If the caller does not react, the channel is aborted once it is idle. */
+  /**
+   * Asks the caller to end the channel. Requests that still arrive are answered. If the caller does not react, the channel is
+   * aborted once it is idle.
+   */
   private async askToEnd(): Promise<void> {
     const { connection } = this;
     await connection.delivered();

@@ -24,8 +24,8 @@ export interface ChannelsOptions {
   /** After how many ms without an answer a channel, or an attempt to dial, fails. Default: 2 minutes. */
   timeout?: number;
   /**
-   * The limit on dialed channels, and separately on accepted ones and on their unfinished handshakes. Near it, idle channels
-   * for calls give way to new ones. Default: 512.
+   * The limit on dialed channels. The same limit applies separately to accepted channels, and to their unfinished handshakes.
+   * Near the limit, idle channels for calls are closed to make room for new channels. Default: 512.
    */
   maxChannels?: number;
   /** The same limits for each peer. Default: 128. */
@@ -39,7 +39,7 @@ export interface ChannelsOptions {
 
 /** @internal */
 export interface InternalOptions extends ChannelsOptions {
-  /** Calls are taken and made until the client has ended, and a shutdown does not wait for them. */
+  /** If set, calls are accepted and made until the client has ended, and a shutdown does not wait for them. */
   ignoresShutdown?: boolean;
 }
 

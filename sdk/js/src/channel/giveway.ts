@@ -8,8 +8,8 @@ export interface Dismissible {
 }
 
 /**
- * Makes those that have been idle longest give way, so that `count` channels leave a sixteenth of the places free. It reports
- * whether any is going to.
+ * Asks the channels that have been idle longest to give way, until a sixteenth of `maxChannels` is free. `count` is the number of
+ * channels in use. It reports whether any channel is going to give way.
  */
 export function makeRoom(channels: Iterable<Dismissible>, count: number, maxChannels: number): boolean {
   const surplus = count - (maxChannels - Math.floor(maxChannels / 16));

@@ -93,7 +93,7 @@ export class Writer {
       await this.pause(this.port.pacer.reserve(0, payload.length), signal);
       session.send(newFrame(Type.sealed, { flags: Flag.ephemeral, payload }));
       unsent.add(payload.length);
-      await yieldAfterEncrypting(); // or each of a run of small messages would get a record of its own
+      await yieldAfterEncrypting(); // otherwise each message in a run of small messages would get a record of its own
     }
   }
 

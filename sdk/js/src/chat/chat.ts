@@ -205,9 +205,9 @@ export class Chat {
   }
 
   /**
-   * Erases the files of all messages, and then the whole chat at the relay. It resolves to the files that it cannot erase. Remove
-   * the members first, or a file that is posted meanwhile may stay. After an error, call it again. It rejects with `denied` for
-   * anybody but the owner.
+   * Erases the files of all messages, and then the whole chat at the relay. It resolves to the files that it could not erase.
+   * Remove the members first, or a file that a member posts meanwhile may stay at the relay. After an error, call it again. It
+   * rejects with `denied` for anybody but the owner.
    */
   async erase(signal?: AbortSignal): Promise<Deletion['kept']> {
     if (!this.isOwner) throw new SottoError('denied', 'only the owner may erase a chat');

@@ -50,7 +50,9 @@ export class Deleter {
     return deleted;
   }
 
-  /** Erases the files of all messages, and then the log, which holds their tokens. It returns the files that stay. */
+  /**
+   * Erases the files of all messages, and then the log, which holds their tokens. It returns the files that it could not erase.
+   */
   async eraseChat(): Promise<Deletion['kept']> {
     const kept = new Map<string, Deletion['kept'][number]>(); // by reference, since several messages can have one file
     for await (const entry of this.log.read('', this.signal)) {

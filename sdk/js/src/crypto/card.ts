@@ -26,7 +26,7 @@ export interface Card {
   notBefore: number; // ms since 1970
   notAfter: number;
   id: Bytes; // 8: the key id
-  letterKeyID: Bytes; // 8: the key id in letters with a letter key
+  letterKeyID: Bytes; // 8: the id by which a letter that uses a letter key names this card
   x25519: Bytes;
   xwing: Bytes;
   encoded: Bytes;

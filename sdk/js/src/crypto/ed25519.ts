@@ -53,7 +53,7 @@ export async function publicKeyOf(seed: Bytes): Promise<Bytes> {
  * reveal. So it is derived as in XEdDSA, from the scalar, the message and random bytes. A verifier sees no difference.
  */
 export async function signWithScalar(scalar: Bytes, msg: Bytes): Promise<Bytes> {
-  const secret = littleEndian(clamp(scalar)) % l; // a stored one may have a bit set that X25519 ignores
+  const secret = littleEndian(clamp(scalar)) % l; // a stored scalar may have a bit set that X25519 ignores
   const nonce = await hashToScalar(utf8('sotto signature nonce v1\x00'), scalar, random(64), msg);
   const commitment = timesBase(nonce);
   const challenge = await hashToScalar(commitment, timesBase(secret), msg);

@@ -4,7 +4,7 @@ import { type Bytes, concat, utf8 } from '../util/bytes.js';
 import type { Identity } from './identity.js';
 import { symmetric } from './symmetric.js';
 
-/** Derives 16 bytes for a letter with a secret of the identity, so that a relay can neither guess nor check them. */
+/** Derives 16 bytes for a letter. It uses a secret of the identity, so that a relay can neither guess nor check the bytes. */
 export class LetterMAC {
   #secret: Promise<Bytes> | undefined;
 

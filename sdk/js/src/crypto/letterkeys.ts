@@ -1,4 +1,5 @@
-// Seals a sender's letters with a key for each card, which saves a key exchange for most (spec native.md, "Letter keys").
+// Seals a sender's letters with one reusable key for each recipient's card, so that most letters need no key exchange (spec
+// native.md, "Letter keys").
 
 import { type Bytes, concat, hex, random } from '../util/bytes.js';
 import type { Card } from './card.js';
@@ -24,7 +25,7 @@ interface Entry {
   timer: ReturnType<typeof setTimeout>;
 }
 
-/** A sender's letter keys, in memory only. Whoever makes one must close it. */
+/** A sender's letter keys, in memory only. The caller must call `close` when it is done with them. */
 export class LetterKeys {
   /** Derives the token that is in the letter with an id. */
   readonly tokens: LetterMAC;
@@ -35,7 +36,7 @@ export class LetterKeys {
     this.tokens = new LetterMAC(identity, 'sotto receipt token v1\x00');
   }
 
-  /** Is like `seal`, for a card whose owner opens letter keys. */
+  /** Like `seal` in seal.ts, for a card whose owner supports letter keys. */
   async seal(to: Card, id: Bytes, content: Content): Promise<{ payload: Bytes; signature: Bytes }> {
     const plaintext = pad(content, await this.tokens.derive(to.identity, id));
     const { head, key, nonceKey } = await this.#use(to);
@@ -50,7 +51,7 @@ export class LetterKeys {
     for (const name of this.#entries.keys()) this.#remove(name);
   }
 
-  /** Counts a letter to a card, and returns its key. */
+  /** Returns the letter key for the next letter to a card, and counts that use of the key. */
   #use(to: Card): Promise<Exchange> {
     const name = hex(to.identity) + hex(to.id);
     const known = this.#entries.get(name);

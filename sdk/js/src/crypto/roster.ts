@@ -181,7 +181,10 @@ export interface Removal {
   epoch: number;
 }
 
-/** Encodes a roster with removals that it bears out. It begins like a key of epoch zero, which is invalid. */
+/**
+ * Encodes a roster together with the removals that it proves. The result begins like a key of epoch zero, and no valid key has
+ * that epoch.
+ */
 export function encodeEvidence(roster: SignedRoster, removals: Removal[]): Bytes {
   return concat(fromHex(roster.group, 16)!, u32(0), u16(removals.length), ...removals.flatMap(({ key, epoch }) => [keyBytes(key), u32(epoch)]), roster.encoded);
 }

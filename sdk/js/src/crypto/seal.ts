@@ -34,9 +34,12 @@ export interface OpenKey {
   pair?: X25519Pair; // suite 2
   seed?: Bytes; // suite 3
   expanded?: xwing.PrivateKey; // from the seed, at its first use
-  /** The id by which letters with a letter key name it, in suite 3. */
+  /** In suite 3, the id by which a letter that uses a letter key names this key. */
   letterKeyID?: Bytes;
-  /** The letter keys that it has derived last. They reveal no more than the key does, and go with it. */
+  /**
+   * The letter keys that were most recently derived from this key. They reveal no more than this key does, and are dropped with
+   * it.
+   */
   letterKeys?: Recent<string, { head: Bytes; key: AESKey }>;
   /** Whether the key may also be in cards with other ids, and so is tried on an unknown id. */
   reused?: boolean;
@@ -65,7 +68,10 @@ export async function seal(
   return signSealed(from, id, [to.owner, Uint8Array.of(to.suite), to.id, enc, ciphertext]);
 }
 
-/** The content of a SEALED frame. One with a letter key also has a token, which confirms to its sender that it was read. */
+/**
+ * The content of a SEALED frame. A letter that uses a letter key also has a token, with which the recipient confirms that it has
+ * read the letter.
+ */
 export type Unsealed = Content & { token?: Bytes };
 
 /**
@@ -129,7 +135,7 @@ export async function deriveLetterKey(secret: Bytes, sender: Bytes, head: Bytes)
   return { key: await importAES(key), nonceKey: symmetric.hmac(prk, concat(key, info, Uint8Array.of(2))) };
 }
 
-/** The result does not depend on the letter keys that are remembered. */
+/** Opens a payload that uses a letter key. The cache of letter keys only saves time, and never changes the result. */
 async function openWithLetterKey(own: OpenKey, sender: Bytes, id: Bytes, payload: Bytes): Promise<Unsealed> {
   if (payload.length < headSize + nonceSize + tokenSize) unopened();
   const head = payload.subarray(0, headSize);
@@ -177,7 +183,10 @@ export function pad(c: Content, trailer: Bytes = new Uint8Array(0)): Bytes {
   return b;
 }
 
-/** Joins the parts of a SEALED payload, and signs it. The payload is the end of what is signed, which saves a copy. */
+/**
+ * Joins the parts of a SEALED payload, and signs it. The returned payload is a view of the end of the signed bytes, which saves a
+ * copy.
+ */
 export async function signSealed(from: Identity, id: Bytes, parts: Bytes[]): Promise<{ payload: Bytes; signature: Bytes }> {
   const signed = frameToSign(Type.sealed, id, ...parts);
   const size = parts.reduce((sum, part) => sum + part.length, 0);

@@ -37,7 +37,8 @@ export class DeviceLog {
   /** Has the reader look for groups that it does not read yet. */
   #discover = (): void => {};
   #follower: { signal: AbortSignal | undefined } | undefined;
-  readonly #readers = new Turns(); // by group, so that one that was aborted has stored its cursor
+  /** One reader at a time for each group, so that an aborted reader stores its cursor before the next starts. */
+  readonly #readers = new Turns();
 
   /** The name has 1 to 100 characters. Make only one DeviceLog of a name for each client. */
   constructor(client: Client, name: string) {
@@ -97,7 +98,7 @@ export class DeviceLog {
    * `hasGap` says that entries may have expired or been lost before this device could read them.
    *
    * A failure is an `error` event of the client, and reading continues after the next login. It ends with the client or the
-   * signal, and can be called again after an abort.
+   * signal, and `follow` can be called again after an abort.
    */
   follow(take: Take, signal?: AbortSignal): void {
     check('take', take, aFunction);

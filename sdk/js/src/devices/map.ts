@@ -33,7 +33,7 @@ export class SharedMap extends Emitter<SharedMapEvents> {
   /** The stored changes that the relay may lack. */
   readonly #unsent: Part = new Map();
   readonly #writes = new Set<Promise<void>>();
-  readonly #turns = new Turns(); // of the storage, by key
+  readonly #turns = new Turns(); // runs the storage operations for each key one at a time
   readonly #client: Client;
   readonly #name: string;
   #isUploading = false;
@@ -46,8 +46,8 @@ export class SharedMap extends Emitter<SharedMapEvents> {
   }
 
   /**
-   * Returns the map with a name of 1 to 100 bytes, as this device knows it. It does not wait for the relay. A client has one
-   * map of each name, which every call returns.
+   * Returns the map with a name of 1 to 100 bytes, as this device knows it. It does not wait for the relay. Calls with the same
+   * client and name return the same map.
    */
   static async open(client: Client, name: string): Promise<SharedMap> {
     check('the client', client?.logPort, withMethod('retry', 'a Client'));

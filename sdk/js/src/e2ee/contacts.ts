@@ -34,8 +34,8 @@ const leastAbsence = 44 * 24 * 3600 * 1000;
 const maxCards = 4096;
 
 /**
- * A lookup lasts so much longer than the call that began it, so that the next call can join it. Otherwise overlapping letters
- * with short deadlines would each begin anew, and none would be sent.
+ * How much longer a lookup lasts than the call that began it, in ms, so that the next call can join the lookup. Otherwise
+ * overlapping letters with short deadlines would each start a new lookup, and none would be sent.
  */
 const lookupGrace = 10_000;
 
@@ -53,7 +53,7 @@ interface Contact {
   took?: number; // how long it took to answer that there is no card, in ms
   opensLetterKeys?: Bytes; // the id of the card, if the relay has said that letter keys may be used with it
   isLegacy?: boolean; // the latest answer was that the contact has logged in only with handshake v1
-  lookup?: Promise<Answer | undefined>; // while the relay is being asked; undefined if that is given up
+  lookup?: Promise<Answer | undefined>; // set while the relay is being asked; it resolves to undefined if the lookup is given up
 }
 
 /** The relay has no card, or an older one than is known. An absence, a restore and a move cause that as well as an attack. */
@@ -201,7 +201,9 @@ export class Contacts {
     return this.inTurn(who, async (k) => void (k.asked = 0));
   }
 
-  /** Notes that a contact has been online, so that it has probably published the card that the relay lacked before. */
+  /**
+   * Notes that a contact has been online. If the relay had no card for the contact, the contact has probably published one since.
+   */
   heardFrom(who: Key): void {
     const k = this.all.peek(who);
     if (k === undefined || !neverHadCard(k)) return;

@@ -9,7 +9,10 @@ import { NoRecords, type RecordTable } from '../identityrecords/table.js';
 const recordName = 'cards';
 const version = 1;
 
-/** The id and the secret are in hex. The row is removed once it has expired (in ms since 1970) and no letter needs it. */
+/**
+ * A row of the record. The id and the secret are in hex, and `expires` is in ms since 1970. The row is removed once it has
+ * expired and no letter needs it.
+ */
 export type FormerCard = [id: string, secret: string, expires: number];
 
 export class FormerCards {

@@ -27,7 +27,7 @@ const cardRenew = maxCardLife / 2;
 
 /**
  * For how long keys open what is sealed to a card that has ended: a message sealed in
- * its last moment is tried for 7 days, and 7 more allow for a short absence. The day is for clocks.
+ * its last moment is tried for 7 days, and 7 more days allow for a short absence. One further day allows for wrong clocks.
  */
 const keyTime = 15 * 24 * 3600 * 1000;
 
@@ -40,7 +40,10 @@ const tendTime = 3600 * 1000;
 /** How long a login waits for the relay's answer about the card. */
 const answerTime = 5000;
 
-/** How long the relay gets to begin with the letters that have waited, which show whether an old key is still needed. */
+/**
+ * How long the client waits for the relay to start delivering stored letters, in ms. Those letters show whether an old key is
+ * still needed.
+ */
 const backlogTime = 1000;
 
 /** How long a letter waits for a storage that fails. No other frame is read meanwhile. */
@@ -55,7 +58,10 @@ export class Keyring {
   private readonly derivedKey: OpenKey;
   private stored: (OwnCard & { secret: CardSecret })[] = []; // with random keys, the newest last
   private readonly names = new Set<string>(); // of the records that were read or written
-  /** When a letter that had waited for a day or more last came for a random key, by its id. It may not have been handled. */
+  /**
+   * By the id of a random key, when a letter last arrived that needed the key and had waited for a day or more. That letter may
+   * not have been handled yet.
+   */
   private readonly neededAt = new Map<string, number>();
   private derived: OwnCard[] = []; // this period's first
   private period = NaN; // the number of derived[0]
@@ -94,7 +100,8 @@ export class Keyring {
     const secret = isKnown() ? undefined : this.former?.secretOf(id);
     const random = secret === undefined ? this.stored.find(isNamed)?.card.id : id;
     if (random !== undefined && Date.now() - sent >= clockSkew) this.neededAt.set(hex(random), Date.now());
-    if (secret !== undefined) return openKeysOf({ id, letterKeyID: id }, secret); // the record has a row for each of the two
+    // The record has separate rows for a card's id and its letterKeyID.
+    if (secret !== undefined) return openKeysOf({ id, letterKeyID: id }, secret);
     const earlier = isKnown() ? [] : await this.earlierCards(this.periodAt(sent));
     return [...all(), ...earlier].flatMap((own) => own.keys);
   }
@@ -108,7 +115,8 @@ export class Keyring {
         return;
       } catch (err) {
         this.outage ??= this.requests.patience.backoff(storagePatience);
-        // A SottoError, as from a FileStorage, would pass for a fault of the letter, which would be deleted.
+        // Throw a plain Error. A SottoError, as from a FileStorage, would be taken for a fault of the letter, and the letter
+        // would be deleted.
         if (!mayPass(asError(err)) || this.outage.isOver) throw new Error(asError(err).message, { cause: err });
         await this.outage.pause();
       }
@@ -298,8 +306,9 @@ export class Keyring {
   }
 
   /**
-   * keyTime also counts from the first card that was made around the end of the old one, or after it. After a long
-   * absence that is the return, until which a relay has kept the letters.
+   * Returns the cards whose keys may be erased. keyTime must have passed since the card ended. If there are later cards, keyTime
+   * must also have passed since the start of a card that was made around the old card's end, or later. After a long absence, that
+   * start is the time of the client's return, and the relay has kept the letters until then.
    */
   private obsolete(): OwnCard[] {
     const now = Date.now();

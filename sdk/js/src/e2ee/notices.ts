@@ -54,7 +54,7 @@ export class Notices {
   /**
    * Is like `send`, and resolves with whether the letter may be deleted at the relay, which is when the notice is stored.
    * If the outbox stays full, it does not wait for that, since unacknowledged letters would soon hold up all others.
-   * A worker of a pool need not have a storage, so it waits for the relay's receipt instead.
+   * A pool's worker may have no storage, so it waits for the relay's receipt instead.
    */
   async sendBeforeAck(to: Key, id: Bytes, reason: 'discarded' | 'late', reply: boolean, again = false): Promise<boolean> {
     let isStored: boolean | undefined;

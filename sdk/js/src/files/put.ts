@@ -22,8 +22,8 @@ export interface PutFileOptions {
   size?: number;
   /**
    * How long the relay keeps the file, in ms from the end of the upload. If it is not set, zero or too long, the relay's
-   * limit applies, which is 100 years by default, but 90 days for a public link or in memory.
-   * The reference's `expires` has the result.
+   * limit applies. By default that limit is 100 years, but it is 90 days for a public link or at a relay that stores files in
+   * memory. The reference's `expires` has the resulting time.
    */
   ttl?: number;
   /**

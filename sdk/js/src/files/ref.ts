@@ -53,7 +53,7 @@ export class FileRef {
   readonly relay: Key;
   /** The size of the content in bytes. */
   readonly size: number;
-  /** When the relay was to delete the file, in ms since 1970. An upgrade of the relay may have postponed that. */
+  /** When the relay planned to delete the file, in ms since 1970. An upgrade of the relay may have postponed the deletion. */
   readonly expires: number;
   readonly #fields: RefFields; // with secrets, shown by no inspection
 

@@ -75,12 +75,15 @@ export class Accepted {
     return name === undefined ? [...record.values()].some(isRequested) : isRequested(record.get(name) ?? emptyEntry);
   }
 
-  /** Reports whether any device has recorded a membership of a group, which it does only for a hosted one. */
+  /** Reports whether any device has recorded a membership of a group, which devices do only for hosted groups. */
   wasHosted(name: string): boolean {
     return wasJoined(this.current().get(name) ?? emptyEntry);
   }
 
-  /** Reports whether any device has ever asked to join a group. The end of one request does not show that no other waits. */
+  /**
+   * Reports whether any device has ever asked to join a group. Ended requests count too, because another request may still be
+   * waiting.
+   */
   wasRequested(name: string): boolean {
     return (this.current().get(name)?.requests ?? 0) > 0;
   }
@@ -222,7 +225,7 @@ export class Accepted {
       const merged = this.withOwn(group, old);
       // A full record drops the lowest, and its epoch may be 1.
       if (hasEnded(state) && group.owner === self) merged.ended = Math.max(merged.ended, Math.floor(now() / 1000) >>> 0);
-      // Another device may have found the earlier membership over.
+      // Another device may have recorded that the earlier membership has ended.
       const hasReturned = isActive(merged) && merged.since > old.since;
       let entry = (wasJoined(old) ? isActive(merged) !== isActive(old) || hasReturned : isHosted(state)) ? merged : old;
       if (isRequested(entry) && isJoined(state) && isActive(merged)) entry = { ...entry, requests: entry.requests + 1 };

@@ -327,7 +327,10 @@ export class Driver {
     return { ...signed, unsealed: markUntold(signed.unsealed, this.around.onError) };
   }
 
-  /** Unless the relay refuses a roster, a later failure of its call says that the outcome is unknown. */
+  /**
+   * Submits a roster. If the call that made the roster fails later, its error has an unknown outcome, unless the relay has
+   * refused the roster.
+   */
   private async submit(link: LogLink, submit: Submit): Promise<Event> {
     const token = this.machine.changing();
     const finish = this.pending.get(token);

@@ -135,7 +135,8 @@ export class Groups {
       hold: (group) => this.table.hold(group),
       show: async (group, snapshot, cause) => {
         const hasChanged = snapshot.state !== this.table.get(group)?.state;
-        // This comes before the application hears of it, and is repeated at each start, in case of a crash.
+        // Mark the unsent edits and entries as refused before the application hears of the change. This is repeated at each
+        // start, in case of a crash.
         if (hasChanged && hasLostWriting(snapshot.state, group.id, this.self)) {
           await markRefused(storage, this.self, group).catch((err: unknown) => this.report(err));
         }
@@ -471,7 +472,7 @@ export class Groups {
     const { err, failures } = await (op === 'leave' ? request() : this.consent.grant(group, request));
     const fatal = err ?? failures.find((f) => (op === 'add' && keys.includes(f.peer)) || op === 'leave' || f.err.code === 'closed')?.err;
     for (const failure of failures) if (failure.err !== fatal) this.report(failure.err);
-    if (fatal !== undefined) throw err ?? doubted(fatal); // otherwise the change is made, and only a letter has failed
+    if (fatal !== undefined) throw err ?? doubted(fatal); // without `err`, the change was made and only a letter failed
     // The page may be closed next. After a failure, this is repeated in the background.
     if (op === 'leave') await this.settleRecord();
   }

@@ -32,7 +32,8 @@ export class LastingCards {
   }
 
   /**
-   * Stores the client's card at the relay, and reports whether that did not have it. It rejects after a failure that may pass.
+   * Stores the client's card at the relay, and reports whether the card was new to the relay. It rejects after a temporary
+   * failure.
    */
   async publish(signal: AbortSignal): Promise<boolean> {
     const { card } = await this.own;
@@ -72,7 +73,7 @@ export class LastingCards {
   private async fetch(link: LogLink, keys: Key[]): Promise<Map<Key, Bytes>> {
     const { cards } = await this.options.ask('get_lasting_cards', { keys: keys.join('') }, link.signal).catch((err: unknown) => {
       if (asError(err).code !== 'unknown-verb') throw err;
-      return { cards: '' }; // it keeps none
+      return { cards: '' }; // this relay keeps no lasting cards
     });
     const joined = fromBase64(String(cards)) ?? new Uint8Array(0);
     const valid = new Map<Key, Bytes>();

@@ -30,8 +30,8 @@ function signalID(kind: SignalKind): Bytes {
 const changedMarker = /* @__PURE__ */ utf8('grup\x02');
 
 /**
- * Returns the id of all quiet "changed" signals of a group to one member. An outbox and an inbox thus hold only one of them,
- * which is enough, since the member then fetches the latest roster.
+ * Returns the id that all of a group's quiet "changed" signals to one member share. An outbox and an inbox thus hold only one of
+ * them, which is enough, since the member then fetches the latest roster.
  */
 export async function mergingID(address: Bytes, member: Key): Promise<Bytes> {
   const sum = await sha256(concat(address, keyBytes(member)));

@@ -10,9 +10,9 @@ export interface LinkUser {
   wants(group?: string): boolean;
   /** Returns the groups that `wants` holds for. */
   wanted(): string[];
-  /** It must call `delivery.proceed`. */
+  /** Handles a letter about a link. It must call `delivery.proceed`. */
   receive(delivery: Delivery, data: Bytes): Promise<void>;
-  /** The relay has sent a group's roster of an epoch, which it does only to those on it. */
+  /** Called when the relay has sent a group's roster for an epoch. The relay sends a roster only to the keys that it lists. */
   listed(group: string, epoch: number): void;
   /** A "leave" signal has arrived. It is acknowledged when this has resolved. */
   left(from: Key, address: Bytes, epoch: number, id: Bytes): Promise<void>;

@@ -45,7 +45,8 @@ export class Mailer {
     const id = l.kind === 'changedSignal' && !l.push ? await mergingID(address, l.peer) : uniqueID;
     if (l.kind === 'supply') await this.options.expireCard(l.peer); // it has probably lost the keys of its last one
     if (l.kind === 'needKeySignal' || l.kind === 'askSignal') await this.options.login(); // the answer is sealed to our card
-    // An admin might repair an emptied relay from an outdated roster, and lose later members.
+    // A hosted group's roster letter is not kept for sending again. Otherwise an admin might use the outdated roster to repair a
+    // relay that has lost its data, and so drop the members who were added later.
     const expendable = hosted && l.kind === 'rosterLetter';
     await this.options.send(l.peer, content, { id, toIdentity: l.kind === 'evidence', expendable, quiet: !l.push });
   }

@@ -47,7 +47,7 @@ export interface RostersOptions {
   /** Returns the latest time that it may be, in ms. */
   latestTime(): number;
   cards: LastingCards;
-  /** Is called with a new roster of a group that the client uses, if its frame there is not sealed to its lasting card. */
+  /** Called with a new roster of a group that the client uses, if the client's frame in it is not sealed to its lasting card. */
   needsFrame(roster: SignedRoster): void;
 }
 
@@ -179,8 +179,8 @@ export class Rosters {
   }
 
   /**
-   * Leaves out only members without a usable card. It fails if a lookup does, or if this client lacks a frame itself, since a
-   * crash could then lose the key.
+   * Seals a key block. It leaves out only the members without a usable card. It fails if a lookup of cards fails. It also fails
+   * if this client would get no frame itself, because a crash could then lose the key.
    */
   private async sealBlock(
     link: LogLink | undefined, group: GroupName, key: GroupKey, sign: Sign,
@@ -228,7 +228,10 @@ const recipientOf = (frame: Bytes): Key => hex(frame.subarray(headerSize, header
 /** Returns the frames of a roster's key block, by recipient. */
 export const framesOf = (roster: SignedRoster): Map<Key, Bytes> => new Map(blockOf(roster).frames.map((f) => [recipientOf(f), f]));
 
-/** Returns those of some keys whose frame their identity is enough to open. The keys of an ordinary card may have been lost. */
+/**
+ * Returns the keys that can open their frame with their identity alone. A frame that is sealed to an ordinary card does not
+ * count, because the card's private keys may have been lost.
+ */
 async function whoHasFrame(roster: SignedRoster | undefined, keys: Key[]): Promise<Key[]> {
   if (roster === undefined || keys.length === 0) return [];
   const frames = framesOf(roster);

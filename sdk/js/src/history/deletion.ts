@@ -14,7 +14,9 @@ import { openRecord, type RecordEntry } from './record.js';
 import { type Source, verifyMove } from './source.js';
 import { checkHeld, Walk } from './walk.js';
 
-/** How many older entries in a row end the search for copies of an entry. One without a trailer may be stored twice. */
+/**
+ * The search for copies of an entry ends after this many older entries in a row. An entry without a trailer may be stored twice.
+ */
 export const searchMargin = 32;
 const maxCopies = 16; // in one frame
 const concurrentLookups = 16;

@@ -15,7 +15,7 @@ export interface Outdated {
   reply: LogReply;
 }
 
-/** Returns the frame with the flag that has a relay refuse an earlier epoch. */
+/** Returns the frame with flagCurrent, which makes the relay refuse the frame if it is from an earlier epoch. */
 export function markCurrent(f: Frame): Frame {
   return { ...f, flags: f.flags | flagCurrent };
 }

@@ -125,9 +125,9 @@ export class Log {
    * snapshot. For a reader of the group, it rejects with `denied` and the detail `read-only`, as `delete` and `snapshot` do.
    *
    * An abort withdraws the entry, unless it is already on its way. If the client or the page is closed first, the entry
-   * waits in the client's storage, and the next `openLog` sends it. Either way, readers get it at most once. If they may
-   * get it in spite of an error other than an abort, as when its confirmation was lost before a removal, the error's
-   * `outcome` is `unknown`.
+   * waits in the client's storage, and the next `openLog` sends it. Either way, readers get it at most once. After some errors
+   * other than an abort, readers may still get the entry, and the error's `outcome` is then `unknown`. This happens, for example,
+   * if the relay's confirmation was lost and the client was then removed from the group.
    */
   async append(items: string | Uint8Array | (string | Uint8Array)[], options?: AbortSignal | AppendOptions): Promise<void> {
     return this.#writer.append(itemsIn(items), optionsIn(options));
@@ -150,8 +150,9 @@ export class Log {
    * It waits while the client is offline, except for an entry that was posted through this client and is still unsent: that is
    * withdrawn at once, its `stored` rejects with `aborted`, and readers get nothing. Call it again if it was interrupted.
    *
-   * The relay finds most entries directly. It has to read the log back to those without a trailer, or of members who left
-   * before this client joined, and all of it for one that is gone, so pass many ids in one call.
+   * The relay finds most entries directly. The client has to read the log backwards to find an entry without a trailer, or an
+   * entry by a member who left before this client joined. For an entry that is gone, the client reads the whole log. So pass many
+   * ids in one call.
    */
   async delete(ids: string | string[], signal?: AbortSignal): Promise<void> {
     checkFeed(this.#source);

@@ -290,7 +290,7 @@ export class Writer {
     if (!mayPass(err)) return false;
     const { patience } = this.source.port;
     this.backoff ??= patience.backoff();
-    // The entries fail together, so those of `append` wait as long as the queued ones among them.
+    // The entries fail together. So if any entry is unattended, the entries of `append` wait for the longer timeout too.
     this.backoff.timeout = [...this.queue].some((p) => p.item.unattended) ? patience.queuedTimeout : patience.timeout;
     return !this.backoff.isOver;
   }
@@ -428,7 +428,7 @@ export class Writer {
       this.number = 0;
       const failure = mayBeStored(p) ? doubted(err) : err;
       if (p.name === undefined) p.reject(failure);
-      // Until it has left the storage, the next client would send it.
+      // The outcome is unknown if the entry is still in the storage, because the next client would send it.
       else void p.saved!.then(() => p.reject(p.item.isStored() ? doubted(err) : failure));
     }
     this.admit();

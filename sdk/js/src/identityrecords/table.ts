@@ -42,7 +42,10 @@ export class NoRoom extends SottoError {
   }
 }
 
-/** The session is a legacy one, or that of an applicant or a new device, or the relay has refused to tell its features. */
+/**
+ * The error of a session without records: a legacy session, the session of an applicant or a new device, or a session whose relay
+ * has refused to list its features.
+ */
 export class NoRecords extends SottoError {
   constructor() {
     super('unsupported-version', 'the relay offers no records to this session; they need a sotto relay that has fully admitted the client');

@@ -16,7 +16,7 @@ export function markID(id: Bytes, sealed: boolean): Bytes {
   return concat(id.subarray(0, 12), sealed ? sealedMarker : new Uint8Array(4));
 }
 
-/** Reports whether a frame is not sealed, although its id says so. A relay can forge one under the id of a sealed message. */
+/** Reports whether a frame has the id of a sealed message, but is not sealed. A relay can forge such a frame. */
 export function isSubstitute(f: Frame): boolean {
   return f.type !== Type.sealed && equal(f.id.subarray(12), sealedMarker);
 }
@@ -33,7 +33,10 @@ export class Acks {
 
   constructor(private readonly identity: Identity) {}
 
-  /** Acknowledges a frame that a session brought, if the relay keeps it until then. `token` is the one in its letter. */
+  /**
+   * Acknowledges a frame that arrived in a session, if the relay keeps the frame until it is acknowledged. `token` is the receipt
+   * token from the frame's letter.
+   */
   async add(f: Frame, session: Session, token?: Bytes): Promise<void> {
     if (session.legacy || !isKept(f)) return;
     const wanted = (f.flags & Flag.receipt) !== 0 && !isSubstitute(f);

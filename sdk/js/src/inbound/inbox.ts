@@ -48,17 +48,17 @@ export interface Delivery {
   stop?: AbortController;
   /** Set this instead of settling the letter, to have it handed over again after so many ms. */
   retryAfter?: number;
-  /** Set with `retryAfter` if no listener has been called. */
+  /** Set together with `retryAfter` if no listener has been called. */
   isUnhandled?: boolean;
   /** Set this before discarding the letter. It is acknowledged when this resolves with true, and otherwise skipped. */
   notice?: Promise<boolean>;
-  /** Set with `notice` if the letter's deadline has passed. */
+  /** Set together with `notice` if the letter's deadline has passed. */
   isLate?: boolean;
 }
 
 /**
- * The result of opening a frame: its content, 'discard' if nobody needs it, a notice after which it is discarded, or undefined
- * if it is to stay with the relay.
+ * The result of opening a frame. It is the frame's content, or 'discard' if nobody needs the frame. It is a notice if the frame
+ * is to be discarded once the notice has been queued, and undefined if the frame is to stay at the relay.
  */
 export type Opening = Opened | 'discard' | { notice: Promise<boolean> } | undefined;
 
@@ -67,7 +67,7 @@ interface Arrival extends Delivery {
   attempt: number;
   copies: number; // how often the session's window holds it
   mayRepeat: boolean; // its key is written in a batch
-  token?: Bytes; // confirms it instead of a signature
+  token?: Bytes; // the receipt token, which acknowledges the letter in place of a signature
   outcome?: Outcome;
   returned?: boolean; // the relay took it back with the primary role while it was being handled
 }
@@ -234,13 +234,13 @@ export class Inbox {
   }
 
   /**
-   * Returns the index of the job in a lane that runs next. The application's last place for unfinished work goes to a sender
-   * who has none, so that one sender's slow letters do not hold up the others.
+   * Returns the index of the job in a lane that runs next. The application's last slot for unfinished work goes to a sender who
+   * has no slot yet, so that one sender's slow letters do not hold up other senders.
    */
   private nextOf(jobs: Job[]): number {
     const busy = jobs[0]!.lane === 'application' ? this.options.crowding() : undefined;
     if (busy === undefined) return 0;
-    this.ahead.schedule(); // the others' letters may be beyond the window
+    this.ahead.schedule(); // the letters of other senders may be beyond the relay's window
     return Math.max(0, jobs.findIndex((job) => !busy.has(job.sender)));
   }
 
@@ -275,7 +275,7 @@ export class Inbox {
     if (seen.has(key + discarded)) return unsigned(frame);
     // ENCRYPTED_DATA comes again under any id: the signature is not to be had for another.
     if (frame.type === Type.encryptedData) return seen.has(key) ? unsigned(frame) : undefined;
-    // An unsealed letter may be stored under its sender and id alone.
+    // The storage may remember an unsealed letter under its sender and id alone.
     return seen.has(key) || seen.has(hex(frame.sender) + hex(frame.id)) ? frame : undefined;
   }
 

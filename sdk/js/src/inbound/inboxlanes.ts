@@ -23,8 +23,9 @@ interface Pause {
 }
 
 /**
- * Beyond its quota, a relay accepts a window of letters while that many are skipped, and stores what was on its way when a
- * session ended. Those letters must keep their place too.
+ * How far the waiting letters of a sender may exceed its quota. While letters are skipped, a relay accepts up to a window of
+ * further letters. It also stores the letters that were on their way when a session ended. All these letters must keep their
+ * place too.
  */
 const margin = { messages: 4096, bytes: 16 << 20 };
 

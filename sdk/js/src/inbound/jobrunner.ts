@@ -18,7 +18,7 @@ import { Burial, type JobInfo, Operation, workFrame } from '../wire/work.js';
 
 const maxBackoff = 3600_000;
 
-/** So many finished jobs are remembered. A session can end with a window of 256 whose answers are lost. */
+/** How many finished jobs are remembered. When a session ends, the answers for a whole window of 256 jobs can be lost. */
 const maxFinished = 4096;
 
 export interface PoolJob extends JobInfo {
@@ -26,11 +26,11 @@ export interface PoolJob extends JobInfo {
   name: string;
   frame: Frame;
   session: Session;
-  /** Aborted when that session ends. */
+  /** Aborted when the job's session ends. */
   stop: AbortController;
 }
 
-/** Asks for one more job until the handling of a letter has ended, and resolves then. */
+/** Frees a letter's slot: the worker asks for one more job until `handled` resolves. The result resolves after `handled`. */
 type SetAside = (handled: Promise<void>) => Promise<void>;
 
 export interface JobRunnerOptions {
@@ -50,7 +50,9 @@ export class JobRunner {
 
   constructor(private readonly options: JobRunnerOptions) {}
 
-  /** Resolves when the job needs its place no longer. It has been answered then, unless it was set aside. */
+  /**
+   * Resolves when the job no longer needs its slot. By then the relay has been told the outcome, unless the job was set aside.
+   */
   async run(job: PoolJob, setAside: SetAside): Promise<void> {
     const { acks, receiver, maxAttempts, onError } = this.options;
     const { frame, session } = job;
@@ -59,7 +61,7 @@ export class JobRunner {
       opened = await receiver.open(frame, session, (reason) => answer(job, Operation.bury, reason));
     } catch (err) {
       onError(asError(err));
-      // Any other error is that of a storage, so the job itself may be in order.
+      // An error that is not a SottoError comes from a storage, so the job itself may be valid.
       return err instanceof SottoError ? this.remove(job) : this.fail(job);
     }
     if (opened === undefined) return; // it is buried
@@ -85,7 +87,10 @@ export class JobRunner {
     await inbox.track(this.report(job, opened, delivery));
   }
 
-  /** If a late job kept its place, it would take longer than others, and a backlog of them might never end. */
+  /**
+   * Discards a late job, and frees its slot while the notice is sent. If it kept the slot, a late job would take longer than
+   * other jobs, and a backlog of late jobs might never end.
+   */
   private async discardLate(job: PoolJob, notice: Promise<boolean>, setAside: SetAside): Promise<void> {
     this.finished.set(keyOf(job), 'discard');
     await setAside(awaitNotice(job, notice));
@@ -105,7 +110,7 @@ export class JobRunner {
     return this.fail(job, opened, delivery.retryAfter);
   }
 
-  /** Handles a notice, or a letter about a file, a group or a link. That may wait for a person, or a full inbox. */
+  /** Handles a notice, or a letter about a file, a group or a link. Handling it may wait for a person, or a full inbox. */
   private async runControl(job: PoolJob, opened: Opened, setAside: SetAside): Promise<void> {
     const { inbox, receiver, onError } = this.options;
     const delivery = deliveryOf(job);
@@ -126,11 +131,11 @@ export class JobRunner {
     answer(job, Operation.fail, Math.ceil(Math.max(0, Math.min(delay, untilLate))));
   }
 
-  /** Buries a job that has used up its attempts. Only the sender of a sealed one is told. */
+  /** Buries a job that has used up its attempts. The sender is told only if the job is sealed. */
   private async giveUp(job: PoolJob, opened?: Opened): Promise<void> {
     const { notices, onDead } = this.options;
     const { frame, session } = job;
-    if (!session.open) return; // another worker may still do it
+    if (!session.open) return; // another worker may still run the job
     const from = hex(frame.sender);
     if (opened?.protection === 'sealed') {
       await awaitNotice(job, notices.sendBeforeAck(from, frame.id, 'discarded', wantsReply(frame)));
@@ -145,7 +150,7 @@ export class JobRunner {
     answer(job, Operation.discard);
   }
 
-  /** Deletes a letter without making it a finished job. */
+  /** Deletes a letter at the relay, without having the relay remember it as a finished job. */
   private async remove({ frame, session }: PoolJob): Promise<void> {
     await this.options.acks.add(unsigned(frame), session);
     this.options.acks.flush(); // at once, since a copy that is sealed again has the same id
@@ -165,7 +170,10 @@ function deliveryOf({ name, frame, attempt, stop }: PoolJob): JobDelivery {
   return delivery;
 }
 
-/** Waits for a job's notice while its session lasts. Even if that fails, the job is not skipped, since it would run again. */
+/**
+ * Waits for a job's notice while the job's session lasts. If the notice fails, the job is still not skipped, since a skipped job
+ * would run again.
+ */
 async function awaitNotice({ stop }: PoolJob, notice: Promise<boolean>): Promise<void> {
   await untilAborted(notice, stop.signal).catch(() => undefined);
 }
@@ -174,12 +182,15 @@ function answer({ frame, session }: PoolJob, operation: number, value = 0): void
   session.send(workFrame(operation, value, frame));
 }
 
-/** The signature counts too, because a relay can make up an unsealed letter under the id of a real one. */
+/**
+ * Returns the key under which a finished job is remembered. It includes the signature, because a relay can make up an unsealed
+ * letter under the id of a real letter.
+ */
 function keyOf({ name, frame }: PoolJob): string {
   return name + hex(frame.signature);
 }
 
-/** Returns the ms until the attempt after a failed one. */
+/** Returns the delay before the next attempt, in ms, after the given attempt has failed. */
 export function backoffAfter(attempt: number): number {
   return Math.min(1000 * 4 ** (attempt - 1), maxBackoff);
 }

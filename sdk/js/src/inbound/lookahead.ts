@@ -1,4 +1,4 @@
-// Lets group keys, files and other senders' letters pass those that the application has not read (spec groups.md,
+// Lets group keys, files and other senders' letters pass the letters that the application has not read (spec groups.md,
 // "Publications"). Letters that wait for a retry leave the window in the same way.
 
 /** Half of the relay's window. */
@@ -19,7 +19,7 @@ export interface LookAheadOptions<T> {
   isWanted(): boolean;
   /** Reports whether unfinished letters take all of the application's places, or all but one. */
   isCrowded(): boolean;
-  /** Reports whether the relay has stored a letter already, so that it cannot refuse it when it is skipped. */
+  /** Reports whether the relay has stored a letter already, so that skipping the letter cannot make the relay refuse it. */
   isStored(letter: T): boolean;
   skip(letter: T): void;
   /** Called once, when the limit is first reached. */
@@ -87,7 +87,9 @@ export class LookAhead<T> {
     this.bytes = 0;
   }
 
-  /** Looks ahead soon, if the window is busy and there is a reason. */
+  /**
+   * Schedules a look-ahead if the window is busy, and either a key or a file may be waiting or the application's slots are taken.
+   */
   schedule(): void {
     if (this.timer !== undefined || (this.window.size < busyCount && this.bytes < busyBytes)) return;
     if (!this.expectsControls && !this.options.isCrowded()) return;

@@ -34,11 +34,11 @@ const upgrade = 'upgrade this client to read it';
 /** The most letters that wait for the application's work at a time. */
 const maxUnfinished = 32;
 
-/** A listener that throws gets so many attempts. The pause between them doubles, so that they take about two minutes. */
+/** How many attempts a listener that throws gets. The pause between attempts doubles, so they take about two minutes in all. */
 const maxAttempts = 10;
 const firstPause = 250;
 
-/** So many unreadable messages are counted. It is more than an inbox holds by default. */
+/** How many unreadable messages are counted at most. This is more than an inbox holds by default. */
 const maxUnreadable = 16_384;
 
 /** What the listeners of a letter have asked for. */
@@ -47,7 +47,7 @@ interface Handling {
   work: Promise<unknown>[];
 }
 
-/** Makes a job of a pool a dead one. */
+/** Turns a pool's job into a dead job. */
 type Bury = (reason: number) => void;
 
 /** An authentic message that this client cannot read. */
@@ -99,7 +99,7 @@ export class Receiver {
 
   constructor(private readonly options: ReceiverOptions) {}
 
-  /** Opens a frame, and throws for an invalid one. For a job of a pool, it calls `bury` if that is to stay at the relay. */
+  /** Opens a frame, and throws for an invalid one. For a job of a pool, it calls `bury` if the job is to stay at the relay. */
   async open(f: Frame, session: Session, bury?: Bury): Promise<Opening> {
     if (this.options.pool ? !isKept(f) : session.secondary) return this.openReply(f).catch(() => undefined);
     if (this.options.sealedOnly && f.type !== Type.sealed) {
@@ -131,7 +131,7 @@ export class Receiver {
     if (opened.content.type > ContentType.link) {
       return this.unreadable(f, 'has an unknown content type', upgrade, bury);
     }
-    // A copy that was sealed again has replaced the unreadable one.
+    // A copy that the sender has sealed again has replaced the unreadable letter.
     if (this.leftUnread.size > 0 && f.type === Type.sealed) this.leftUnread.delete(hex(f.sender) + hex(f.id));
     // Malformed content would be left at the relay if it were found only on delivery.
     validators[opened.content.type]?.(opened.content.data);
@@ -163,11 +163,14 @@ export class Receiver {
     return this.options.pool ? 'stays at the relay as a dead job' : 'stays at the relay';
   }
 
-  /** Asks the sender to seal a letter again, unless another device has shared its key. It reports whether that is queued. */
+  /**
+   * Asks the sender to seal a letter again, unless another device has shared the letter's key. It reports whether the notice to
+   * the sender has been queued.
+   */
   private async lacksKey(f: Frame, keyID: Bytes, bury?: Bury): Promise<boolean> {
     const { keyring: { former }, notices, pool } = this.options;
     if (!pool && former !== undefined && (await former.find(keyID))) return false;
-    // The notice comes second, or the relay would take the resealed letter for a duplicate of this job.
+    // Bury the job before sending the notice, or the relay would take the resealed letter for a duplicate of this job.
     if (!this.options.discardUnreadable) bury?.(Burial.unreadable);
     const isQueued = notices.trySend(hex(f.sender), f.id, 'unreadable', wantsReply(f));
     const remedy = 'read it on the device that used this identity before, or wait for the sender, who is asked to send it again';
@@ -192,7 +195,10 @@ export class Receiver {
     return keyring.openKeys(decodeSealed(f.payload).keyID, f.time).then((keys) => openFrame(identity, keys, f));
   }
 
-  /** A worker can wait for the key of a former card, since its jobs do not hold up the relay's answers. */
+  /**
+   * Lets a pool's worker try a letter again with the key of a former card. Only a worker can wait for that key, since its jobs do
+   * not hold up the relay's answers.
+   */
   private async decryptWithFormerCard(f: Frame, failure: unknown): Promise<Opened> {
     const { keyring: { former }, pool } = this.options;
     if (!pool || f.type !== Type.sealed || asError(failure).code !== 'unknown-key') throw failure;
@@ -351,7 +357,7 @@ export class Receiver {
     this.handlingOf(letter, choice).choice = choice;
   }
 
-  /** Reports whether a listener has called one of these methods. */
+  /** Reports whether a listener has called `skip`, `discard` or `retryAfter` for a letter. */
   hasChoice(letter: Letter): boolean {
     return this.handlings.get(letter)?.choice !== 'take';
   }

@@ -10,7 +10,7 @@ import type { Frame } from '../wire/frame.js';
 import { decodeJob, type JobInfo, Operation, workFrame } from '../wire/work.js';
 import type { Gate } from '../work.js';
 
-/** The size of the relay's window. More jobs, or many more bytes, wait only if a relay does not keep to it. */
+/** The size of the relay's window. The limits on waiting jobs and their bytes are reached only if a relay exceeds its window. */
 const maxJobs = 256;
 const maxBytes = 32 << 20;
 
@@ -82,7 +82,7 @@ export class Worker {
     const wanted = this.wanted;
     if (wanted !== this.asked) session.send(workFrame(Operation.take, wanted));
     this.asked = wanted;
-    // An ACK waits for others only while the window has enough jobs to keep the listeners busy.
+    // ACKs are batched only while the window has enough jobs to keep the listeners busy.
     if (2 * acks.unsent > wanted - this.aside.size - concurrency) acks.flush();
     if (wanted > 0) return this.startWaiting();
     for (const job of this.waiting.splice(0)) session.send(workFrame(Operation.return, 0, job.frame));
@@ -93,7 +93,7 @@ export class Worker {
     const { concurrency, mayRepeat } = this.options;
     const stale = [...this.running.values()].filter((job) => job.session !== this.session);
     if (!this.options.isReady() || stale.length >= concurrency) return 0;
-    // The relay does not know of the places that the jobs of earlier sessions still have, unless it has handed them over again.
+    // Jobs from earlier sessions still occupy slots. The relay does not count them, unless it has handed them over again.
     const unknown = stale.filter(({ name }) => !this.waiting.some((job) => job.name === name)).length;
     return Math.min(Math.max(concurrency, mayRepeat) - unknown + this.aside.size, maxJobs);
   }

@@ -109,7 +109,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   private readonly storage: Storage;
   private readonly calls = new Set<Call>();
   private readonly topics = new Map<string, Set<Listener>>();
-  private readonly rooms = new Map<string, Set<Listener>>(); // one for each call of join
+  private readonly rooms = new Map<string, Set<Listener>>(); // each room has a listener for each call of join
   private readonly games = new Map<string, { found(peer: string): void; waits: boolean }>(); // waits: the relay has answered
   private readonly url: string;
   private link: Link | undefined; // that is registered
@@ -366,7 +366,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   async findMatch(game: string, signal?: AbortSignal): Promise<string> {
     check('the game', game, aString);
     checkSignal(signal);
-    await Promise.resolve(); // a search that is aborted at once must not use up somebody who waits
+    await Promise.resolve(); // a search that is aborted at once must not be matched with somebody who is waiting
     signal?.throwIfAborted();
     if (this.games.has(game)) throw malformed('already searching for that game; abort that search first');
     const search = { found: (_: string): void => undefined, waits: false };

@@ -166,7 +166,10 @@ export class Book {
     });
   }
 
-  /** Returns what stands for a link that is no longer kept, and admits nobody. One that was dropped for its age has expired. */
+  /**
+   * Returns a stand-in for a link that is no longer kept. The stand-in admits nobody: it is expired if the link was dropped for
+   * its age, and revoked otherwise.
+   */
   private vanished(offer: Offer): Offer {
     return isForgotten(offer, this.now()) ? { ...offer, applicants: [] } : { ...offer, revoked: true };
   }

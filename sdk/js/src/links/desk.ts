@@ -58,7 +58,7 @@ type Decide = (o: Offer, state: State | undefined, known: Applicant | undefined)
 /** A request's place in the inbox. */
 export interface Arrival {
   frame: Frame;
-  /** Reports whether its sender has left the group since. */
+  /** Reports whether the request's sender has left the group since sending it. */
   isVoid(): boolean;
   /** See InboxPass.note. */
   needsPass(): boolean;
@@ -86,7 +86,7 @@ export class Desk {
     await this.book.share();
   }
 
-  /** Records the end of the requests that a key's leaving has made void, and of those that wait for approval. */
+  /** Records that a key's requests have ended: the requests that its leaving has made void, and any that waits for approval. */
   async withdraw(key: Key, address: Bytes, voided: LinkLetter[]): Promise<void> {
     await this.book.refresh();
     for (const offer of await this.book.offers()) {
@@ -99,7 +99,10 @@ export class Desk {
     }
   }
 
-  /** Decides on a request and carries that out, unless this device does not know the link, or has to read its inbox first. */
+  /**
+   * Decides on a request and carries out the decision. It does neither if this device does not know the link, or has to read its
+   * inbox first.
+   */
   async takeRequest(
     key: Key, request: LinkLetter & { kind: 'request' }, arrival: Arrival, isSecondTry: boolean,
   ): Promise<'done' | 'unknown' | 'needsPass'> {
@@ -197,9 +200,10 @@ export class Desk {
       await this.passes.addGuest(offer, a.key);
     } else if (verdict === 'hold') {
       if (!a.waiting) this.onRequest(requestOf(offer, a), false);
-      // A member needs no approval, and its device has no other source of the key.
+      // A member needs no approval, and its device has no other way to get the group key.
       if (wasListed && !isHosted(state)) await this.add(offer, key, lastEpoch);
-    } else if (!wasListed || !wasAddedUnder(applicantOf(changed, key), a.nonce)) { // or the refusal could overtake the invitation
+    } else if (!wasListed || !wasAddedUnder(applicantOf(changed, key), a.nonce)) {
+      // A key that was added for this request gets no refusal, because the refusal could overtake its invitation.
       await this.refuse(offer, a, verdict);
     }
     return verdict;

@@ -12,7 +12,7 @@ import { sleep } from '../session/pacer.js';
 import type { Frame } from '../wire/frame.js';
 import type { LinkLetter } from './format.js';
 
-/** After so many ms the marker is sent again, since it may have gone to another device. */
+/** The pause before the marker is sent again, in ms. The earlier marker may have gone to another device. */
 const markerPause = 5000;
 
 export class NotPrimary extends SottoError {
@@ -23,14 +23,18 @@ export class NotPrimary extends SottoError {
 
 export class InboxPass {
   private arrivals = 0;
-  /** All letters have arrived that were in the inbox, on a connection, behind the first so many. */
+  /**
+   * The latest completed pass. On the connection `link`, all letters have arrived that were in the inbox behind the first
+   * `arrivals` requests.
+   */
   private passed: { link: LogLink | undefined; arrivals: number } | undefined;
-  private readonly markers = new Map<string, AbortController>(); // that are on their way, by the name of their group
+  private readonly markers = new Map<string, AbortController>(); // the markers that are on their way, by the name of their group
 
   constructor(private readonly client: Client, private readonly stopped: AbortSignal) {}
 
   /**
-   * Notes the arrival of a request. The result reports whether letters that were behind it in the inbox may still have to arrive.
+   * Notes the arrival of a request. The returned function reports whether letters that were behind the request in the inbox may
+   * still have to arrive.
    */
   note({ waited }: Frame): () => boolean {
     const number = ++this.arrivals;
@@ -44,8 +48,8 @@ export class InboxPass {
   }
 
   /**
-   * Resolves when the letters that wait at the relay have arrived. It sends this identity a marker that every device
-   * acknowledges: a departure from a group that does not exist.
+   * Resolves when the letters that wait at the relay have arrived. To find that point, it sends a marker to this identity and
+   * waits for it. Every device acknowledges the marker, which is a departure from a group that does not exist.
    */
   async pass(): Promise<void> {
     const { key, links: { link }, groupKeys: { options } } = this.client;

@@ -81,8 +81,8 @@ export class Joiner {
   }
 
   /**
-   * Joins a group if the identity has been added already. No further invitation need come then, and an earlier one may still be
-   * waiting for the application's decision, on any device.
+   * Joins a group if the identity has been added already. In that case there may be no further invitation, and the earlier
+   * invitation may still be waiting for the application's decision on any device.
    */
   private async look(group: string, signal?: AbortSignal): Promise<void> {
     const { groupKeys } = this.client;
@@ -90,9 +90,9 @@ export class Joiner {
     await groupKeys.consent.grant(parseGroupName(group), () => compare(this.client, group, signal));
   }
 
-  /** Does with a repeat what may have failed for the first request. */
+  /** When a request is repeated, retries the steps that may have failed for the first request. */
   private async catchUp(group: string): Promise<void> {
-    // Without that record, no other device passes the refusal on.
+    // Unless the request is in the identity's record, no other device would pass a refusal on to this device.
     if (!this.client.groupKeys.accepted.wasRequested(group)) await this.share(group, true);
     await this.look(group);
   }
@@ -128,7 +128,8 @@ export class Joiner {
   }
 
   /**
-   * Shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can verify it.
+   * Shows a refusal to the identity's other devices, if one of them has asked to join that group. Only the device that has asked
+   * can verify the refusal.
    */
   private async passOn(from: Key, letter: RefusalLetter): Promise<void> {
     const { recordTable, groupKeys } = this.client;
@@ -141,7 +142,7 @@ export class Joiner {
     }
   }
 
-  /** Returns why a request that waits has failed. Its refusal may have gone to another device. */
+  /** Returns the reason if a waiting request has turned out to have failed. Its refusal may have gone to another device. */
   private newRefusalOf(join: Join): Refusal | undefined {
     if (join.refusal) return undefined;
     const isOver = this.lastLooks.get(hex(join.nonce)) === 'done';
@@ -242,8 +243,8 @@ export class Joiner {
   }
 
   /**
-   * Reports whether the client has a group's key, and may use the relay. A late letter can bring back an earlier membership, so a
-   * request that still waits needs the link's relay to confirm a roster that it hosts.
+   * Reports whether the client has a group's key, and may use the relay. A late letter can bring back an earlier membership. So
+   * if the request is still waiting and the link's relay hosts the roster, that relay must confirm the membership.
    */
   private isIn(join: Join, isWaiting = true): boolean {
     const { state, synced } = this.client.groupKeys.table.get(parseGroupName(join.terms.group)) ?? {};

@@ -94,7 +94,7 @@ const noRequest = (): SottoError => new SottoError('not-found', 'no request of t
  * A client's invitation links, and its requests to join by those of others. Make one for each client, before `connect`
  * and at every start, since it answers and repeats requests in the background. Both are kept in the client's storage,
  * so neither side has to be online when the other is. Links are also kept in the identity's records, for its other devices.
- * A second `new Links(client)` returns the first.
+ * A second `new Links(client)` returns the object that the first call has made.
  */
 export class Links extends Emitter<LinkEvents> {
   private readonly book!: Book;
@@ -198,7 +198,7 @@ export class Links extends Emitter<LinkEvents> {
 
   /**
    * Asks a private relay why a new link would not admit a newcomer who has no token. The result is undefined if it would (see
-   * `passOf`), and also at a public relay. It is the relay's text, so do not trust it.
+   * `passOf`), and also at a public relay. The reason is text from the relay, so do not trust it.
    */
   async whyNoPass(signal?: AbortSignal): Promise<string | undefined> {
     return whyUnavailable(await this.client.requests.ask('capabilities', {}, signal), 'passes') || undefined;
@@ -296,7 +296,7 @@ export class Links extends Emitter<LinkEvents> {
     return this.book.currentOffers(group.name);
   }
 
-  /** Waits until the "leave" signals in the inbox have been handled, if this session reads that. */
+  /** Waits until the "leave" signals in the inbox have been handled, if this session reads the inbox. */
   private async awaitLeavings(): Promise<void> {
     if (this.client.groupKeys.options.isWorker) return;
     await this.inboxPass.pass().catch((err: unknown) => {
@@ -328,7 +328,7 @@ export class Links extends Emitter<LinkEvents> {
     const forget = letter.kind === 'request' ? this.unsettled.add(from, await groupAddress(owner, id), open) : undefined;
     if (this.openLetters >= maxLetters) return open.skip();
     const isBeyondShare = this.openLetters >= windowShare && !this.client.groupKeys.options.isWorker;
-    if (isBeyondShare) await open.skip(); // it is handled all the same, but must not keep the rest of the inbox from arriving
+    if (isBeyondShare) await open.skip(); // the letter is still handled, but must not keep the rest of the inbox from arriving
     const settled = this.settle(from, letter, open, forget);
     delivery.proceed?.();
     if (isBeyondShare) settled.catch((err: unknown) => this.client.groupKeys.report(err));
@@ -357,7 +357,7 @@ export class Links extends Emitter<LinkEvents> {
       await this.book.lookUp();
       return this.turns.run('', () => this.desk.takeDeparture(from, letter));
     }
-    // Requests keep their order during a pass, while other letters go ahead, or they could fill the relay's window.
+    // During a pass, requests wait in their order. Other letters go ahead, because they could otherwise fill the relay's window.
     const take = (isSecondTry: boolean) => this.turns.run('requests', async () => {
       for (;;) {
         const result = await this.turns.run('', () => this.desk.takeRequest(from, letter, arrival, isSecondTry));

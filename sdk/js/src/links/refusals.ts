@@ -13,7 +13,7 @@ const entrySize = 32 + 1 + 32 + 16 + 8 + 1; // the sender and the letter
 
 export type RefusalLetter = LinkLetter & { kind: 'refusal' };
 
-/** A record in another format has none. */
+/** Returns the entries of a record, or no entries if the record has another format. */
 function entriesOf(record: Bytes): Bytes[] {
   const entries: Bytes[] = [];
   if (record[0] !== version || (record.length - 1) % entrySize !== 0) return entries;

@@ -64,7 +64,7 @@ export interface Applicant {
   declined: boolean;
   /** Limits how often the key is added. Each addition moves this time an hour further into the future. */
   rested: number;
-  /** Counts the changes, so that devices can tell which of them has the latest. A stored applicant may lack it. */
+  /** Counts the changes, so that devices can tell which copy is the latest. A stored applicant may lack this field. */
   revision?: number;
 }
 
@@ -169,7 +169,9 @@ export const isKnownToHaveEnded = (o: Offer, s: State | undefined): boolean => o
 /** After `ignore`, the newcomer asks again. `confirm` only makes a guest of a key that the roster lists already. */
 export type Verdict = Refusal | 'admit' | 'confirm' | 'hold' | 'ignore';
 
-/** How many keys that wait, were declined or have withdrawn a link holds. */
+/**
+ * How many keys a link remembers that have not taken one of its uses, because they are waiting, were declined or have withdrawn.
+ */
 const maxUncounted = 256;
 
 /** A key that has a use is added so many times at once, and then once an hour. */
@@ -214,7 +216,9 @@ function hasNoUse(o: Offer, a: Omit<Applicant, 'name'>): boolean {
   return !a.counted && (isWithdrawn || used(o) >= o.uses);
 }
 
-/** Ends a key's request, and remembers it if there is room: a device that has missed the key's leaving will repeat it. */
+/**
+ * Ends a key's request, and remembers the request if there is room. A device that has missed the key's leaving will repeat it.
+ */
 export function withWithdrawal(o: Offer, key: Key, nonce: Bytes, now: number): Offer {
   const known = applicantOf(o, key);
   if (known === undefined && !hasRoomToWait(o, unseen)) return o;

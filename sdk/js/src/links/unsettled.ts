@@ -5,16 +5,16 @@ import type { Key } from '../crypto/identity.js';
 import type { Delivery } from '../inbound/inbox.js';
 import type { LinkLetter } from './format.js';
 
-/** How many letters wait to be handled, and of how many keys they are remembered. */
+/** The limit on letters that wait to be handled, and also on the keys whose letters are remembered. */
 export const maxLetters = 4096;
 
-/** Of one key about one group. An inbox holds a request and one repeat. */
+/** How many requests of one key about one group are remembered. An inbox holds a request and one repeat. */
 const maxRequestsOfKey = 4;
 
 /** What one key has written about one group. */
 interface Trail {
   requests: OpenLetter[];
-  /** The first signal of the key's latest leaving. A former member repeats that signal, also after it has asked to return. */
+  /** The first signal of the key's latest leaving. A former member repeats that signal, even after it has asked to return. */
   leave?: { epoch: number; id: Bytes };
 }
 
@@ -35,7 +35,7 @@ export class OpenLetter {
   }
 }
 
-/** The requests that have not been acknowledged, also those that were left at the relay. */
+/** The requests that have not been acknowledged, including those that were left at the relay. */
 export class Unsettled {
   private readonly trails = new Map<string, Trail>();
 
@@ -48,7 +48,7 @@ export class Unsettled {
     };
   }
 
-  /** Takes a "leave" signal, and returns the requests that it makes void, or undefined if it only repeats a leaving. */
+  /** Takes a "leave" signal, and returns the requests that it makes void, or undefined if it only repeats an earlier signal. */
   leave(key: Key, address: Bytes, epoch: number, id: Bytes): OpenLetter[] | undefined {
     const trail = this.trailOf(key, address);
     if (trail.leave !== undefined && epoch <= trail.leave.epoch && !equal(id, trail.leave.id)) return undefined;
@@ -59,7 +59,7 @@ export class Unsettled {
   private trailOf(key: Key, address: Bytes): Trail {
     const name = key + hex(address);
     const trail = this.trails.get(name) ?? { requests: [] };
-    this.trails.delete(name); // so that the first is the one that was used longest ago
+    this.trails.delete(name); // setting it again keeps the map in order of use, with the least recently used trail first
     this.trails.set(name, trail);
     if (this.trails.size > maxLetters) this.trails.delete(this.trails.keys().next().value!);
     return trail;

@@ -1,4 +1,4 @@
-// What '#aes' is in Node.js. util/aes.ts documents it.
+// The implementation of '#aes' for Node.js. util/aes.ts documents it.
 
 import { createCipheriv, createDecipheriv, createSecretKey } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
@@ -6,7 +6,10 @@ import type { AESKey } from '../util/aes.js';
 
 const tagSize = 16;
 
-/** Returns a plain array that shares its buffer with nothing else. It avoids a copy, which would add to the garbage of a file. */
+/**
+ * Returns a plain array that shares its buffer with nothing else. It avoids a copy where it can, because copying each chunk of a
+ * file would create much garbage.
+ */
 function plain(b: Uint8Array): Uint8Array<ArrayBuffer> {
   return b.length === b.buffer.byteLength ? new Uint8Array(b.buffer as ArrayBuffer) : new Uint8Array(b);
 }

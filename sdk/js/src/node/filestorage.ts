@@ -10,8 +10,8 @@ import { Table } from './table.js';
 import { Writer } from './writer.js';
 
 /**
- * Keeps values in a directory, in one log that only its owner can read. Secret keys are not encrypted. Calls take effect
- * in order, and a write is atomic and resolves once it is on disk. Concurrent writes share a sync.
+ * Keeps values in a directory, in one log file that only the file's owner can read. Secret keys are not encrypted. Calls take
+ * effect in order, and a write is atomic and resolves once it is on disk. Concurrent writes share a sync.
  */
 export class FileStorage implements Storage {
   readonly holdsKeys = false;
@@ -27,7 +27,8 @@ export class FileStorage implements Storage {
    * Opens a directory, creating it if necessary, and locks it until `close` or the end of the
    * process. It rejects with `denied` if the directory is in use or others can write to it, with
    * `malformed` if a file is damaged, and with `unsupported-version` if one is from a newer version.
-   * It converts a directory that has a file for each value, which earlier releases then refuse.
+   * It converts a directory in the earlier format, which has a file for each value. Earlier releases refuse the converted
+   * directory.
    */
   static async open(directory: string): Promise<FileStorage> {
     if (typeof directory !== 'string' || directory === '') throw malformed('FileStorage.open needs the path of a directory');

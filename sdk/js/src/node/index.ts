@@ -1,3 +1,3 @@
-// The entry point for what needs Node.js. The others reach this directory only through src/package.json.
+// The entry point for the API that needs Node.js. Other entry points reach this directory only through src/package.json.
 
 export { FileStorage } from './filestorage.js';

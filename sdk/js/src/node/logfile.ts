@@ -11,18 +11,18 @@ import { replaceFile, syncDirectory } from './directory.js';
 import { type Change, decodeLog, encodeFrame, encodeHeader, headerSize, type Place, sizeOf, type Source } from './logformat.js';
 import { logName } from './recordfile.js';
 
-/** The file that a rewrite fills before it replaces the log. Format v1 used the same name, so what it left is removed too. */
+/** The file that a rewrite fills before it replaces the log. Format v1 used the same name, so its leftovers are removed too. */
 const unfinished = 'record.tmp';
 
 /** The file grows by this many zeros at a time. Overwriting them changes no metadata, so its sync is cheaper. */
 const growth = 128 << 10;
 
-/** About so many bytes are read, or rewritten, at a time. */
+/** The approximate number of bytes that are read or rewritten at a time. */
 const pieceSize = 1 << 20;
 
 /** The caller holds the directory's lock, and waits for each call before it makes the next. */
 export class LogFile {
-  /** Whether the file may hold changes whose write has failed. Only a rewrite may follow then. */
+  /** Whether the file may hold changes whose write has failed. If so, the next write must be a rewrite. */
   isInDoubt = false;
 
   readonly path: string;
@@ -51,7 +51,7 @@ export class LogFile {
     this.end = end;
     this.allocated = end.offset;
     await rm(join(this.dir, unfinished), { force: true });
-    await syncDirectory(this.dir); // the process that renamed the file may have been killed before it did that
+    await syncDirectory(this.dir); // the process that renamed the file may have been killed before it synced the directory
   }
 
   /** Adds changes that take effect together, with one sync. */
@@ -82,7 +82,7 @@ export class LogFile {
       this.end = end;
       this.allocated = end.offset;
     } catch (err) {
-      await rm(temporary, { force: true }).catch(() => undefined); // it may fill the disk
+      await rm(temporary, { force: true }).catch(() => undefined); // the unfinished file may be filling the disk
       throw err;
     }
     this.isInDoubt = true;
@@ -108,7 +108,7 @@ export class LogFile {
     if (fd !== undefined) closeSync(fd);
   }
 
-  /** Writes to a file without a name would succeed, and be lost. */
+  /** Throws if the log has been removed or replaced. Writes to the unlinked file would succeed, and be lost. */
   private checkNotRemoved(): void {
     if (this.fd === undefined || fstatSync(this.fd).nlink > 0) return;
     throw malformed(`${this.path} was removed or replaced while it was open; close the FileStorage, and open it again`);
@@ -119,11 +119,11 @@ export class LogFile {
     try {
       this.allocated += writeSync(fd, Buffer.alloc(growth), 0, growth, offset);
     } catch {
-      // The disk may have room for the frame only.
+      // Growing the file is optional. The disk may have room for the frame, but not for the zeros.
     }
   }
 
-  /** Removes a frame that may be complete, or the next `load` would commit it. */
+  /** Removes the frame of a failed append. The frame may be complete, in which case the next `load` would commit it. */
   private undoAppend(fd: number): void {
     try {
       writeAll(fd, encodeHeader(this.end), 0);

@@ -23,7 +23,7 @@ const placeSize = 8 + 8;
 const frameHeadSize = checksumSize + 4;
 export const headerSize = magic.length + placeSize + checksumSize;
 
-/** Sets a record to a value, or deletes it if that is undefined. */
+/** Sets a record to a value, or deletes the record if the value is undefined. */
 export type Change = [name: string, json: string | undefined];
 
 /** A position in one generation of the file. */
@@ -36,7 +36,7 @@ export interface Place {
 export interface Source {
   path: string;
   size: number;
-  /** Returns bytes that are within the size. */
+  /** Returns a range of bytes, which must lie within the file's size. */
   read(offset: number, length: number): Buffer;
 }
 
@@ -78,8 +78,8 @@ export function encodeFrame(at: Place, changes: Change[]): Buffer {
 }
 
 /**
- * Passes the changes of all valid frames to `apply`, and returns where those frames end. That may be after the committed part,
- * since a power cut can undo an update of the header. Its errors quote nothing of the file, because that may be secret.
+ * Passes the changes of all valid frames to `apply`, and returns where those frames end. They may end after the committed part,
+ * since a power cut can undo an update of the header. The errors quote nothing from the file, because its content may be secret.
  */
 export function decodeLog(source: Source, apply: (change: Change) => void): { committed: number; end: Place } {
   const { generation, offset: committed } = decodeHeader(source);
@@ -113,7 +113,7 @@ function decodeFrame(source: Source, at: Place): { changes: Change[]; size: numb
   return changes && { changes, size };
 }
 
-/** Decodes the content of a frame. It returns undefined if that is invalid. */
+/** Decodes the content of a frame. It returns undefined if the content is invalid. */
 export function decodeChanges(b: Buffer): Change[] | undefined {
   let at = 0;
   const nextField = (): string | undefined => {

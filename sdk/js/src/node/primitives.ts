@@ -1,5 +1,5 @@
-// What '#primitives' is in Node.js. util/primitives.ts documents the functions.
-// The results are plain arrays, because a Buffer's `slice` does not copy.
+// The implementation of '#primitives' for Node.js. util/primitives.ts documents the functions. The results are plain arrays,
+// because a Buffer's `slice` does not copy.
 
 import { Buffer } from 'node:buffer';
 import { createHash, createHmac } from 'node:crypto';
@@ -13,7 +13,7 @@ export function base64(b: Uint8Array): string {
 
 export function fromBase64(s: string): Bytes | undefined {
   if (typeof s !== 'string') return undefined; // it may come from a peer's JSON
-  const decoded = Buffer.from(s, 'base64'); // which skips what is not base64
+  const decoded = Buffer.from(s, 'base64'); // Buffer.from skips characters that are not base64
   return decoded.toString('base64') === s ? new Uint8Array(decoded) : undefined;
 }
 

@@ -15,8 +15,8 @@ import { syncDirectory } from './directory.js';
 const recordFile = /^[0-9a-f]{64}\.record$/;
 
 /**
- * The log has the name of a record file, so the releases that know only v1 read its version, and refuse the directory.
- * One rename thus both completes a migration and shuts them out.
+ * The log's name looks like the name of a record file. Releases that know only v1 therefore read the log's version, and refuse
+ * the directory. So a single rename both completes a migration and shuts those releases out.
  */
 export const logName = `${'0'.repeat(64)}.record`;
 
@@ -51,7 +51,10 @@ export async function readRecordFiles(dir: string): Promise<[name: string, json:
   return paths.map((path) => decodeRecord(path, readFileSync(path, 'utf8')));
 }
 
-/** Removes the files of records, provided that the log has them all. Otherwise they were put there after the migration. */
+/**
+ * Removes the record files, provided that the log has all their values. If it does not, the files were put there after the
+ * migration, and this function throws.
+ */
 export async function removeRecordFiles(
   dir: string, records: [name: string, json: string][], log: { get(name: string): string | undefined },
 ): Promise<void> {

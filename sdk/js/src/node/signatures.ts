@@ -1,5 +1,6 @@
-// What '#signatures' is in Node.js. WebCrypto passes each call to the thread pool, which costs about as much as a signature.
-// So calls are made on this thread until they have taken their share of a turn of the event loop, and only then in the pool.
+// The implementation of '#signatures' for Node.js. WebCrypto passes each call to the thread pool, which costs about as much as a
+// signature. So calls run on this thread until they have used their share of a turn of the event loop. Only further calls go to
+// the thread pool.
 
 import { Buffer } from 'node:buffer';
 import { createPrivateKey, createPublicKey, type KeyObject, sign as signSync, verify } from 'node:crypto';
@@ -9,7 +10,7 @@ import { base64url, type Bytes, fromBase64url } from '../util/bytes.js';
 import * as inWebCrypto from '../util/signatures.js';
 
 const share = 5; // ms
-let spent: number | undefined; // in this turn
+let spent: number | undefined; // the ms spent in this turn of the event loop
 
 function hasTime(): boolean {
   return (spent ?? 0) < share;
@@ -24,7 +25,7 @@ function timed<T>(f: () => T): T {
   return result;
 }
 
-/** Node's own module is not meant to take a key that is not extractable, so it gets a copy. */
+/** Node's crypto module is not meant to take a key that is not extractable, so it gets a copy of each key. */
 const copies = new WeakMap<CryptoKey, KeyObject>();
 
 export function prepareToSign(key: CryptoKey, seed: Bytes): void {

@@ -3,8 +3,8 @@ import type { LogFile } from './logfile.js';
 import type { Change } from './logformat.js';
 import type { Table } from './table.js';
 
-// The log is rewritten when it exceeds twice its content by this many bytes. A busy storage should rarely
-// pause for that, but the next `open` should have little to read.
+// The log is rewritten when it exceeds twice its content by this many bytes. The slack is large while the storage is open, so
+// that a busy storage rarely pauses for a rewrite. It is small at `close`, so that the next `open` has little to read.
 const slackWhileOpen = 8 << 20;
 const slackAtClose = 128 << 10;
 
@@ -15,7 +15,7 @@ const maxBatch = 16 << 20;
 const holdsPrivateKeys = (name: string): boolean => name === 'identity' || name.startsWith('card/');
 
 interface Call {
-  /** A call without one only reads. */
+  /** Undefined for a call that only reads. */
   change?: Change;
   onlyIfAbsent?: boolean;
   /** Runs when the table reflects this call and the earlier ones, but no later one. */
@@ -26,7 +26,7 @@ interface Call {
 interface Batch {
   /** The calls that change a record. */
   effective: Set<Call>;
-  /** What they leave of each. */
+  /** The value that these calls leave in each record, or undefined if they delete the record. */
   changes: Map<string, string | undefined>;
   dropsKeys: boolean;
 }
@@ -47,16 +47,17 @@ function plan(calls: Call[], table: Table): Batch {
 
 /**
  * Carries out the calls of a FileStorage in order. The changes that wait together share one frame and one sync, and reach the
- * table only after that. Each call has a caller that waits for it, which bounds the queue.
+ * table only after the sync. Each call has a caller that waits for it, which bounds the queue.
  */
 export class Writer {
   readonly #queue: Call[] = []; // hidden from inspection, because it holds secrets
   private running: Promise<void> | undefined;
-  private compactAbove = 0; // a size of the log; it is set after a failed attempt, as on a disk that is nearly full
+  /** After a failed rewrite, as on a nearly full disk, the size that the log must exceed before the next attempt. */
+  private compactAbove = 0;
 
   constructor(private readonly log: LogFile, private readonly table: Table) {}
 
-  /** Resolves when the change is on disk, with whether there was anything to do. */
+  /** Resolves when the change is on disk. The result says whether it has changed anything. */
   write(change: Change, onlyIfAbsent = false): Promise<boolean> {
     return new Promise((finish, fail) => {
       this.#queue.push({ change, onlyIfAbsent, finish, fail });

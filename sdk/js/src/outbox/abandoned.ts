@@ -1,6 +1,6 @@
-// Receipts set the pace: they widen the lanes' windows and the share, and keep the backlogs right. That includes the receipt of a
-// message that has reached its deadline on the way, or whose caller has given up. Otherwise a queue of such messages would keep
-// the pace slow, and so would never end.
+// Receipts set the pace of sending: they widen the lanes' windows and the letter share, and keep the backlogs accurate. This file
+// also counts the receipts of abandoned messages, whose deadline has passed on the way or whose caller has given up. Otherwise a
+// queue of such messages would keep the pace slow, and would never drain.
 
 import type { Load } from './backlog.js';
 import type { LetterShare } from './lettershare.js';
@@ -28,7 +28,7 @@ export class Abandoned {
     this.byID.set(p.id, { lane: laneName(p), size: sizeOf(p.frame), isLetter: p.kind === 'letter', sentAt: p.sentAt });
   }
 
-  /** Takes the relay's word that it has accepted a message that is not in the outbox. */
+  /** Handles the relay's receipt for a message that is no longer in the outbox. */
   confirm(id: string, wasHanded: boolean, quota: Load): void {
     const sent = this.byID.peek(id);
     if (sent === undefined) return;

@@ -9,10 +9,10 @@ import type { Outbox } from './outbox.js';
 import { noteProgress } from './refusal.js';
 import { isRunning, tooSlow, type Turn, WaitBudget, within } from './waitbudget.js';
 
-/** So many letters about groups may wait for room at one recipient. */
+/** This many letters about groups may wait for room at one recipient. */
 const maxHeldAboutGroups = 64;
 
-/** After so many ms a listener looks again for a letter that can leave a full outbox. */
+/** How often a listener looks again for a letter that can leave a full outbox, in ms. */
 const checkInterval = 1000;
 
 export class Admission {
@@ -22,7 +22,7 @@ export class Admission {
   quota: Load = { messages: 1000, bytes: 32 << 20 };
   private budget = new WaitBudget();
   private connection: AbortSignal | undefined;
-  private readonly limited = new Set<Lane<Pending>>(); // for which limitHeld is running
+  private readonly limited = new Set<Lane<Pending>>(); // the lanes for which limitHeld is running
 
   constructor(private readonly outbox: Outbox) {}
 
@@ -60,7 +60,10 @@ export class Admission {
     }
   }
 
-  /** Throws if too many letters about groups are held. They do not wait in `admit`, which would hold up the other members. */
+  /**
+   * Throws if too many letters about groups are held. These letters do not wait in `admit`, because waiting for one member would
+   * hold up the other members.
+   */
   admitAboutGroup(to: string): void {
     const lane = this.outbox.schedule.lanes.get(to);
     if (lane?.noRoom === undefined) return;
@@ -68,8 +71,8 @@ export class Admission {
   }
 
   /**
-   * Waits until a full outbox may have room. A listener waits at the expense of the recipient of the oldest unread
-   * letter there. If that has no time left, its letter is no longer kept for sending again.
+   * Waits until a full outbox may have room. If a listener is waiting, the time is charged to the wait budget of the recipient of
+   * the oldest unread letter. When that budget is used up, the letter is no longer kept for sending again.
    */
   async waitForRoom(room: Promise<void>, turn: Turn, signal?: AbortSignal): Promise<void> {
     const call = turn.holdsUp();

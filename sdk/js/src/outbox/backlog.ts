@@ -1,7 +1,7 @@
 // Estimates which letters a recipient has not read, so that their senders wait before the relay would refuse them
-// (spec native.md, "Flow control"). Receipts can be lost, so it only sets the pace.
+// (spec native.md, "Flow control"). Receipts can be lost, so the estimate only sets the pace.
 
-/** For so many ms senders wait for a recipient that acknowledges nothing. After that, the relay's quota decides. */
+/** How long senders wait for a recipient that acknowledges nothing, in ms. After this time, the relay's quota decides. */
 const readingTime = 10_000;
 
 /** A recipient with no more unread letters than this has caught up. */
@@ -22,9 +22,12 @@ export function fits(load: Load, size: number, limit: Load): boolean {
 }
 
 export class Backlog {
-  /** The inbox has more than the estimate, from an earlier run or other senders. That lasts until the recipient has caught up. */
+  /**
+   * Whether the inbox holds more than the estimate, because of letters from an earlier run or from other senders. It stays set
+   * until the recipient has caught up.
+   */
   hasUncounted = false;
-  /** The recipient is known to be no legacy client. */
+  /** Whether the recipient is known to acknowledge letters, and so is not a legacy client. */
   acknowledges = false;
   /** Until when the recipient can be expected to make room, or 0 if it has not been seen on this connection. */
   readingUntil = 0;
@@ -34,7 +37,7 @@ export class Backlog {
   private wasHanded = false; // the newest letter is in a relay's queue, which holds less than an inbox
   private hasRead = false;
 
-  /** Whether room may run out unexpectedly, and also come back at any moment. */
+  /** Whether other letters share the inbox, so that it may become full unexpectedly, and may have room again at any moment. */
   get isCrowded(): boolean {
     return this.hasUncounted && Date.now() < this.readingUntil;
   }
@@ -54,7 +57,10 @@ export class Backlog {
     this.wasHanded = wasHanded;
   }
 
-  /** Notes that a letter was read or discarded, and so has passed the earlier ones too. Returns what is no longer unread. */
+  /**
+   * Notes that a letter was read or discarded, which means that the recipient is past the earlier letters too. It returns the
+   * load of the letters that no longer count as unread.
+   */
   consume(id: string, isKnown: boolean, quota: Load): Load {
     const passed = this.drop(this.unread.findIndex((letter) => letter.id === id) + 1);
     if (passed.messages === 0 && !isKnown) this.hasUncounted = true;
@@ -67,7 +73,10 @@ export class Backlog {
     return passed;
   }
 
-  /** Notes that the recipient is connected. It gets the time to read its first letter, but only once. */
+  /**
+   * Notes that the recipient is connected. A recipient that is only connected gets `readingTime` once, to read its first letter.
+   * Reading renews that time.
+   */
   notePresence(isReading: boolean): void {
     this.acknowledges = true;
     this.hasRead ||= isReading;
@@ -75,9 +84,9 @@ export class Backlog {
   }
 
   /**
-   * Reports whether a new letter may follow the `open` ones, which have no receipt. Near the quota, letters go one at a time, so
-   * that a refused one has none behind it. Its end is reserved for answers, or two listeners that answer each other during a
-   * flood would both wait for room.
+   * Reports whether a new letter may follow the `open` letters, which have no receipt yet. Near the quota, letters go one at a
+   * time, so that no letter is on its way behind a refused letter. The last part of the quota is reserved for answers. Otherwise
+   * two listeners that answer each other during a flood would both wait for room.
    */
   admits(size: number, open: Load, quota: Load, isAnswer: boolean, isRefused: boolean): boolean {
     const load = { messages: this.unread.length + open.messages, bytes: this.bytes + open.bytes };
@@ -87,7 +96,7 @@ export class Backlog {
       return open.messages === 0 || fits(load, size, mayBeConnected ? singly : quota);
     }
     if (this.wasHanded && this.hasRead && !fits(load, size, relayWindow)) return false;
-    // This is lower because a relay reports a letter as read before it deletes it.
+    // This limit is below the quota, because a relay reports a letter as read before it deletes it.
     const together = {
       messages: quota.messages - Math.min(quota.messages / 4, relayWindow.messages),
       bytes: quota.bytes - Math.min(quota.bytes / 4, relayWindow.bytes),

@@ -4,8 +4,8 @@ import type { Pending } from './message.js';
 import { isLackOfRoom } from './refusal.js';
 
 /**
- * The letters of one batch for one recipient. Once one of them has failed for lack of room, no further one is queued.
- * Otherwise it would overtake the failed one as soon as there is room.
+ * The letters of one batch for one recipient. Once one of them has failed for lack of room, no further letter is queued.
+ * Otherwise a later letter would overtake the failed letter as soon as there is room.
  */
 export class BatchOrder {
   private readonly refused = new AbortController();

@@ -1,10 +1,10 @@
-// A lane has the messages that stay in order when one of them is sent again, and holds back those that cannot be sent yet.
+// A lane groups the messages that must stay in order when one of them is sent again. It holds back those that cannot be sent yet.
 
 import { Backlog, type Load } from './backlog.js';
 import type { SottoError } from '../errors.js';
 import { Line } from '../util/line.js';
 
-/** Those who wait for a lane look again after so many ms, since a recipient's silence is no event. */
+/** How often a caller that waits for a lane checks it again, in ms. No event reports that a recipient has gone silent. */
 const checkInterval = 1000;
 
 /** The state of a lane from a refusal until the relay accepts one of its messages. */
@@ -14,15 +14,15 @@ export interface Setback {
   since: number; // the time of the first refusal, or of the latest progress or reconnect
   attempts: number; // since then
   pause?: ReturnType<typeof setTimeout>; // until the next attempt
-  isStalled: boolean; // it has lacked room for so long that nobody waits for it
+  isStalled: boolean; // the lane has lacked room for so long that nobody waits for it
 }
 
 export class Lane<Message extends { place: number; wasRefused?: boolean }> {
-  /** How many messages in the outbox belong to it. */
+  /** How many messages in the outbox belong to this lane. */
   members = 0;
-  /** Those that have no receipt on this connection. */
+  /** The lane's messages that have no receipt on this connection. */
   readonly open: Load = { messages: 0, bytes: 0 };
-  /** How many of those were passed to the connection. */
+  /** How many of the `open` messages have been passed to the connection. */
   inFlight = 0;
   /** The limit of `inFlight`: one after a refusal, and one more with each receipt. */
   window = Infinity;
@@ -51,8 +51,9 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
   }
 
   /**
-   * Reports whether the oldest unsent message may be sent. One that was refused before goes alone, since a relay keeps a message
-   * from overtaking only once. So do those to a crowded inbox, since not every store and mesh does that at all.
+   * Reports whether the oldest unsent message may be sent. A message that was refused before is sent alone, because a relay stops
+   * a message from overtaking only once. Messages to a crowded inbox are also sent alone, because some stores and meshes do not
+   * stop overtaking at all.
    */
   maySend(message: Message): boolean {
     if (this.setback?.pause !== undefined) return false;
@@ -63,7 +64,10 @@ export class Lane<Message extends { place: number; wasRefused?: boolean }> {
     return this.held.size > 0 && this.maySend(this.held.first!);
   }
 
-  /** A queued message goes last, and a refused one passes only those that were in flight with it. */
+  /**
+   * Holds a message, in the order of sending. A queued message goes last. A refused message passes only the messages that were in
+   * flight together with it.
+   */
   hold(message: Message): void {
     const isLast = message.place > (this.held.last?.place ?? 0);
     this.held.add(message, isLast ? undefined : this.held.find(({ place }) => place > message.place));

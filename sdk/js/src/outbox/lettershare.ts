@@ -53,7 +53,10 @@ export class LetterShare {
     this.adjust(letter.size, now - letter.sentAt);
   }
 
-  /** Takes the receipt of a letter that no longer counts. The share grows while receipts are prompt, and shrinks otherwise. */
+  /**
+   * Adjusts the share for the receipt of a letter that no longer counts against it. The share grows while receipts are prompt,
+   * and shrinks otherwise.
+   */
   adjust(size: number, took: number): void {
     this.fastest = Math.min(this.fastest, took);
     const isSlow = took > Math.min(2 * this.fastest, maxRoundTrip) + queueAllowance;

@@ -30,8 +30,8 @@ export function reaches(status: Status, wanted: Status): boolean {
 export type Kind = 'letter' | 'transient' | 'ephemeral';
 
 /**
- * The progress of a message on the current connection. A `held` one waits in its lane, where it delays no other recipient.
- * A `kept` one has a receipt, and a better one is expected. An `absent` one is not in the outbox.
+ * The progress of a message on the current connection. A `held` message waits in its lane, where it delays no other recipient. A
+ * `kept` message has a receipt, and waits for a receipt with a higher status. An `absent` message is not in the outbox.
  */
 export type Stage = 'absent' | 'queued' | 'held' | 'inFlight' | 'kept';
 
@@ -65,19 +65,19 @@ export interface Sealing {
 /** A message on its way. */
 export interface Pending extends Traits {
   frame: Frame; // without a sender
-  id: string; // that of the frame, in hex
+  id: string; // the frame's id, in hex
   made: number; // ms since 1970
   number?: number; // its place in the storage, if it is to be kept there
   isPostponed?: boolean; // its write has not begun; see Writes
-  saved?: Promise<void>; // its write, once that has begun
-  isUnsaved?: boolean; // that has failed when the letter was on its way, so it goes on without a record
+  saved?: Promise<void>; // the write to the storage, once it has begun
+  isUnsaved?: boolean; // the write failed when the letter was already on its way, so the letter goes on without a record
 
   lane?: Lane<Pending>; // once it has been in the outbox
   place: number; // in the order of sending
   stage: Stage;
-  transmissions: number; // how often it may have arrived, also from an earlier client
+  transmissions: number; // how many copies may have reached the relay, including copies from an earlier client
   sentAt?: number; // its latest transmission, by performance.now
-  wasRefused?: boolean; // and has not been accepted since
+  wasRefused?: boolean; // the relay has refused it, and has not accepted it since
   wasDeferred?: boolean; // it was refused out of turn on this connection, which a relay does only once
   followsOwnCopy?: boolean; // it was sealed again while in flight, so its first receipt may be about the earlier frame
   isParked?: boolean; // see Outbox.park
@@ -117,8 +117,8 @@ export function isPublication(p: Pending): boolean {
 }
 
 /**
- * Names a message's lane. For a letter that is its recipient, except that a resealed one has a lane of its own: it replaces an
- * unreadable copy, and so may make the room that others wait for.
+ * Returns the name of a message's lane. A letter's lane is named after its recipient. A resealed letter has a lane of its own,
+ * because it replaces an unreadable copy, and so may make the room that other letters are waiting for.
  */
 export function laneName({ frame, id, kind, sealing }: Pending): string {
   if (!isLetter(frame.type)) return `${frame.type} ${decodePublication(frame.payload).name}`;

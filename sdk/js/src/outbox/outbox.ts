@@ -39,7 +39,7 @@ export class Outbox {
   onRestored: ((p: Pending) => void) | undefined;
   /** Gets the messages that are still to be sent at their deadline. */
   onDeadline: ((p: Pending) => void) | undefined;
-  /** Gets the messages that end while they are in flight. */
+  /** Called with each message that ends while it is in flight. */
   onAbandoned: ((p: Pending) => void) | undefined;
   /** Called once, when a message first waits for room behind one that is kept until its recipient reads it. */
   onFullOfUnread: (() => void) | undefined;
@@ -48,7 +48,7 @@ export class Outbox {
   private readonly store: OutboxStore<Pending>;
   private readonly writes: Writes;
   private readonly isNode = builtinModule('node:fs') !== undefined; // a page may be closed at any moment, so it always writes
-  private isAtDurableRelay = false; // and connected
+  private isAtDurableRelay = false; // the client is connected, and its relay is durable
   private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
   private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
   private readonly doneOrder = new Line<Pending>(); // oldest first
@@ -70,7 +70,10 @@ export class Outbox {
     this.writes = new Writes(this.store, (p, err) => this.takeFailedWrite(p, asError(err)));
   }
 
-  /** A letter that is on its way cannot be taken back, so the relay's answer decides on it. */
+  /**
+   * Handles a failed write to the storage. A letter that is already on its way cannot be taken back, so it does not fail, and the
+   * relay's answer decides its outcome.
+   */
   private takeFailedWrite(p: Pending, err: SottoError): void {
     const isOnItsWay = p.error === undefined && p.reported && p.transmissions > 0;
     if (!isOnItsWay && !this.isSecure(p)) return this.fail(p, err);
@@ -126,9 +129,11 @@ export class Outbox {
   }
 
   /**
-   * Takes a message, and waits for room if there is none. One of any size passes when it is alone. It does not wait for the
-   * storage: the caller awaits the result's `saved`, or passes it to `save` if keep is `later`. With `awaitsStored`, the write
-   * may be postponed, so the caller also uses `awaitWrite`. With `awaitsRead`, it calls `endReadWait` when it stops waiting.
+   * Adds a message, and waits for room if there is none. A message of any size is accepted if no other message is pending.
+   *
+   * It does not wait for the storage. The caller awaits the result's `saved`, or passes the result to `save` if keep is `later`.
+   * With `awaitsStored`, the write may be postponed, so the caller must also use `awaitWrite`. With `awaitsRead`, the caller must
+   * call `endReadWait` when it stops waiting.
    */
   async add(
     frame: Frame, keep: boolean | 'later', signal?: AbortSignal,
@@ -167,7 +172,7 @@ export class Outbox {
     return fits(this.schedule.pending, payload.length, { messages: this.maxMessages, bytes: this.maxBytes });
   }
 
-  /** Wakes the oldest waiter if it can go on. That wakes the next one when it leaves. */
+  /** Wakes the oldest waiter if it can go on. When that waiter leaves, it wakes the next waiter. */
   private wakeNext(): void {
     const { first } = this.waiters;
     if (first !== undefined && (this.closed || this.hasRoom(first.frame))) first.wake!();
@@ -220,7 +225,10 @@ export class Outbox {
     return p;
   }
 
-  /** Writes the messages that are to be kept, unless they have ended. If the storage fails, so do those that are unsent. */
+  /**
+   * Writes the messages that are to be kept, unless they have ended. If the storage fails, the messages that are still unsent
+   * fail too.
+   */
   async save(messages: Pending[]): Promise<void> {
     const kept = messages.filter((p) => this.needsRecord(p));
     this.writes.write(kept);
@@ -228,8 +236,8 @@ export class Outbox {
   }
 
   /**
-   * Must be awaited before a call reports a message's receipt, or that the outbox is closed. It rejects if the message has failed
-   * with its write.
+   * A call must await this before it reports a message's receipt, or reports that the outbox is closed. It rejects if the message
+   * has failed because its write has failed.
    */
   awaitWrite(p: Pending): Promise<void> | undefined {
     this.writes.hasten(p);
@@ -245,7 +253,7 @@ export class Outbox {
     return p.number !== undefined && this.has(p) && !p.isParked;
   }
 
-  /** Says whether a message has come so far that it needs no record. */
+  /** Says whether a message has reached a status at which it needs no record in the storage. */
   private isSecure(p: Pending): boolean {
     return p.error === undefined && !this.needsRecord(p);
   }
@@ -298,7 +306,7 @@ export class Outbox {
     return this.error !== undefined;
   }
 
-  /** Returns the message with this id in hex, if it is on its way, or may come further. */
+  /** Returns the message with this id in hex, if it is on its way, or may still reach a higher status. */
   find(id: string): Pending | undefined {
     return this.all.get(id) ?? this.done.get(id);
   }
@@ -372,7 +380,7 @@ export class Outbox {
     if (p.stage === 'inFlight') this.onAbandoned?.(p);
     if (!this.remove(p) && !this.forget(p)) return;
     const refusesRepeat = err.byRelay && err.code !== 'expired' && p.transmissions > 1;
-    // The relay's other refusals of a letter, and the recipient's, are certain.
+    // Any other refusal of a letter, by the relay or by the recipient, is a certain failure.
     const mayHaveArrived = p.transmissions > 0 && (isPublication(p) || this.closed || err.code === 'internal' || refusesRepeat);
     p.error = mayHaveArrived ? withUnknownOutcome(err, 'the relay may have passed the message on') : err;
     endReceiptWait(p);

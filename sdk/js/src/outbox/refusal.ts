@@ -1,5 +1,5 @@
-// There is one rule for a message that the relay refuses (spec native.md, "Refusals"): its lane holds it and the later ones, and
-// sends it again after growing pauses, until the time that giveUpAt returns.
+// There is one rule for a message that the relay refuses (spec native.md, "Refusals"): its lane holds the message and all later
+// messages, and sends the refused message again after growing pauses, until the time that giveUpAt returns.
 
 import { SottoError } from '../errors.js';
 import { Type } from '../wire/frame.js';
@@ -15,7 +15,7 @@ import type { Queue } from '../work.js';
 const minPause = 1000;
 const maxPause = 30_000;
 
-/** For so long a full inbox without progress holds up new letters, `flush` and `shutdown`. */
+/** How long a full inbox without progress holds up new letters, `flush` and `shutdown`, in ms. */
 const stallTime = 120_000;
 
 const atOnce = 0;
@@ -39,13 +39,14 @@ export interface RefusalsOptions {
 export class Refusals {
   constructor(private readonly options: RefusalsOptions) {}
 
-  /** Returns from when a refusal is the result of a message, if the setback of its lane began at the given time. */
+  /** Returns the time from which a refusal makes a message fail, given that the setback of its lane began at `since`. */
   private giveUpAt(p: Pending, refusal: SottoError, since: number): number {
     const { timeout, queuedTimeout } = this.options.patience;
     const { backlog, lastChance } = p.lane!;
     if (p.kind === 'ephemeral' || p.stage === 'absent') return atOnce;
     if (isLackOfRoom(refusal)) {
-      const wasEvicted = p.stage === 'kept' && p.status === 'stored' && !p.followsOwnCopy; // sending it again would evict another
+      // Sending an evicted letter again would evict another letter.
+      const wasEvicted = p.stage === 'kept' && p.status === 'stored' && !p.followsOwnCopy;
       if (p.kind === 'transient' || wasEvicted) return atOnce;
       return p.isAwaited ? backlog.readingUntil : Math.max(backlog.readingUntil, since + queuedTimeout);
     }
@@ -60,7 +61,7 @@ export class Refusals {
     return code === 'internal' || code === 'overloaded' || code === 'going-away' || code === 'rate-limited';
   }
 
-  /** Takes a refusal. One that is out of turn says only that an earlier message was refused, and does not count as an attempt. */
+  /** Handles a refusal. A refusal out of turn says only that an earlier message was refused, and does not count as an attempt. */
   take(p: Pending, refusal: SottoError, isOutOfTurn: boolean): void {
     if (!isOutOfTurn || p.stage !== 'inFlight' || p.wasDeferred || p.kind === 'ephemeral') return this.holdOrFail(p, refusal);
     p.wasDeferred = true;
@@ -80,7 +81,7 @@ export class Refusals {
     }
     const giveUp = this.giveUpAt(p, refusal, known?.since ?? Date.now());
     if (Date.now() >= giveUp) {
-      // A policy may be refusing only some of the held messages, on purpose.
+      // A policy may be refusing only some of the held messages, on purpose. So each of them gets one attempt of its own.
       if (known !== undefined && giveUp !== atOnce && !lacksRoom) lane.lastChance = lane.held.last?.place ?? 0;
       return this.options.outbox.fail(p, qualify(p, refusal));
     }
@@ -109,7 +110,10 @@ export class Refusals {
     this.options.outbox.schedule.setStage(p, 'held');
   }
 
-  /** Sets the time of the next attempt. There is one when a message is about to be given up, or the lane to stall. */
+  /**
+   * Sets the time of the next attempt. The pause is cut short, so that there is an attempt just before a message is given up or
+   * the lane stalls.
+   */
   private pause(lane: Lane<Pending>, setback: Setback, giveUp: number): void {
     if (setback.pause !== undefined) return; // several messages were on their way together
     const backoff = Math.min(minPause * 2 ** setback.attempts++, maxPause) * (1 + Math.random()) / 2;
@@ -120,7 +124,10 @@ export class Refusals {
     }, Math.min(backoff, giveUp - Date.now(), untilStall > 0 ? untilStall : Infinity));
   }
 
-  /** Stops all waiting for a lane that has lacked room for stallTime. The letters that it has accepted stay. */
+  /**
+   * Stops all waiting for a lane that has lacked room for stallTime. Letters that were already accepted for sending stay in the
+   * lane.
+   */
   private watchStall(lane: Lane<Pending>, setback: Setback): void {
     if (this.options.durable || !setback.lacksRoom || Date.now() - setback.since < stallTime) return;
     setback.isStalled = true;

@@ -16,14 +16,14 @@ export class Schedule {
   readonly held: Load = { messages: 0, bytes: 0 };
   readonly lanes = new Map<string, Lane<Pending>>();
   private readonly queued = new Line<Pending>(); // in the order of sending
-  private readonly due = new Line<Lane<Pending>>(); // whose first held message may be sent
+  private readonly due = new Line<Lane<Pending>>(); // the lanes whose first held message may be sent
   private places = 0;
   private sweepAt = minSweep;
   private wake: (() => void) | undefined; // called when there is something to send
-  /** Gets each message that is held. */
+  /** Called with each message that becomes held. */
   onHeld: ((p: Pending) => void) | undefined;
 
-  /** `onRoom` is called when `pending` has become less. */
+  /** `onRoom` is called when `pending` has decreased. */
   constructor(private readonly onRoom: () => void) {}
 
   /** Returns a lane, which is made if need be. Whenever the number of lanes has doubled, the idle ones are forgotten. */
@@ -75,7 +75,7 @@ export class Schedule {
     if (!isParked) addTo(stage === 'held' ? this.held : this.pending, frame.payload.length, sign);
   }
 
-  /** Must be called whenever a lane has changed. It wakes those who may now go on. */
+  /** Must be called whenever a lane has changed. It wakes the callers that may now go on. */
   review(lane: Lane<Pending>): void {
     if (lane.open.messages === 0) lane.endSetback();
     if (lane.mayResend) {
@@ -89,13 +89,14 @@ export class Schedule {
   rewind(messages: Pending[]): void {
     for (const p of messages) {
       p.wasDeferred = false;
-      // The relay may repeat a refusal that it remembers, and accept the next letter. That does a group's rosters no harm,
-      // whereas an admin who gets only the first of them may act on it.
+      // The relay may repeat a refusal that it remembers, and accept the next letter, so repeated letters start one at a time. A
+      // group's rosters are exempt: overtaking does them no harm, whereas an admin who gets only the first roster may act on it.
       if (p.kind === 'letter' && p.transmissions > 0 && !isDispensable(p.frame.id)) p.lane!.window = 1;
       this.setStage(p, 'queued');
     }
     for (const lane of this.lanes.values()) {
-      lane.backlog.readingUntil = 0; // receipts may have been lost, and the next letter brings news
+      // Receipts may have been lost; the next letter's receipt shows whether the recipient is reading.
+      lane.backlog.readingUntil = 0;
       if (lane.setback !== undefined) lane.setback.since = Date.now(); // time offline does not count
       lane.wake();
     }
@@ -115,7 +116,10 @@ export class Schedule {
     }
   }
 
-  /** Reports whether a message from `take` is still to be sent. It is held if an earlier one was refused in the meantime. */
+  /**
+   * Reports whether a message from `take` is still to be sent. The message is held instead if an earlier message was refused in
+   * the meantime.
+   */
   confirmTurn(p: Pending): boolean {
     const { first } = p.lane!.held;
     if (p.stage === 'inFlight' && first !== undefined && first.place < p.place) this.setStage(p, 'held');

@@ -38,7 +38,8 @@ export interface SendOptions {
   protection?: 'sealed' | 'signed' | 'clear';
   /**
    * `send` resolves at this status or a higher one. Default: `handed`. With a legacy relay it
-   * waits for `written` at most. If a relay that was asked to store the message only hands it over, that is the result.
+   * waits for `written` at most. If you ask for `stored` and the relay has no inbox for the message, `send` resolves with
+   * `handed`.
    */
   until?: Status;
   /**
@@ -143,7 +144,7 @@ export class Sender {
     const p = await this.queue(to, content, o, how);
     if (p.isAnsweredHere && o.until === 'queued') return receiptOf(p); // as for any queued letter, an event has the outcome
     try {
-      // If a relay hands a letter over although it was asked to store it, it has no inbox for it.
+      // If a relay hands a letter over although it was asked to store it, the relay has no inbox for the letter.
       const isHandedEnough = o.until === 'stored' && p.kind === 'letter';
       const until = isHandedEnough || (o.until === 'queued' && p.isUnsaved) ? 'handed' : o.until;
       await this.reach(p, until ?? 'handed', o.signal, o.deadline?.getTime());
@@ -270,8 +271,8 @@ export class Sender {
   }
 
   /**
-   * Calls add in its turn, and then waits for the storage, so that the next sends can share that write. The message counts as
-   * queued from now on.
+   * Calls add in this message's turn. It waits for the storage only after the turn, so that the next sends can share the write.
+   * The message counts as queued from the start of this call.
    */
   private async enqueue(queue: string, add: (turn: Turn) => Promise<Pending>, how: Handling = {}): Promise<Pending> {
     const item = this.options.work.queue.add();
@@ -302,7 +303,10 @@ export class Sender {
     watch();
   }
 
-  /** A letter that was accepted before counts as queued again while the relay refuses it. */
+  /**
+   * Notes that a message is held. If the relay had accepted a letter and now refuses its repeat, the letter counts as queued
+   * again.
+   */
   private noteHeld(p: Pending): void {
     if (p.wasRefused || p.awaitedBy !== undefined) void this.options.admission.limitHeld(p.lane!);
     if (!p.wasRefused || p.status === 'queued' || p.requeued !== undefined || p.isParked) return;
@@ -364,8 +368,8 @@ export class Sender {
   }
 
   /**
-   * Seals a message again under the same id, if its content is still here, and the card is newer or the device that has
-   * offered it knows no letter keys. Returns whether it did.
+   * Seals a message again under the same id, and returns whether it did. The message's content must still be in memory. In
+   * addition, the card must be newer, or the device that has offered the card must be unable to open letter keys.
    */
   async reseal(p: Pending, card: Card, offered: bigint): Promise<boolean> {
     if (p.sealing?.content === undefined) return false;
@@ -401,7 +405,10 @@ export class Sender {
     }
   }
 
-  /** Holds back a success, and the error of a closed client, until a crash can no longer lose the message. */
+  /**
+   * Waits for `reached`. A success, or the error of a closed client, is reported only once a crash can no longer lose the
+   * message.
+   */
   private async afterWrite(p: Pending, reached: Promise<void>): Promise<void> {
     const { outbox } = this.options;
     try {
@@ -414,7 +421,10 @@ export class Sender {
   }
 }
 
-/** Notices are transient although the storage may keep them, or strangers with full inboxes could fill the outbox for days. */
+/**
+ * Notices count as transient even if the storage keeps them. Otherwise strangers with full inboxes could fill the outbox for
+ * days.
+ */
 function kindOf(frame: Frame, content: Content, isKept: boolean): Kind {
   if (!isLasting(frame)) return 'ephemeral';
   return isKept && !isControl(content) ? 'letter' : 'transient';

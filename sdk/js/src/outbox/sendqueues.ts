@@ -7,7 +7,9 @@ import type { ListenerCall } from './message.js';
 import { Turns } from '../util/turns.js';
 import type { Turn } from './waitbudget.js';
 
-/** An answer stays behind up to so many letters, unless one of them waits for the recipient. */
+/**
+ * An answer waits behind up to this many letters. It overtakes them if there are more, or if one of them waits for the recipient.
+ */
 const shortQueue = 32;
 
 interface AsyncLocalStorage {
@@ -28,8 +30,8 @@ export class SendQueues {
   private readonly turns = new Turns();
   private readonly queues = new Map<string, Queue>();
   private readonly listeners = new Set<ListenerCall>(); // the running calls, of which a pool's worker can have several
-  private readonly unfollowed = new Set<ListenerCall>(); // those that do not run in the context
-  private calling: ListenerCall | undefined; // the one that has not reached its first await
+  private readonly unfollowed = new Set<ListenerCall>(); // the running calls that `context` does not follow
+  private calling: ListenerCall | undefined; // the call that has not reached its first await
   // It follows a listener across awaits where the platform can. That slows all promises in older
   // versions of Node, so it is made only once a queue is long or a letter has had to wait.
   private context: AsyncLocalStorage | undefined;

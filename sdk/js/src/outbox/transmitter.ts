@@ -26,8 +26,8 @@ import type { Session } from '../session/session.js';
 export const maxBuffered = 1 << 20; // in the socket
 
 /**
- * A relay stores a message that is unacknowledged for 10 s. After so many ms with only `handed`, its recipient is a legacy
- * client.
+ * A relay stores a message that is unacknowledged for 10 s. So if a message has only the receipt `handed` after this many ms, its
+ * recipient is a legacy client.
  */
 const quietTime = 15_000;
 
@@ -46,7 +46,8 @@ export interface TransmitterOptions {
 export class Transmitter {
   private askLimit = false; // a relay has closed a connection with too-large
   private setCapabilities: ((answer: Answer) => void) | undefined;
-  private readonly handed = new Map<Pending, number>(); // unsealed letters with only that receipt, and its time; oldest first
+  /** The unsealed letters whose only receipt is `handed`, with the time of that receipt; oldest first. */
+  private readonly handed = new Map<Pending, number>();
   private quietTimer: ReturnType<typeof setTimeout> | undefined;
   private readonly abandoned: Abandoned;
 
@@ -147,7 +148,8 @@ export class Transmitter {
     const r = decodeReceipt(f.payload);
     const id = hex(r.id);
     if (f.flags & Flag.uncharged) this.options.pacer.refund();
-    if (r.status === ReceiptStatus.acknowledged) { // unverified, since it only sets the pace and may cause a lookup
+    // This receipt is not verified here, since it only sets the pace and may cause a lookup.
+    if (r.status === ReceiptStatus.acknowledged) {
       const recipient = hex(r.recipient!);
       this.abandoned.confirm(id, false, admission.quota); // in case this is its first receipt
       admission.consumed(recipient, id);
@@ -194,13 +196,13 @@ export class Transmitter {
     this.options.refusals.take(p, error, isOutOfTurn);
   }
 
-  /** Takes the relay's word that it has accepted a message. */
+  /** Handles the relay's receipt for a message that it has accepted. */
   private confirm(p: Pending, status: 'handed' | 'stored', session: Session): void {
     const { outbox, admission } = this.options;
     const { backlog } = p.lane!;
     const isSealed = p.frame.type === Type.sealed;
     if (p.kind === 'letter' && p.status === 'queued') backlog.add(p.id, sizeOf(p.frame), status === 'handed', admission.quota);
-    // Only a recipient that acknowledges is handed such a letter.
+    // A relay hands a sealed letter only to a recipient that acknowledges letters.
     if (status === 'handed' && isSealed) backlog.notePresence(false);
     outbox.advance(p, status);
     const isSafe = session.relay.durable && !p.followsOwnCopy; // a relay without a disk may lose it
@@ -214,7 +216,10 @@ export class Transmitter {
     this.quietTimer ??= setTimeout(() => this.settleQuiet(), quietTime);
   }
 
-  /** Stops keeping the letters that a legacy client has got. It would never acknowledge them, and would see a repeat. */
+  /**
+   * Stops keeping the letters that a legacy client has got. Such a client never acknowledges them, and would see each repeat as a
+   * new letter.
+   */
   private settleQuiet(): void {
     this.quietTimer = undefined;
     for (const [p, at] of this.handed) {
@@ -251,8 +256,8 @@ function mayBeDuplicate({ frame, kind, status, wasRefused, lane }: Pending): boo
 }
 
 /**
- * Returns the flags that depend on the session. What a relay stores only in memory is sent again until it is read. The recipient
- * of an unsealed letter may be a legacy client, which would never say so.
+ * Returns the flags that depend on the session. A letter that a relay stores only in memory is sent again until it is read. So an
+ * unsealed letter asks to be stored only at a durable relay: its recipient may be a legacy client, which never reports reading.
  */
 function sessionFlags({ frame, kind }: Pending, session: Session): number {
   const isMarked = (session.confirmedSecondary || session.worker) && isLasting(frame);

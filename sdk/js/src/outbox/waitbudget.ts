@@ -19,7 +19,10 @@ const readBytesPerSecond = 4 << 20;
 
 /** What a send knows about the listeners when its turn has come. */
 export interface Turn {
-  /** The call that has made this send. Where that cannot be known, one whose letter is from the recipient, except for a batch. */
+  /**
+   * The listener call that has made this send. If the platform cannot tell, it is a running call whose letter is from this send's
+   * recipient. No such guess is made for a batch.
+   */
   caller: ListenerCall | undefined;
   /** Returns the call that may be waiting for this send, or for one behind it. */
   holdsUp(): ListenerCall | undefined;

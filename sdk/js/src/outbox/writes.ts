@@ -61,8 +61,8 @@ export class Writes {
   }
 
   /**
-   * Writes messages together. Their `saved` need not be awaited. It settles only after the writes of the earlier
-   * ones to their recipients: those run at the same time, and a storage may complete them in any order.
+   * Writes messages together. Their `saved` need not be awaited. It settles only after the earlier messages to the same
+   * recipients have been written too, because writes run concurrently and a storage may complete them in any order.
    */
   write(messages: Pending[]): void {
     for (const p of messages) this.hastenEarlier(p);

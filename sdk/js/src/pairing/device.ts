@@ -43,7 +43,7 @@ export interface Offer {
   /**
    * Waits for the new device, calls `confirm`, and sends the identity if the users of both devices agree. It resolves only
    * when the new device has stored it. It rejects with `cancelled` if either declines, with an `UnconfirmedError`, or as the
-   * `wait` of an invitation does. Like that, it can be called again after an abort.
+   * `wait` of an invitation does. Like `wait`, it can be called again after an abort.
    */
   handOver(signal?: AbortSignal): Promise<void>;
 }

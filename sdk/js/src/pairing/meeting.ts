@@ -86,7 +86,7 @@ export function onceUnlessAborted<T>(
   };
 }
 
-/** @internal Like `invite`, but `meet` also resolves to the words. It needs `onceUnlessAborted`. */
+/** @internal Like `invite`, but `meet` also resolves to the words. The caller must wrap `meet` in `onceUnlessAborted`. */
 export function prepareInvitation(
   client: Client, options: InviteOptions, hasPass = false,
 ): { code: Code; expires: number; meet(signal?: AbortSignal): Promise<Met>; isSpent(): boolean } {
@@ -166,7 +166,8 @@ class Meeting {
     const admitted = new Promise<Key | undefined>((resolve) => (admit = resolve));
     // A dial may arrive before our notice of the match. A new listener holds no channel of an earlier round.
     const listener = await this.channels.listen(this.name, async (peer) => peer === (await admitted), searching).catch(explainListen);
-    const unwatch = onAbort(signal, () => listener.close()); // at once, for a call that follows the abort
+    // Close at once, so that a call that follows the abort can listen again.
+    const unwatch = onAbort(signal, () => listener.close());
     try {
       const peer = await this.client.findMatch(this.name, searching).catch(explainSearch);
       if (peer === undefined) return undefined;

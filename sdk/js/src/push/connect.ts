@@ -24,7 +24,7 @@ import { Visit } from './visit.js';
 import type { PushNotification, ReceivedPush, WorkerConnection } from './worker.js';
 import { WorkerStorage } from './workerstorage.js';
 
-/** The options `relay`, `token`, `shareToken` and `WebSocket` are those of the page's client. */
+/** The options `relay`, `token`, `shareToken` and `WebSocket` should have the same values as in the page's client. */
 export interface ConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 'shareToken' | 'WebSocket'> {
   /** As for the page's client, or a function that returns that. The relay that the page has selected is used. */
   url: ClientOptions['url'] | (() => Promise<ClientOptions['url']>);

@@ -118,7 +118,8 @@ export class Subscriber {
       await this.client.logPort.storage.delete(this.name);
       await this.fetched.clear();
       this.error = undefined;
-      // The subscription that names no device is this browser's only if it has stored a choice without one.
+      // The relay's subscription without a device id belongs to this browser only if this browser has stored a choice without a
+      // device id.
       if (stored === undefined && device === undefined) return;
       await this.ifOnline((link) => this.ask(link, 'delete_push', { device })).catch(() => undefined);
     });

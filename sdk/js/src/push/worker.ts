@@ -22,7 +22,10 @@ export interface HandlePushOptions {
   storage: Storage;
   /** The name under which the identity is stored. Default: "identity". */
   identityName?: string;
-  /** Passes a letter that is only signed to `show`, although a relay can repeat it. By default it goes to `fallback`. */
+  /**
+   * Passes a letter that is only signed to `show`, although a relay can replay such a letter. By default the letter goes to
+   * `fallback`.
+   */
   acceptUnsealed?: boolean;
   /** Overrides `acceptUnsealed`, like the client's option of this name. Default: false. */
   sealedOnly?: boolean;
@@ -31,7 +34,7 @@ export interface HandlePushOptions {
    * `connect`), only the title is shown.
    */
   show(message: PushMessage): Shown | Promise<Shown>;
-  /** Likewise for a message that is invalid, unsealed, late or too long for a push, or whose key or log the page lacks. */
+  /** Like `show`, for a message that is invalid, unsealed, late or too long for a push, or whose key or log the page lacks. */
   fallback?(hint: PushHint): Shown | Promise<Shown>;
   /** From `connectWhenNeeded`. Without it, new groups, new keys and a dropped subscription wait until the page is opened. */
   connect?: WorkerConnection;

@@ -16,8 +16,8 @@ const firstPause = 100;
 const maxPause = 64 * firstPause;
 
 /**
- * For so many ms an answer may hold up a shutdown, or keep other requests from starting. A process that has ended looks like
- * one that is reconnecting.
+ * How long an answer may hold up a shutdown, or keep other requests from starting, in ms. There has to be a limit, because a
+ * process that has ended looks like a process that is reconnecting.
  */
 const patience = 120_000;
 
@@ -37,7 +37,7 @@ export class Answerer {
     });
   }
 
-  /** Returns no error once the answer has arrived, or nobody waits for it. */
+  /** Delivers an answer. It returns an error if it gives up, and undefined if the answer has arrived or nobody waits for it. */
   private async deliver(to: Destination, answer: Bytes): Promise<CallError | undefined> {
     const { key, process, deadline } = to;
     const begun = performance.now();
@@ -46,7 +46,8 @@ export class Answerer {
       if (timeout <= 0) break;
       const call = this.channels.call(key, serviceName(process), answer, { timeout });
       const err = await call.then(() => undefined, (failure: CallError) => failure);
-      // A first attempt may share the fate of a dial that is older than the request.
+      // A refusal of the first attempt proves nothing, because that attempt may have shared a dial that is older than the
+      // request.
       const hasStoppedWaiting = err?.code === 'refused' && pause > firstPause;
       if (err === undefined || Date.now() >= deadline || hasStoppedWaiting || hasEnded(err)) break;
       if (this.isHopeless(to, err, performance.now() - begun)) return err;
@@ -62,7 +63,7 @@ export class Answerer {
     return isInTheWay && tried >= patience;
   }
 
-  /** It also makes the next flush or shutdown fail, as a lost letter does. */
+  /** Reports that an answer was dropped. Like a lost letter, this makes the next flush or shutdown fail. */
   private reportLoss(key: Key, cause: CallError): void {
     const err = new SottoError(cause.code, `an answer to ${key} is dropped, because it cannot be delivered (${cause.message})`);
     const { queue } = this.client.channelPort.work;

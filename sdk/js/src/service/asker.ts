@@ -30,7 +30,7 @@ export class Asker {
   private readonly process = hex(random(16));
   /** By the key that was asked, and the id of the request. */
   private readonly awaited = new Map<Key, Map<string, (result: Result) => void>>();
-  /** The start of the listener outlasts the request that began it, whose time may be too short. */
+  /** The start of the listener. It outlasts the request that began it, because that request's timeout may be too short. */
   private listening: Promise<void> | undefined;
 
   /** `ended` is aborted when the client ends. */
@@ -67,7 +67,7 @@ export class Asker {
     return new Payload(result);
   }
 
-  /** The letter stays in the outbox until it is read, so that a discard is heard of. */
+  /** Sends a request. Its letter stays in the outbox until it is read, so that the client learns if the recipient discards it. */
   private send(question: Question): Promise<Result> {
     const { to, id, envelope, deadline, stop } = question;
     return new Promise((resolve, reject) => {
@@ -112,7 +112,7 @@ export class Asker {
     return this.listening;
   }
 
-  /** It confirms every answer, since sending one again would not change its fate. */
+  /** Handles an answer. Even an invalid or unexpected answer is confirmed, since sending it again would not help. */
   private receive(from: Key, bytes: Bytes): void {
     const answer = decodeAnswer(bytes);
     if (answer !== undefined) this.awaited.get(from)?.get(answer.request)?.(answer.result);

@@ -21,7 +21,7 @@ export type ServiceBody = string | Uint8Array | JSONBody;
 /** Headers by name, as OpenTelemetry's propagators read and write them. */
 export type Headers = Record<string, string>;
 
-/** Those whose value is undefined are left out. */
+/** The headers of an outgoing request or job. A header whose value is undefined is left out. */
 export type OutgoingHeaders = Partial<Headers>;
 
 /** An incoming body. */
@@ -52,9 +52,9 @@ export class Request extends Payload {
   /** @internal */
   constructor(
     { subject, headers, body }: Envelope,
-    /** For `retryAfter`, `skip` and `discard` of the client. */
+    /** The underlying letter, to pass to the client's `retryAfter`, `skip` and `discard`. */
     readonly letter: Letter,
-    /** Aborted like that of the letter, and for a request also at its deadline. */
+    /** It is aborted when `letter.signal` is. For a request, it is also aborted at the deadline. */
     readonly signal: AbortSignal,
   ) {
     super(body);
@@ -90,7 +90,10 @@ export type Defect = 'other' | 'newer' | 'malformed';
 /** Returns the name under which a process listens for its answers. */
 export const serviceName = (process: string): string => `answers/${process}`;
 
-/** It is stricter than `contentOf`, which would take a file too, and the method `json` of a Payload for a value. */
+/**
+ * This rule is stricter than `contentOf`, which would also accept a file, and would mistake a Payload's method `json` for a
+ * value.
+ */
 const aBody: Rule = {
   wanted: 'a string, a Uint8Array or { json: value }; to pass on a request or an answer, use its bytes',
   test: (value) => {
@@ -179,7 +182,7 @@ export function envelopeIn(letter: Letter): Envelope | Defect {
   return lacksDeadline ? 'malformed' : envelope;
 }
 
-/** Returns the request or job in a letter, such as that of a dead job, or undefined if it has none. */
+/** Returns the request or job that a letter contains, or undefined if it contains neither. Use it for a dead job's letter. */
 export function parse(letter: Letter | undefined): Request | undefined {
   if (letter === undefined) return undefined;
   const envelope = envelopeIn(letter);

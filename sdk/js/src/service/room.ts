@@ -5,7 +5,7 @@ import type { Key } from '../crypto/identity.js';
 
 const minAnswerCost = 8 << 10;
 
-/** For so many ms a request waits for room while no answer is delivered. It holds up other keys' requests meanwhile. */
+/** How long a request waits for room while no answer is delivered, in ms. It holds up other keys' requests meanwhile. */
 const stallTime = 5000;
 
 /** The process that waits for an answer. */
@@ -21,7 +21,10 @@ interface Account {
   limit: number; // in bytes
 }
 
-/** Returns the accounts of an answer. A process that has crashed leaves room for the other replicas of its key. */
+/**
+ * Returns the accounts that an answer counts against. The limit for one process is lower than the limit for its key, so that a
+ * crashed process leaves room for the key's other replicas.
+ */
 function accountsOf({ key, process }: Destination): Account[] {
   return [
     { name: key + process, limit: 16 << 20 },
@@ -60,7 +63,10 @@ export class Room {
     return undefined;
   }
 
-  /** Reports whether a request may start. It waits for as long as the answers in its way make progress. */
+  /**
+   * Waits for room, and reports whether a request may start. It keeps waiting as long as the answers that fill the room make
+   * progress.
+   */
   async await(to: Destination, signal: AbortSignal): Promise<boolean> {
     for (let full = this.obstacle(to); full !== undefined && !signal.aborted; full = this.obstacle(to)) {
       const left = full.changed + stallTime - performance.now();

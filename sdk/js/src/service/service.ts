@@ -23,9 +23,9 @@ import {
 } from './envelope.js';
 
 /**
- * Runs the requests and jobs of one subject. The caller of a request gets the result, or the message of the error. For a job,
- * the result is ignored, and an error is a failed attempt. After `retryAfter`, `skip` or `discard` of the client with
- * `request.letter`, there is no answer.
+ * Runs the requests and jobs of one subject. The caller of a request gets the handler's result, or the message of the error that
+ * the handler throws. For a job, the result is ignored, and an error counts as a failed attempt. If the handler passes
+ * `request.letter` to the client's `retryAfter`, `skip` or `discard`, no answer is sent.
  */
 export type Handler = (request: Request) => ServiceBody | void | Promise<ServiceBody | void>;
 
@@ -35,11 +35,11 @@ export interface ServiceOptions {
 }
 
 export interface RequestOptions {
-  /** For so many ms the request waits for its recipient and its answer. After that, no handler begins. */
+  /** How long the request waits for its recipient and its answer, in ms. After this time, no handler is started for it. */
   timeout: number;
-  /** Names are tokens whose case does not matter, and values have no line breaks. All of them may take up to 64 KiB. */
+  /** Names are case-insensitive HTTP tokens, and values must have no line breaks. All headers together may take up to 64 KiB. */
   headers?: OutgoingHeaders;
-  /** Aborting ends only the wait: a request that the relay has may still run. */
+  /** Aborting ends only the wait: a request that has reached the relay may still run. */
   signal?: AbortSignal;
 }
 
@@ -54,13 +54,15 @@ const aTimeout: Rule = {
   test: (value) => typeof value === 'number' && value > 0 && value <= maxTimeout,
 };
 
-/** An object of another kind, such as a Map or the Headers of fetch, would seem to be empty. */
+/** Headers must be a plain object. An object of another kind, such as a Map or the Headers of fetch, would seem to be empty. */
 const someHeaders: Rule = {
   wanted: 'a plain object; convert others with Object.fromEntries',
   test: (value) => anObject.test(value) && !(Symbol.iterator in (value as object)),
 };
 
-/** Sends and handles the requests and jobs of one client, and ends with it. One is enough for any number of peers. */
+/**
+ * Sends and handles the requests and jobs of one client, and ends with the client. One Service can talk to any number of peers.
+ */
 export class Service {
   readonly #client: Client;
   readonly #allow: Allow | undefined;
@@ -71,7 +73,9 @@ export class Service {
   readonly #advised = new Set<string>();
   #stop: (() => void) | undefined;
 
-  /** `allow` says which keys it serves, and the letters of all others are discarded. It is not needed for sending. */
+  /**
+   * `allow` says which keys are served. The letters of all other keys are discarded. A Service that only sends needs no `allow`.
+   */
   constructor(client: Client, allow?: Allow, options: ServiceOptions = {}) {
     check('the client', client?.channelPort, withMethod('loggedIn', 'a Client'));
     check('allow', allow, optional({ ...aFunction, wanted: 'a function, such as allow(key) or allowAll' }));
@@ -115,7 +119,7 @@ export class Service {
     return stop;
   }
 
-  /** Sends a job, which has no answer. It resolves and rejects as `Client.send` does. The body may have 4 MB. */
+  /** Sends a job, which has no answer. It resolves and rejects as `Client.send` does. The body may have up to 4 MB. */
   async submit(to: Key, subject: string, body?: ServiceBody, options: SubmitOptions = {}): Promise<Receipt> {
     checkOptions(options, { headers: someHeaders });
     const { headers, ...sendOptions } = options;
@@ -124,9 +128,9 @@ export class Service {
   }
 
   /**
-   * Sends a request, and resolves to the answer of the key that it has asked. The body may have 4 MB. Except for invalid
-   * arguments, it rejects with a CallError, whose `outcome` says whether the handler may have run. A crash of the recipient can
-   * make the handler run twice, or lose its answer.
+   * Sends a request, and resolves to the recipient's answer. The body may have up to 4 MB. Except for invalid arguments, it
+   * rejects with a CallError, whose `outcome` says whether the handler may have run. A crash of the recipient can make the
+   * handler run twice, or lose its answer.
    */
   async request(to: Key, subject: string, body: ServiceBody | undefined, options: RequestOptions): Promise<Payload> {
     check('the option timeout', options?.timeout, aTimeout);
@@ -162,7 +166,9 @@ export class Service {
     return this.#orRetry(letter, () => this.#call(new Request(envelope, letter, letter.signal)));
   }
 
-  /** Outside a pool, it turns a failure into a retry, since the client would give up after ten attempts. */
+  /**
+   * Calls f. Outside a pool, it turns a failure into `retryAfter`, since the client would otherwise give up after ten attempts.
+   */
   async #orRetry(letter: Letter, f: () => unknown): Promise<unknown> {
     try {
       return await f();
@@ -198,7 +204,9 @@ export class Service {
     this.#answerer.send(to, encodeAnswer(request, result));
   }
 
-  /** A request that cannot start yet must not die of that. */
+  /**
+   * Postpones a request that cannot start yet. In a pool it uses `skip`, so that waiting does not use up the request's attempts.
+   */
   #postpone(letter: Letter): void {
     letter.signal.throwIfAborted();
     if (this.#client.worker !== undefined) this.#client.skip(letter);

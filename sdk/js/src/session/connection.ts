@@ -43,7 +43,7 @@ export class Connection {
   private firstAttempt: Promise<void> | undefined;
   private paused: { over: Promise<void>; end(): void } | undefined;
   private attempted: (() => void) | undefined;
-  private isReachable = false; // the latest attempt has reached the relay, and only this client has ended it
+  private isReachable = false; // the latest attempt has reached the relay, and its session is running or was ended by this client
 
   constructor(private readonly options: ConnectionOptions) {}
 
@@ -56,7 +56,7 @@ export class Connection {
     return this.loggedIn ?? AbortSignal.abort();
   }
 
-  /** Whether it has a session, or lacks one only because of another tab or a change of roles. */
+  /** Whether the client has a session, or lacks one only because of another tab or a change of roles. */
   get isAvailable(): boolean {
     return this.paused === undefined && this.isReachable;
   }
@@ -113,7 +113,8 @@ export class Connection {
     const { credentials, role } = this.options;
     // The token has expired, or its permissions have changed. The next login decides.
     if (wasUp && reason.code === 'not-authenticated' && credentials.hasToken) return false;
-    // A takeover is final, or two devices would replace each other forever. After one by another tab, this tab is secondary.
+    // A takeover is final, or two devices would replace each other forever. But if another tab has taken over, this tab goes on
+    // as a secondary.
     if (reason.code === 'replaced') return !role.contested || (await role.isPrimary());
     // A relay that rejects second logins may not have noticed yet that our last session is dead.
     if (this.loggedIn !== undefined && reason.detail === 'in-use') return false;
@@ -191,7 +192,10 @@ export class Connection {
     return credentials.socketClass(token, servers.hasFixedOrigin(server.url));
   }
 
-  /** Others choose the address of a discovered relay or a moved group, and could log in with a token that is sent there. */
+  /**
+   * Reports whether a relay may be given tokens. Other people choose the address of a discovered relay or a moved group, and
+   * could log in with a token that is sent there.
+   */
   private getsTokens({ url }: Server): boolean {
     return this.options.shareToken || this.options.servers.isFixed(url);
   }

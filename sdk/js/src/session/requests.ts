@@ -144,7 +144,10 @@ export class Requests {
   }
 }
 
-/** A token is checked for each session, since a request that waits for a connection may get one to another relay. */
+/**
+ * Sends a request. Whether a token may be sent is checked here, for each session, since a request that has waited for a
+ * connection may end up at another relay.
+ */
 function sendOpen(session: Session, { body, settle }: OpenRequest): void {
   if (body.t === 'auth' && !session.getsTokens) settle(undefined, new SottoError('denied', tokenRule));
   else send(session, body);

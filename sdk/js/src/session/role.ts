@@ -8,10 +8,13 @@ import { heldLocks, hold, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFr
 const maxUnanswered = 5;
 const askTime = 1000;
 
-/** It also loses it to a tab that is more able at so many questions in a row, which span 2 s. */
+/** The primary tab also loses its role if another tab has a higher Ability at this many questions in a row, which span 2 s. */
 const maxOutdone = 3;
 
-/** What a client could do with the primary role, in ascending order. Without a listener, it still takes what groups need. */
+/**
+ * What a client could do with the primary role, in ascending order. Even without a listener, a client receives the letters that
+ * groups need.
+ */
 export const Ability = { offline: 0, online: 1, listening: 2 } as const;
 
 /** For so many ms the browser's word holds that this tab is primary. It takes far longer to lose the role unawares. */
@@ -32,7 +35,7 @@ interface ClaimMessage {
  * that holds a lock is primary, and the others wait for it in turn.
  *
  * A frozen tab keeps its locks. So a tab gives the lock up when it is told that it will be frozen,
- * and the others take it from one that has stopped answering. They also take it from one that cannot receive, if they can.
+ * and the others take it from one that has stopped answering. A tab that can receive also takes the lock from a tab that cannot.
  *
  * With the option standby, the primary tab is only the one that asks the relay for the role.
  */
@@ -152,7 +155,7 @@ export class Role {
     this.life.abort();
   }
 
-  /** Lets other tabs ask whether this one is running. Those of release 0536fc56 also need a lock with the channel's name. */
+  /** Lets other tabs ask whether this one is running. Tabs of release 0536fc56 also require a lock with the channel's name. */
   private async answerOthers(): Promise<void> {
     const name = `${this.lock}/tab/${this.tab}`;
     const channel = tabChannel(name)!;
@@ -207,7 +210,7 @@ export class Role {
     this.onChange();
   }
 
-  /** Takes the lock from a tab that has stopped answering, or that is less able than this one. */
+  /** Takes the lock from a tab that has stopped answering, or that has a lower Ability than this tab. */
   private async watch(signal: AbortSignal): Promise<void> {
     let asked: string | undefined;
     let unanswered = 0;
@@ -224,7 +227,7 @@ export class Role {
     }
   }
 
-  /** Asks a tab whether it is running, and returns after askTime what it has answered. */
+  /** Asks a tab whether it is running, waits for askTime, and returns the tab's answer. */
   private async ask(tab: string | undefined, signal: AbortSignal): Promise<{ isSilent: boolean; ability?: number }> {
     const channel = tabChannel(`${this.lock}/tab/${tab}`)!;
     const answer: { isSilent: boolean; ability?: number } = { isSilent: true };

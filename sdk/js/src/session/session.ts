@@ -36,7 +36,7 @@ export interface SessionOptions {
   secondary?: boolean;
   /** Asks for a standby session. */
   standby?: boolean;
-  /** Insists on a worker's session. It needs `standby`. */
+  /** Requires the relay to grant a worker's session. `standby` must be set too. */
   worker?: boolean;
   /** Shared by the sessions of one client. */
   alarms?: Alarms;
@@ -52,7 +52,7 @@ export interface SessionOptions {
 const handshakeTime = 10_000; // from the socket's opening
 const openTime = 20_000;
 const closeTime = 1000; // for the relay's part of the WebSocket's closing handshake
-const workerCloseTime = 5000; // longer, since only that shows that the relay has read the answers about jobs
+const workerCloseTime = 5000; // longer, since only the closing handshake shows that the relay has read the outcomes of jobs
 const maxUnread = 64 << 20; // bytes that came and were not looked at
 const maxUnsent = 64 << 20; // bytes that the relay has not taken: we send much less before we wait
 const messageCost = 512; // bytes that a message takes beside its own
@@ -163,7 +163,7 @@ export class Session {
     return this.options.worker === true;
   }
 
-  /** Whether the relay granted it. A legacy relay makes every session the primary one. */
+  /** Whether the relay has granted a secondary session. A legacy relay makes every session the primary one. */
   get confirmedSecondary(): boolean {
     return this.secondary && this.handshake.secondary;
   }
@@ -198,11 +198,14 @@ export class Session {
 
   /** Ends the session, after what was sent. */
   close(): void {
-    if (this.worker) this.send(workFrame(Operation.leave)); // or else its jobs would count as lost
+    if (this.worker) this.send(workFrame(Operation.leave)); // otherwise the relay would count the worker's jobs as lost
     this.fail(new SottoError('closed', 'closed'));
   }
 
-  /** Ends the session with an error, and drops the frames that have come and were not looked at. The relay keeps letters. */
+  /**
+   * Ends the session with an error, and drops the frames that have arrived but were not processed. The relay still has any
+   * letters among them.
+   */
   abandon(reason: SottoError): void {
     this.fail(reason);
     this.unread.clear();

@@ -22,7 +22,7 @@ export class Siblings {
     for (const name of await heldLocks(this.prefix)) if (name !== own) this.watch(name);
   }
 
-  /** Asks the browser, in case one has ended just now. */
+  /** Asks the browser which clients are still running, in case one of them has just ended. */
   async check(): Promise<void> {
     const known = [...this.running];
     if (known.length === 0) return;
@@ -37,7 +37,8 @@ export class Siblings {
   private watch(name: string): void {
     if (this.running.has(name)) return;
     this.running.add(name);
-    void untilFree(name, this.life.signal, 'shared').then(() => this.end(name)); // shared, since a frozen watcher would keep it
+    // The request is shared, since a frozen watcher would keep an exclusive lock from the other watchers.
+    void untilFree(name, this.life.signal, 'shared').then(() => this.end(name));
   }
 
   private end(name: string): void {

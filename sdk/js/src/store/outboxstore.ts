@@ -9,7 +9,7 @@ const maxBatchBytes = 1 << 20;
 /** So many ms after a part of a batch has ended, the rest is written again. Usually all of it has ended by then. */
 const rewriteTime = 1000;
 
-/** So many ms after the storage has failed to remove a message, that is tried again. */
+/** The delay before another attempt to remove a message from the storage, in ms. */
 const retryTime = 10_000;
 
 export interface StoredMessage {
@@ -22,7 +22,10 @@ export interface StoredMessage {
   deadline?: number;
 }
 
-/** The first format has one message without a deadline, whose number is in the record's name. It is only read. */
+/**
+ * A record of the first format has one message without a deadline, and the message's number is in the record's name. That format
+ * is read, but no longer written.
+ */
 type Value = Omit<StoredMessage, 'number' | 'deadline'> | { version: 2; messages: StoredMessage[] };
 
 interface StoredRecord<T> {

@@ -1,5 +1,5 @@
-// Keeps what a client has left unsent from going out by itself after a promotion or a new invitation. A log or a document that
-// is open notices a refusal on its own, but most are not open when the client learns of a dismissal or a removal.
+// Keeps unsent edits and entries from being sent automatically after a promotion or a new invitation. An open log or document
+// notices a refusal on its own, but most are not open when the client learns of a dismissal or a removal.
 
 import { groupAddress } from '../crypto/roster.js';
 import type { Key } from '../crypto/identity.js';
@@ -9,12 +9,12 @@ import { hex } from '../util/bytes.js';
 import type { Storage } from './storage.js';
 
 /**
- * Marks the stored edits and entries of a group in which the client may not write. The marks are a record of their own, because
- * a writer may delete the others at any time. No name of an edit or an entry is used twice.
+ * Marks the stored edits and entries of a group in which the client may not write. The marks are kept in a separate record,
+ * because a writer may delete the records of edits and entries at any time. No name of an edit or an entry is used twice.
  */
 export async function markRefused(storage: Storage, self: Key, group: GroupName): Promise<void> {
   const groupName = formatGroupName(group);
-  const address = hex(await groupAddress(group.owner, group.id)); // with which the id of each of its logs begins
+  const address = hex(await groupAddress(group.owner, group.id)); // the id of each of the group's logs begins with this address
   try {
     const edits = await storage.list(`edits/${self}/${groupName}/`);
     const entries = await storage.list(`append/${self}/${address}`);

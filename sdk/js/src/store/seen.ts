@@ -3,7 +3,10 @@
 import { asError, type SottoError } from '../errors.js';
 import type { Storage } from './storage.js';
 
-/** How many letters are remembered, however old: a relay keeps a letter whose ACK was lost until the client returns. */
+/**
+ * How many letters are remembered. There is no limit on their age, because a relay keeps a letter whose ACK was lost until the
+ * client returns.
+ */
 const rememberMost = 50_000;
 
 /** The longest that a key waits for others to share its write, in ms. */
@@ -32,7 +35,8 @@ export interface SeenOptions {
 
 export class Seen {
   private readonly entries = new Map<string, Entry>(); // oldest first
-  private readonly oldest = this.entries.entries(); // a new iterator would first pass all deleted entries
+  /** This iterator is kept, because a new iterator would first have to skip all deleted entries. */
+  private readonly oldest = this.entries.entries();
   private batch: string[] = [];
   private timer: ReturnType<typeof setTimeout> | undefined;
   private writing: Promise<unknown> | undefined; // ends when all the writes of batches so far have

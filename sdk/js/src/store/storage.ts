@@ -123,7 +123,7 @@ function unavailable(api: string): never {
   throw malformed(`${api} is not available; in Node, use FileStorage from @sotto-relay/client/node`);
 }
 
-/** Chromium gives this error no message. */
+/** Gives a QuotaExceededError a helpful message, since Chromium gives it none. */
 function explained(err: DOMException | null): DOMException | null {
   if (err?.name !== 'QuotaExceededError') return err;
   return new DOMException("the browser's storage is full; free some space on the device, or delete data of this site", err.name);

@@ -18,7 +18,7 @@ export class Matches {
 
   /** Waits for somebody, and returns who it is. An abort ends the search. */
   async find(game: string, signal?: AbortSignal): Promise<Key> {
-    await Promise.resolve(); // a search that is aborted at once must not use up somebody who waits
+    await Promise.resolve(); // a search that is aborted at once must not be matched with somebody who is waiting
     signal?.throwIfAborted();
     if (this.searches.has(game)) throw malformed('already searching for that game; abort that search first');
     let search!: Search;

@@ -320,7 +320,7 @@ export class Publications {
     });
   }
 
-  /** Joins a room, once the relay has agreed. The client stays in it until each of several calls has left. */
+  /** Joins a room, once the relay has agreed. The client stays in it until `leave` has been called for every join. */
   async join(name: string, f: Listener, how: GroupOption, signal?: AbortSignal): Promise<JoinedRoom> {
     signal?.throwIfAborted();
     if (hasEnded(how.group?.state)) throw notAMember();
@@ -335,7 +335,7 @@ export class Publications {
       });
       if (roster.members === 0) throw malformed('the answer of the relay has no member count');
     } catch (err) {
-      // The relay may have been asked, also by a call that has left since.
+      // The client may be in the room at the relay, through this call's request or through another call that has left since.
       if (this.endJoin(name, joined) && (signal?.aborted || room.confirmed)) this.leaveRoom(name).catch(() => undefined);
       throw err;
     }
@@ -495,7 +495,7 @@ export class Publications {
     if (group !== undefined && (next !== undefined || !to.held.isEmpty) && this.options.isHolding(group)) return next && to.held.pause(next, next.content.length);
     for (const arrival of [...to.held.take(group?.epoch), ...(next ? [next] : [])]) {
       await this.hand(to, arrival).catch((err: unknown) => {
-        // If it was held, a later key came instead.
+        // The publication's key will not come, so report a gap. If the publication was held, a later key has come instead.
         if (asError(err).code === 'unknown-key' && (arrival !== next || isMeantFor(group!, arrival))) to.held.onGap(true);
         else this.options.onError(asError(err));
       });
@@ -539,8 +539,8 @@ export class Publications {
 }
 
 /**
- * Reports whether a live publication is a member's for a group, even if its epoch is one that the client has skipped or joined
- * after.
+ * Reports whether a publication is live, is meant for the group, and comes from a member. Its epoch may be one that the client
+ * has skipped, or one from before the client joined.
  */
 function isMeantFor(group: Group, { from, content, retained }: Arrival): boolean {
   return !retained && epochOf(content, group.id) > 0 && has(group.state, from);

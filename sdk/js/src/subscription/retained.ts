@@ -8,7 +8,7 @@ const maxKnown = 1 << 17; // more than a relay retains by default
  * A replay does not say which subscription it is for, so each subscriber takes what is new to it.
  */
 export class KnownValues {
-  private readonly signatures = new Map<string, string>(); // their beginnings, by topic
+  private readonly signatures = new Map<string, string>(); // the first 16 bytes of each value's signature, by topic
 
   /** Records a MESSAGE. It returns false for the replay of a value that the subscriber has had. */
   admit(f: Frame, topic: string, clears: boolean): boolean {

@@ -253,7 +253,7 @@ export class Sending {
     } else if (this.mode === 'live' || !reaches(status, 'stored')) {
       return;
     } else if (index === 0 && status === 'read') {
-      // The offer is gone from the relay. A receiver that has not learned its relay's limits acknowledges it at once.
+      // The offer is gone from the relay. A receiver that has not learned its relay's limits acknowledges the offer at once.
       this.mode = this.mode === 'storable' ? 'live' : 'dropped';
     } else {
       this.stored.add(index);

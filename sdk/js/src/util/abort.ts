@@ -36,9 +36,9 @@ export async function untilAborted<T>(p: Promise<T>, signal: AbortSignal | undef
   }
 }
 
-/** It refers to its sources, but they refer to it only while it has a listener. */
+/** The result of `anySignal`. It refers to its source signals, but they refer to it only while it has a listener. */
 class AnySignal {
-  private source: AbortSignal | undefined; // the one that has aborted it
+  private source: AbortSignal | undefined; // the source that has aborted this signal
   private readonly watches = new Map<EventListenerOrEventListenerObject, (() => void)[]>();
 
   constructor(private readonly sources: AbortSignal[]) {}
@@ -74,7 +74,7 @@ class AnySignal {
 
 /**
  * Like AbortSignal.any, but only for this package's own waits: neither the platform nor the application may get the result.
- * Node 20's AbortSignal.any leaves something in each source for good, and lets one from AbortSignal.timeout be collected.
+ * Node 20's AbortSignal.any leaks memory in each source, and lets a source from AbortSignal.timeout be garbage-collected.
  */
 export function anySignal(sources: AbortSignal[]): AbortSignal {
   return new AnySignal(sources) as unknown as AbortSignal;

@@ -2,7 +2,7 @@
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
-/** Its methods have read their arguments when they return, so the caller may reuse those buffers at once. */
+/** An AES-256-GCM key. Its methods read their arguments before they return, so the caller may reuse those buffers at once. */
 export interface AESKey {
   /** Returns the ciphertext, which ends with the tag. It comes in parts, since callers copy it into a larger message anyway. */
   encrypt(nonce: Bytes, plaintext: Bytes, aad?: Bytes): Promise<Bytes[]>;
@@ -25,5 +25,8 @@ export async function importAES(raw: Bytes): Promise<AESKey> {
   };
 }
 
-/** Lets other work run, where encrypting has not done so. A caller that batches what arrives meanwhile needs that. */
+/**
+ * Lets other work run, on platforms where encrypting does not yield by itself. A caller needs this pause to batch the messages
+ * that arrive meanwhile. WebCrypto always yields, so this version does nothing.
+ */
 export async function yieldAfterEncrypting(): Promise<void> {}

@@ -26,8 +26,8 @@ export function isBytes(value: unknown): value is Uint8Array {
 }
 
 /**
- * Returns a copy, or the same bytes if they already stand on an ArrayBuffer. The result is of this realm, since the noble
- * packages refuse a Buffer of another.
+ * Returns the same bytes if they are backed by an ArrayBuffer, and otherwise a copy. The result belongs to this realm, since the
+ * noble packages refuse a Buffer from another realm.
  */
 export function own(b: Uint8Array): Bytes {
   const { buffer, byteOffset, length } = b;

@@ -6,7 +6,7 @@ interface Link<T> {
 
 /**
  * A list of distinct values, in which each step takes constant time. Draining an array or a Set from the front takes quadratic
- * time, since the one moves all other values and the other passes all deleted ones.
+ * time, since an array moves all remaining values, and a Set's iterator skips all deleted values.
  */
 export class Line<T> {
   private readonly links = new Map<T, Link<T>>();
@@ -49,7 +49,7 @@ export class Line<T> {
     return undefined;
   }
 
-  /** The Line must not change meanwhile. */
+  /** The Line must not change during the iteration. */
   *[Symbol.iterator](): Iterator<T> {
     for (let link = this.head; link !== undefined; link = link.next) yield link.value;
   }

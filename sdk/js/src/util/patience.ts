@@ -6,7 +6,7 @@ import { asError, SottoError } from '../errors.js';
 const firstPause = 500;
 const maxPause = 16_000;
 
-/** For so many ms a queued letter or log entry is tried. */
+/** How long a queued letter or log entry is tried, in ms. */
 export const retryTime = 7 * 24 * 3600 * 1000;
 
 /** The most incoming letters that are being handled again. Each takes room in the relay's window of 256. */
@@ -22,7 +22,7 @@ export class Backoff {
   private limit = firstPause;
   private paused = 0;
 
-  /** Only the pauses count against the timeout, so the time without a connection does not. */
+  /** Only the pauses count against the timeout, so time without a connection does not count. */
   constructor(public timeout: number, private readonly life: AbortSignal) {}
 
   /** Whether a further failure is final. */
@@ -46,7 +46,7 @@ export class Backoff {
 export class Patience {
   /** For how many ms a failure is tolerated. */
   readonly timeout: number;
-  /** The same for queued letters and log entries. */
+  /** Like `timeout`, for queued letters and log entries. */
   readonly queuedTimeout: number;
   private readonly life = new AbortController();
   private letters = 0;

@@ -14,7 +14,7 @@ const maxWeight = 32 * MiB;
 /** The prefixes of the journals that have refused an edit of a document. Yjs cannot take an edit out again. */
 const refusals = new WeakMap<Y.Doc, Set<string>>();
 
-/** Likewise, of those that hold a document's edits back. */
+/** The prefixes of the journals that hold back a document's edits. */
 const holds = new WeakMap<Y.Doc, Set<string>>();
 
 export interface StoredEdits {
@@ -46,7 +46,7 @@ export class Journal {
   readonly unsentFrom = new Map<number, number>();
   private saved = 0; // the relay has the edits up to this position
   private written = 0; // likewise, the storage
-  private edited = 0; // the position of the last edit that is not just the content of a copy
+  private edited = 0; // the position of the last edit, not counting content that was loaded from a local copy
   private isHoldDue = false; // no record says yet that the edits are held
   private stateDue = 0; // the position of content that is in no record, and needs one with the whole state
   private stateWeight = 0;
@@ -66,7 +66,10 @@ export class Journal {
     return this.saved < this.position;
   }
 
-  /** Whether some of them were made or adopted here. A copy may have nothing that the relay lacks. */
+  /**
+   * Whether some unsaved edits were made or adopted here. Content from a local copy does not count, since the relay may have it
+   * all.
+   */
   get hasEdits(): boolean {
     return this.saved < this.edited;
   }
@@ -85,7 +88,7 @@ export class Journal {
     this.onChange();
   }
 
-  /** Is like `hold`, for edits whose records already say so. */
+  /** Like `hold`, for edits whose records already say that they are held. */
   markHeld(): void {
     holds.set(this.doc, (holds.get(this.doc) ?? new Set<string>()).add(this.prefix));
   }

@@ -76,7 +76,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   #synced = false;
   #wasReadOnly: boolean; // at the last event
   #wasRefused: boolean; // likewise
-  #wasRemoved: boolean; // at some time; it tells a former member from a client that has yet to load the group
+  /** The client was removed at some time; this tells a former member from a client that has yet to load the group. */
+  #wasRemoved: boolean;
   #stopWatchingRole: (() => void)[] = [];
   #status: ProviderEvents['status']['status'] = 'disconnected';
   #connection: AbortController | undefined; // from `connect` to `disconnect`
@@ -106,8 +107,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   /**
-   * Returns the names of a group's documents that have unsent edits in the client's storage. Opening them sends those, unless
-   * they were refused.
+   * Returns the names of a group's documents that have unsent edits in the client's storage. Opening such a document sends its
+   * edits, unless they were refused.
    */
   static async listUnsaved(client: Client, group: Group): Promise<string[]> {
     checkLog(client, group, 'any');
@@ -129,15 +130,16 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   /**
    * Whether this client is a reader of a read-only group, or has yet to load that group. A reader's edit is neither stored
    * nor sent. With a Y.Doc that has one, this stays true after a promotion, so open the document with a new Y.Doc.
-   * It is also true while `refused` is.
+   * It is also true while `refused` is true.
    */
   get readOnly(): boolean {
     return this.#journal.hasRefused || this.refused || (this.group.readOnly && !this.client.group(this.group).canWrite);
   }
 
   /**
-   * Whether the document has edits that were unsaved while this client was a reader, or was removed from the group. They stay
-   * in the client's storage, with any later ones, and nothing is sent until you call `sendAgain` or `discard`.
+   * Whether the document has refused edits: edits that were still unsaved when this client became a reader or was removed from
+   * the group. They stay in the client's storage, together with any later edits, and nothing is sent until you call `sendAgain`
+   * or `discard`.
    */
   get refused(): boolean {
     return this.#journal.isHeld;
@@ -186,8 +188,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   /**
-   * Resolves when the relay has stored the edits so far. It waits while offline, and rejects for refused edits. If the edits may
-   * have arrived in spite of an error, or may still do so, its `outcome` is `unknown`.
+   * Resolves when the relay has stored the edits so far. It waits while offline, and rejects for refused edits. If it rejects
+   * although the edits may have arrived, or may still arrive, the error's `outcome` is `unknown`.
    */
   async flush(): Promise<void> {
     if (this.#connection === undefined) return this.#failSaving(this.#reason);
@@ -196,7 +198,10 @@ export class SottoProvider extends Emitter<ProviderEvents> {
     });
   }
 
-  /** Rejects with an error. Only a refusal that the storage has is certain, since a later provider sends all other edits. */
+  /**
+   * Rejects with the error of a failed save. The failure is certain only if the storage has recorded the edits as refused, since
+   * a later provider sends all other edits. Otherwise the outcome is unknown.
+   */
   async #failSaving(err: unknown): Promise<never> {
     if (isReadOnly(err)) await this.#journal.flush();
     if (!this.unsaved || (isReadOnly(err) && !this.#journal.failed)) throw err;
@@ -240,8 +245,8 @@ export class SottoProvider extends Emitter<ProviderEvents> {
   }
 
   /**
-   * Is like `destroy`, but deletes the document's unsent edits from the client's storage, such as refused ones. The Y.Doc
-   * and any local copy still contain them, so drop both, and open the document anew.
+   * Like `destroy`, but deletes the document's unsent edits from the client's storage, such as refused ones. The Y.Doc and any
+   * local copy still contain them, so drop both, and open the document anew.
    */
   async discard(): Promise<void> {
     this.#session?.stop(disconnected());

@@ -146,7 +146,7 @@ export class Uploader {
       } catch (err) {
         this.signal.throwIfAborted();
         this.queue = undefined;
-        if (isReadOnly(err) && wasHeld && !this.host.isHeld) continue; // `sendAgain` has come meanwhile
+        if (isReadOnly(err) && wasHeld && !this.host.isHeld) continue; // `sendAgain` has been called meanwhile
         if (isReadOnly(err)) this.host.onRefused();
         await this.recover(asError(err), failures++, waiters);
       }
@@ -163,7 +163,10 @@ export class Uploader {
     await this.pause(retryDelay(failures), () => this.waiting.length > 0 || this.hasDeleted); // that may have made room
   }
 
-  /** Waits for the right to write or a flush, or for new entries, in which a writer may have supplied what the logs lacked. */
+  /**
+   * Waits until the client may write, a flush is waiting, or new entries arrive. In new entries, a writer may have supplied what
+   * the logs lacked.
+   */
   private async waitAsReader(failures: number): Promise<void> {
     const { host } = this;
     const read = host.replica!.read;

@@ -27,7 +27,7 @@ import {
 const maxAttempts = 32;
 const maxRepairAttempts = 2;
 
-/** How often the owner lets admins come first before it overrules them. */
+/** How many of the owner's attempts may lose against an admin's change before the owner overrules the admins. */
 const patientAttempts = 8;
 
 export function call(m: Core, e: Call): void {
@@ -113,9 +113,9 @@ function isReady(m: Core, c: QueuedCall, hosted: boolean): boolean {
 }
 
 /**
- * Reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay knows that, if the
- * key's client has told it. An admin also acts on a member's signal before it adds the key, but not on
- * that of another admin.
+ * Reports whether a key on the roster may have left. Such a key becomes a member again only if it joins in a later epoch. The
+ * relay knows of the leaving if the key's client has told it. An admin also acts on a member's "leave" signal before it adds the
+ * key, but does not act on the signal of another admin.
  */
 function mayHaveLeft(m: Core, key: Key): boolean {
   return m.sync.left.includes(key) || (!m.owns() && key !== m.self && admins(m.state).includes(key));
@@ -184,7 +184,10 @@ export function repair(m: Core): boolean {
   return true;
 }
 
-/** Reports whether a group without a host needs a new roster. One from a record without a version has none. */
+/**
+ * Reports whether a group without a host needs a new roster. A group that was loaded from a record without a version has no
+ * roster.
+ */
 const needsRoster = (s: State): boolean => (s.roster === undefined && s.members.length <= maxMembers) || needsRepair(s) || !hasKey(s);
 
 /** Reports whether the client's roster can replace the relay's as it is, without losing anybody. */
@@ -212,7 +215,7 @@ function start(m: Core, c: QueuedCall, change: Change): void {
 export function signed(m: Core, j: Job, e: Signed): void {
   const [s, c, { base }] = [m.state, j.call!, j.sign!];
   j.signed = e;
-  if (reasonOf(e.err) === 'disconnected') return; // during a lookup of cards
+  if (reasonOf(e.err) === 'disconnected') return; // the connection was lost during a lookup of cards
   if (e.err !== undefined) return finish(m, c, e.err);
   if (c.op === 'create') {
     m.replace(newState(m.owner));
@@ -229,8 +232,9 @@ export function signed(m: Core, j: Job, e: Signed): void {
 function submission(m: Core, j: Job): Submit {
   const [roster, { base }, { verdict }] = [j.signed!.roster!, j.sign!, m.sync];
   if (verdict === 'behind' || (isHosted(m.state) && verdict !== 'same')) return { type: 'submit', roster, repair: true };
-  // A dismissal need not follow the relay's roster, so no admin can outrun it. That is the last resort, since the roster that
-  // it replaces may have the only copy of a key under which members have posted. The owner's other devices are never overruled.
+  // The roster that dismisses an admin need not build on the relay's roster, so an admin cannot prevent it by changing the roster
+  // first. Overruling is the last resort, because the replaced roster may have the only copy of a key under which members have
+  // posted. The owner's other devices are never overruled.
   const dismisses = base !== undefined && without(base.admins.keys, roster.admins.keys).length > 0;
   if (dismisses && j.call!.attempts >= patientAttempts && base.signer !== m.owner) {
     return { type: 'submit', roster, repair: true, basis: base.admins.serial };

@@ -134,7 +134,7 @@ export interface Fetched {
   withheld?: boolean;
   /** Those of the Fetch's `adding` that the roster lists although they have left. */
   left?: Key[];
-  /** Those of the Fetch's `adding` whose frame in the key block their identity is enough to open. */
+  /** The keys in the Fetch's `adding` that can open their frame in the key block with their identity alone. */
   framed?: Key[];
   /** Set if the relay has a move. */
   forward?: Forward;
@@ -176,7 +176,7 @@ export interface Fetch {
   joined: boolean;
   /** To try on a whole block, if the client's frame does not open. */
   candidates: GroupKey[];
-  /** For the answer's `left` and `framed`. */
+  /** The keys that are being added. The answer reports on them in `left` and `framed`. */
   adding: Key[];
   /**
    * The application has not asked for the group. The answer may have no roster if the key has left, or if such fetches have

@@ -36,7 +36,7 @@ export function receive(m: Core, e: Received): void {
   } else if (l.kind === 'leaveSignal') {
     queueLeaver(m, e);
   } else if (l.kind === 'keyLetter' && l.peer === m.owner && needsRoster(m, l)) {
-    // The key is merely tried on the key block.
+    // The letter's key is not adopted directly. It is only used to try to open the roster's key block.
     if (l.marked) m.mail.add({ kind: 'askSignal', peer: m.owner, epoch: Math.max(epoch(s), l.key!.epoch) });
     if (l.key!.epoch < epoch(s) || (hasKey(s) && l.key!.equals(latest(s)))) m.done(token);
     else wait(m, e);
@@ -51,7 +51,10 @@ export function receive(m: Core, e: Received): void {
   }
 }
 
-/** Only a roster shows who else has the key of a hosted group, and whether a former member was added again. */
+/**
+ * Reports whether a key letter counts only together with a roster. Only a roster shows who else has the key of a hosted group,
+ * and whether a former member was added again.
+ */
 function needsRoster({ state: s }: Core, l: Letter): boolean {
   return isHosted(s) || (hasEnded(s) && l.hosted === true && l.key!.epoch > s!.ended);
 }

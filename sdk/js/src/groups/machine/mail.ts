@@ -48,7 +48,7 @@ export function isToAnnounce(m: Core, before: State, r: SignedRoster): boolean {
 }
 
 /**
- * Notes who must be told of the difference from an earlier state. That is the duty of whoever has signed the roster, and of
+ * Notes who must be told of the difference from an earlier state. Telling them is the duty of the roster's signer, and also of
  * the owner, who sends the keys.
  */
 export function announce(m: Core, before: State): void {

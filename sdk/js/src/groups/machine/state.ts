@@ -241,7 +241,7 @@ export function isActive(m: Membership): boolean {
   return m.ended === 0 || m.since > m.ended || isOverruled;
 }
 
-/** Completes a State from a record whose removals have no epoch. They get that of the latest key. */
+/** Completes a State from a record whose removals have no epoch. The removals get the epoch of the latest key. */
 export function upgrade(s: State, removed: Key[]): void {
   if (hasEnded(s)) return;
   for (const key of removed) s.ledger = withRemoval(s.ledger, key, epoch(s));
