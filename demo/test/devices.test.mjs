@@ -309,7 +309,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
         assert.deepEqual(await textsOf(p), texts);
       }
 
-      // A second device shows when the relay has everything.
+      // A second device is used to find out when the relay has everything.
       const second = await old.device(key);
       await hasEverything(second, 'old.png', ['a question', 'deleted later', 'deleted offline', 'an answer']);
       await ann.go(toBob);
@@ -321,7 +321,8 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       await ann.page.locator('#say').fill('a draft');
       await old.upgrade();
 
-      // This comes before the first device returns, whose current page could write everything anew.
+      // Open the new device before the first device returns, because the first device's upgraded page could write everything
+      // anew.
       const fresh = await old.device(key);
       await hasEverything(fresh, 'old.png', ['a question', 'deleted offline', 'an answer']);
       await fresh.say('from the new device');

@@ -139,7 +139,7 @@ describe('in Chromium', { skip: !existsSync(browser), concurrency: 3 }, () => {
     const [peer, context] = await Promise.all([openPeer(t), newProfile(t)]);
     const first = await openTab(context);
     const second = await openTab(context);
-    await second.waitForTimeout(4500); // longer than yielding takes
+    await second.waitForTimeout(4500); // longer than a tab takes to give up the primary role
     assert.equal(await first.evaluate(() => client.secondary), false);
     await first.evaluate(() => client.disconnect());
     await peer.page.evaluate(async (to) => client.invite(await client.createGroup(), to), await keyOf(second));

@@ -283,7 +283,7 @@ describe('groups', { skip: !existsSync(browser) && `there is no ${browser}` }, (
     await dan.page.getByRole('button', { name: /Jump to the end \(\d+ unread/ }).click();
     assert.ok(await list.evaluate((e) => e.scrollHeight - e.scrollTop - e.clientHeight < 2));
 
-    // The key starts an animation, which goes on after the list has reached its top, and would move it again.
+    // The key press starts a scroll animation, which goes on after the list has reached its top, and would move the list again.
     await list.evaluate((e) => e.addEventListener('scrollend', () => (window.restsAtTop = e.scrollTop === 0)));
     await list.press('Home');
     const deliver = await held;

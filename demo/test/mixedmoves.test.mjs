@@ -1,4 +1,4 @@
-// Moves of a group whose members run different programs, also of the latest release.
+// Moves of a group whose members run different programs, including those of the latest release.
 
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
@@ -111,7 +111,7 @@ test('the program, a bot, the messenger and a release move and return, without t
   assert.deepEqual(page.faults, []);
 });
 
-// That is the last release without signed moves.
+// d6342203 is the last release without signed moves.
 test('commands follow the forward that an owner of d6342203 has stored', async (t) => {
   const program = await releasedProgram('d6342203');
   const relays = [new Relay(program), new Relay(program)];

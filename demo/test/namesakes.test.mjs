@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { browser, buildSotto, launch, loadSDK, Person, programAt, Relay } from './kit.mjs';
 
-/** Runs in a page. It reports whether an element is cut, but shows the first letter of its text. */
+/** Runs in a page. It reports whether an element is truncated but still shows the first letter of its text. */
 function keepsBeginning(element) {
   const first = new Range();
   first.setStart(element.firstChild, 0);

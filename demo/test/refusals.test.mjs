@@ -1,4 +1,4 @@
-// What a member has written and may no longer send, and the files of a group that ends, without a browser.
+// Tests without a browser: what a member has written but may no longer send, and the files of a group that is dissolved.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -76,7 +76,7 @@ test('a dismissal refuses what is unsent', async (t) => {
   const unsent = record.unsent.splice(0);
   chat.follow(chat.group);
   await until(() => chat.isCurrent && !record.noteUnsent);
-  Object.assign(record, { unsent, noteUnsent: true }); // as while the relay has not answered
+  Object.assign(record, { unsent, noteUnsent: true }); // the state while the relay has not answered yet
   await dismiss();
   assertRefused(record, /Only admins/);
 });

@@ -8,7 +8,7 @@ import { enter } from './devicekit.mjs';
 import { buildSotto, Person, programAt, Relay, scratch } from './kit.mjs';
 import { releasedProgram } from './programkit.mjs';
 
-process.setMaxListeners(50); // each start of a relay waits for the exit
+process.setMaxListeners(50); // each relay that is started adds a listener for the process's exit
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -54,12 +54,12 @@ async function releasedSDK(release) {
   return import(pathToFileURL(outfile));
 }
 
-/** A relay with pages and programs, all of one release, which write the data that the current ones must open. */
+/** A relay with pages and programs, all of one release, which write the data that the current versions must open. */
 export class Installation {
   #people = [];
   #programs = [];
 
-  /** Everything in it ends with the test. */
+  /** Starts an installation. All its parts are stopped when the test ends. */
   static async start(t, chromium, release) {
     const it = Object.assign(new Installation(), { t, chromium, release });
     it.sdk = await releasedSDK(release);
@@ -95,7 +95,10 @@ export class Installation {
     return client;
   }
 
-  /** Closes the pages and programs, and restarts the relay as the current one. A person's `open` then loads the current page. */
+  /**
+   * Closes the pages and programs, and restarts the relay with the current version. A person's `open` then loads the current
+   * page.
+   */
   async upgrade() {
     await Promise.all(this.#programs.map((client) => client.close()));
     for (const p of this.#people) {

@@ -203,7 +203,7 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
       await ben.page.goto(relay.url);
       await ben.connected();
     };
-    /** Returns the key of a stranger, who is no longer there to seal the letter again. */
+    /** Leaves Ben an unreadable letter, and returns the key of its sender, who is no longer there to seal the letter again. */
     const getUnreadable = async () => {
       await loseCards(ben);
       const stranger = await programAt(t, library, relay);

@@ -1,4 +1,5 @@
-// What the pages from 0536fc56 on store about deletions, receipts, blocked contacts and leaving takes effect after an upgrade.
+// Pages from 0536fc56 on store data about deletions, receipts, blocked contacts and leaving. It must still take effect after an
+// upgrade.
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -140,7 +141,7 @@ for (const release of releasesFrom('0536fc56')) {
         await p.sees('before the block');
       }
 
-      // The new device comes first, since the phone's current page could write everything anew.
+      // The new device comes first, since the phone's upgraded page could write everything anew.
       await old.upgrade();
       await showsFormerContact(await old.device(key));
       await phone.open();

@@ -114,7 +114,7 @@ test('three profiles make 10,000 edits, offline in turns and across a restart, a
     await page.waitForFunction((text) => window.app.text.toString() === text, want);
     assert.deepEqual(await page.evaluate(() => window.app.errors), []);
   }
-  // The running relay renames its temporary files.
+  // Temporary files are left out, because the running relay renames them.
   const files = readdirSync(relay.data, { recursive: true, withFileTypes: true }).filter((f) => f.isFile() && !f.name.endsWith('.tmp')).map((f) => readFileSync(join(f.parentPath, f.name)));
   assert.ok(Buffer.concat(files).length > want.length);
   assert.doesNotMatch(Buffer.concat(files).toString('latin1'), /secret\d/);

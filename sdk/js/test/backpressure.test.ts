@@ -80,7 +80,7 @@ test('two listeners answer each other while both sides flood', async (t) => {
 });
 
 for (const flood of [70, 100]) {
-  // With 70, the answer has few letters ahead of it, and none of them waits yet.
+  // With 70 letters, the answer has few letters ahead of it, and none of them waits yet.
   test(`${flood} letters without a receipt leave the end of the quota to a listener's answer`, async (t) => {
     const sent: string[] = [];
     const { client, relay: fake } = await withFakeRelay(t, {
@@ -172,7 +172,8 @@ test('a contact has room that strangers cannot take', async () => {
   }
   await assert.rejects((await newClient(small)).send(bob.key, 'spam', clear), { code: 'inbox-full' });
   assert.equal((await friend.send(bob.key, 'hello')).status, 'stored');
-  // A primary session would skip the spam, which makes room until the relay has noticed its end.
+  // Use a secondary session. A primary session would skip the spam, which makes room in the inbox until the relay has noticed the
+  // session's end.
   await (await newClient(small, { identity, secondary: true })).unreserve(friend.key);
   await assert.rejects(friend.send(bob.key, 'hello', { until: 'stored' }), { code: 'inbox-full' });
 });

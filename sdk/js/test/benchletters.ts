@@ -65,7 +65,7 @@ async function timed<T>(f: () => Promise<T>): Promise<Timing<T>> {
   return { result, ms, longest: PerformanceObserver.supportedEntryTypes.includes('longtask') ? longest : null };
 }
 
-/** Repeats a step for so many seconds, after as long a warm-up, and returns the CPU time of one in ms. */
+/** Repeats a step for the given seconds, after a warm-up of the same length, and returns the CPU time of one step in ms. */
 async function cpuTimeOf(seconds: number, step: () => Promise<unknown>): Promise<number> {
   const repeat = async () => {
     let count = 0;
@@ -107,7 +107,10 @@ export class Version {
     return { client, close: () => client.close().then(() => storage.close()) };
   }
 
-  /** Measures jobs with idempotency keys, each awaited until the relay has stored it, with their worker and without. */
+  /**
+   * Measures jobs with idempotency keys, each awaited until the relay has stored it, once with their worker online and once
+   * without it.
+   */
   async jobsInNode(url: string, seconds: number): Promise<Figures> {
     const [producer, worker] = [await this.clientOnDisk(url), await this.clientOnDisk(url)];
     worker.client.on('message', () => undefined);

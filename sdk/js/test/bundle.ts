@@ -28,7 +28,7 @@ function sources(commit?: string): string {
   return join(dir, 'sdk/js/src');
 }
 
-/** Returns the SDK as a script that defines the global `sotto`. Without a commit, it is that of the working tree. */
+/** Returns the SDK as a script that defines the global `sotto`. Without a commit, it bundles the working tree. */
 export async function bundleSDK(commit?: string): Promise<string> {
   const { outputFiles } = await build({
     entryPoints: [join(sources(commit), 'index.ts')], bundle: true, format: 'iife', globalName: 'sotto', write: false, nodePaths,
@@ -39,7 +39,10 @@ export async function bundleSDK(commit?: string): Promise<string> {
 export type FullSDK =
   typeof sdk & typeof chat & typeof devices & typeof files & typeof history & typeof links & typeof node & typeof push;
 
-/** Imports a bundle of the SDK for a platform, with those of these entry points that it has. b8e068f6 lacks chat and devices. */
+/**
+ * Imports a bundle of the SDK for a platform, with as many of these entry points as the commit has. b8e068f6 lacks chat and
+ * devices.
+ */
 export async function loadFullSDK(commit?: string, platform: 'browser' | 'node' = 'browser'): Promise<FullSDK> {
   const outfile = join(scratch(), 'sdk.mjs');
   const resolveDir = sources(commit);

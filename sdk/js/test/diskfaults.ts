@@ -5,7 +5,9 @@ import { syncBuiltinESMExports } from 'node:module';
 
 type Functions = Record<string, (...args: unknown[]) => unknown>;
 
-/** Calls `before` with the name of each such call, which fails if that throws. It returns a function that ends the watch. */
+/**
+ * Calls `before` with the name of each such call. If `before` throws, the call fails. It returns a function that ends the watch.
+ */
 export async function watchDisk(before: (name: string, args: unknown[]) => void): Promise<() => void> {
   const handle = await fs.promises.open(process.execPath);
   await handle.close();
@@ -29,7 +31,7 @@ export async function watchDisk(before: (name: string, args: unknown[]) => void)
   }
   wrap(fs as unknown as Functions, 'fdatasync', (err, [, callback]) => (callback as (err: unknown) => void)(err));
   wrap(fs.promises as unknown as Functions, 'rename', (err) => Promise.reject(err));
-  wrap(Object.getPrototypeOf(handle) as Functions, 'sync', (err) => Promise.reject(err)); // of a directory
+  wrap(Object.getPrototypeOf(handle) as Functions, 'sync', (err) => Promise.reject(err)); // the sync of a directory
   syncBuiltinESMExports();
   return () => {
     for (const undo of restore) undo();

@@ -37,7 +37,10 @@ export class FakeConn {
     await this.frame(Type.pong, before);
   }
 
-  /** Answers a request with fields, or refuses it. Capabilities name records as unavailable, which a client insists on. */
+  /**
+   * Answers a request with fields, or refuses it. An answer to `capabilities` lists records as unavailable, or a client would
+   * take the relay for too old.
+   */
   respond(f: Frame, fields: object): void {
     const { req, t } = JSON.parse(new TextDecoder().decode(f.payload)) as { req: number; t: string };
     const given = (fields as { unavailable?: object }).unavailable;
@@ -90,7 +93,7 @@ export interface Behaviour {
   durable?: boolean;
   /** Grants every login a standby session that has the primary role, or is waiting for it. */
   standby?: boolean | 'waiting';
-  /** Confirms that it is a worker of a pool. */
+  /** Confirms that the client is a worker of a pool. */
   pool?: boolean;
   /** Lets clients acknowledge with tokens. */
   receiptTokens?: boolean;

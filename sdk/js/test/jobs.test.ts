@@ -429,7 +429,8 @@ test('a letter whose id would begin like that of a signal still reports its disc
   const [ann, bob] = await Promise.all([1, 2].map((n) => Identity.fromSeed(new Uint8Array(32).fill(n))));
   const producer = await newClient(real, { identity: ann! });
   const refused = collect(producer, 'refused');
-  const { id } = await producer.send(bob!.key, 'job', { idempotencyKey: '8s4jk' }); // which derives "grup"
+  // This key derives an id that begins with the marker "grup".
+  const { id } = await producer.send(bob!.key, 'job', { idempotencyKey: '8s4jk' });
   assert.equal(id, '007275708d41302cb9e6f2067365616c', 'as in Go');
   const worker = idleClient(real, { identity: bob! });
   worker.on('message', (letter) => worker.discard(letter));

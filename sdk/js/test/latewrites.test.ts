@@ -11,7 +11,7 @@ import type { FakeConn } from './fakerelay.js';
 import { Disk, mockTime, requestIn, settled, turn, withFakeRelay } from './helpers.js';
 import { codes, worker } from './inboxmodel.js';
 
-/** The writes of its outbox last until the test ends them. One that fails takes effect too. */
+/** A disk on which writes of the outbox last until the test ends them. A write that fails still takes effect. */
 class GatedDisk extends Disk {
   readonly writes: ((err?: Error) => void)[] = [];
 

@@ -74,8 +74,8 @@ async function revokedLinkOf(owner: Device): Promise<Link> {
 }
 
 /**
- * Returns a WebSocket class that holds back the letters after the first so many of a sender. They arrive when the client writes
- * to itself, or changes a roster.
+ * Returns a WebSocket class that holds back the letters of a sender after the first `passing` letters. The held letters arrive
+ * when the client writes to itself, or changes a roster.
  */
 function withSlowInbox(self: string, sender: string, passing: number): typeof WebSocket {
   let held: (() => void)[] | undefined = [];

@@ -139,7 +139,7 @@ for (const [name, listener] of Object.entries(failingListeners)) {
     await conn.frame(Type.skip);
     const errors = collect(client, 'error');
     await deliver('second');
-    await settled(() => errors.length > 0); // of the second letter, or of the next attempt at the first
+    await settled(() => errors.length > 0); // the error is about the second letter, or about the next attempt at the first
     assert.equal(errors.length, 1);
     assert.equal(logged().length, 1);
     assert.match(logged()[0]!, new RegExp(`${hex(id)}.*out of stock`));

@@ -1,4 +1,4 @@
-// A client stops at a relay that is too old, and at no other that lacks features.
+// A client stops at a relay that is too old, but not at other relays that lack features.
 
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';

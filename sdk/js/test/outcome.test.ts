@@ -1,4 +1,4 @@
-// Errors say so if their call may have taken effect all the same.
+// An error says that the outcome is unknown if its call may have taken effect.
 
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
@@ -19,7 +19,7 @@ after(() => relay.stop());
 const isCertain = (err: SottoError): boolean => err.code !== undefined && err.outcome === undefined;
 
 test('a publication whose receipt is outstanding has an unknown outcome, and a refused one has not', async () => {
-  let lost = -1; // the number of frames that were lost, once that has begun
+  let lost = -1; // the number of lost frames, or -1 until frames start being lost
   const { client } = await owner(relay, { WebSocket: filtered((f, pass) => (lost < 0 ? pass(f) : lost++)) });
   await assert.rejects(client.publish('a/#', 'refused', { clear: true }), isCertain);
   lost = 0;

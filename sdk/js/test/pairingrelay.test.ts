@@ -225,7 +225,7 @@ test('a peer that listens only after the match is dialed again', async (t) => {
 
 test('a client is told when it redeems its own code, or waits for too many', async (t) => {
   const [a, warnings] = [await newClient(relay), t.mock.method(process, 'emitWarning')];
-  t.after(() => a.close()); // or the code of a later test could have the number of one that still waits
+  t.after(() => a.close()); // otherwise a later test's code could have the same number as a code that is still waiting
   const byNumber = new Map<number, ReturnType<typeof invite>>();
   while (byNumber.size < 11) {
     const invitation = invite(a);

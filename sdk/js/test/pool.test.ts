@@ -21,8 +21,8 @@ afterEach(closeClients);
 type Listener = (letter: Letter, client: Client) => unknown;
 
 /**
- * Connects a worker, and records its letters and errors. `cut` ends its connection without a word. After `slowDown`, what it
- * sends takes longer than the second for which other clients wait when they close.
+ * Connects a worker, and records its letters and errors. `cut` ends its connection abruptly. After `slowDown`, its frames are
+ * delayed by more than the one second that a client other than a worker waits when it closes.
  */
 async function worker(identity: Identity, listener: Listener = () => undefined, options: Partial<ClientOptions> = {}) {
   const sockets: Socket[] = [];
@@ -54,7 +54,7 @@ const texts = (letters: Letter[]): string[] => letters.map((letter) => letter.te
 const attempts = (letters: Letter[]): number[] => letters.map((letter) => letter.attempt);
 const read = { until: 'read' } as const;
 
-/** Lists the dead jobs once there are so many. A sender hears of a burial shortly before it. */
+/** Lists the dead jobs once there are `count` of them. A sender hears of a burial shortly before the job is listed. */
 async function dead(client: Client, count: number): Promise<DeadLetter[]> {
   for (let tries = 0; ; tries++) {
     const list: DeadLetter[] = [];
@@ -116,7 +116,8 @@ test('a job that keeps failing is dead, and a secondary client revives or delete
 
 test('a listing ends although the jobs that it revives die again', async () => {
   const { pool, producer } = await setUp();
-  for (const body of ['a', 'b']) await producer.send(pool.key, body); // first, since a notice can overtake a receipt
+  // Send before the worker starts, since a notice can overtake a receipt.
+  for (const body of ['a', 'b']) await producer.send(pool.key, body);
   const w = await worker(pool, () => assert.fail('broken'), { maxAttempts: 1 });
   await dead(w, 2);
   const listed: unknown[] = [];
@@ -153,7 +154,7 @@ test("a job for a former card is sealed again, or opened by a worker with the id
     await sent;
     assert.deepEqual(texts(w.letters), ['old']);
     assert.equal(w.errors.some(({ code }) => code === 'unknown-key'), !keepsStorage);
-    await dead(w, 0); // the unreadable copy is deleted when the other has finished
+    await dead(w, 0); // the unreadable copy is deleted when the resealed copy has finished
   }
 });
 
@@ -182,7 +183,7 @@ test('the repeat of a finished or a discarded job gets the first result from a n
     const sender = await newClient(relay, { identity });
     await sender.send(pool.key, 'good', { ...read, idempotencyKey: 'good' });
     await assert.rejects(sender.send(pool.key, 'bad', { ...read, idempotencyKey: 'bad' }), { code: 'cancelled' });
-    await producer.send(pool.key, 'after', read); // by now the relay has finished the discarded one
+    await producer.send(pool.key, 'after', read); // by now the relay has finished the discarded job
     await sender.close();
   };
   const first = await worker(pool, (letter, client) => letter.text === 'bad' && client.discard(letter));

@@ -19,7 +19,9 @@ const relay = await startRelay(['--data', scratch(), '--log-level', 'error']);
 afterEach(closeClients);
 after(() => relay.stop());
 
-/** Refuses the names that match `full`, once `delay` has resolved. Its error has no message, as in Chromium. */
+/**
+ * A disk that refuses to write the names that match `full`, once `delay` has resolved. Its error has no message, as in Chromium.
+ */
 class FullDisk extends Disk {
   full: RegExp | undefined;
   delay: (() => Promise<unknown>) | undefined;

@@ -53,11 +53,11 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** Starts a relay on a port of its own, or on one of freePort, on which it can be started again. It is in memory by default. */
+/** Starts a relay on a port of its own, or on a port from freePort, on which it can be restarted. It is in memory by default. */
 export async function startRelay(args: string[] = [], port = 0, path = program): Promise<Relay> {
   const ready = join(scratch(), 'ready');
   const hasStore = args.includes('--data') || args.includes('--cluster');
-  const env = { ...process.env, SOTTO_MEMORY: String(!hasStore) }; // a released program would refuse the flag
+  const env = { ...process.env, SOTTO_MEMORY: String(!hasStore) }; // a released program would refuse the flag --memory
   const child: ChildProcess = spawn(
     path,
     ['serve', '--listen', `ws://127.0.0.1:${port}`, '--ready', ready, '--drain', '1s', ...(args.includes('--log-level') ? [] : ['--log-level', 'warn']), ...args],

@@ -8,8 +8,8 @@ import { next, type Relay, until, WebSocket } from './relay.js';
 export type WrittenByMove = Awaited<ReturnType<typeof writeMoveRecords>>;
 
 /**
- * Moves a group without announcing that. The owner, whose FileStorage is named mover, then adds a newcomer at the new
- * relay, while its other device removes a member at the former one.
+ * Moves a group without announcing the move. The owner, whose FileStorage is named mover, then adds a newcomer at the new relay,
+ * while its other device removes a member at the former relay.
  */
 export async function writeMoveRecords(sdk: FullSDK, former: Relay, destination: Relay, dir: string) {
   const register = async (relay: Relay) => {

@@ -1,4 +1,4 @@
-// What releasedwriter.ts, releaseddevices.ts, releasedbatches.ts and releasedmoves.ts write with a release opens in this SDK.
+// This SDK must open what releasedwriter.ts, releaseddevices.ts, releasedbatches.ts and releasedmoves.ts write with a release.
 
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';

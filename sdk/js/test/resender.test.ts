@@ -14,7 +14,7 @@ const peer = await Identity.generate();
 /** Returns a client that has sent the letters a, b and c, and has no receipts yet. */
 async function start(t: TestContext, options: Partial<ClientOptions> = {}) {
   const { relay, client } = await withFakeRelay(t, {}, options);
-  client.on('error', () => undefined); // of the wait
+  client.on('error', () => undefined); // ignores the report that messages are waiting
   client.on('warning', () => undefined); // of the letters that a test leaves queued
   await client.connect();
   const conn = await relay.conn();

@@ -41,7 +41,7 @@ for (const [when, delay] of Object.entries(delays)) {
     const cleaned = first === undefined ? undefined : end(first);
     return (await Promise.all([call(AbortSignal.timeout(10_000)), ended, cleaned]))[0];
   };
-  /** Starts the other side of a call when that has been made for the second time. */
+  /** Starts the other side of a call once the call has been made for the second time. */
   const later = async <T>(call: () => Promise<T>): Promise<T> => {
     await delay?.();
     await turn();

@@ -220,7 +220,7 @@ test('a single worker retries a job in order, and a pool gives it up', async (t)
 
   const worker = await start(echo, { pool: true, maxAttempts: 1 });
   await assert.rejects(service.submit(worker.key, 'report', 'May', { until: 'read' }), { code: 'cancelled' });
-  await until(() => worker.errors.length === 2); // the second follows the burial
+  await until(() => worker.errors.length === 2); // the second error follows the burial
   const dead: unknown[] = [];
   for await (const { letter } of deadLetters(worker.client)) dead.push([parse(letter)?.subject, parse(letter)?.text]);
   assert.deepEqual(dead, [['report', 'May']]);

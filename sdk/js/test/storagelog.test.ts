@@ -285,7 +285,7 @@ test('nothing that was confirmed is lost when the process is killed', async (t) 
     assert.deepEqual(await closed, [null, 'SIGKILL']);
     for (const [, lane, n] of output.matchAll(/(\d) (\d+),/g)) confirmed[Number(lane)] = Number(n);
 
-    // A copy is checked, so that the next process has to recover.
+    // Check a copy of the directory, so that the next process still has to recover the original.
     const copy = copyOf(dir);
     const values = Object.values(await contentOf(copy)) as { lane: number; n: number }[];
     fs.rmSync(copy, { recursive: true });
@@ -321,7 +321,7 @@ function earlierDirectory(): string {
   return dir;
 }
 
-/** Checks that 0536fc56 either refuses the directory or can go on in it, and that nothing is lost in both cases. */
+/** Checks that 0536fc56 either refuses the directory or can go on in it, and that nothing is lost in either case. */
 async function checkInterruptedMigration(dir: string): Promise<'refused' | 'continued'> {
   const want = { a: 'a', b: 'b', c: 'c' };
   const earlier = await (await lastWithRecordFiles).FileStorage.open(dir).catch((err: SottoError) => {

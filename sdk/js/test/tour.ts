@@ -108,7 +108,7 @@ async function json(relay: Relay, storage: Storage, held: Holder): Promise<void>
   await client.close();
 }
 
-/** Runs it all twice, so that the second time uses what the first has stored. */
+/** Runs the whole tour twice, so that the second round uses what the first round has stored. */
 export async function tour(relay: Relay, held: Holder): Promise<void> {
   const directory = scratch();
   const errors: string[] = [];

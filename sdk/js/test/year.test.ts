@@ -43,7 +43,7 @@ async function setUp(t: TestContext, relayCount = 1) {
   });
   const pass = async (days: number): Promise<void> => {
     await closeClients();
-    // The first relay is last, since it announces its mail again when its clock has moved.
+    // The first relay's clock is advanced last, since that relay announces its mail again when its clock has moved.
     for (const relay of [...relays].reverse()) await relay.skip!(days * 86_400);
     skipped += days * 86_400_000;
   };
@@ -62,7 +62,9 @@ async function visit(relay: Relay, device: Device): Promise<void> {
   await client.close();
 }
 
-/** Returns all letters that a device is handed. A new one marks the end of those that have waited at this relay. */
+/**
+ * Returns all letters that a device is handed. A newly sent letter marks the end of the letters that have waited at this relay.
+ */
 async function read(relay: Relay, device: Device, atLeast = 0): Promise<string[]> {
   const client = idleClient(relay, device);
   const [letters, unreadable] = [collect(client, 'message'), collect(client, 'unreadable')];

@@ -321,7 +321,7 @@ test("what Yjs deletes after concurrent formatting is not a reader's edit", asyn
 
 test("if a relay stores a reader's entries, a post is marked, and an edit is dropped", async (t) => {
   const host = await replaceableRelay(t);
-  // The relay of d6342203 plays one that claims to refuse the writes of readers, and does not.
+  // The relay of d6342203 stands in for a relay that claims to refuse the writes of readers, but does not.
   const deceived = { WebSocket: changingCapabilities((said) => ({ ...said, features: [...said.features, 'readers'] })) };
   const ann = await owner(host, deceived);
   const eve = await reader(host, ann, deceived);
