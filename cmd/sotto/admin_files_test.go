@@ -67,7 +67,8 @@ func TestAdminFiles(t *testing.T) {
 	}
 	backup := t.TempDir()
 	assert.Contains(t, o.output("backup", backup), "the backup is complete")
-	assert.Contains(t, sotto(t, "inbox", "check", backup).out, "3 of 3 stored files are complete")
+	assert.Contains(t, sotto(t, "inbox", "check", backup).out,
+		"3 of 3 stored files have all their parts, of the right sizes; their contents were not checked")
 
 	link := "https://relay.example/file/#" + refs[0].String()
 	cut := o.run("files", "erase", link[:100])

@@ -50,7 +50,11 @@ func inboxCommand() *cli.Command {
 			},
 			Flags: diskFlags, Action: inboxAction((*manage.Store).Compact),
 		}, {
-			Name: "check", Summary: "read everything and verify checksums", ArgsUsage: "DIR",
+			Name: "check", Summary: "verify the checksums of messages and state, and the sizes of stored files", ArgsUsage: "DIR",
+			Description: "Reads every message and state value, and verifies its checksum. For each stored file in DIR,\n" +
+				"it checks that every part is present, has the right size and can be opened. It cannot detect a\n" +
+				"changed byte in a stored file, because the relay has no checksum of it; a client that downloads\n" +
+				"the file detects the change. Files in a bucket are not checked.",
 			Examples: []cli.Example{
 				{Comment: "Verify a backup.", Line: "sotto inbox check relay-backup"},
 			},

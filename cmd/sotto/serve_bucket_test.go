@@ -140,7 +140,7 @@ func TestCheckOfAStoreWithoutTheRecord(t *testing.T) {
 	uploadTo(t, n.URLs()[0])
 	require.NoError(t, n.Close())
 	require.NoError(t, db.Close())
-	assert.Contains(t, sotto(t, "inbox", "check", data).out, "1 of 1 stored files are complete")
+	assert.Contains(t, sotto(t, "inbox", "check", data).out, "1 of 1 stored files have all their parts")
 
 	emptyFolderOfFiles(t, data)
 	checked := sotto(t, "inbox", "check", data)

@@ -33,7 +33,8 @@ const bucketNote = "the relay keeps stored files in the bucket of --files; back 
 
 var errDamagedStore = errors.New("the store is damaged: restore a backup, or start serve with --quarantine")
 
-// Check reads everything and verifies its checksums.
+// Check verifies the checksums of all messages and state values, and the sizes of the stored files. It cannot verify
+// the contents of a file: the key and the hash are in the file's reference, which only clients have.
 func (s *Store) Check(ctx context.Context) error {
 	result, err := s.check(ctx, serve.UnknownPlace)
 	if err != nil {
@@ -97,8 +98,8 @@ func (r checkResult) text() string {
 		lines = append(lines, fmt.Sprintf("%d stored files are not in this directory; "+
 			"they are lost unless the relay keeps them in the bucket of --files", r.MissingFiles))
 	case all > 0:
-		lines = append(lines, fmt.Sprintf("%d of %d stored files are complete; "+
-			"only their readers can verify the bytes", r.Files, all))
+		lines = append(lines, fmt.Sprintf("%d of %d stored files have all their parts, of the right sizes; "+
+			"their contents were not checked, because the relay has no checksums of them", r.Files, all))
 	}
 	for _, file := range r.DamagedFiles {
 		lines = append(lines, "the stored file "+file.ID+" is damaged: "+file.Cause)
