@@ -16,9 +16,10 @@ import (
 type Config struct {
 	Identity *crypto.Identity // the relay's identity; required
 
-	// Dial connects to the relay at a ws or wss URL. It must make all network connections
-	// through d, which rejects forbidden IP addresses, and must not follow redirects or use a
-	// proxy. It is called concurrently. If Dial is nil, the relay only accepts links.
+	// Dial connects to the relay at a ws or wss URL. It must make all network connections through d, which
+	// rejects forbidden IP addresses, and must not follow redirects or use a proxy. DialDirect of package
+	// transport/ws meets these rules, and is the default in package relay/node. Dial is called
+	// concurrently. If it is nil, the relay only accepts links.
 	Dial func(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error)
 
 	// Peers lists the relays to stay linked with. They are always admitted, and are
@@ -43,9 +44,10 @@ type Config struct {
 	// brep.Dialect.SealedOnly does for clients.
 	SealedOnly bool
 
-	// Durable declares that the server's inbox survives a crash. It is used only if the inbox
-	// does not report that itself (see [inbox.IsDurable]); brep.Dialect.Durable must then have
-	// the same value. A durable relay keeps the mail that it transfers to any other kind until that has been read.
+	// Durable declares that the server's inbox survives a crash. It is used only if the inbox does not
+	// report that itself (see [inbox.IsDurable]); brep.Dialect.Durable must then have the same value. When
+	// a durable relay transfers mail to a relay that is not durable, it keeps its copy until the mail has
+	// been read.
 	Durable bool
 
 	// State persists the directory of relays, the set of clients known to use attachments, and
@@ -57,9 +59,10 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// AutoLink makes relays that have a common peer link with one another, at the IP addresses from
-// which they reach that peer. All three need it. Peers without a key may then change theirs, and
-// are redialled every few seconds. Package relay/node sets the fields that are zero.
+// AutoLink makes relays that have a common peer link with one another, at the IP addresses from which
+// they reach that peer. Both relays and their common peer must set it. Peers that are configured
+// without a key may then change their keys, and are redialled every few seconds. Package relay/node
+// sets the fields that are zero.
 type AutoLink struct {
 	// Port is where this relay serves the path /brep without TLS. If it is zero, the relay dials
 	// others but is not introduced to them.

@@ -126,8 +126,8 @@ func (m *Mesh) Find(client crypto.PublicKey, tell func(relay *crypto.PublicKey))
 	}
 }
 
-// FindCard asks other relays for a client's card, and calls done with the newest of theirs and the
-// local one. done may run on any goroutine, even before FindCard returns, and must not block.
+// FindCard asks other relays for a client's card, and calls done with the newest card among their
+// answers and local. done may run on any goroutine, even before FindCard returns, and must not block.
 // FindCard is for the brep dialect.
 func (m *Mesh) FindCard(client crypto.PublicKey, local brepstore.CardRecord, done func(brepstore.CardRecord)) {
 	v := cards.Verify(client, m.self, local)

@@ -9,17 +9,32 @@
 // move only for a valid attachment. If no attachment of a client has ever been seen, any
 // linked relay can claim its other messages; see docs/reference/threats.md.
 //
-// A [Mesh] is the [relay.Forwarder] of a server, and takes over the connections of other
-// relays from the brep dialect:
+// A mesh is not a cluster: relays share no store, and topics and rooms stay on their own relay.
 //
-//	m := mesh.New(&mesh.Config{Identity: id, Dial: dial, Peers: peers})
+// # Setting up a relay
+//
+// With package relay/node, set Config.Mesh, and the node does the rest. Without a node, make a
+// [Mesh] the [relay.Forwarder] of a server, and give it to the brep dialect, which passes it
+// the connections of other relays:
+//
+//	peer, err := mesh.ParsePeer("wss://relay.example.net#" + peerKey)
+//	m := mesh.New(&mesh.Config{Identity: id, Dial: ws.DialDirect, Peers: []mesh.Peer{peer}, State: db.State()})
 //	server := &relay.Server{Inbox: db.Inbox(), State: db.State(), Mesh: m}
 //	mux.Handle("/", ws.Handler(server.Speak(brep.Dialect{Identity: id, Mesh: m}), nil))
 //	go m.Run(ctx, server)
 //
-// Give the Config and the dialect the same Identity, Advertise and SealedOnly; the Mesh logs an error
-// if they differ, or if it is in use for five seconds without Run. Package relay/node does all this
-// for you.
+// Here id is a *crypto.Identity, db comes from package inbox/disk, ws is package transport/ws, and
+// brep is package relay/dialect/brep. The other relay must list this relay in its Peers, or admit
+// this relay's key with its [Admission]. Private and loopback addresses are never dialled unless
+// Config.PrivateAddresses is set.
+//
+// Give the Config and the dialect the same Identity, Advertise and SealedOnly. The Mesh logs an
+// error if they differ, or if it is in use for five seconds without Run.
+//
+// A program calls [New], [Mesh.Run] once, and [Mesh.Stats] at any time. Closing the server stops
+// the Mesh. The other methods are for the server and the dialect.
+//
+// # Implementation
 //
 // A message stays in its link's window until the other relay's receipt arrives, and is returned to the server if the
 // link dies. The work is done by the layers in mesh/internal.

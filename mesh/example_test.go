@@ -1,35 +1,83 @@
 package mesh_test
 
 import (
+	"context"
+	"fmt"
 	"log"
-	"net/http"
-	"os"
+	"log/slog"
+	"net/http/httptest"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/mesh"
-	"github.com/sotto-relay/sotto/relay/node"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/transport/ws"
 )
 
-// A relay links with that of another operator, who lists it in the same way. Their clients can then write to each other.
+// Two relays link with each other, and a client of the first writes to a client of the second.
 func Example() {
-	identity, err := crypto.LoadOrCreateIdentity("relay.key")
-	check(err)
-	db, err := disk.Open("relay-data", nil)
-	check(err)
-	defer db.Close()
-	peer, err := mesh.ParsePeer(os.Getenv("PEER")) // wss://relay.example.net#KEY
-	check(err)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	eastID, westID := newIdentity(), newIdentity()
 
-	relay, err := node.New(node.Config{
-		Identity:  identity,
-		Store:     db,
-		Advertise: "wss://relay.example.org",
-		Mesh:      &mesh.Config{Peers: []mesh.Peer{peer}},
-	})
+	// West admits East by its key.
+	westURL, stopWest := startRelay(ctx, &mesh.Config{Identity: westID, Admission: mesh.Closed{eastID.Public()}})
+	defer stopWest()
+	bobID := newIdentity()
+	bob := connect(ctx, westURL, bobID)
+	defer bob.Close()
+
+	// East dials West. It needs PrivateAddresses only because West is on the same machine.
+	west, err := mesh.ParsePeer(westURL + "#" + westID.Public().String())
 	check(err)
-	defer relay.Close()
-	log.Print(http.ListenAndServe("127.0.0.1:8080", relay.Handler()))
+	eastURL, stopEast := startRelay(ctx, &mesh.Config{
+		Identity:         eastID,
+		Dial:             ws.DialDirect,
+		Peers:            []mesh.Peer{west},
+		PrivateAddresses: true,
+	})
+	defer stopEast()
+	alice := connect(ctx, eastURL, newIdentity())
+	defer alice.Close()
+
+	_, err = alice.Send(ctx, bobID.Public(), client.Text("hello from the east"))
+	check(err)
+	for letter, err := range bob.Messages(ctx) {
+		check(err)
+		fmt.Println(letter.Text())
+		break
+	}
+	// Output: hello from the east
+}
+
+// startRelay serves a relay that keeps its messages in memory. For a durable one, see package inbox/disk.
+func startRelay(ctx context.Context, config *mesh.Config) (url string, stop func()) {
+	config.Logger = quiet
+	m := mesh.New(config)
+	server := &relay.Server{Inbox: inbox.NewMemory(nil), Mesh: m, Logger: quiet}
+	go func() { check(m.Run(ctx, server)) }()
+	web := httptest.NewServer(ws.Handler(server.Speak(brep.Dialect{Identity: config.Identity, Mesh: m}), nil))
+	return "ws://" + web.Listener.Addr().String(), func() {
+		web.Close()
+		check(server.Close())
+	}
+}
+
+var quiet = slog.New(slog.DiscardHandler)
+
+func connect(ctx context.Context, url string, id *crypto.Identity) *client.Client {
+	c, err := client.New(ctx, &client.Config{Identity: id, Dial: ws.Dialer(url, nil), Logger: quiet})
+	check(err)
+	return c
+}
+
+func newIdentity() *crypto.Identity {
+	id, err := crypto.GenerateIdentity()
+	check(err)
+	return id
 }
 
 func check(err error) {

@@ -107,7 +107,8 @@ func (m *Mesh) Kept(a relay.Address) {
 	}
 }
 
-// Removed lets a relay in memory answer the borrowed entries that have left an inbox. The server calls it.
+// Removed reports that entries have left an inbox. A relay that is not durable then confirms those
+// entries to the durable relay that has kept their copies. The server calls it.
 func (m *Mesh) Removed(a relay.Address) {
 	if client, ok := locate.ClientOf(a); ok && !m.cfg.Durable {
 		m.ifRunning(func(p *parts, _ time.Time) { p.handoff.Borrowed.Removed(client) })

@@ -16,7 +16,6 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/brepletter"
 	"github.com/sotto-relay/sotto/relay/internal/host"
-	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
@@ -48,7 +47,7 @@ func (c *Config) derive(listeners []*listener) {
 	m.Identity, m.State, m.Durable = c.Identity, c.Store.State(), durable
 	m.SealedOnly, m.Advertise, m.Logger = c.SealedOnly, c.Advertise, c.Logger
 	if m.Dial == nil {
-		m.Dial = dialRelay
+		m.Dial = ws.DialDirect
 	}
 	if m.AutoLink != nil {
 		m.AutoLink = completeAutoLink(*m.AutoLink, listeners)
@@ -67,10 +66,6 @@ func transports(listeners []*listener, dialect string) (schemes []string) {
 		}
 	}
 	return schemes
-}
-
-func dialRelay(ctx context.Context, address string, d *net.Dialer) (transport.Conn, error) {
-	return ws.Dialer(address, &ws.DialOptions{Dial: d.DialContext})(ctx)
 }
 
 // withLinkLimits returns limits under which links carry the largest message that brep clients may

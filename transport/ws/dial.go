@@ -30,15 +30,15 @@ type DialOptions struct {
 	// TLS is for wss URLs; nil means the defaults of crypto/tls.
 	TLS *tls.Config
 
-	// Header is sent with the request. The token of [transport.WithToken] is added,
-	// in the place of an Authorization in it.
+	// Header is sent with the request. The token of [transport.WithToken] is added, and replaces any
+	// Authorization header.
 	Header http.Header
 
-	// Subprotocols are asked for, the best first.
+	// Subprotocols lists the subprotocols to offer, in order of preference.
 	Subprotocols []string
 
-	// Dial opens the network connection; if it is set, no proxy is used. A name must be
-	// resolved within it, so what it refuses to connect to is not connected to.
+	// Dial opens the network connection; if it is set, no proxy is used. It receives the unresolved host
+	// name, so it can decide which IP addresses to allow.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
@@ -49,8 +49,8 @@ type DialOptions struct {
 //
 // The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Progresser].
 //
-// Under GOOS=js it uses the host's WebSocket, and is none of these. TLS and Header must then be
-// empty, a token goes into the query, and the Conn cannot detect a dead peer.
+// Under GOOS=js it uses the host's WebSocket, and the Conn implements none of these interfaces. TLS
+// and Header must then be empty, a token goes into the query, and the Conn cannot detect a dead peer.
 func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 	if o == nil {
 		o = &DialOptions{}
@@ -73,6 +73,13 @@ func Dialer(rawURL string, o *DialOptions) transport.Dialer {
 		}
 		return c, nil
 	}
+}
+
+// DialDirect connects to a ws or wss URL, and opens the network connection with d. It uses no proxy
+// and follows no redirect, so the Control functions of d see every IP address that it connects to.
+// That makes it suitable for mesh.Config.Dial. The Conn and the errors are those of [Dialer].
+func DialDirect(ctx context.Context, rawURL string, d *net.Dialer) (transport.Conn, error) {
+	return Dialer(rawURL, &DialOptions{Dial: d.DialContext})(ctx)
 }
 
 // parseURL parses a WebSocket URL. Its errors do not repeat the URL, which may contain a token.

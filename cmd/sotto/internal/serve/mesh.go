@@ -112,7 +112,7 @@ func (m *meshSettings) dial(ctx context.Context, address string, d *net.Dialer) 
 		}
 		d = &public
 	}
-	return ws.Dialer(address, &ws.DialOptions{Dial: d.DialContext})(ctx)
+	return ws.DialDirect(ctx, address, d)
 }
 
 // A keyFileAdmission is a mesh.Admission for the keys in a file.
