@@ -24,8 +24,11 @@ type Faults struct {
 	// the way are full: some tens of messages or some hundred KiB.
 	Stall bool
 
-	// BlackHole takes everything, the end of the connection included, and has it
-	// never arrive.
+	// BlackHole discards everything that is sent, including the end of the connection. Ending it with
+	// [Network.Set] leaves the connections open although they have lost frames, which never happens with
+	// TCP or WebSocket. Neither end is told, and a byte stream may resume in the middle of a frame. Call
+	// [Network.Cut] when the black hole ends, as [Network.Play] does. For an outage that loses nothing,
+	// use Stall or [Network.Suspend].
 	BlackHole bool
 
 	// Cut and Corrupt are chances, from 0 to 1, for each message (each read of up
@@ -130,9 +133,9 @@ func (n *Network) Cut() {
 	}
 }
 
-// Play plays a script, or what of it fits before ctx ends, and leaves the network
-// without faults. It blocks meanwhile. A step with a black hole ends with a cut: a
-// medium that promises order and no loss keeps that until the connection ends.
+// Play plays a script, or what of it fits before ctx ends, and leaves the network without faults. It
+// blocks meanwhile. A step with a black hole ends by cutting every connection, so that no connection
+// continues after it has lost frames.
 func (n *Network) Play(ctx context.Context, script []Step) {
 	defer n.Set(Faults{}, Faults{})
 	for _, s := range script {

@@ -137,6 +137,22 @@ func TestBlackHole(t *testing.T) {
 	})
 }
 
+func TestEndingABlackHoleLeavesAGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := relaytest.NewNetwork(t, 1)
+		near, far := messages(t, n)
+		n.Set(relaytest.Faults{BlackHole: true}, relaytest.Faults{})
+		write(t, near, "lost")
+		synctest.Wait()
+
+		n.Set(relaytest.Faults{}, relaytest.Faults{})
+		write(t, near, "later")
+		got, err := within(far, time.Hour)
+		require.NoError(t, err)
+		require.Equal(t, "later", got)
+	})
+}
+
 func TestCut(t *testing.T) {
 	for name, cut := range map[string]func(*relaytest.Network, transport.Conn){
 		"now": func(n *relaytest.Network, _ transport.Conn) { n.Cut() },
