@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Key returns the name of a as a public key, if it has the size of one. Only the realm says whether
-// it is one.
+// Key returns the name of a as a public key, if it has the size of one. Whether the name really is a
+// key depends on the realm.
 func (a Address) Key() (key [32]byte, ok bool) {
 	if len(a.Name) != len(key) {
 		return key, false

@@ -7,7 +7,7 @@ type DurabilityReporter interface {
 	Durable() bool
 }
 
-// IsDurable reports whether the entries of s survive a crash. If s is no [DurabilityReporter], it
+// IsDurable reports whether the entries of s survive a crash. If s is not a [DurabilityReporter], it
 // returns declared. A nil Store is not durable.
 func IsDurable(s Store, declared bool) bool {
 	if r, ok := As[DurabilityReporter](s); ok {

@@ -7,9 +7,47 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
 )
+
+// Messages are put into an inbox, read in order, and deleted once they have been handled.
+func Example() {
+	ctx := context.Background()
+	var store inbox.Store = inbox.NewMemory(nil)
+	defer store.Close()
+	ann, bob := inbox.Address{Name: "ann"}, inbox.Address{Name: "bob"}
+
+	for _, text := range []string{"one", "two"} {
+		entry := &inbox.Entry{To: ann, From: bob, Data: []byte(text), Stored: time.Now()}
+		stored := make(chan inbox.Result, 1)
+		store.Put(ctx, entry, inbox.Quota{Messages: 100}, func(r inbox.Result) { stored <- r })
+		result := <-stored
+		check(result.Err)
+	}
+
+	for entry, err := range store.Entries(ctx, ann, 0) {
+		check(err)
+		fmt.Printf("%s: %s\n", entry.From.Name, entry.Data)
+		_, err = store.Delete(ctx, ann, entry.Seq)
+		check(err)
+	}
+
+	left, _, err := store.Count(ctx, ann)
+	check(err)
+	fmt.Println(left, "left")
+	// Output:
+	// bob: one
+	// bob: two
+	// 0 left
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
 
 // A store that encrypts what it keeps. Addresses, ids and times stay readable, since the store needs them.
 func ExampleWrap() {

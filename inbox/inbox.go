@@ -1,9 +1,58 @@
 // Package inbox stores messages for recipients who are offline.
 //
-// A [Store] knows recipients, senders, ids and times, and treats messages as opaque bytes.
-// A [State] holds a relay's other data. [Memory] and [MemoryState] implement them in
-// memory, package disk on disk. Package inboxtest is the conformance suite. The guarantees
-// are specified in docs/spec/inbox.md.
+// A [Store] has an ordered inbox for each [Address]. It knows the recipient, sender, id and times
+// of each [Entry], and treats the message itself as opaque bytes. It does not deliver, encrypt
+// or authenticate messages, and does not notify readers. A [State] is a key-value store for a
+// relay's other data. [NewMemory] and [NewMemoryState] keep both in memory, and package inbox/disk
+// keeps them on disk. Both interfaces are safe for concurrent use.
+//
+// # Putting, reading and deleting
+//
+// Put returns at once, and reports its result to a callback. Reading does not remove an entry,
+// so delete each entry after you have handled it:
+//
+//	store := inbox.NewMemory(nil)
+//	ann := inbox.Address{Name: "ann"}
+//
+//	entry := &inbox.Entry{To: ann, Data: []byte("hello"), Stored: time.Now()}
+//	stored := make(chan inbox.Result, 1)
+//	store.Put(ctx, entry, inbox.Quota{}, func(r inbox.Result) { stored <- r })
+//	if result := <-stored; result.Err != nil {
+//		return result.Err
+//	}
+//
+//	for entry, err := range store.Entries(ctx, ann, 0) {
+//		if err != nil {
+//			return err
+//		}
+//		fmt.Printf("%s\n", entry.Data)
+//		if _, err := store.Delete(ctx, ann, entry.Seq); err != nil {
+//			return err
+//		}
+//	}
+//
+// An expired entry is no longer returned, but takes up room until it is removed. A relay calls
+// Purge regularly for that. A program that uses a store without a relay must call Purge itself.
+//
+// # Writing a store
+//
+// To observe or encrypt the contents of an existing store, use [Wrap]. A new store must keep the
+// contract in the comments of Store and State, which package inbox/inboxtest checks. [Index] can
+// do its bookkeeping.
+//
+// A relay uses [As] to find a store's optional interfaces: [BackwardReader], [DurabilityReporter],
+// [Gauge], [Inspector], [Lister], [Meter] and [Rewriter]. A State may be a Gauge or a
+// [SharedState]. The relay also looks for these methods, which have no exported interface:
+//
+//	DoubtsClock     reports that the clock may be wrong, so that the relay erases nothing for its age
+//	Newest          reads the last entry of a group's log, even if it has expired
+//	Page            reads a page of a log in one pass
+//	PutReplacement  stores a group's roster even if the store is full
+//	Logs            returns the number of logs and its limit
+//	Extend          extends the lifetimes of entries that earlier releases have stored
+//
+// See docs/spec/inbox.md, "Optional abilities", for their signatures, and for what a relay does
+// without each of them.
 package inbox
 
 import (
@@ -46,8 +95,8 @@ type Entry struct {
 	// the store is open. An entry never becomes visible after one of its recipient with a higher Seq.
 	Seq uint64
 
-	// Turn stands for this put, and After for an earlier one to the same recipient, which it must not overtake. Either
-	// may be nil. They are not stored, and a store may ignore them; see [Turn].
+	// Turn stands for this put. After stands for an earlier put to the same recipient, which this put must
+	// not overtake. Either may be nil. They are not stored, and a store may ignore them; see [Turn].
 	Turn, After *Turn
 }
 

@@ -2,16 +2,16 @@ package inbox
 
 import "context"
 
-// This file has the optional interfaces of a Store that concern groups and space. The others are Lister, Inspector
-// and DurabilityReporter. A relay finds all of them with As.
+// This file has the optional interfaces of a Store that concern groups and space. The package comment
+// lists the others. A relay finds all of them with As.
 
 // A Rewriter is a Store that can replace the data of its entries. Without it, the members of a group cannot
 // delete what they have posted.
 type Rewriter interface {
-	// PutAndReplace is Put with a result instead of a callback. If e is stored, and is no repeat, the same atomic
-	// step gives the Data and Flags of each replacement to the entry of e.To that has its Seq and ID. All else
-	// about that entry stays, and a replacement that has no such entry is ignored. q applies to the inbox as it
-	// was before. The method retains none of its arguments.
+	// PutAndReplace is Put with a result instead of a callback. If e is stored, and is not a repeat, the
+	// same atomic step gives the Data and Flags of each replacement to the entry of e.To that has its Seq
+	// and ID. All else about that entry stays, and a replacement that has no such entry is ignored. q
+	// applies to the inbox as it was before. The method retains none of its arguments.
 	//
 	// An entry is replaced at most once: one whose Flags are not zero is left alone. The caller passes
 	// replacements whose Flags are not zero, with different numbers, and with at most 32 KiB of Data each.
@@ -41,8 +41,8 @@ type Meter interface {
 	Capacity() (messages int, bytes int64, overhead int)
 }
 
-// A Gauge is a Store or a State that knows how full it is. A relay then gives out its last eighth slowly, by
-// network address. Without it, one stranger can fill it to the end.
+// A Gauge is a Store or a State that knows how full it is. A relay then rations the last eighth of the
+// room by network address. Without a Gauge, one stranger can fill the whole store.
 type Gauge interface {
 	// Fill returns the fraction of the capacity that is in use, and the fraction that a value of the given size
 	// would add. It may return zeros while less than four fifths are in use. It is called for every message

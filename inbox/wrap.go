@@ -19,8 +19,9 @@ type Hooks struct {
 	// Encode is applied to the Data of every entry on its way into the store, and Decode on its way out. Set
 	// both or neither. They must not change or retain data. Quotas and totals count the encoded bytes.
 	//
-	// To add Encode to a store that already has entries, Decode must recognize those and return them as they are.
-	// Decode must stay for as long as the store has encoded ones; see [CheckEncoding].
+	// To add Encode to a store that already has entries, Decode must recognize the unencoded entries and
+	// return them unchanged. Decode must stay for as long as the store has encoded entries; see
+	// [CheckEncoding].
 	//
 	// An entry for which Decode fails is kept until it expires. If it is a message, Entries passes over it, so that
 	// the recipient gets its other mail, and [slog.Default] gets a warning. If it is part of a group's log, the

@@ -102,10 +102,10 @@ type Check struct {
 	Damaged  []string // one sentence per damaged message or part of the state
 }
 
-// Check reads all messages and state values and verifies their checksums, without
-// modifying the store. Damage is reported in the result, not as an error. Damaged messages
-// are never delivered; to remove the damage, restore a backup or open with
-// Options.Quarantine.
+// Check reads all messages and state values and verifies their checksums, without modifying the store.
+// Damage is reported in the result, not as an error. The contents of [DB.Files] have no checksums, and
+// are not checked. Damaged messages are never delivered; to remove the damage, restore a backup or
+// open with Options.Quarantine.
 //
 // Messages are looked up one by one, as for delivery, because a sequential scan would
 // attribute the damage of one table to messages in others.

@@ -15,8 +15,8 @@ import (
 
 // Backup writes a consistent copy of the store to dir, which must not exist, while the store stays in
 // use. The copy has every change that was durable before the call, and [Open] opens it. On the same
-// file system, the two share their immutable files through hard links. None of these has the former data
-// of an entry that was replaced before the call.
+// file system, the two share their immutable files through hard links. No file of the copy has the
+// former data of an entry that was replaced before the call.
 //
 // The segments of [DB.Files] are copied after the database. Their deletion waits meanwhile, so the copy has all
 // segments that its database refers to, provided that a record is changed before its segments are deleted.

@@ -132,9 +132,9 @@ func (db *DB) Full() bool { return db.space.full() }
 // Dir returns the directory.
 func (db *DB) Dir() string { return db.engine.dir }
 
-// Close waits until pending writes are durable and unlocks the directory. Later operations
-// fail with inbox.ErrClosed. If the DB has failed, Close returns the cause. If the disk is too
-// full for the last changes, the error wraps inbox.ErrStorageFull; none that has succeeded is lost.
+// Close waits until pending writes are durable and unlocks the directory. Later operations fail with
+// inbox.ErrClosed. If the DB has failed, Close returns the cause. If the disk is too full for the last
+// changes, the error wraps inbox.ErrStorageFull; no change that was reported as successful is lost.
 // Close may be called more than once.
 func (db *DB) Close() error {
 	db.engine.closed.Store(true)

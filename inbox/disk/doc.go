@@ -1,6 +1,18 @@
 // Package disk implements a crash-safe [inbox.Store] and [inbox.State] in one directory,
 // on top of [Pebble].
 //
+// [Open] opens or creates the directory. Package inbox shows how to put, read and delete messages.
+//
+//	db, err := disk.Open("relay-data", nil)
+//	if err != nil {
+//		return err
+//	}
+//	defer db.Close()
+//	store, state := db.Inbox(), db.State()
+//
+// A [DB] is safe for concurrent use, and can be the Store of a node.Config. Its store of messages
+// has all the optional interfaces and methods that package inbox lists, including DoubtsClock.
+//
 // A write is acknowledged only after an fsync, which concurrent writers share. This holds
 // for the done callback of Put and for the return of Delete, State.Put and State.Delete.
 //
