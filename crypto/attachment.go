@@ -18,13 +18,13 @@ const (
 	AttachmentSize = attachSigned + 64
 )
 
-// An Attachment is a client's word that it is connected to a relay.
+// An Attachment is a client's signed statement that it is connected to a relay.
 type Attachment struct {
 	Relay, Client PublicKey
 	NotAfter      time.Time // to the millisecond
 }
 
-// Attach returns an attachment of a client's, encoded and signed.
+// Attach returns a client's signed and encoded [Attachment] to a relay.
 func Attach(client *Identity, relay PublicKey, notAfter time.Time) [AttachmentSize]byte {
 	b := make([]byte, 0, AttachmentSize)
 	b = append(b, relay[:]...)
@@ -34,10 +34,9 @@ func Attach(client *Identity, relay PublicKey, notAfter time.Time) [AttachmentSi
 	return [AttachmentSize]byte(append(b, sig[:]...))
 }
 
-// ParseAttachment reads an attachment and verifies that its client signed it.
-// Whether its time is past, or too far ahead, is for the caller. A wrong length or
-// a time that is none is [ErrMalformed], a weak client's key [ErrWeakKey], and a
-// wrong signature [ErrSignature].
+// ParseAttachment reads an attachment and verifies that its client signed it. The caller must check
+// whether NotAfter is past, or too far ahead. It returns ErrMalformed for a wrong length or an invalid
+// time, ErrWeakKey for a weak client key, and ErrSignature for a wrong signature.
 func ParseAttachment(b []byte) (Attachment, error) {
 	if len(b) != AttachmentSize {
 		return Attachment{}, ErrMalformed

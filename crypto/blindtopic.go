@@ -16,11 +16,10 @@ const maxBlindLevels = 22
 // ErrBlindFilter refuses a filter that relays cannot match without learning more.
 var ErrBlindFilter = errors.New("crypto: a blinded filter allows + only as its last level; use the flat option to allow it anywhere, which lets relays see which levels are equal")
 
-// BlindTopic returns the name of a topic for relays (native.md "Blinded topics"):
-// each level becomes 22 characters, which depend on the key, the level, and those
-// above it. With flat they do not depend on those above it: then relays see which
-// levels are equal. Other keys of the group, those of other epochs, make other
-// names.
+// BlindTopic returns the name of a topic for relays (native.md "Blinded topics"): each level becomes
+// 22 characters, which depend on the key, the level, and those above it. If flat is true, a level does
+// not depend on the levels above it, so relays can see which levels are equal. The names change with
+// each epoch.
 //
 // A name that is empty, or has a wildcard, a NUL or more than 22 levels, is
 // [ErrMalformed].

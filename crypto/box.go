@@ -18,8 +18,8 @@ const boxOverhead = 16
 // XSalsa20 and Poly1305. The box is 16 bytes longer than msg, the nonce fresh
 // and random; both have to reach the recipient. The error is [ErrWeakKey].
 //
-// A box says that one of the two key holders made it. It does not tell the
-// recipient's own boxes from the sender's.
+// A box proves only that one of the two key holders made it. An attacker can therefore return a box to
+// its sender as if the other side had made it.
 func SealBox(from *X25519PrivateKey, to X25519Key, msg []byte) (nonce [24]byte, box []byte, err error) {
 	key, err := salsaBoxKey(from, to)
 	if err != nil {

@@ -27,8 +27,8 @@ const (
 	MaxCardLife = 90 * 24 * time.Hour
 )
 
-// A Card is an identity's word on which keys to seal messages to it with. It is
-// immutable.
+// A Card is an identity's signed statement of the keys to which others should seal their messages for
+// it. It is immutable.
 type Card struct {
 	identity            PublicKey
 	serial              uint64
@@ -38,13 +38,13 @@ type Card struct {
 	encoded             []byte
 }
 
-// ParseCard reads a card and verifies it: whoever made it holds the identity's
-// secret key. Whether it is valid by now is for [Card.ValidAt], and whether it is
-// the newest one for whoever knows others.
+// ParseCard reads a card and verifies it: whoever made it holds the identity's secret key. The caller
+// must check its validity period with [Card.ValidAt], and compare its serial with those of the
+// identity's other cards.
 //
-// A wrong length or version, a time to be valid that is none or longer than
-// [MaxCardLife], and an X-Wing key that is none are [ErrMalformed]; a weak identity
-// or X25519 key is [ErrWeakKey], and a wrong signature [ErrSignature].
+// It returns ErrMalformed for a wrong length or version, an invalid X-Wing key, or a validity period
+// that is invalid or longer than [MaxCardLife]. It returns ErrWeakKey for a weak identity or X25519
+// key, and ErrSignature for a wrong signature.
 func ParseCard(b []byte) (*Card, error) {
 	if len(b) != CardSize || b[0] != cardVersion {
 		return nil, ErrMalformed
@@ -83,8 +83,8 @@ func cardToSign(card []byte) []byte {
 // Identity returns whose card it is.
 func (c *Card) Identity() PublicKey { return c.identity }
 
-// Serial returns the number of the card: of two of an identity's, the one with the
-// higher number is the newer.
+// Serial returns the number of the card: of two cards of one identity, the card with the higher number
+// is the newer.
 func (c *Card) Serial() uint64 { return c.serial }
 
 // NotBefore returns the first moment that the card is valid at.
@@ -98,7 +98,7 @@ func (c *Card) ValidAt(t time.Time) bool {
 	return !t.Before(c.notBefore) && !t.After(c.notAfter)
 }
 
-// KeyID returns the id by which what is sealed to the card names it.
+// KeyID returns the id by which sealed messages name the card.
 func (c *Card) KeyID() KeyID { return c.xwing.id }
 
 // LetterKeyID returns the id by which the letters that [LetterKeys] has sealed name the card.
@@ -149,13 +149,12 @@ func NewCardKeys(secret *[64]byte) (*CardKeys, error) {
 	return k, nil
 }
 
-// Secret returns what NewCardKeys takes. It opens what was sealed to every card
-// with these keys: it is kept like a secret key, for as long as such messages may
-// come, and no longer.
+// Secret returns the argument for [NewCardKeys]. It opens every message that was sealed to a card with
+// these keys. Store it like a secret key, and erase it once no more such messages can arrive.
 func (k *CardKeys) Secret() [64]byte { return k.secret() }
 
-// OpenKeys returns the keys to open with what is sealed to a card. A card that has
-// other keys is [ErrUnknownKey].
+// OpenKeys returns the keys that open the messages sealed to a card. It returns ErrUnknownKey if the
+// card was not made with k.
 func (k *CardKeys) OpenKeys(c *Card) ([]*OpenKey, error) {
 	if string(c.encoded[57:cardSigned]) != string(k.public[:]) {
 		return nil, ErrUnknownKey
@@ -173,8 +172,8 @@ func (k *CardKeys) OpenKeys(c *Card) ([]*OpenKey, error) {
 	return keys, nil
 }
 
-// NewCard signs a card. Times are cut to the millisecond; [ErrMalformed] are those
-// that ParseCard refuses, and those before 1970.
+// NewCard signs a card. Times are truncated to the millisecond. It returns ErrMalformed for times
+// before 1970, and for times that [ParseCard] would refuse.
 func NewCard(id *Identity, serial uint64, notBefore, notAfter time.Time, k *CardKeys) (*Card, error) {
 	if notBefore.UnixMilli() < 0 || notAfter.UnixMilli() < 0 {
 		return nil, ErrMalformed

@@ -6,9 +6,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/files"
 )
 
-// A ContentType is the first byte of what is signed or encrypted. The types of
-// brep.md are listed; those from 4 up (native.md) occur in SEALED only, and a
-// Content has all of theirs as Data.
+// A ContentType is the first byte of what is signed or encrypted. The types of brep.md are listed; the
+// types from 4 up (native.md) occur only in SEALED frames, and their whole body is in Content.Data.
 type ContentType uint8
 
 const (
@@ -29,9 +28,8 @@ type Content struct {
 	Data []byte
 }
 
-// AppendBinary appends the type byte and the content (brep.md "Content") to b.
-// Text that is not UTF-8, a name that [SafeFileName] refuses and a name without
-// a file are [ErrMalformed].
+// AppendBinary appends the type byte and the content (brep.md "Content") to b. Text that is not UTF-8,
+// a name that [SafeFileName] refuses, and a Name on any type but File are [ErrMalformed].
 func (c Content) AppendBinary(b []byte) ([]byte, error) {
 	if c.check() != nil {
 		return nil, ErrMalformed
@@ -87,11 +85,11 @@ func (c Content) check() error {
 // directory on any system: 1 to 255 bytes of UTF-8 without separators (/ and \)
 // and control characters, not "." or "..".
 //
-// The answer is the same everywhere, so names that Windows takes for something
-// else are refused too: those with a colon (a drive or a stream), those that end in a
-// dot or a space (which it drops), and its devices with or without an extension ("nul.txt").
-// A name that begins with a dot or looks like another is safe in this sense;
-// what is shown to people and what may be overwritten is for the caller to mind.
+// The answer is the same everywhere, so names that Windows takes for something else are refused too:
+// those with a colon (a drive or a stream), those that end in a dot or a space (which it drops), and
+// its devices with or without an extension ("nul.txt"). A name that begins with a dot, or resembles
+// another name, is accepted. The caller must decide how to display the name, and whether it may
+// overwrite a file.
 func SafeFileName(name string) bool {
 	return files.IsBaseName(name) && files.EscapeName(name) == name
 }

@@ -46,8 +46,9 @@ func (id *Identity) Vault() (*Vault, error) {
 	return &Vault{hide(aead)}, nil
 }
 
-// Seal encrypts a value that is kept at a place. Only Open with that place opens
-// it, so values cannot be exchanged; an older value of the same place can.
+// Seal encrypts a value, and binds it to place, the name under which it will be stored. Open needs the
+// same place, so an attacker cannot swap the values of two places. An attacker can still put back an
+// older value of the same place.
 func (v *Vault) Seal(place string, value []byte) []byte {
 	return v.aead().Seal(nil, nil, value, []byte(place))
 }
@@ -61,10 +62,9 @@ func (v *Vault) Open(place string, sealed []byte) ([]byte, error) {
 	return value, nil
 }
 
-// CardKeys returns the keys of a card that are derived from the identity: the same
-// for every call with that number. They are for those who can keep no keys. Unlike
-// those of [GenerateCardKeys] they cannot be erased: whoever gets hold of the
-// identity opens everything that was ever sealed to them.
+// CardKeys returns the keys of a card that are derived from the identity: the same for every call with
+// that number. They are for clients that cannot store keys. Unlike the keys of [GenerateCardKeys] they
+// cannot be erased: whoever gets hold of the identity opens everything that was ever sealed to them.
 func (id *Identity) CardKeys(number uint64) (*CardKeys, error) {
 	secret := derive(id.key().Seed(), label.CardKeys, binary.BigEndian.AppendUint64(nil, number), 64)
 	return NewCardKeys((*[64]byte)(secret))

@@ -10,21 +10,39 @@
 // The rest signs, verifies, seals and opens messages. Package relay/client does that for you, so you
 // need it only to write another client.
 //
+// # What is standard, and what is not
+//
+// The primitives are standard: Ed25519, X25519, ML-KEM-768, AES-256-GCM, SHA-2, SHA-3, HMAC, HKDF,
+// XSalsa20, XChaCha20 and Poly1305. Their code comes from the standard library, golang.org/x/crypto
+// and filippo.io/edwards25519.
+//
+// Some published constructions are assembled here from those parts: HPKE's base mode (RFC 9180),
+// X-Wing (an Internet-Draft), the boxes of NaCl and libsodium, and faster forms of Ed25519
+// verification and of the X25519 exchange.
+//
+// These constructions are sotto's own, and have had no outside audit:
+//
+//   - sealed messages, which combine HPKE, padding and a signature ([Seal])
+//   - letter keys, which use one key exchange for many letters, and their receipt tokens ([LetterKeys])
+//   - cards and attachments, which are signed statements ([Card], [LastingCard], [Attachment])
+//   - group keys and blinded topics ([GroupKey])
+//   - the keys, ids and masks that are derived from an identity, such as the key of a [Vault]
+//   - the formats of fingerprints, pairing strings and recovery keys
+//
+// [SealEncrypted] and [SignContent] implement the formats of MERK-BREP, for its clients. The
+// specifications of all formats are in docs/spec.
+//
 // # Implementation
 //
-// The package invents nothing: the primitives come from the standard library,
-// golang.org/x/crypto and filippo.io/edwards25519, and the formats from the
-// specifications (brep.md, native.md, json.md), which each file names. It does
-// no network I/O and knows no frames: it takes and returns payloads, keys and
-// signatures. The part of a relay that forwards messages must not import it.
+// The package does no network I/O and parses no frames: it takes and returns payloads, keys
+// and signatures. The part of a relay that forwards messages must not import it.
 //
 // Keys that sign often get tables of precomputed multiples, which take up to
 // 11 MiB per process and make verifying faster. FIPS 140 mode uses none.
 //
-// Every Ed25519 signature of the project is verified as by [Verify], every X25519
-// exchange refuses low-order points, and no exported function takes a nonce to
-// encrypt with. Randomness comes from crypto/rand, which ends the process when the
-// system has none to give: there is no fallback and no error to forget.
+// Every Ed25519 signature of the project is verified as by [Verify], every X25519 exchange refuses
+// low-order points, and no exported function takes a nonce to encrypt with. Randomness comes from
+// crypto/rand, which ends the process if the system cannot supply any.
 //
 // Everything here may be called from any goroutine at any time. Identities and
 // keys are immutable.

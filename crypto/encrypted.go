@@ -16,13 +16,11 @@ const (
 	minEncrypted  = encryptedHead + 12 + 1 + 16
 )
 
-// SealEncrypted makes the payload of an ENCRYPTED_DATA frame, and the signature
-// for the frame's header. It is for users of MERK-BREP, whose X25519 key is not
-// derived from their identity; to others use [Seal]: ENCRYPTED_DATA does not hide
-// lengths, and does not bind the sender, so a third party who saw a ciphertext
-// can send it as its own. A toX25519 of low order or not canonical is
-// [ErrWeakKey]; a Type above [File] and what [Content.AppendBinary] refuses are
-// [ErrMalformed].
+// SealEncrypted makes the payload of an ENCRYPTED_DATA frame, and the signature for the frame's
+// header. It is for users of MERK-BREP, whose X25519 key is not derived from their identity; to others
+// use [Seal]: ENCRYPTED_DATA does not hide lengths, and does not bind the sender, so a third party who
+// saw a ciphertext can send it as its own. It returns ErrWeakKey if toX25519 has a low order or is not
+// canonical, and ErrMalformed if the Type is above File or [Content.AppendBinary] refuses the content.
 func SealEncrypted(from *Identity, to PublicKey, toX25519 X25519Key, c Content) (payload []byte, sig [64]byte, err error) {
 	if c.Type > File {
 		return nil, sig, ErrMalformed
@@ -50,11 +48,11 @@ func SealEncrypted(from *Identity, to PublicKey, toX25519 X25519Key, c Content) 
 	return payload, from.Sign(payload), nil
 }
 
-// OpenEncrypted opens the payload of an ENCRYPTED_DATA frame from sender to self
-// with self's X25519 key. The signature is over the payload, or over what comes
-// after the recipient's key, as older clients have it; a wrong one is
-// [ErrSignature]. Too short a payload or no content inside is [ErrMalformed], a
-// weak sender or ephemeral key [ErrWeakKey], and everything else [ErrOpen].
+// OpenEncrypted opens the payload of an ENCRYPTED_DATA frame from sender to self with self's X25519
+// key. The signature is over the payload, or over what comes after the recipient's key, as older
+// clients have it; a wrong one is [ErrSignature]. It returns ErrMalformed if the payload is too short
+// or its content is invalid, ErrWeakKey for a weak sender or ephemeral key, and ErrOpen for any other
+// failure.
 func OpenEncrypted(self *Identity, sender PublicKey, sig *[64]byte, payload []byte) (Content, error) {
 	if len(payload) < minEncrypted {
 		return Content{}, ErrMalformed

@@ -9,9 +9,9 @@ import (
 	"github.com/sotto-relay/sotto/internal/wordlist"
 )
 
-// Fingerprint returns six words, separated by spaces, for people to compare keys
-// by (native.md "Sealing"). They hold 66 bits: enough against a key that was made
-// to have the same words as another, not a name for the key.
+// Fingerprint returns six words, separated by spaces, for people to compare keys by (native.md
+// "Sealing"). The words hold 66 bits. That is enough to resist a key that was made to match a given
+// fingerprint, but they must not be used as a unique name for the key.
 func (k PublicKey) Fingerprint() string {
 	h := sha256.Sum256(append([]byte(label.Fingerprint), k[:]...))
 	words := wordlist.All()

@@ -12,9 +12,8 @@ func SignFrame(from *Identity, frameType uint8, id [16]byte, payload []byte) [64
 	return from.Sign(append(appendFramePrefix(b, frameType, id), payload...))
 }
 
-// VerifyFrame checks a signature that [SignFrame] made, with the errors of
-// [Verify]. The type is the one that the sender sent, where the relay gives the
-// frame another one.
+// VerifyFrame checks a signature that [SignFrame] made, with the errors of [Verify]. Pass the type
+// that the sender used, even if the relay has changed it, as from PUBLISH to MESSAGE.
 func VerifyFrame(sender PublicKey, frameType uint8, id [16]byte, payload []byte, sig *[64]byte) error {
 	return verify(sender, appendFramePrefix(make([]byte, 0, framePrefixSize), frameType, id), payload, sig)
 }

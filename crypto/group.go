@@ -12,10 +12,10 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/label"
 )
 
-// What a group says in a topic or a room (native.md "Groups") is the group's id
-// (16), the epoch of the key (4, big-endian), a nonce (12), and AES-256-GCM with the
-// name of the topic or room, as it goes over the wire, as additional data. The
-// plaintext is that of SEALED: a length, a content, and zeros up to a Padmé length.
+// A group's message in a topic or a room (native.md "Groups") consists of the group's id (16), the
+// epoch of the key (4, big-endian), a nonce (12), and AES-256-GCM with the name of the topic or room,
+// as it goes over the wire, as additional data. The plaintext is that of SEALED: a length, a content,
+// and zeros up to a Padmé length.
 //
 // A key goes to a member as a content of type [GroupKeys]: id ‖ epoch ‖ key (32).
 const (
@@ -32,7 +32,7 @@ type GroupID [16]byte
 // A GroupKey is what the members of a group share for an epoch, in which the
 // membership does not shrink. It is immutable, and printing one shows no secret.
 //
-// It says nothing about who of the members has sealed: that is for a signature.
+// The key does not show which member has sealed a message. Only a signature shows that.
 type GroupKey struct {
 	id     GroupID
 	epoch  uint32
@@ -50,9 +50,9 @@ func NewGroup() (*GroupKey, error) {
 	return generateGroupKey(id, 1)
 }
 
-// Next returns the key of the next epoch, which has nothing to do with this one. Its
-// number is the time in seconds since 1970, if that is higher than the one after this:
-// so an owner that has lost the latest keys does not give their numbers to others.
+// Next returns a new random key for the next epoch. The new epoch is the current epoch plus one, or
+// the time in seconds since 1970 if that is higher. An owner that has lost its latest keys therefore
+// does not reuse their numbers.
 func (k *GroupKey) Next(now time.Time) (*GroupKey, error) {
 	if k.epoch == math.MaxUint32 {
 		return nil, ErrMalformed
@@ -85,9 +85,8 @@ func newGroupKey(id GroupID, epoch uint32, secret [32]byte) (*GroupKey, error) {
 	return &GroupKey{id, epoch, hide(secret), hide(aead), hide(topics)}, nil
 }
 
-// ParseGroupKey reads the Data of a content of type [GroupKeys]. Whether its sender
-// is the group's owner is for the caller. A wrong length is [ErrMalformed], a key of
-// zeros [ErrWeakKey].
+// ParseGroupKey reads the Data of a content of type [GroupKeys]. The caller must check that the sender
+// is the group's owner. A wrong length is [ErrMalformed], a key of zeros [ErrWeakKey].
 func ParseGroupKey(data []byte) (*GroupKey, error) {
 	if len(data) != groupKeySize {
 		return nil, ErrMalformed
@@ -128,9 +127,9 @@ func (k *GroupKey) Seal(name string, c Content) ([]byte, error) {
 	return k.aead().Seal(k.head(), nil, plaintext, []byte(name)), nil
 }
 
-// Open opens what Seal made with this key. Too short a message, no content inside or
-// wrong padding is [ErrMalformed], another key's [ErrUnknownKey], and everything else
-// [ErrOpen].
+// Open opens what Seal made with this key. It returns ErrMalformed if the message is too short, or its
+// content or padding is invalid. It returns ErrUnknownKey if the message was sealed with another key,
+// and ErrOpen for any other failure.
 func (k *GroupKey) Open(name string, sealed []byte) (Content, error) {
 	id, epoch, err := ParseGroupHead(sealed)
 	switch {
@@ -146,8 +145,8 @@ func (k *GroupKey) Open(name string, sealed []byte) (Content, error) {
 	return unpad(plaintext)
 }
 
-// ParseGroupHead says with which key of which group something is sealed. Too short a
-// message is [ErrMalformed].
+// ParseGroupHead returns the group and the epoch of the key with which a message is sealed. Too short
+// a message is [ErrMalformed].
 func ParseGroupHead(sealed []byte) (GroupID, uint32, error) {
 	if len(sealed) < groupHead {
 		return GroupID{}, 0, ErrMalformed

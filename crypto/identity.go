@@ -79,8 +79,8 @@ func (id *Identity) X25519() *X25519PrivateKey {
 	return id.derived
 }
 
-// Sign returns the Ed25519 signature over msg. What is signed must begin with a
-// label that says what it is for, or else be nothing that another party chose.
+// Sign returns the Ed25519 signature over msg. If another party has chosen any part of msg, msg must
+// begin with a label that states its purpose.
 func (id *Identity) Sign(msg []byte) [64]byte {
 	return [64]byte(ed25519.Sign(id.key(), msg))
 }

@@ -36,11 +36,10 @@ const (
 	maxFileSize = 64 << 10 // without comments a file has less than 400 bytes
 )
 
-// LoadIdentity reads the file that [Identity.Save] wrote. It refuses a file that
-// others than its owner can read or write (not checked on Windows), and one that
-// is truncated, damaged or something else. Every error names the file and says
-// what to do. A file that is not there is [fs.ErrNotExist]. An identity or a
-// recovery key in place of the path is another error, and is not quoted.
+// LoadIdentity reads the file that [Identity.Save] wrote. It refuses a file that anybody but its owner
+// can read or write (not checked on Windows), and one that is truncated, damaged or something else.
+// Every error names the file and says what to do. A file that is not there is [fs.ErrNotExist]. An
+// identity or a recovery key in place of the path is another error, and is not quoted.
 //
 // In a Kubernetes pod, the file's group may read and write it, if its directory has
 // the setgid bit and others cannot write there. That is how fsGroup leaves a volume.
@@ -105,10 +104,10 @@ func parseKeptIdentity(text string) (*Identity, error) {
 	return nil, err
 }
 
-// Save writes the identity to a new file that only its owner can read. The file
-// appears complete and synced to disk, or not at all. If there is one already,
-// it stays as it is: Save returns nil if it holds this very identity, otherwise
-// an error that names the file, [fs.ErrExist] if it holds another one.
+// Save writes the identity to a new file that only its owner can read. The file appears complete and
+// synced to disk, or not at all. An existing file is never changed. Save then returns nil if the file
+// holds this identity, and otherwise an error that names the file. That error matches fs.ErrExist if
+// the file holds another identity.
 //
 // It needs a file system with hard links; those without do not keep file
 // permissions either.

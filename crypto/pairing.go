@@ -18,25 +18,23 @@ const (
 	maxPairing    = 1024
 )
 
-// A Pairing says who somebody is and at which relay, to be shown to others as a
-// text or a picture. It has no secrets, but who can change it on the way can put
-// himself in its place.
+// A Pairing is a public key together with its relay, to be shown to others as text or a picture. It
+// contains no secrets, but an attacker who can change it in transit can substitute their own key.
 type Pairing struct {
 	Key  PublicKey // who it is
 	Host string    // of the relay: a name in lower case, an IPv4 address or an IPv6 address in [], and :port if it is not the default
 	Path string    // at the relay, which begins with a slash, or empty
 	TLS  bool      // whether the connection to the relay is encrypted
 
-	// Relay is the key that the relay must have; zero: it is not said.
+	// Relay is the key that the relay must have, or zero if that is not specified.
 	Relay PublicKey
 
-	// Card is the serial of a card that there is: one with a lower serial, or none,
-	// is not to be taken for an answer. Zero: it is not said.
+	// Card is the serial of a card that the identity has published, or zero if that is not specified. A
+	// client must not accept an older card, or the answer that there is no card.
 	Card uint64
 }
 
-// String returns the pairing string. If a field is not as it says, the result is
-// not one.
+// String returns the pairing string. If a field is invalid, the result is not a valid pairing string.
 func (p Pairing) String() string {
 	var b strings.Builder
 	b.WriteString(pairingScheme + keyText(p.Key) + "@" + p.Host + p.Path + "?")

@@ -21,11 +21,10 @@ const (
 	lengthSize = 4
 )
 
-// Seal makes the payload of a SEALED frame with that message id, and the
-// signature for the frame's header. Only the holder of the key's private half can
-// open it, and only as a frame from this sender, with this id. What
-// [Content.AppendBinary] refuses and content of 1 GiB or more are [ErrMalformed],
-// a low-order key is [ErrWeakKey].
+// Seal makes the payload of a SEALED frame with that message id, and the signature for the frame's
+// header. Only the holder of the key's private half can open it, and only as a frame from this sender,
+// with this id. It returns ErrMalformed if [Content.AppendBinary] refuses the content or the content
+// has 1 GiB or more, and ErrWeakKey for a low-order key.
 func Seal(from *Identity, to *SealKey, id [16]byte, c Content) (payload []byte, sig [64]byte, err error) {
 	// One buffer holds all that is signed, and the content is encrypted where it stands.
 	const start = framePrefixSize + sealedHead
@@ -43,12 +42,12 @@ func Seal(from *Identity, to *SealKey, id [16]byte, c Content) (payload []byte, 
 	return b[framePrefixSize:], from.Sign(b), nil
 }
 
-// OpenSealed opens the payload of a SEALED frame from sender with that message
-// id and header signature, with the one of the keys that it is sealed to.
+// OpenSealed opens the payload of a SEALED frame from sender with that message id and header
+// signature, with whichever of keys the payload is sealed to.
 //
-// Too short a payload, no content inside or wrong padding is [ErrMalformed], an
-// unknown suite or a key that is not among keys [ErrUnknownKey], a weak sender
-// [ErrWeakKey], a wrong signature [ErrSignature], and everything else [ErrOpen].
+// It returns ErrMalformed if the payload is too short, or its content or padding is invalid. It
+// returns ErrUnknownKey for an unknown suite or a key that is not among keys, ErrWeakKey for a weak
+// sender, ErrSignature for a wrong signature, and ErrOpen for any other failure.
 func OpenSealed(sender PublicKey, id [16]byte, sig *[64]byte, payload []byte, keys ...*OpenKey) (Content, error) {
 	c, _, err := OpenWithToken(sender, id, sig, payload, keys...)
 	return c, err

@@ -62,11 +62,10 @@ type SealKey struct {
 	mlkem  *mlkem.EncapsulationKey768 // nil with SuiteX25519
 }
 
-// NewSealKey returns the public key of that suite in a card of owner: 32 bytes
-// for [SuiteX25519], 1216 for [SuiteXWing]. Whoever calls it has verified the
-// card. An owner that [PublicKey.Check] refuses and an X25519 key that is not
-// canonical are [ErrWeakKey]; an unknown suite, a zero id and a key that cannot be
-// parsed are [ErrMalformed]. A low-order key is found by [Seal].
+// NewSealKey returns the public key of that suite in a card of owner: 32 bytes for [SuiteX25519], 1216
+// for [SuiteXWing]. The caller must have verified the card. An owner that [PublicKey.Check] refuses
+// and an X25519 key that is not canonical are [ErrWeakKey]; an unknown suite, a zero id and a key that
+// cannot be parsed are [ErrMalformed]. A low-order key is found by [Seal].
 func NewSealKey(owner PublicKey, suite Suite, id KeyID, public []byte) (*SealKey, error) {
 	if id == (KeyID{}) {
 		return nil, ErrMalformed
@@ -74,8 +73,8 @@ func NewSealKey(owner PublicKey, suite Suite, id KeyID, public []byte) (*SealKey
 	return newSealKey(keyName{owner, suite, id}, public)
 }
 
-// SealKey returns the key derived from the identity k, to seal to somebody of
-// whom nothing else is known. The error is that of [PublicKey.Check].
+// SealKey returns the key derived from the identity k, for a recipient whose card is not known. The
+// error is that of [PublicKey.Check].
 func (k PublicKey) SealKey() (*SealKey, error) {
 	x, err := k.X25519()
 	if err != nil {

@@ -31,12 +31,11 @@ var (
 	errReservedRecipient = fmt.Errorf("%w: the recipient's key begins like one of sotto's own signed statements, so nobody can own it; check the key", ErrMalformed)
 )
 
-// SignContent makes the payload of a SIGNED_DATA frame (brep.md), readable to all
-// and signed twice, and the signature for the frame's header. A Type above
-// [File], Raw data that begins with 1, 2 or 3 (the recipient would take that for
-// a type), and what [Content.AppendBinary] refuses are [ErrMalformed]. So are Raw
-// data and recipients that begin like a card, a login or another of our signed
-// statements, because the signature would be valid for that too.
+// SignContent makes the payload of a SIGNED_DATA frame (brep.md), readable to all and signed twice,
+// and the signature for the frame's header. It returns ErrMalformed if the Type is above File, if
+// [Content.AppendBinary] refuses the content, or if Raw data begins with 1, 2 or 3, which the
+// recipient would read as a type. It also refuses Raw data or a recipient that begins like a card, a
+// login or another signed statement, because the signature would be valid for that statement too.
 func SignContent(from *Identity, to PublicKey, c Content) (payload []byte, sig [64]byte, err error) {
 	payload = make([]byte, embeddedSize, embeddedSize+c.encodedLen())
 	copy(payload, to[:])
@@ -54,11 +53,11 @@ func SignContent(from *Identity, to PublicKey, c Content) (payload []byte, sig [
 	return payload, from.Sign(payload), nil
 }
 
-// OpenSigned checks the payload and the header signature of a SIGNED_DATA frame
-// from sender to self, in any of the layouts of brep.md, and says how far to
-// trust it. A payload for somebody else or without a signature that holds is
-// [ErrSignature], a weak sender [ErrWeakKey], and what is too short or no content
-// [ErrMalformed]. Data is a part of payload.
+// OpenSigned checks the payload and the header signature of a SIGNED_DATA frame from sender to self,
+// in any of the layouts of brep.md, and says how far to trust it. It returns ErrSignature if the
+// payload is for somebody else or has no valid signature, ErrWeakKey for a weak sender, and
+// ErrMalformed if the payload is too short or its content is invalid. The content's Data aliases
+// payload.
 func OpenSigned(self, sender PublicKey, sig *[64]byte, payload []byte) (Content, Trust, error) {
 	if len(payload) < targetSize {
 		return Content{}, Unsigned, ErrMalformed

@@ -60,8 +60,8 @@ func (k *PublicKey) point() (*edwards25519.Point, error) {
 // [PublicKey.Check] refuses is [ErrWeakKey]; everything else that is wrong,
 // among it a small-order or non-canonical R, is [ErrSignature].
 //
-// It is stricter than crypto/ed25519, which accepts such keys (brep.md "Keys").
-// As there, the equation is the one without the cofactor.
+// It is stricter than crypto/ed25519, which accepts such keys (brep.md "Keys"). Like crypto/ed25519,
+// it uses the equation without the cofactor.
 func Verify(pub PublicKey, msg []byte, sig *[64]byte) error {
 	return verify(pub, nil, msg, sig)
 }

@@ -20,9 +20,9 @@ func (a *Ack) Append(dst []byte) []byte {
 
 var errAckLength = malformed("ACK is empty or truncated")
 
-// DecodeAck decodes the first Ack in the payload of an ACK frame and returns the
-// rest of the payload, empty after the last. What is no whole number of them, or
-// empty, is ErrMalformed.
+// DecodeAck decodes the first Ack in the payload of an ACK frame and returns the rest of the payload,
+// which is empty after the last Ack. It returns ErrMalformed if the payload is empty, or its size is
+// not a multiple of AckSize.
 func DecodeAck(b []byte) (a Ack, rest []byte, err error) {
 	if len(b) == 0 || len(b)%AckSize != 0 {
 		return Ack{}, nil, errAckLength

@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// A BlindKind says what a frame of the blind dialect is for. To a relay all are
-// the same, as long as it is one of those below.
+// A BlindKind says what a frame of the blind dialect is for. A relay accepts only the kinds below, and
+// treats them all alike.
 type BlindKind string
 
 // Kinds (spec blind.md, "Frame").
@@ -19,12 +19,12 @@ const (
 	BlindAwareness     BlindKind = "awareness"
 )
 
-// A BlindHeader is what is not sealed in a frame of the blind dialect:
+// A BlindHeader is the unencrypted part of a frame of the blind dialect:
 //
 //	header length u32 ‖ header, JSON ‖ signature length u16 ‖ signature ‖ ciphertext length u32 ‖ ciphertext
 //
-// Integers are big-endian (spec blind.md, "Frame"). On the wire a byte for the
-// channel stands before it, which is no part of the frame.
+// Integers are big-endian (spec blind.md, "Frame"). On the wire, a channel byte precedes the frame.
+// That byte is not part of the frame.
 type BlindHeader struct {
 	Kind     BlindKind
 	EntityID string // what it is about, not empty
@@ -76,8 +76,8 @@ var (
 	errBlindRest   = malformed("blind frame has an invalid signature or ciphertext field")
 )
 
-// PeekHeader returns the encoded header of a frame, for ParseHeader. It looks at
-// nothing behind it, and aliases its input. The error is ErrMalformed.
+// PeekHeader returns the encoded header of a frame, for ParseHeader. It does not check the rest of the
+// frame. The result aliases the input. The error is ErrMalformed.
 func PeekHeader(frame []byte) ([]byte, error) {
 	if len(frame) < 4 {
 		return nil, errBlindLength
@@ -117,8 +117,8 @@ type BlindRoute struct {
 	object Object
 }
 
-// Parse decodes a header as strictly as [ParseHeader] does. EntityID and Key alias
-// it, or memory that the next Parse or Reset takes.
+// Parse decodes a header as strictly as [ParseHeader] does. EntityID and Key alias the header or an
+// internal buffer, and are valid until the next Parse or Reset.
 func (r *BlindRoute) Parse(header []byte) error {
 	r.Kind, r.EntityID, r.Key = "", nil, nil
 	o := &r.object
@@ -143,7 +143,7 @@ func (r *BlindRoute) Parse(header []byte) error {
 	return nil
 }
 
-// Reset lets go of the header.
+// Reset drops the references to the parsed header.
 func (r *BlindRoute) Reset() {
 	r.Kind, r.EntityID, r.Key = "", nil, nil
 	r.object.Reset()
@@ -170,7 +170,7 @@ func finite(v Value) (x float64, ok bool) {
 // A BlindFrame is a whole frame of the blind dialect, as its readers see it.
 type BlindFrame struct {
 	Header     BlindHeader
-	Encoded    []byte // the header as it stood there
+	Encoded    []byte // the header as it was encoded in the frame
 	Signature  []byte
 	Ciphertext []byte
 }
@@ -199,8 +199,8 @@ func ParseBlind(frame []byte) (f BlindFrame, err error) {
 	return f, nil
 }
 
-// AppendBlind appends a frame to dst and returns the extended slice. header is
-// one that BlindHeader.Append made; a signature has less than 64 KiB.
+// AppendBlind appends a frame to dst and returns the extended slice. header must come from
+// [BlindHeader.Append], and signature must be shorter than 64 KiB.
 func AppendBlind(dst, header, signature, ciphertext []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(header)))
 	dst = append(dst, header...)

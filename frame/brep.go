@@ -20,8 +20,8 @@ import (
 const (
 	BrepHeaderSize = 120
 
-	// A relay sets flags and id of a frame that it passes on in place, and the type
-	// of a publication, and leaves every other byte as it came.
+	// When a relay forwards a frame, it overwrites the flags and the id at these offsets, and the type if
+	// the frame is a publication. It changes no other byte.
 	BrepTypeOffset  = 2
 	BrepFlagsOffset = 3
 	BrepIDOffset    = 8
@@ -89,10 +89,9 @@ func checkBrepStart(b []byte) error {
 // Size returns the length of the encoded frame in bytes.
 func (f *Brep) Size() int { return BrepHeaderSize + len(f.Payload) }
 
-// Append appends the encoded frame to dst and returns the extended slice. It
-// allocates only when dst has no room. A payload of 4 GiB or more does not fit
-// the length field: Append panics rather than write a stream that the peer would
-// cut elsewhere.
+// Append appends the encoded frame to dst and returns the extended slice. It allocates only when dst
+// has no room. A payload of 4 GiB or more does not fit the length field: Append then panics, because
+// the peer would misread the stream.
 func (f *Brep) Append(dst []byte) []byte {
 	if uint64(len(f.Payload)) > math.MaxUint32 {
 		panic("frame: payload of a brep frame is 4 GiB or more")
@@ -109,14 +108,13 @@ func (f *Brep) Append(dst []byte) []byte {
 // and not consumed yet. Frames are self-delimiting: skip is always 0, and
 // nothing stands between two frames.
 //
-// When the whole frame is there, n is its length and b[:n] is one for
-// DecodeBrep. When more has to be read, n is 0 and err is nil.
+// If b contains the whole frame, n is its length, and b[:n] can be passed to [DecodeBrep]. When more
+// has to be read, n is 0 and err is nil.
 //
-// max bounds the length of a frame in bytes, header included. A frame that
-// announces more is ErrTooLarge as soon as its first 8 bytes are there, and n is
-// then the length that it announces, so that a reader that chooses to can pass
-// over that many bytes. After ErrMalformed and ErrVersion, which come with the
-// first bytes that show them, the stream has lost its framing.
+// max bounds the length of a frame in bytes, header included. For a longer frame, NextBrep returns
+// ErrTooLarge as soon as b has the first 8 bytes. n is then the announced length, so that the caller
+// can skip the frame. It returns ErrMalformed or ErrVersion as soon as the first bytes show the fault.
+// After either of these two errors, the stream cannot be read any further.
 func NextBrep(b []byte, max int) (skip, n int, err error) {
 	if err := checkBrepStart(b); err != nil {
 		return 0, 0, err

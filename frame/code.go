@@ -5,9 +5,8 @@ import (
 	"strconv"
 )
 
-// A Code says why something was refused. It is a u16 on the wire of the brep
-// dialect and a name elsewhere; number and name stand for one another for good
-// (spec native.md, "Codes").
+// A Code says why something was refused. It is a u16 on the wire of the brep dialect and a name
+// elsewhere; the number and the name of a code never change (spec native.md, "Codes").
 type Code uint16
 
 // Codes. Zero stands for none.

@@ -6,9 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// An Error is the payload of an ERROR frame (spec native.md): code u16 ‖
-// sentence UTF-8, and then id 16 when a frame with an id caused it. Whether the
-// id is there is said by the frame's flags.
+// An Error is the payload of an ERROR frame (spec native.md): code u16 ‖ sentence UTF-8, and then id
+// 16 when a frame with an id caused it. FlagErrorID in the frame's header says whether the id is
+// present.
 type Error struct {
 	Code     Code
 	Sentence string   // fixed, without details of the relay
@@ -24,8 +24,8 @@ func (e *Error) Flags() uint8 {
 	return FlagErrorID
 }
 
-// Append appends the encoded payload to dst and returns the extended slice. What
-// is not UTF-8 in the sentence is replaced by U+FFFD.
+// Append appends the encoded payload to dst and returns the extended slice. Invalid UTF-8 in the
+// sentence is replaced by U+FFFD.
 func (e *Error) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(e.Code))
 	dst = append(dst, strings.ToValidUTF8(e.Sentence, "\uFFFD")...)
@@ -41,9 +41,9 @@ var (
 	errErrorSentence = malformed("sentence of an ERROR is not UTF-8")
 )
 
-// DecodeError decodes the payload of an ERROR frame, given the flags of its
-// header, of which only FlagErrorID matters. The payload is not aliased. What is
-// too short, announces an id that is zero, or is not UTF-8 is ErrMalformed.
+// DecodeError decodes the payload of an ERROR frame, given the flags of its header, of which only
+// FlagErrorID matters. The payload is not aliased. It returns ErrMalformed if the payload is too
+// short, has an id of zero, or is not UTF-8.
 func DecodeError(flags uint8, b []byte) (Error, error) {
 	var e Error
 	if flags&FlagErrorID != 0 {

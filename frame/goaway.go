@@ -8,17 +8,16 @@ import (
 	"unicode/utf8"
 )
 
-// A GoAway is the payload of a GOAWAY frame (spec native.md): come back after,
-// in milliseconds, u32 ‖ the address of another relay, UTF-8, or nothing. It is
-// a hint: an address is followed only when the client was configured with it.
+// A GoAway is the payload of a GOAWAY frame (spec native.md): the time to wait before reconnecting, in
+// milliseconds, u32 ‖ the address of another relay, UTF-8, or nothing. It is a hint: an address is
+// followed only when the client was configured with it.
 type GoAway struct {
 	After   time.Duration // not negative, at most 2^32-1 ms (49 days)
 	Address string        // empty for none
 }
 
-// Append appends the encoded payload to dst and returns the extended slice.
-// After is rounded up to milliseconds and brought into its range. What is not
-// UTF-8 in the address is replaced by U+FFFD.
+// Append appends the encoded payload to dst and returns the extended slice. After is rounded up to
+// milliseconds and brought into its range. Invalid UTF-8 in the address is replaced by U+FFFD.
 func (g *GoAway) Append(dst []byte) []byte {
 	ms := g.After.Milliseconds()
 	if g.After%time.Millisecond > 0 {
@@ -33,8 +32,8 @@ var (
 	errGoAwayAddress = malformed("address of a GOAWAY is not UTF-8")
 )
 
-// DecodeGoAway decodes the payload of a GOAWAY frame, which it does not alias.
-// What is too short or not UTF-8 is ErrMalformed.
+// DecodeGoAway decodes the payload of a GOAWAY frame, which it does not alias. It returns ErrMalformed
+// if the payload is too short or the address is not UTF-8.
 func DecodeGoAway(b []byte) (GoAway, error) {
 	switch {
 	case len(b) < 4:

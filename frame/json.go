@@ -14,9 +14,8 @@ import (
 // MaxName is how long an address, a room or a game may be by default, in bytes.
 const MaxName = 128
 
-// IsName reports whether s may name an address of the json dialect, a room or a
-// game (spec json.md, "Limits"): 1 to most bytes without control characters. That
-// it is UTF-8 is left to whoever parsed it.
+// IsName reports whether s may name an address of the json dialect, a room or a game (spec json.md,
+// "Limits"): 1 to most bytes without control characters. It does not check that s is UTF-8.
 func IsName(s string, most int) bool {
 	if len(s) == 0 || len(s) > most {
 		return false
@@ -29,8 +28,8 @@ func IsName(s string, most int) bool {
 	return true
 }
 
-// AppendText appends the JSON string that says text, which is UTF-8: with the
-// escapes that have to be and no others.
+// AppendText appends text, which must be UTF-8, as a JSON string. It escapes only the characters that
+// JSON requires it to.
 func AppendText[T ~string | ~[]byte](dst []byte, text T) []byte {
 	const digits = "0123456789abcdef"
 	dst = append(dst, '"')
@@ -167,7 +166,7 @@ func AppendMessage(dst []byte, topic, from string, ct Value) []byte {
 	return append(append(append(append(dst, `,"ct":`...), ct...), ','), isLive...)
 }
 
-// AppendRetained appends what AppendMessage made, with "retained":true.
+// AppendRetained appends a result of [AppendMessage], changed to have "retained":true.
 func AppendRetained(dst, message []byte) []byte {
 	return append(append(dst, message[:len(message)-len(isLive)]...), isRetained...)
 }

@@ -78,8 +78,8 @@ func (c *Capabilities) Append(dst []byte) []byte {
 	return append(dst, b...)
 }
 
-// AppendLoadTier appends the short form of Capabilities, for an answer to who has
-// not shown where he is: {"t":"capabilities","load_tier":…}.
+// AppendLoadTier appends the short form of Capabilities, for a peer that has not proved its network
+// address: {"t":"capabilities","load_tier":…}.
 func AppendLoadTier(dst []byte, tier string) []byte {
 	return appendNamed(dst, `{"t":"capabilities","load_tier":`, tier)
 }

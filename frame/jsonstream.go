@@ -5,12 +5,12 @@ import (
 	"math"
 )
 
-// JSONHeadSize is the length of what stands before each message of the json
-// dialect in a stream: its length in bytes, u32 big-endian (spec json.md).
+// JSONHeadSize is the size of the length prefix, a big-endian u32, that precedes each message of the
+// json dialect in a stream (spec json.md).
 const JSONHeadSize = 4
 
-// AppendJSONHead appends what stands before a message of n bytes. It panics when
-// n does not fit.
+// AppendJSONHead appends the length prefix for a message of n bytes. It panics if n does not fit in
+// the prefix.
 func AppendJSONHead(dst []byte, n int) []byte {
 	if uint64(n) > math.MaxUint32 {
 		panic("frame: a message of 4 GiB or more")
@@ -18,12 +18,11 @@ func AppendJSONHead(dst []byte, n int) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(n))
 }
 
-// NextJSON finds the first message in b, the bytes of a stream that have been
-// read and not consumed yet. whole says that it is there: it is b[skip:skip+n],
-// which may be empty.
+// NextJSON finds the first message in b, the bytes of a stream that have been read and not consumed
+// yet. If whole is true, the message is complete and is b[skip:skip+n], which may be empty.
 //
-// max bounds n. A longer message is ErrTooLarge as soon as its length is there,
-// with that length as n. There is no other error: any bytes are messages.
+// max limits n. For a longer message, NextJSON returns ErrTooLarge as soon as b has the length prefix,
+// and n is then that length. There is no other error, because the contents are not checked.
 func NextJSON(b []byte, max int) (skip, n int, whole bool, err error) {
 	if len(b) < JSONHeadSize {
 		return 0, 0, false, nil

@@ -10,10 +10,9 @@ import (
 // A NodeInfoSubtype is the first byte of a NODE_INFO payload.
 type NodeInfoSubtype uint8
 
-// Subtypes of NODE_INFO (spec brep.md), and what follows the byte. Integers are
-// big-endian. 0 and 1 (REQUEST_CLIENTS, RESPONSE_CLIENTS) are never answered,
-// since who is connected is nobody's business, and so are unknown to this
-// package.
+// Subtypes of NODE_INFO (spec brep.md), and what follows the byte. Integers are big-endian. 0 and 1
+// (REQUEST_CLIENTS, RESPONSE_CLIENTS) are unknown to this package, because a relay never reveals who
+// is connected.
 //
 //	2 REQUEST_SERVERS   nothing
 //	3 RESPONSE_SERVERS  count u16 ‖ count × (key 32 ‖ address length u8 ‖ address, UTF-8)
@@ -107,10 +106,9 @@ var (
 	errQueryResponse = malformed("QUERY_RESPONSE of an unknown status, or longer or shorter than its status")
 )
 
-// DecodeNodeInfo decodes the payload of a NODE_INFO frame, which it does not
-// alias. A payload with anything missing, left over or not UTF-8 is ErrMalformed
-// as a whole, also where a part of a list could be read. The memory taken is at
-// most a small multiple of len(b).
+// DecodeNodeInfo decodes the payload of a NODE_INFO frame, which it does not alias. It returns
+// ErrMalformed, and no partial list, if the payload is too short, is too long or has text that is not
+// UTF-8. The memory taken is at most a small multiple of len(b).
 func DecodeNodeInfo(b []byte) (NodeInfo, error) {
 	if len(b) == 0 {
 		return NodeInfo{}, ErrUnknownSubtype

@@ -11,9 +11,9 @@ import (
 // message"): no repeated names at any depth, also after unescaping, valid UTF-8,
 // no lone surrogates, nothing behind the object.
 //
-// It keeps a list and no map, and its memory from one Parse to the next, so that
-// parsing allocates nothing in steady state. Names and values alias the bytes that
-// were parsed: Reset lets go of them. An Object is for one goroutine at a time.
+// An Object reuses its memory from one Parse to the next, so that parsing allocates nothing in steady
+// state. Names and values alias the parsed bytes until the next Parse or Reset. An Object is for one
+// goroutine at a time.
 type Object struct {
 	members []member
 	scratch []byte // what had escapes, without them
@@ -25,8 +25,8 @@ type member struct {
 	value Value
 }
 
-// A Value is one JSON value as it stood in its message, valid and without space
-// around it. The nil Value stands for one that is not there.
+// A Value is one JSON value as it stood in its message, valid and without space around it. The nil
+// Value stands for a missing value.
 type Value []byte
 
 // IsString reports whether v is a string.
@@ -73,8 +73,8 @@ const (
 
 var errJSON = malformed("not one JSON object")
 
-// Parse reads b, which has to be one JSON object, else the error is ErrMalformed
-// and the Object empty. Values may be nested 64 deep.
+// Parse reads b, which must be exactly one JSON object. Otherwise it returns ErrMalformed, and leaves
+// the Object empty. Values may be nested 64 deep.
 func (o *Object) Parse(b []byte) error {
 	o.Reset()
 	o.simple = isSimple(b)
@@ -122,8 +122,8 @@ func (o *Object) Members() iter.Seq2[[]byte, Value] {
 	}
 }
 
-// Text returns what the string v says, nil if v is none. It is valid until the
-// next Parse or Reset.
+// Text returns the unescaped contents of the string v, or nil if v is not a string. The result is
+// valid until the next Parse or Reset.
 func (o *Object) Text(v Value) []byte {
 	if !v.IsString() {
 		return nil
@@ -255,8 +255,8 @@ func (o *Object) array(b []byte, i, depth int) int {
 	}
 }
 
-// Elements yields the elements of an array, as Get and Elements return one, in
-// order; of other values, none.
+// Elements yields the elements of an array in order, and nothing for any other value. v must come from
+// Get or Elements.
 func (v Value) Elements() iter.Seq[Value] {
 	return func(yield func(Value) bool) {
 		if !v.IsArray() {

@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// A Publication is the payload of a PUBLISH, MESSAGE, ROOM_SEND or ROOM_MESSAGE
-// frame (spec native.md, "Frame types"): name length u16 ‖ name ‖ content. The
-// name is that of a topic or a room; what it may be is not checked here.
+// A Publication is the payload of a PUBLISH, MESSAGE, ROOM_SEND or ROOM_MESSAGE frame (spec native.md,
+// "Frame types"): name length u16 ‖ name ‖ content. The name is that of a topic or a room, and is not
+// validated here.
 type Publication struct {
 	Name    []byte // at most 65,535 bytes
 	Content []byte

@@ -9,8 +9,8 @@ import (
 // A ReceiptStatus says how far a message has come.
 type ReceiptStatus uint8
 
-// Statuses of a RECEIPT (spec native.md, "Delivery"), and what follows the byte.
-// All but ReceiptAcknowledged are the relay's word and prove nothing.
+// Statuses of a RECEIPT (spec native.md, "Delivery"), and what follows the byte. Only
+// ReceiptAcknowledged is proof from the recipient. The others are claims of the relay.
 const (
 	ReceiptHandedOver   ReceiptStatus = 1 // to a live session; nothing follows
 	ReceiptStored       ReceiptStatus = 2 // nothing follows
@@ -19,8 +19,8 @@ const (
 	ReceiptExpired      ReceiptStatus = 5 // unread; code u16 ‖ reason UTF-8
 )
 
-// A Receipt is the payload of a RECEIPT frame: id 16 ‖ status u8 ‖ what the
-// status says. Fields that its status does not have are zero.
+// A Receipt is the payload of a RECEIPT frame: id 16 ‖ status u8 ‖ the fields of that status. Fields
+// that its status does not have are zero.
 type Receipt struct {
 	ID        [16]byte // of the message
 	Status    ReceiptStatus
@@ -38,9 +38,8 @@ var (
 	errReceiptReason = malformed("reason of a RECEIPT is not UTF-8")
 )
 
-// Append appends the encoded payload to dst and returns the extended slice. What
-// is not UTF-8 in the reason is replaced by U+FFFD. Nothing follows a status that
-// is not listed above.
+// Append appends the encoded payload to dst and returns the extended slice. Invalid UTF-8 in the
+// reason is replaced by U+FFFD. For an unknown status, only the id and the status are written.
 func (r *Receipt) Append(dst []byte) []byte {
 	dst = append(dst, r.ID[:]...)
 	dst = append(dst, byte(r.Status))
@@ -55,9 +54,9 @@ func (r *Receipt) Append(dst []byte) []byte {
 	return dst
 }
 
-// DecodeReceipt decodes the payload of a RECEIPT frame, which it does not alias.
-// An unknown status, a length that is not the status's and a reason that is not
-// UTF-8 are ErrMalformed.
+// DecodeReceipt decodes the payload of a RECEIPT frame, which it does not alias. It returns
+// ErrMalformed if the status is unknown, the length is wrong for the status, or the reason is not
+// UTF-8.
 func DecodeReceipt(b []byte) (Receipt, error) {
 	if len(b) < receiptHead {
 		return Receipt{}, errReceiptLength

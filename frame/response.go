@@ -6,10 +6,9 @@ import "strconv"
 // its messages.
 const MaxRequest = 64 << 10
 
-// AppendResponse appends the payload of a RESPONSE frame that answers request
-// number req (spec native.md, "Frame types"): an answer of the json dialect with
-// "req" and "ok":true in it. answer is what one of the Append functions for those
-// made, such as AppendSubscribed.
+// AppendResponse appends the payload of a RESPONSE frame that answers request number req (spec
+// native.md, "Frame types"): an answer of the json dialect with "req" and "ok":true in it. answer must
+// come from one of the Append functions for such answers, such as [AppendSubscribed].
 func AppendResponse(dst []byte, req int64, answer []byte) []byte {
 	dst = append(dst, answer[:len(answer)-1]...)
 	dst = strconv.AppendInt(append(dst, `,"req":`...), req, 10)
@@ -24,8 +23,8 @@ func AppendRefusal(dst []byte, req int64, code Code, msg string) []byte {
 	return appendNamed(dst, `,"msg":`, msg)
 }
 
-// AppendRequest appends the payload of a REQUEST frame: body, an object of spec
-// json.md with at least one member, and in it "req" with the number req.
+// AppendRequest appends the payload of a REQUEST frame: the object body, with a member "req" added
+// whose value is req. body must be an object of spec json.md with at least one member.
 func AppendRequest(dst []byte, req int64, body []byte) []byte {
 	dst = append(dst, body[:len(body)-1]...)
 	return append(strconv.AppendInt(append(dst, `,"req":`...), req, 10), '}')
@@ -33,11 +32,11 @@ func AppendRequest(dst []byte, req int64, body []byte) []byte {
 
 // A Response is the payload of a RESPONSE frame, as a client reads it.
 type Response struct {
-	Req     int64  // the number of the request that it answers; zero: it comes unasked
+	Req     int64  // the number of the request that it answers, or zero for a notice
 	Type    string // "t"; empty if it refuses
 	Refused bool
 	Code    Code   // why it refuses; zero if the name of the code is not known here
-	Reason  string // likewise, in the relay's words, UTF-8, possibly empty
+	Reason  string // the relay's text for the refusal; UTF-8, possibly empty
 	Payload []byte // all of it: an object, valid as [Object] says
 
 	fields Object
@@ -45,9 +44,9 @@ type Response struct {
 
 var errResponse = malformed("not a response")
 
-// DecodeResponse decodes such a payload, which the result aliases. It is
-// ErrMalformed what is no object, answers a request without saying whether it was
-// done, or comes unasked without a type.
+// DecodeResponse decodes such a payload, which the result aliases. It returns ErrMalformed if the
+// payload is not a JSON object, if it answers a request without saying whether that succeeded, or if
+// it answers no request and has no type.
 func DecodeResponse(b []byte) (*Response, error) {
 	r := &Response{Payload: b}
 	if err := r.fields.Parse(b); err != nil {
@@ -73,10 +72,11 @@ func DecodeResponse(b []byte) (*Response, error) {
 	return r, nil
 }
 
-// Text returns the string that a member is, empty if it is none.
+// Text returns the value of a member, or "" if the member is missing or is not a string.
 func (r *Response) Text(name string) string { return string(r.fields.Text(r.fields.Get(name))) }
 
-// Int returns the integer that a member is, zero if it is none, or does not fit.
+// Int returns the value of a member, or zero if the member is missing, is not an integer or does not
+// fit in an int.
 func (r *Response) Int(name string) int {
 	n, err := strconv.Atoi(string(r.fields.Get(name)))
 	if err != nil {
@@ -93,7 +93,7 @@ func (r *Response) Bool(name string) bool {
 
 // The answers that only extended sessions get.
 
-// AppendDone appends {"t":…}: the answer to a verb that has nothing to say.
+// AppendDone appends {"t":…}: the answer to a request that returns no data.
 func AppendDone(dst []byte, verb string) []byte { return appendNamed(dst, `{"t":`, verb) }
 
 // AppendCard appends {"t":"get_card","card":…}. The card is in base64.

@@ -26,9 +26,9 @@ func (s *Sealed) Append(dst []byte) []byte {
 	return append(dst, s.Sealed...)
 }
 
-// DecodeSealed decodes the payload of a SEALED frame, which Sealed aliases. One
-// that is too short for its suite is ErrMalformed, wrapped. Suites that are not
-// known yet have the least that any has. Nothing is allocated.
+// DecodeSealed decodes the payload of a SEALED frame, which Sealed aliases. It returns a wrapped
+// ErrMalformed if the payload is too short for its suite. For an unknown suite, the smallest size of
+// any known suite applies. Nothing is allocated.
 func DecodeSealed(b []byte) (Sealed, error) {
 	if len(b) < sealedHead {
 		return Sealed{}, errSealed

@@ -31,9 +31,11 @@ type Type uint8
 //	0x1D SKIP            c→r   sender 32 ‖ id 16
 //	0x1E INCOMING        r→c   size of the frames that follow u32
 //	0x1F WAITED          r→c   when the relay accepted the next message, ms since 1970 u64
-//	0x20 to 0x26         r→r   see mesh.go
+//	0x20 to 0x2D         r→r   see spec mesh.md
 //	0x30 to 0x36         both  see spec logs.md
+//	0x37, 0x38           both  see spec files.md
 //	0x39 LIFETIME        c→r   n u8: the next frame, a direct message with this header's id, is kept for at most 2^n minutes
+//	0x3A, 0x3B           both  see spec pools.md
 const (
 	TypeHandshake     Type = 0x01
 	TypeData          Type = 0x02
@@ -95,10 +97,9 @@ const (
 // FeatureDeadlines is listed in the capabilities of a relay that knows TypeLifetime.
 const FeatureDeadlines = "deadlines"
 
-// Forms of a brep message that a relay holds: whether flags and id are those of an
-// extended session, as on a link between relays, or as a legacy peer sent them
-// (spec brep.md, "Byte for byte"). They are stored with messages, so a number never
-// gets another meaning.
+// The form of a brep message says whether its flags and id are those of an extended session, as on a
+// link between relays, or those that a legacy peer sent (spec brep.md, "Byte for byte"). Forms are
+// stored with messages, so their numbers must not change.
 const (
 	FormLegacy   uint8 = 0
 	FormExtended uint8 = 1

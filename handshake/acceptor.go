@@ -25,19 +25,19 @@ type AcceptorConfig struct {
 	RequestToken bool
 	// RequireV2 refuses v1 clients.
 	RequireV2 bool
-	// AllowV1 says whether a key may log in with v1: not if it ever did with v2.
-	// It is asked about keys that have proved themselves. Nil allows all.
+	// AllowV1 reports whether a key may log in with v1. It should return false for a key that has ever
+	// logged in with v2. It is called only after the key has been proved. Nil allows all keys.
 	AllowV1 func(crypto.PublicKey) bool
-	// AdmitRelay says whether to link with the relay that has this key, which is
-	// claimed and not proved at that point. Nil refuses all: the mesh is off.
+	// AdmitRelay says whether to link with the relay that has this key, which the relay has claimed but
+	// not yet proved. Nil refuses all relays.
 	AdmitRelay func(crypto.PublicKey) bool
 }
 
-// A Peer is whom an Acceptor let in.
+// A Peer is the client or relay that an Acceptor has authenticated.
 type Peer struct {
 	Key     crypto.PublicKey
 	Role    Role // RoleClient or RoleDialler
-	Version int  // 1 or 2. What v1 proves, a hostile relay in between could have passed on
+	Version int  // 1 or 2. In v1, a hostile relay can pass on its client's proof and log in as that client
 
 	// Secondary reports that the client was granted a secondary session.
 	Secondary bool
@@ -48,8 +48,9 @@ type Peer struct {
 
 // An Acceptor is the relay's side of a connection that it accepted.
 //
-// It sends its Challenge and takes the answer of a client, after which it is
-// done, or the challenge, the answer and the confirmation of a relay.
+// The caller first sends the Challenge. From a client, the Acceptor then receives an answer, and a
+// token if it has asked for one. From another relay, it receives a challenge, an answer and a
+// confirmation.
 type Acceptor struct {
 	cfg       *AcceptorConfig
 	challenge challenge
@@ -60,8 +61,7 @@ type Acceptor struct {
 	token     string
 }
 
-// NewAcceptor returns an Acceptor for one connection. It fails when randomness
-// does.
+// NewAcceptor returns an Acceptor for one connection. It fails only if cfg.Rand fails.
 func NewAcceptor(cfg *AcceptorConfig) (*Acceptor, error) {
 	c, err := newRandom(cfg.Rand)
 	if err != nil {
@@ -73,8 +73,8 @@ func NewAcceptor(cfg *AcceptorConfig) (*Acceptor, error) {
 // Challenge returns the frame to send before any other.
 func (a *Acceptor) Challenge() *frame.Brep { return a.challenge.frame(a.cfg.Identity.Public()) }
 
-// Peer returns whom the connection belongs to, once their answer has been
-// verified: that is when Receive returns the confirmation, before it is sent.
+// Peer returns the authenticated peer. ok is true once Receive has returned the confirmation, so the
+// caller can check the key before it sends that frame.
 func (a *Acceptor) Peer() (p Peer, ok bool) {
 	if a.peer == nil {
 		return Peer{}, false
@@ -89,8 +89,8 @@ func (a *Acceptor) AwaitsToken() bool { return a.request != nil }
 // Token returns the access token that the Peer has presented in the handshake, or "".
 func (a *Acceptor) Token() string { return a.token }
 
-// Done reports whether no message is owed by the peer any more. With a client
-// that is as soon as there is a Peer.
+// Done reports whether the Acceptor expects no more frames. With a client, it is true as soon as
+// [Acceptor.Peer] returns a peer.
 func (a *Acceptor) Done() bool { return a.done }
 
 // Receive takes a frame that came in and returns the one to send, or nil. Errors

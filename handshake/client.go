@@ -13,9 +13,8 @@ type ClientConfig struct {
 	Identity *crypto.Identity // required
 	Rand     io.Reader        // of nonces; nil: crypto/rand. Its failure is an error
 
-	// Expect is the key that the relay must have, pinned or seen before (see
-	// [Expect]). Nil accepts any. A relay that is expected to have a key is never
-	// spoken to in v1.
+	// Expect is the key that the relay must have, pinned or seen before (see [Expect]). Nil accepts any.
+	// If Expect is set, v1 is never used.
 	Expect *crypto.PublicKey
 	// AllowLegacy allows v1, in which the relay proves nothing and has us sign 32
 	// bytes of its choice.
@@ -27,7 +26,7 @@ type ClientConfig struct {
 	Token string
 }
 
-// A Relay is whom a Client or a Dialler has reached.
+// A Relay describes the relay that a Client or a Dialler has reached.
 type Relay struct {
 	Key      crypto.PublicKey // zero in v1, where none is proved
 	Version  int              // 1 or 2
@@ -51,7 +50,7 @@ type Client struct {
 // NewClient returns a Client for one connection.
 func NewClient(cfg *ClientConfig) *Client { return &Client{cfg: cfg} }
 
-// Relay returns whom the connection leads to, once the handshake is done.
+// Relay returns the relay at the other end. ok is true once the handshake is done.
 func (c *Client) Relay() (r Relay, ok bool) {
 	if c.relay == nil {
 		return Relay{}, false

@@ -32,8 +32,7 @@ type Dialler struct {
 	relay     *Relay    // set at the end
 }
 
-// NewDialler returns a Dialler for one connection. It fails when randomness
-// does.
+// NewDialler returns a Dialler for one connection. It fails only if cfg.Rand fails.
 func NewDialler(cfg *DiallerConfig) (*Dialler, error) {
 	c, err := newRandom(cfg.Rand)
 	if err != nil {
@@ -45,7 +44,7 @@ func NewDialler(cfg *DiallerConfig) (*Dialler, error) {
 // Challenge returns the frame to send before any other.
 func (d *Dialler) Challenge() *frame.Brep { return d.challenge.frame(d.cfg.Identity.Public()) }
 
-// Relay returns whom the connection leads to, once the handshake is done.
+// Relay returns the relay at the other end. ok is true once the handshake is done.
 func (d *Dialler) Relay() (r Relay, ok bool) {
 	if d.relay == nil {
 		return Relay{}, false

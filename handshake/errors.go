@@ -11,8 +11,8 @@ import (
 // Errors of the machines that a caller can act on, besides [*KeyMismatchError].
 // They come wrapped in an [*Error].
 var (
-	// ErrLegacyRelay means that the relay speaks v1 only, or that somebody in
-	// between wants it to look so, and v1 was not allowed.
+	// ErrLegacyRelay means that the relay offers only v1, which ClientConfig.AllowLegacy does not allow.
+	// An attacker on the network can also cause this error.
 	ErrLegacyRelay = errors.New("the relay speaks handshake v1 only, which is not allowed here")
 
 	// ErrSelf means that the relay at the other end has our own key: the
@@ -33,12 +33,11 @@ func (e *KeyMismatchError) Error() string {
 // An Error says why a handshake failed. Its text may name keys, never secrets;
 // a peer is shown the Code only.
 type Error struct {
-	// Code is CodeMalformed for a message that is none of the handshake's,
-	// CodeNotAuthenticated for one that proves nothing here (out of turn, or
-	// made for another challenge, relay or role), CodeBadSignature, CodeDenied
-	// for a peer that is refused whatever it proves and for anything after the
-	// end of the handshake, CodeTooLarge for a token over MaxToken, and CodeInternal
-	// when randomness failed.
+	// Code is the reason to report to the peer. CodeMalformed is for a frame that is not part of the
+	// handshake. CodeNotAuthenticated is for a frame that is out of turn, or was made for another
+	// challenge, relay or role. CodeBadSignature is for a wrong signature. CodeDenied is for a peer that
+	// is refused whatever it proves, and for any frame after the handshake. CodeTooLarge is for a token
+	// over MaxToken, and CodeInternal for a failure of Rand.
 	Code frame.Code
 	Err  error
 }

@@ -72,9 +72,9 @@ const FeatureReceiptTokens uint32 = 1 << 6
 // and got one.
 const FeatureWorker uint32 = 1 << 7
 
-// FeatureMeshMail is a feature bit of the confirmation: the relay hands over and claims the mail of clients without an
-// attachment, and if it is not durable, confirms a durable relay's mail only when that has been read (spec mesh.md, "Mail
-// follows its owner").
+// FeatureMeshMail is a feature bit of the confirmation: the relay hands over and claims the mail of
+// clients without an attachment. If the relay is not durable, it confirms the mail of a durable relay
+// only after the mail has been read (spec mesh.md, "Mail follows its owner").
 const FeatureMeshMail uint32 = 1 << 8
 
 // A challenge is the 32 random bytes that start an exchange. It is public once

@@ -9,11 +9,10 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// A TrustStore remembers which key a relay proved to have when it was first
-// reached at an address (trust on first use). Only v2 proves a key: that one is
-// remembered also means that the relay speaks v2, and is never to be spoken to
-// in v1 again. Addresses are not empty and hold no white space or control
-// characters. All methods may be called concurrently.
+// A TrustStore remembers which key a relay proved to have when it was first reached at an address
+// (trust on first use). Only v2 proves a key, so a remembered key also means that v1 must never be
+// used with that relay. Addresses are not empty and hold no white space or control characters. All
+// methods may be called concurrently.
 //
 // The stores of this package treat all spellings of one URL, such as ws://host and
 // WS://Host:80/, as one address. Other addresses are compared as they are.
@@ -22,14 +21,14 @@ type TrustStore interface {
 	// none.
 	Lookup(address string) (key crypto.PublicKey, ok bool, err error)
 
-	// Remember records the key of address, unless there is one. If that is
-	// another key, it stays, and the error is a *KeyMismatchError.
+	// Remember records the key of address. If a different key is already recorded, that key stays, and the
+	// error is a *KeyMismatchError.
 	Remember(address string, key crypto.PublicKey) error
 }
 
-// Expect returns the key to expect of the relay at address: pin if it is not
-// nil, else the one that store, unless nil, remembers, else nil. When the
-// handshake has been done in v2, the caller has store remember the key.
+// Expect returns the key to expect of the relay at address. That is pin, if it is not nil, and
+// otherwise the key that store remembers. It returns nil if there is neither; store may be nil. After
+// a v2 handshake, the caller should call store.Remember with the relay's key.
 func Expect(pin *crypto.PublicKey, store TrustStore, address string) (*crypto.PublicKey, error) {
 	if pin != nil || store == nil {
 		return pin, nil

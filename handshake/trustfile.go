@@ -12,17 +12,16 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// A FileTrust is a TrustStore in a file of one line per relay: address, space,
-// key in 64 hexadecimal digits. The file has mode 0600 and is
-// replaced as a whole, so a reader never sees half of it. One that does not exist
-// is empty. It is read at every call: an operator makes a relay forgotten by
-// deleting its line.
+// A FileTrust is a TrustStore in a file of one line per relay: address, space, key in 64 hexadecimal
+// digits. The file has mode 0600 and is replaced as a whole, so a reader never sees half of it. A
+// missing file counts as empty. The file is read at every call, so an operator can delete a line to
+// forget a relay.
 //
-// Blank lines and comments that start with # are allowed. Any other line is an error
-// that names the file, and nothing of the file is used: skipping the line would trust
-// whoever is at that address next. If lines have different keys for one relay, under
-// any spelling of its URL, calls for that relay fail. A relay without a line of its own
-// gets the key of one that differs only in surrounding punctuation, a query or a missing scheme.
+// Blank lines and comments that start with # are allowed. Any other line is an error that names the
+// file, and nothing of the file is used: skipping the line would trust whoever is at that address
+// next. If lines have different keys for one relay, under any spelling of its URL, calls for that
+// relay fail. A relay without a line of its own gets the key from a line whose address differs only in
+// surrounding punctuation, a query or a missing scheme.
 type FileTrust struct{ file files.Pins }
 
 // NewFileTrust returns a FileTrust at path, in a directory that exists. One

@@ -1,8 +1,45 @@
-// Package transport defines what relays and clients require of a medium that carries
-// messages, such as a WebSocket, a TCP stream, datagrams or an in-memory pipe.
+// Package transport defines [Conn], a connection that carries whole messages in both directions.
+// Relays and clients use only this interface, so they work over any medium. The package does
+// not interpret messages, authenticate peers or reconnect.
 //
-// It contains only interfaces and errors. Each medium has a package of its own, such as
-// [github.com/sotto-relay/sotto/transport/ws], so that programs link only what they use.
+// Each medium has a package of its own, so that programs link only what they use:
+//
+//	package         server                         client
+//	transport/ws    ws.Handler(handler, nil)       ws.Dialer(url, nil)
+//	transport/tcp   tcp.NewListener(l, f, nil)     tcp.Dialer(address, f, nil)
+//	transport/udp   udp.NewListener(sockets, o)    udp.Dialer(address, nil)
+//	transport/pipe  pipe.Listen()                  the Dial method of that listener
+//
+// A server gets its connections from a [Listener], or has them passed to a [Handler]. A client
+// calls a [Dialer]. Each side must close its own Conn.
+//
+// # Reading and writing
+//
+// Write may return before it has written everything, without an error. Call it in a loop:
+//
+//	conn, err := dial(ctx)
+//	if err != nil {
+//		return err
+//	}
+//	defer conn.Close(transport.CloseNormal, "")
+//
+//	for unsent := [][]byte{[]byte("hello")}; len(unsent) > 0; {
+//		n, err := conn.Write(transport.Binary, unsent)
+//		if err != nil {
+//			return err
+//		}
+//		unsent = unsent[n:]
+//	}
+//	_, reply, err := conn.Read()
+//
+// The message that Read returns is valid only until the next Read, so copy what you keep.
+// One goroutine may read while another writes. Any goroutine may set a deadline or call Close.
+//
+// # Other media
+//
+// A medium of your own must implement Conn, and should pass the tests of package
+// transport/transporttest. [Batcher], [Parker], [Progresser] and [TryWriter] are optional
+// interfaces of a Conn, which relays and clients use if they are there.
 package transport
 
 import (
@@ -29,15 +66,16 @@ const (
 type Conn interface {
 	// Read returns the next message. The slice is valid until the next call.
 	//
-	// ErrTooLarge reports a message that exceeded the read limit and was skipped; the Conn
-	// remains usable. This gives the caller a chance to answer. A message of more than four
-	// times the limit is reported in the same way, but not skipped: Write works until the next Read, which fails and
-	// closes the Conn with CloseTooLarge. A medium that cannot skip may treat every message over the limit so.
+	// ErrTooLarge reports a message that exceeded the read limit and was skipped; the Conn remains usable.
+	// This gives the caller a chance to answer. A message of more than four times the limit is reported in
+	// the same way, but not skipped: Write works until the next Read, which fails and closes the Conn with
+	// CloseTooLarge. A medium that cannot skip messages may treat every message over the limit in this
+	// second way.
 	//
-	// If the peer closed the connection, the error is a *CloseError, or io.EOF on media without close codes. If the
-	// peer disappeared, it is io.EOF, or io.ErrUnexpectedEOF within a message. After that, and after the Conn's own
-	// Close, it may be any error but that of a deadline. After the read deadline it is os.ErrDeadlineExceeded,
-	// and Read can be called again once there is a new deadline.
+	// If the peer closed the connection, the error is a *CloseError, or io.EOF on media without close
+	// codes. If the peer disappeared, it is io.EOF, or io.ErrUnexpectedEOF within a message. Later calls,
+	// and calls after the Conn's own Close, may return any error except a deadline error. After the read
+	// deadline it is os.ErrDeadlineExceeded, and Read can be called again once there is a new deadline.
 	Read() (Kind, []byte, error)
 
 	// Write writes one or more messages of one kind, in order, and returns the number of messages that
@@ -62,11 +100,11 @@ type Conn interface {
 	// medium. Relays keep it small until they know the peer.
 	SetReadLimit(n int)
 
-	// Close closes the connection without waiting for the peer. On media that support it, the
-	// peer receives a close code (RFC 6455, section 7.4; 0 for none) and a reason of at most
-	// 123 bytes. Except over datagrams, messages that were written completely still reach a peer that reads
-	// promptly, even if its own have not been read. Those that are partially written are abandoned. Calls after the
-	// first have no effect. Callers ignore the error.
+	// Close closes the connection without waiting for the peer. On media that support it, the peer
+	// receives a close code (RFC 6455, section 7.4; 0 for none) and a reason of at most 123 bytes. Except
+	// over datagrams, messages that were written completely still reach a peer that reads promptly, even
+	// if the peer's own messages have not been read. A partly written message is abandoned. Calls after
+	// the first have no effect. Callers ignore the error.
 	Close(code uint16, reason string) error
 
 	// RemoteAddr returns the address of the peer, or the one reported by a trusted proxy. It is never

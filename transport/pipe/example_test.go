@@ -13,8 +13,11 @@ func ExampleNew() {
 	defer a.Close(transport.CloseNormal, "")
 	defer b.Close(transport.CloseNormal, "")
 
-	_, err := a.Write(transport.Binary, [][]byte{[]byte("one"), []byte("two")})
-	check(err)
+	for unsent := [][]byte{[]byte("one"), []byte("two")}; len(unsent) > 0; {
+		n, err := a.Write(transport.Binary, unsent)
+		check(err)
+		unsent = unsent[n:]
+	}
 	for range 2 {
 		_, message, err := b.Read()
 		check(err)

@@ -1,17 +1,17 @@
-// Package pipe carries messages between two ends in one process: for tests that
-// need neither a port nor a sleep, and for a program that is a client of the
-// relay that it embeds.
+// Package pipe carries messages between two ends in one process. It is for tests that should open
+// no port, and for a program that is a client of the relay that it embeds.
 //
-// It is not a byte stream (see [net.Pipe]) and does not imitate a slow or lossy
-// network. Messages are copied when they are written, and wait in a queue that
-// is bounded in messages and in bytes. There is no goroutine behind a pipe;
-// whoever waits in one waits on a sync.Cond or on a channel that [Listen] made,
-// and deadlines are timers, so that a testing/synctest bubble that made the pipe
-// holds all of it.
+// [New] returns the two ends of a connection. [Listen] returns a listener together with its
+// dialer. Each end is a [transport.Conn]; package transport says how to use it. The ends also
+// implement [transport.TryWriter] and [transport.Batcher].
 //
-// The ends also implement [transport.TryWriter] and [transport.Batcher]. Close
-// codes and reasons reach the other end after what was written before. Code 0
-// stands for a close without a code: the other end reads io.EOF.
+// A pipe is not a byte stream like [net.Pipe], and does not imitate a slow or lossy network;
+// package relay/relaytest does that. Write copies messages into a queue, which [Options] limits
+// in messages and in bytes. A pipe starts no goroutine, and works inside a testing/synctest
+// bubble if it was created there.
+//
+// A close code and its reason reach the other end after the messages that were written before
+// them. After a Close with code 0, the other end reads io.EOF.
 package pipe
 
 import (
@@ -65,7 +65,7 @@ func (o Options) NewContext(ctx context.Context) (client, server transport.Conn)
 	return client, server
 }
 
-// Addr is the address of everything here. A pipe has no place, so all are equal.
+// Addr is the address of every pipe and every Network. All Addrs are equal.
 type Addr struct{}
 
 // Network returns "pipe".
@@ -74,8 +74,8 @@ func (Addr) Network() string { return "pipe" }
 // String returns "pipe".
 func (Addr) String() string { return "pipe" }
 
-// A Network is a listener and the way to reach it. Its methods may be called
-// concurrently.
+// A Network is a [transport.Listener] with a Dial method that connects to it. Its methods may be
+// called concurrently.
 type Network struct {
 	options Options
 	conns   chan transport.Conn
@@ -124,7 +124,7 @@ func (n *Network) Accept() (transport.Conn, error) {
 	}
 }
 
-// Close ends every Accept and Dial. Connections made before are not touched.
+// Close ends every Accept and Dial. Existing connections stay open.
 func (n *Network) Close() error {
 	n.close.Do(func() { close(n.closed) })
 	return nil

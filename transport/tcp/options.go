@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// A Key is what Value of a connection is asked with.
+// A Key is a key for the Value method of a connection.
 type Key uint8
 
 // TLSKey gives a connection over TLS its *tls.ConnectionState.
 const TLSKey Key = 0
 
-// ConnOptions are what connections of both sides have in common. Zero fields
-// mean the defaults.
+// ConnOptions are the settings common to servers and clients. A zero field selects the default, which
+// is given in parentheses.
 type ConnOptions struct {
 	// Limit is the read limit that a connection starts with, in bytes
 	// (4 MiB + 120).
@@ -47,18 +47,17 @@ func (o ConnOptions) withDefaults() ConnOptions {
 type Options struct {
 	ConnOptions
 
-	// TLS, if not nil, is spoken on every connection. Connections come out of
-	// Accept when they have shaken hands; none holds up another.
+	// TLS, if not nil, turns on TLS for every connection. Accept returns a connection after its TLS
+	// handshake. Handshakes run concurrently, so a slow client delays no other.
 	TLS *tls.Config
 
-	// HandshakeTimeout is how long a TLS handshake may take (10 s), and
-	// Handshakes how many there may be at a time (1,024). One more closes the one
-	// that has taken longest.
+	// HandshakeTimeout is how long a TLS handshake may take (10 s), and Handshakes is how many may run at
+	// a time (1,024). Beyond that number, a new handshake closes the oldest.
 	HandshakeTimeout time.Duration
 	Handshakes       int
 
-	// Refused, if not nil, is told of connections that did not get through their
-	// TLS handshake. It may be called concurrently.
+	// Refused, if not nil, is called for each connection whose TLS handshake fails. It may be called
+	// concurrently.
 	Refused func(peer net.Addr, err error)
 }
 
@@ -66,10 +65,10 @@ type Options struct {
 type DialOptions struct {
 	ConnOptions
 
-	// TLS, if not nil, is spoken. Without a ServerName it is that of the address.
+	// TLS, if not nil, turns on TLS. Its ServerName defaults to the host of the address.
 	TLS *tls.Config
 
-	// Dial opens the network connection; nil means a net.Dialer. A name must be
-	// resolved within it, so what it refuses to connect to is not connected to.
+	// Dial opens the network connection; nil means a net.Dialer. It receives the unresolved host name, so
+	// it can decide which IP addresses to allow.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }

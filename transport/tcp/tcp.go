@@ -1,26 +1,43 @@
-// Package tcp carries messages over TCP, with or without TLS: [NewListener] for
-// the server's side, [Dialer] for the client's. How messages are cut out of the
-// stream is the [transport.Framing]'s to say.
+// Package tcp carries messages over TCP, with or without TLS. A server calls [NewListener], and a
+// client calls [Dialer]. Both yield a [transport.Conn]; package transport says how to use it.
 //
-// It opens no ports: any net.Listener will do, also one of Unix sockets or one
-// that reads PROXY headers. There are neither kinds of messages nor close codes:
-// all is Binary, and a Close, whatever its code, is io.EOF for the peer.
+//	socket, err := net.Listen("tcp", "127.0.0.1:9000")
+//	listener := tcp.NewListener(socket, framing{}, nil)
+//	conn, err := listener.Accept()
 //
-// A connection that is idle holds no buffer, if it is a plain TCP or Unix connection.
-// Any other (TLS, a net.Conn of one's own) holds up to 16 KiB to wait with unless it
-// is parked (see [transport.Parker]), and is written by a goroutine that lives while
-// there is something to write, so that TryWrite does not wait there either; up to 64
-// KiB are taken before the network has. TCP keep-alive is on. Nothing else looks for
-// peers that are gone.
+//	conn, err := tcp.Dialer("127.0.0.1:9000", framing{}, nil)(ctx)
 //
-// What a peer does wrong ends the connection at once, and Read says why: an error
-// of the Framing (wrapped), or a *transport.CloseError with 1009 for a message
-// over four times the read limit and with 1013 for one that arrives too slowly
-// (see [ConnOptions]). A peer that goes is io.EOF between messages and
-// io.ErrUnexpectedEOF within one.
+// TCP has no messages of its own, so both ends need the same [transport.Framing] to split the
+// stream. For the brep frames of package frame, use Framing of package relay/client/brepconn,
+// or declare its equivalent:
 //
-// Close never waits. A goroutine ends this side of the stream, after what was
-// written before, and closes the connection when the peer has, or after one
-// second. What is half written stays so. (A net.Conn of one's own needs a
-// CloseWrite method for that; without it the peer may see a reset.)
+//	type framing struct{}
+//
+//	func (framing) Next(b []byte, limit int) (skip, n int, err error) { return frame.NextBrep(b, limit) }
+//	func (framing) Head(dst []byte, _ int) []byte                     { return dst }
+//
+// The package opens no ports. It takes any net.Listener, including one for Unix sockets or one
+// that reads PROXY headers. Nothing is encrypted unless [Options] and [DialOptions] set TLS.
+// All messages are Binary. There are no close codes: after Close, the peer reads io.EOF.
+//
+// # Errors and closing
+//
+// If the peer breaks the protocol, the connection ends at once. Read then returns the wrapped
+// error of the Framing, or a *transport.CloseError. Its code is 1009 for a message of more than
+// four times the read limit, and 1013 for a message that arrives too slowly (see [ConnOptions]).
+//
+// If the peer disconnects, Read returns io.EOF between messages and io.ErrUnexpectedEOF within
+// a message. Only TCP keep-alive, which is on, detects a peer that has silently gone.
+//
+// Close never waits. A goroutine sends what was already written, and ends this side of the
+// stream. It closes the connection when the peer has closed its side, or after one second.
+// A partly written message is not completed. A net.Conn of your own needs a CloseWrite method;
+// without it, the peer may see a reset.
+//
+// # Memory
+//
+// An idle plain TCP or Unix connection holds no buffer. Any other connection, such as one with
+// TLS, holds a read buffer of up to 16 KiB unless it is parked (see [transport.Parker]). It also
+// queues up to 64 KiB of output, so that TryWrite never waits. A goroutine writes that queue, and
+// ends when the queue is empty.
 package tcp

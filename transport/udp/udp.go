@@ -6,6 +6,15 @@
 // datagram as one that opens a session, one that carries the name and token of a session, or
 // neither.
 //
+//	sockets, err := udp.Listen(ctx, "127.0.0.1:9000", 1)
+//	listener := udp.NewListener(sockets, &udp.Options{Demux: demux})
+//	conn, err := listener.Accept()
+//
+//	conn, err := udp.Dialer("127.0.0.1:9000", nil)(ctx)
+//
+// Both ends are a [transport.Conn]; package transport says how to use it. Nothing is encrypted.
+// For the json dialect, pass the function Demux of package relay/dialect/jsonmsg.
+//
 // # Sessions
 //
 // A session starts with an opening datagram, which is the first message that its Conn reads.

@@ -16,7 +16,7 @@ func Example() {
 		defer conn.Close(transport.CloseNormal, "")
 		kind, message, err := conn.Read()
 		if err == nil {
-			_, _ = conn.Write(kind, [][]byte{message})
+			_ = write(conn, kind, message)
 		}
 	})
 	server := httptest.NewServer(ws.Handler(echo, nil))
@@ -25,12 +25,21 @@ func Example() {
 	conn, err := ws.Dialer("ws://"+server.Listener.Addr().String(), nil)(context.Background())
 	check(err)
 	defer conn.Close(transport.CloseNormal, "")
-	_, err = conn.Write(transport.Text, [][]byte{[]byte("hello")})
-	check(err)
+	check(write(conn, transport.Text, []byte("hello")))
 	_, message, err := conn.Read()
 	check(err)
 	fmt.Printf("%s\n", message)
 	// Output: hello
+}
+
+// write sends one message. A call of Write may accept only a part of it.
+func write(conn transport.Conn, kind transport.Kind, message []byte) error {
+	for {
+		n, err := conn.Write(kind, [][]byte{message})
+		if n == 1 || err != nil {
+			return err
+		}
+	}
 }
 
 func check(err error) {

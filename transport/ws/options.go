@@ -6,7 +6,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
-// A Key is what Value of a connection is asked with.
+// A Key is a key for the Value method of a connection.
 type Key = httpconn.Key
 
 const (
@@ -19,8 +19,8 @@ const (
 	SubprotocolKey = httpconn.SubprotocolKey
 )
 
-// ConnOptions are what connections of both sides have in common. Zero fields
-// mean the defaults.
+// ConnOptions are the settings common to servers and clients. A zero field selects the default, which
+// is given in parentheses.
 type ConnOptions struct {
 	// Limit is the read limit that a connection starts with, in bytes
 	// (4 MiB + 120).

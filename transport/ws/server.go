@@ -21,11 +21,10 @@ import (
 type Options struct {
 	ConnOptions
 
-	// Origins, if not empty, are the origins that browsers may connect from, as
-	// "https://example.org" or "http://example.org:8080". They match the
-	// Origin header by scheme, host (in any case) and port. One without a scheme
-	// matches none. "*" matches all, and there are no other wildcards. A request
-	// without the header, as programs send it, is let in: it is not a browser's.
+	// Origins, if not empty, are the origins that browsers may connect from, as "https://example.org" or
+	// "http://example.org:8080". They match the Origin header by scheme, host (in any case) and port. An
+	// entry without a scheme matches nothing. "*" matches every origin, and there are no other wildcards.
+	// A request without the header does not come from a browser, and is admitted.
 	//
 	// If it is empty, any page may connect without cookies. With a cookie, which may be a login,
 	// the page's host must be that of the Host or X-Forwarded-Host header. Others get status 403.
@@ -35,10 +34,10 @@ type Options struct {
 	// one that the client also offers is selected; if there is none, none is.
 	Subprotocols []string
 
-	// TrustedProxies are believed what they say of their clients, in
-	// X-Forwarded-For: RemoteAddr of the Conn is then the last address there that
-	// is not of a trusted proxy, with port 0 if none is named. From all others
-	// the header means nothing. No other header of the kind is looked at.
+	// TrustedProxies lists the proxies whose X-Forwarded-For header is trusted. For a request from such a
+	// proxy, RemoteAddr of the Conn is the last address in the header that is not itself a trusted proxy,
+	// with port 0 if the header names no port. The header is ignored in all other requests, and no similar
+	// header is used.
 	TrustedProxies []netip.Prefix
 
 	// Logger is told once if HTTP middleware prevents upgrades, and once a minute if a page is
@@ -50,23 +49,20 @@ type Options struct {
 // h, each on a goroutine of its own. It may be mounted at any path of any mux;
 // o may be nil.
 //
-// A request that is no upgrade to RFC 6455 over HTTP/1.1 is refused. The
-// compression extension is never agreed to. How long a client may take to send
-// its request, and how long it may be, is the http.Server's to bound
-// (ReadHeaderTimeout, MaxHeaderBytes).
+// A request that is not a WebSocket upgrade over HTTP/1.1 is refused. Compression is never negotiated.
+// Limit the duration and size of requests with ReadHeaderTimeout and MaxHeaderBytes of the
+// http.Server.
 //
-// A handler that is a [transport.Admitter] is asked before the upgrade, and what
-// it would turn away is answered 503 with Retry-After. The token that a request
-// presents (Authorization: Bearer, or access_token in the query) is the Conn's
-// value for [transport.TokenKey], and the values of its context are those of
-// [transport.ContextKey].
+// If h is a [transport.Admitter], it is asked before the upgrade. A request that it refuses gets
+// status 503 with Retry-After. The token that a request presents (Authorization: Bearer, or
+// access_token in the query) is the Conn's value for [transport.TokenKey], and the values of its
+// context are those of [transport.ContextKey].
 //
 // Middleware that wraps the ResponseWriter must have an Unwrap or Hijack method, or
 // embed the http.ResponseWriter.
 //
 // The Conn is a [transport.TryWriter], a [transport.Batcher] and a [transport.Parker]. The goroutine
-// and the buffers of net/http are let go before h is called; so a panic in h is
-// not recovered.
+// and the buffers of net/http are released before h is called, so a panic in h is not recovered.
 func Handler(h transport.Handler, o *Options) http.Handler {
 	if o == nil {
 		o = &Options{}

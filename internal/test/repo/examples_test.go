@@ -27,7 +27,6 @@ var withoutExample = map[string]string{
 	"inbox/inboxtest":         isSuite,
 	"transport/transporttest": isSuite,
 	"cluster":                 "only interfaces; cluster/postgres shows their use",
-	"transport":               "only interfaces; transport/pipe and transport/ws show their use",
 	"relay/msg":               "applications use its types through the aliases in package relay",
 }
 
