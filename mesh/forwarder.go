@@ -110,7 +110,7 @@ func (m *Mesh) Kept(a relay.Address) {
 // Removed reports that entries have left an inbox. A relay that is not durable then confirms those
 // entries to the durable relay that has kept their copies. The server calls it.
 func (m *Mesh) Removed(a relay.Address) {
-	if client, ok := locate.ClientOf(a); ok && !m.cfg.Durable {
+	if client, ok := locate.ClientOf(a); ok && !m.durable.Load() {
 		m.ifRunning(func(p *parts, _ time.Time) { p.handoff.Borrowed.Removed(client) })
 	}
 }

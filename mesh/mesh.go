@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
@@ -22,6 +23,7 @@ type Mesh struct {
 	reminder runReminder
 	stopped  context.Context // done after Stop, even if Run has not started
 	stop     context.CancelFunc
+	durable  atomic.Bool // whether the server's inbox survives a crash; set when Run starts
 
 	exec     *serial.Executor // its lock guards the fields below, and all parts
 	parts    *parts           // nil until Run has started
@@ -121,6 +123,7 @@ func (m *Mesh) start(ctx context.Context, srv *relay.Server, saved *savedState) 
 	if !m.exec.Start(ctx) {
 		return false
 	}
+	m.durable.Store(inbox.IsDurable(srv.Inbox, m.cfg.Durable))
 	m.parts = newParts(&m.cfg, m.exec, srv, saved, m.watchers)
 	m.parts.net.Start(time.Now())
 	m.exec.Go(func() { saved.keepSaving(m.exec.Context(), m.cfg.Logger) })

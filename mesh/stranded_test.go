@@ -49,6 +49,28 @@ func TestMailFollowsToRelayWithoutDisk(t *testing.T) {
 	})
 }
 
+func TestBorrowedMailIsConfirmedThoughConfigDeclaresDurability(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		b.stop()
+		b.inMemory = true
+		b.run("")
+		settle()
+		ann, id := a.user(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		bob := b.user(id)
+		settle()
+		_, err := ann.Send(t.Context(), id.Public(), relayclient.Text("borrowed"))
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.Equal(t, 1, a.stored())
+
+		require.Equal(t, "borrowed", letter(t, bob))
+		require.NoError(t, bob.Close())
+		time.Sleep(time.Second)
+		assert.Zero(t, a.stored())
+	})
+}
+
 func TestRelayWithoutDiskLosesNoStoredMail(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", "b"), w.start("b", "", notDurable)

@@ -47,6 +47,8 @@ type line struct {
 
 // A node is one relay.
 type node struct {
+	inMemory bool // the inbox reports that it is not durable, whatever Config.Durable declares
+
 	w      *world
 	name   string
 	id     *crypto.Identity
@@ -109,7 +111,8 @@ func (n *node) run(peers string, set ...func(*Config)) {
 	}
 	n.net = pipe.Listen()
 	n.mesh = New(cfg)
-	n.srv = &relay.Server{Inbox: withDurability(n.store, cfg.Durable), State: n.state, Limits: n.limits, Mesh: n.mesh, Logger: cfg.Logger}
+	store := withDurability(n.store, cfg.Durable && !n.inMemory)
+	n.srv = &relay.Server{Inbox: store, State: n.state, Limits: n.limits, Mesh: n.mesh, Logger: cfg.Logger}
 	n.srv.Policy = n.policy
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
