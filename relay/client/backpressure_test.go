@@ -273,7 +273,7 @@ func TestHandlersAnswerEachOtherBeforeTheFirstReceipt(t *testing.T) {
 	})
 }
 
-// The end of the quota is left to handlers only while the recipient may be connected.
+// The last part of the quota is reserved for handlers only while the recipient may be connected.
 func TestWholeQuotaIsQueuedForAnAbsentRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const quota = 64

@@ -22,9 +22,9 @@ type Outgoing struct {
 	Options []SendOption
 }
 
-// SendBatch is like a call of [Client.Send] with [NoWait] for each letter, but up to 256 letters or 1 MiB share one write
-// to the Store. It returns when all are queued. Their results go to Trace.Settled, and [Client.Flush] waits for the relay.
-// Like Send, it waits while a recipient's inbox is full.
+// SendBatch is like a call of [Client.Send] with [NoWait] for each letter, but up to 256 letters or 1 MiB share one
+// write to the Store. It returns when all letters are queued. Their results go to Trace.Settled, and [Client.Flush]
+// waits for the relay. Like Send, it waits while a recipient's inbox is full.
 //
 // A batch is not a transaction. At the first letter that cannot be queued, SendBatch returns the error, and the receipts of those
 // before it. If the Client has ended or the Store has failed, the next Client may still send some of the others. With

@@ -108,7 +108,8 @@ func (p *cardPublisher) keepValid(ctx context.Context) {
 			wait = republishPause(err, failures)
 			failures++
 		}
-		if isRefused(err, frame.CodeUnknownVerb) || !retry.Sleep(ctx, wait) { // a new device has no card
+		// The relay does not accept the verb from a new device, which has no card.
+		if isRefused(err, frame.CodeUnknownVerb) || !retry.Sleep(ctx, wait) {
 			return
 		}
 	}
@@ -173,7 +174,8 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 			return
 		}
 		again := time.NewTimer(republishPause(err, failures))
-		if err == nil || isRefused(err, frame.CodeUnknownVerb) { // a new device has no card
+		// The relay does not accept the verb from a new device, which has no card.
+		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
 			again.Stop()
 		} else {
 			p.cfg.Logger.Warn("client: the relay did not accept our card; contacts may use an older one or none", "err", err)

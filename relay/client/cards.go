@@ -47,10 +47,9 @@ func (c *Client) Forget(ctx context.Context, contact crypto.PublicKey) error {
 	return c.sender.sealer.Contacts.Forget(ctx, contact)
 }
 
-// IsLegacy reports whether a contact is known to use only handshake v1, as users of MERK-BREP do.
-// Sealed messages to such a contact fail with [ErrLegacyRecipient]; give its X25519 key in
-// Config.Contacts, or send with [Signed]. The answer is the unverified word of the relays, so do
-// not drop encryption on it without asking the user.
+// IsLegacy reports whether a contact is known to use only handshake v1, as users of MERK-BREP do. Sealed messages to such
+// a contact fail with [ErrLegacyRecipient]; give its X25519 key in Config.Contacts, or send with [Signed]. The answer
+// comes from the relays and cannot be verified, so ask the user before you send without encryption because of it.
 func (c *Client) IsLegacy(ctx context.Context, contact crypto.PublicKey) (bool, error) {
 	return c.cards.directory.isLegacy(ctx, contact)
 }

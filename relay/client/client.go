@@ -110,7 +110,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 func (c *Client) awaitReady(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cardPatience)
 	defer cancel()
-	_, _ = c.links.Link(ctx) // the relay's capabilities may end the Client
+	_, _ = c.links.Link(ctx) // waits for the capabilities, which end the Client if the relay is too old
 	c.cards.awaitFirst(ctx, c.life)
 	if c.cfg.Store == nil && !c.cfg.Secondary {
 		c.groups.driver.CatchUp(ctx)
@@ -264,13 +264,15 @@ func (c *Client) Err() error { return c.life.Reason() }
 // Done returns a channel that is closed when the Client has ended. Err then has the reason.
 func (c *Client) Done() <-chan struct{} { return c.life.Done() }
 
-// end ends the Client. Only the first call counts, and returns true.
+// end ends the Client. Only the first call has an effect, and only that call returns true.
 func (c *Client) end(err error) bool {
 	if !c.life.setReason(err) {
 		return false
 	}
 	c.logDropped()
-	c.out.Close(err, err != ErrClosed) // a relay in memory that refuses the Client has often restarted
+	// If a relay without a durable inbox refuses the Client, it has often restarted and lost its letters, so their
+	// receipts are revoked.
+	c.out.Close(err, err != ErrClosed)
 	c.subs.Close(err)
 	c.channels.Close(err)
 	c.links.Close(err)
@@ -312,8 +314,9 @@ type Stats struct {
 	Repeats uint64 // duplicate letters that were dropped; not included in Letters
 	Dropped uint64 // messages and publications that were reported to Trace.Dropped
 
-	// Unreadable is how many letters wait at the relay because the Client cannot open them (see [ErrUnreadable]), as far as
-	// it has seen since the latest login. The parts of a file count separately, and the count ends at 65,536.
+	// Unreadable is the number of letters that wait at the relay because the Client cannot open them (see
+	// [ErrUnreadable]). It counts only the letters that the Client has seen since its latest login. Each part of a
+	// file counts as a letter, and the count stops at 65,536.
 	Unreadable uint64
 
 	Publications uint64 // publications queued for subscriptions and rooms, excluding gaps

@@ -8,19 +8,20 @@ import (
 // closePatience is how long Close waits for queued messages.
 const closePatience = 5 * time.Second
 
-// Close ends the Client and unblocks all calls that wait for a receipt or a letter. [Client.Shutdown] finishes more work first.
+// Close ends the Client and unblocks all calls that wait for a receipt or a letter. To let running handlers and calls
+// finish first, use [Client.Shutdown].
 //
-// If the Client is connected, Close waits up to 5 s for the relay to accept the queued letters, publications and log entries
-// that no Store keeps, and hands over no letters meanwhile. It does not wait for files, for ephemeral letters, for messages that
-// a call is waiting for, or for letters to a full inbox. Messages without a receipt then fail with ErrClosed, or remain in the
-// Store (see [Client.Send]). If queued ones are dropped or refused during the call, the error is a [*ShutdownError] that
-// counts them. The Client is closed in any case.
+// If the Client is connected, Close waits up to 5 s for the relay to accept the queued letters, publications and log
+// entries that are not in a Store. No letters are passed to the application during this wait. Close does not wait for
+// files, for ephemeral letters, for messages that a call is waiting for, or for letters to a full inbox.
 //
-// Close also waits up to a second to flush frames and acknowledgements that were
-// already passed to the connection. Before that it closes each channel.Mux, which may take
-// up to six seconds. If the Client is connected and has just joined a group, Close waits
-// up to a second to record that for the identity's other devices. A connected worker of a pool waits up to 5 s more, until the
-// relay has read its answers.
+// After the wait, messages without a receipt fail with ErrClosed, or remain in the Store (see [Client.Send]). If queued messages
+// are dropped or refused during Close, the error is a [*ShutdownError] that counts them. The Client is closed in any case.
+//
+// Close also waits up to a second to flush frames and acknowledgements that were already passed to the connection.
+// Before that it closes each channel.Mux, which may take up to six seconds. If the Client is connected and has just
+// joined a group, Close waits up to a second to record the membership for the identity's other devices. A connected
+// worker of a pool waits up to 5 s more, until the relay has read its reports about jobs.
 //
 // Unconsumed letters stay at the relay. A letter that is being handled is delivered again even
 // if its handler succeeds after Close, unless it is recorded in the Store before the next
@@ -57,8 +58,9 @@ func (c *Client) awaitUnstored() {
 	c.work.Queue.WaitForUnstored(ctx)
 }
 
-// leavePool waits until the relay has read a worker's answers, and knows that the end of its session is no loss. A relay that
-// fails to write to a closed connection may not read the rest of it, and the other workers could not recognize the repeats.
+// leavePool waits until the relay has read a worker's answers, and has been told that the session ends on purpose.
+// Without the wait, answers could be lost: once a write to a closed connection fails, the relay may stop reading from
+// it. Other workers would then get the jobs again, and could not recognize them as repeats.
 func (c *Client) leavePool(ctx context.Context) {
 	link := c.links.Current()
 	if !c.cfg.Pool || link == nil {
@@ -69,7 +71,7 @@ func (c *Client) leavePool(ctx context.Context) {
 	defer context.AfterFunc(link.Context, cancel)()
 	c.consumer.notices.flush(ctx)
 	c.consumer.worker.leave()
-	_, _ = c.Capabilities(ctx) // any request would do
+	_, _ = c.Capabilities(ctx) // the response to any request shows that the earlier frames were read
 }
 
 // closeNow ends the Client without waiting for queued messages, and reports whether it was still running.

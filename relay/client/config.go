@@ -32,14 +32,14 @@ type Config struct {
 	// (trust on first use).
 	Relay *crypto.PublicKey
 
-	// Trust records the keys of relays. If nil, they are kept in this Client's memory, and the Store also keeps
-	// that of each configured relay that has an address, is not pinned and declares itself durable. See [ForgetRelay].
+	// Trust records the keys of relays. If it is nil, the Client keeps the keys in memory. It then also writes a
+	// relay's key to the Store, provided that the relay is configured with an address, is not pinned, and declares
+	// itself durable. See [ForgetRelay].
 	Trust handshake.TrustStore
 
-	// AllowLegacy permits a relay that speaks only handshake v1, unless its key is pinned or
-	// it has spoken v2 before. Such a relay is not authenticated, gets our signature over 32
-	// bytes of its choice, and cannot carry sealed messages (see ErrLegacySession). All its letters are
-	// therefore handed over, as with AcceptUnsealed.
+	// AllowLegacy permits a relay that speaks only handshake v1, unless its key is pinned or it has spoken v2 before. Such a
+	// relay is not authenticated, gets our signature over 32 bytes of its choice, and cannot carry sealed messages (see
+	// ErrLegacySession). All letters from such a relay are therefore passed to the application, as with AcceptUnsealed.
 	AllowLegacy bool
 
 	// Encrypted reports whether a connection's transport is encrypted. The Client warns about an
@@ -49,9 +49,9 @@ type Config struct {
 
 	// # Access to a private relay
 	//
-	// Token is a fixed access token for the relay of Dial. No other relay gets it, except with ShareToken.
-	// If the relay refuses a login with it, or a proxy answers 401 or 403, that is permanent. For tokens that
-	// expire, or that all of Relays need, set Credential instead.
+	// Token is a fixed access token for the relay of Dial. No other relay gets it, except with ShareToken. If the
+	// relay refuses a login with it, or a proxy answers 401 or 403, the failure is permanent. If the token expires,
+	// or if all relays in Relays need it, set Credential instead.
 	Token string
 
 	// Credential, if not nil, returns a token for relays that require one (see policy.Tokens),
@@ -65,12 +65,12 @@ type Config struct {
 	// authenticated, the Client reconnects with a new token. If it refuses a login for that
 	// reason, the Client ends.
 	//
-	// The error is logged, so it must not contain the token. The relays of Dial, Relays and Others get the
-	// token, but discovered ones do not.
+	// The error is logged, so it must not contain the token. The relays of Dial, Relays and Others get the token, but
+	// relays found through Discover do not.
 	Credential func(ctx context.Context) (token string, renew time.Time, err error)
 
-	// ShareToken gives Token, or the tokens of Credential, to every relay that the Client probes or uses, including
-	// discovered ones. Each of them can then use the token at the others, so set it only for a private mesh.
+	// ShareToken gives Token, or the tokens of Credential, to every relay that the Client probes or uses, including relays found
+	// through Discover. Each of these relays can then use the token at the others, so set ShareToken only for a private mesh.
 	ShareToken bool
 
 	// # Further relays
@@ -110,9 +110,11 @@ type Config struct {
 	// has its own result of state.Open.
 	Store inbox.State
 
-	// Durable makes queueing a letter, Flush and Shutdown wait for room in a full inbox until their context ends. Otherwise they
-	// give up after two minutes without progress. It requires a Store, and exempts letters and log entries from RetryTimeout.
-	// The Client logs a warning if the relay's inbox is in memory. docs/services.md is the guide.
+	// Durable makes the Client wait longer for room in a full inbox. Flush, Shutdown and the calls that queue a
+	// letter then wait until their context ends. Without Durable, they give up after two minutes without progress.
+	//
+	// Durable requires a Store, and exempts letters and log entries from RetryTimeout. With Durable, the Client logs
+	// a warning if the relay keeps its inbox only in memory. docs/services.md is the guide.
 	Durable bool
 
 	// ForgetEntries keeps unconfirmed log entries (package history) out of the Store, so that no
@@ -122,10 +124,9 @@ type Config struct {
 
 	// # The role among the identity's clients
 	//
-	// Secondary makes this an additional session of the Identity. It sends messages and files,
-	// publishes, subscribes and gets its own receipts, but receives no letters, files or group
-	// keys. It neither ends the Client that does, nor is ended by it. At a relay with only handshake v1,
-	// it takes over like any other login.
+	// Secondary makes this an additional session of the Identity. It sends messages and files, publishes, subscribes and gets
+	// its own receipts, but receives no letters, files or group keys. Its login does not end the Client that receives those,
+	// and that Client's login does not end it. At a relay with only handshake v1, it takes over like any other login.
 	Secondary bool
 
 	// Standby makes this the primary session of the Identity whenever there is no other, and a secondary
@@ -141,11 +142,11 @@ type Config struct {
 	// in its Store. Set it on every device.
 	SharedIdentity bool
 
-	// Pool makes the Client one of up to 64 workers that share the Identity's letters, as jobs without an order. The relay gives
-	// each job to one running call of [Client.Handle], counts its attempts, and keeps the jobs that were given up; see
-	// [MaxAttempts]. Senders need no setting, and a worker needs no Store. Pool implies SharedIdentity, and excludes Secondary,
-	// GroupsOnly and Files. While there are workers, an ordinary Client of the Identity cannot log in.
-	// docs/services.md is the guide.
+	// Pool makes the Client one of up to 64 workers that share the Identity's letters, as unordered jobs. The relay
+	// gives each job to one running call of [Client.Handle], counts its attempts, and keeps the jobs that were given
+	// up; see [MaxAttempts]. Senders need no setting, and a worker needs no Store. Pool implies SharedIdentity, and
+	// cannot be combined with Secondary, GroupsOnly and Files. While there are workers, an ordinary Client of the
+	// Identity cannot log in. docs/services.md is the guide.
 	Pool bool
 
 	// GroupsOnly makes a Client that is not secondary handle only the letters about groups, such as keys and
@@ -159,27 +160,28 @@ type Config struct {
 
 	// # Letters, files and invitations
 	//
-	// AcceptUnsealed hands over letters that are not sealed, also in pushes. A relay can make up an unsigned letter with any
-	// Letter.From, or repeat a signed one, so check Letter.Protection. Without this option, such letters stay at the
-	// relay unless Contacts or AllowLegacy admits them; see [ErrNotSealed].
+	// AcceptUnsealed passes letters that are not sealed to the application, also when they arrive in a push. A relay can
+	// forge an unsigned letter with any Letter.From, or replay a signed letter, so check Letter.Protection. Without this
+	// option, unsealed letters stay at the relay unless Contacts or AllowLegacy admits them; see [ErrNotSealed].
 	AcceptUnsealed bool
 
-	// SealedOnly deletes all letters that are not sealed, whatever Contacts and AllowLegacy say. It excludes AcceptUnsealed.
+	// SealedOnly deletes all letters that are not sealed, even if Contacts or AllowLegacy would admit them. It cannot
+	// be combined with AcceptUnsealed.
 	SealedOnly bool
 
 	// LargeLetters accepts letters of up to 128 MiB, such as the files of MERK-BREP users. The relay
 	// can then make the Client hold that much in memory. Otherwise letters over 4 MiB stay there.
 	LargeLetters bool
 
-	// DiscardUnreadable deletes the messages described at [ErrUnreadable] instead of leaving them
-	// at the relay. Set it only if no other device has keys of this Identity. Stats.Unreadable counts those that wait.
+	// DiscardUnreadable deletes the messages described at [ErrUnreadable] instead of leaving them at the relay. Set it only
+	// if no other device has keys of this Identity. Stats.Unreadable counts the unreadable letters that wait at the relay.
 	DiscardUnreadable bool
 
-	// Contacts, if not nil, looks up the manually configured X25519 key of a contact, such as
-	// a user of MERK-BREP. Instead of SEALED, such a contact gets ENCRYPTED_DATA (spec
-	// brep.md), which neither hides the length nor binds the sender. The contact's own letters are
-	// handed over if it has signed or encrypted them. Contacts is called when a message is sent or such a letter
-	// arrives, possibly concurrently, and must return quickly.
+	// Contacts, if not nil, looks up the manually configured X25519 key of a contact, such as a user of MERK-BREP.
+	// Instead of SEALED, such a contact gets ENCRYPTED_DATA (spec brep.md), which neither hides the length nor binds
+	// the sender. Unsealed letters from the contact are passed to the application if they are signed or encrypted.
+	// Contacts is called when a message is sent, and when a signed or encrypted letter arrives that is not sealed. It
+	// may be called concurrently, and must return quickly.
 	Contacts func(crypto.PublicKey) (crypto.X25519Key, bool)
 
 	// Files decides which files sent with SendFile are accepted. If nil, all are refused.
@@ -192,8 +194,8 @@ type Config struct {
 	// for good. Beyond 256 open calls, or 64 for one inviter, invitations are refused. After a few dozen that were
 	// not accepted, further ones come slowly.
 	//
-	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being
-	// opened. If AcceptGroup is nil, it joins no other.
+	// The Client does not ask about a group that it owns, has joined or asked to join, or whose log is being opened.
+	// If AcceptGroup is nil, the Client joins only those groups.
 	AcceptGroup func(ctx context.Context, i Invitation) bool
 
 	// # Connecting and retrying
@@ -215,12 +217,13 @@ type Config struct {
 	// ended, the Client waits at least 4·BackoffMin, which doubles likewise.
 	BackoffMin, BackoffMax time.Duration
 
-	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with [ErrTemporary], as it does when
-	// its database is down. After that, a reader ends, and each queued message gets one more attempt. Time offline does not count.
-	// If it is negative, the first such refusal is final.
+	// RetryTimeout is how long the Client keeps trying, with backoff, while the relay refuses with [ErrTemporary], as it does
+	// when its database is down. When the time is up, subscriptions and other readers end, and each queued message gets one
+	// more attempt. Time offline does not count. If RetryTimeout is negative, the first temporary refusal is final.
 	//
-	// For queued publications, SendFile, subscriptions, rooms, watches and the readers of logs, the default is 2 minutes. For
-	// queued letters and log entries it is 7 days, and it also limits how long a letter waits for room in an inbox.
+	// For queued publications, SendFile, subscriptions, rooms, watches and the readers of logs, the default is 2
+	// minutes. For queued letters and log entries the default is 7 days. RetryTimeout also limits how long a letter
+	// waits for room in an inbox.
 	RetryTimeout time.Duration
 
 	// # Limits
@@ -230,14 +233,16 @@ type Config struct {
 	// and 8 MiB.
 	PendingMessages, PendingBytes int
 
-	// KeptMessages and KeptBytes limit the messages that have a receipt but are still pending
-	// (see the package comment). At the limit, the Client forgets the oldest ones that have
-	// been Handed for 15 s, or are Stored and not waiting for Until(Read). If there are none,
-	// Send blocks, or in a handler the oldest are forgotten too. The Client logs one warning if letters that
-	// wait for Until(Read) block Send. The defaults are 4,096 and 64 MiB.
+	// KeptMessages and KeptBytes limit the messages that have a receipt but are still pending (see the package
+	// comment). At the limit, the Client forgets the oldest messages that have been Handed for 15 s, or are Stored
+	// and not waiting for Until(Read). If there are none, Send blocks. If Send is called in a handler, the Client
+	// first also forgets the oldest messages that already have their result. The Client logs one warning if letters
+	// that wait for Until(Read) block Send. The defaults are 4,096 and 64 MiB.
 	//
-	// The same limits apply to the stored messages whose content stays in memory so that they can be sealed again (see
-	// [ErrUnreadable]), and to those that wait because the relay has refused one. Beyond the last, NoWait waits for a receipt.
+	// The same limits apply separately to two more sets of messages. The first set is the stored messages whose
+	// content stays in memory so that they can be sealed again (see [ErrUnreadable]). The second is the messages that
+	// are held back because the relay has refused them or an earlier message. While the second set is full, a Send
+	// with NoWait waits for the relay's receipt.
 	KeptMessages, KeptBytes int
 
 	// These fields configure the token buckets that pace sending, in messages and in bytes per

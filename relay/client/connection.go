@@ -101,7 +101,7 @@ func (r *reconnector) serve(ctx context.Context, conn *brepclient.Client, s sess
 	s.conn, s.renewAt, s.askLimit, s.skewed = conn, r.connector.renewAt, r.askLimit, make(chan struct{}, 1)
 	granted := r.connector.role
 	s.role, s.receiver.isSecondary = r.role, granted == roleSecondary
-	s.receiver.unreadable.reset() // the relay delivers them again
+	s.receiver.unreadable.reset() // the relay delivers the unreadable letters again
 	defer s.receiver.unreadable.warnNow()
 	err := s.run(ctx, func() {
 		if granted == roleSecondary && s.isStandby() && time.Since(r.heldRole) < reclaimTime {

@@ -32,7 +32,7 @@ type connector struct {
 	cfg     *Config
 	relays  *relayList
 	stored  *store.Relays // nil unless the Store keeps the keys of relays
-	chosen  *destination  // for the latest session, unless that has followed a redirect
+	chosen  *destination  // the relay of the latest session, unless the session followed a redirect
 	warned  bool          // about an unencrypted connection
 	renewAt time.Time     // when to renew the latest token; zero means never
 	role    sessionRole   // that the relay has given the latest session
@@ -152,7 +152,8 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 
 var errCredential = errors.New("client: credential")
 
-// askCredential returns a token of Config.Credential, or "" if that is nil, and notes when a new one is due.
+// askCredential returns a token from Config.Credential, and notes when the next token is due. It returns "" if
+// Config.Credential is nil.
 func (c *connector) askCredential(ctx context.Context) (string, error) {
 	if c.cfg.Credential == nil {
 		return "", nil

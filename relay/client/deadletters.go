@@ -21,15 +21,15 @@ var ErrAttempts = errors.New("client: the job has failed at each of its attempts
 
 var errNotDeadLetter = errors.New("client: the letter is not one of DeadLetters")
 
-// DeadLetters returns an iterator over the jobs that the identity's pool has given up, oldest first. Any Client of the identity
-// can call it, also a secondary one. It waits for a connection, and an error ends the loop.
+// DeadLetters returns an iterator over the jobs that the identity's pool has given up, oldest first. Any Client of
+// the identity can call it, including a secondary Client. It waits for a connection, and an error ends the loop.
 //
-// Letter.Cause says why each job is dead. If this Client cannot open or does not admit a job, the letter has no Data, and
-// ProtectionClear. Its From is then only the relay's word.
+// Letter.Cause says why each job is dead. If this Client cannot open a job, or does not admit it because it is not sealed,
+// the letter has no Data and its Protection is ProtectionClear. Its From then comes from the relay, and is not authenticated.
 func (c *Client) DeadLetters(ctx context.Context) iter.Seq2[*Letter, error] {
 	return func(yield func(*Letter, error) bool) {
 		page, err := c.listDead(ctx, 0, 0)
-		left := page.Total // a job that is revived in the loop may die again
+		left := page.Total // bounds the loop, since a job that is revived in it may die again
 		for err == nil && len(page.Jobs) > 0 {
 			for _, dead := range page.Jobs {
 				l, err := c.openDead(ctx, dead)
@@ -46,13 +46,13 @@ func (c *Client) DeadLetters(ctx context.Context) iter.Seq2[*Letter, error] {
 	}
 }
 
-// Revive gives a letter of [Client.DeadLetters] to the pool again, with all its attempts. Its sender, time and deadline stay
-// the same. If it is no longer dead, the error is a [*RefusedError] with frame.CodeNotFound.
+// Revive returns a letter from [Client.DeadLetters] to the pool, and resets its count of attempts. The job keeps its
+// sender, time and deadline. If the job is no longer dead, the error is a [*RefusedError] with frame.CodeNotFound.
 func (c *Client) Revive(ctx context.Context, dead *Letter) error {
 	return c.changeDead(ctx, poolwire.ReviveVerb, dead)
 }
 
-// DeleteDead deletes a letter of [Client.DeadLetters]. Its errors are those of [Client.Revive].
+// DeleteDead deletes a letter from [Client.DeadLetters]. It returns the same errors as [Client.Revive].
 func (c *Client) DeleteDead(ctx context.Context, dead *Letter) error {
 	return c.changeDead(ctx, poolwire.DeleteVerb, dead)
 }
@@ -89,7 +89,7 @@ func (c *Client) askAboutDead(ctx context.Context, request poolwire.Request) (*f
 	return r, err
 }
 
-// openDead returns the letter of a dead job, and fetches the rest of a large one.
+// openDead returns the letter of a dead job. If the listing had only the start of a large job, openDead fetches the rest.
 func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, error) {
 	from, fromErr := hex.DecodeString(dead.From)
 	id, idErr := hex.DecodeString(dead.ID)
@@ -107,7 +107,8 @@ func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, err
 		if err != nil {
 			return nil, err
 		}
-		if len(page.Jobs) == 0 || page.Jobs[0].Seq != dead.Seq || len(page.Jobs[0].Data) == 0 { // it is no longer dead
+		// The job may have been revived or deleted meanwhile.
+		if len(page.Jobs) == 0 || page.Jobs[0].Seq != dead.Seq || len(page.Jobs[0].Data) == 0 {
 			break
 		}
 		dead.Data = append(dead.Data, page.Jobs[0].Data...)

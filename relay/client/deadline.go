@@ -27,8 +27,8 @@ var errInvalidDeadline = errors.New("client: invalid deadline: it must be betwee
 // recipient discards it if its own clock or its relay's has reached t. Both report [ErrDeadline]. A handler that has
 // begun in time is not interrupted.
 //
-// The deadline is inside the letter, which must be sealed. The relay learns the remaining time, rounded up to a power of two
-// minutes, and then deletes the letter, so that it takes no room from later ones.
+// The deadline is inside the letter, which must be sealed. The relay is told only the remaining time, rounded up to
+// 1, 2, 4, 8, ... minutes. When that time has passed, the relay deletes the letter, to leave room for later letters.
 func Deadline(t time.Time) SendOption {
 	return func(o *sendOptions) {
 		if t.Before(time.UnixMilli(1)) || t.After(time.UnixMilli(maxDeadlineMillis)) {

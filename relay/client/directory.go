@@ -14,8 +14,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
-// patience is how long a card lookup waits on an idle connection if there is a card to fall back
-// on, and maxPatience how long on a busy one: 8 MiB take 18 minutes at 64 kbit/s.
+// patience is how long a card lookup waits on an idle connection if there is a card to fall back on. maxPatience is
+// how long it waits on a busy connection, where 8 MiB take 18 minutes at 64 kbit/s.
 const (
 	patience    = 10 * time.Second
 	maxPatience = 20 * time.Minute
@@ -28,13 +28,14 @@ type cardDirectory struct {
 	traffic  func() int64 // bytes moved on the current connection
 
 	mu      sync.Mutex
-	lookups map[crypto.PublicKey]*cardLookup // those that have no answer yet
+	lookups map[crypto.PublicKey]*cardLookup // the lookups that have no answer yet
 }
 
-// A cardLookup lasts for patience longer than the context of the call that began it, so that the next call can join it.
-// Otherwise overlapping letters with short deadlines would each begin anew, and none would be sent.
+// A cardLookup is a request for a card, which several calls can share. After the context of the call that began it
+// has ended, the lookup continues for the duration patience, so that the next call can join it. Otherwise each of
+// several overlapping letters with short deadlines would start a new lookup, and none of the letters would be sent.
 type cardLookup struct {
-	done   chan struct{} // closed when the rest is set
+	done   chan struct{} // closed when answer and err are set
 	answer *frame.Response
 	err    error
 }
@@ -85,7 +86,7 @@ type cardAnswer struct {
 	Legacy      bool   `json:"legacy"`
 }
 
-// parseCardAnswer returns the zero value for a malformed answer. Callers reject its missing card.
+// parseCardAnswer returns the zero value for a malformed answer. Callers reject the zero value, because it has no card.
 func parseCardAnswer(r *frame.Response) (answer cardAnswer) {
 	if json.Unmarshal(r.Payload, &answer) != nil {
 		return cardAnswer{}
@@ -152,7 +153,7 @@ func (d *cardDirectory) joinLookup(ctx context.Context, contact crypto.PublicKey
 	return l
 }
 
-// isKnownLegacy is isLegacy, but returns false if the relay does not say.
+// isKnownLegacy is like isLegacy, but returns false if the client is offline or the lookup fails.
 func (d *cardDirectory) isKnownLegacy(ctx context.Context, contact crypto.PublicKey) bool {
 	if !d.Online() {
 		return false

@@ -22,19 +22,16 @@
 //
 // # Sealing
 //
-// Messages are sealed by default: padded, encrypted to the recipient and signed
-// (spec native.md, "Sealing"). A relay sees only who writes to whom, when, and roughly how
-// much. [Signed] and [Clear] select less protection. An incoming message is a [Letter], which
-// says how it was protected. By default only sealed ones are handed over; see Config.AcceptUnsealed.
-// Messages that are forged or malformed are dropped, counted
-// and reported to [Trace]. An authentic one that the Client cannot open stays at the relay; see
-// [ErrUnreadable].
+// Messages are sealed by default: padded, encrypted to the recipient and signed (spec native.md, "Sealing"). A relay
+// sees only who writes to whom, when, and roughly how much. [Signed] and [Clear] select less protection. An incoming
+// message is a [Letter], which says how it was protected. By default, only sealed letters are passed to the
+// application; see Config.AcceptUnsealed. Messages that are forged or malformed are dropped, counted and reported to
+// [Trace]. An authentic one that the Client cannot open stays at the relay; see [ErrUnreadable].
 //
-// A card is a signed set of public encryption keys that a client publishes at its relay. If
-// our relay finds the recipient's card, messages are sealed with suite 3, which is post-quantum.
-// Otherwise they are sealed with suite 2, to a key derived from the recipient's identity, and
-// the relay is asked again after about a second, or once a letter of that contact has arrived. Letter.Suite and
-// Trace.Sealed show the suite.
+// A card is a signed set of public encryption keys that a client publishes at its relay. If our relay finds the
+// recipient's card, messages are sealed with suite 3, which is post-quantum. Otherwise they are sealed with suite 2,
+// to a key derived from the recipient's identity, and the relay is asked again after about a second, or once a letter
+// from that contact has arrived. Letter.Suite and Trace.Sealed show the suite.
 //
 // Once a contact's card has been seen, there is no fallback to suite 2. If the relay forges
 // the card, rolls it back, or has none after the known one has expired, Send fails with a
@@ -45,15 +42,14 @@
 // once a day, and more often in the second half of the card's lifetime. A contact that has
 // lost its keys sends its new card in answer to the first message that it cannot open.
 //
-// The Client's own card is valid for 90 days and renewed after 45, so it stays valid during an
-// absence of up to 45 days. With Config.Store, its private keys are random and are erased 15
-// days after it expires. After an absence, they last 14 days from the return, for the letters that
-// have waited, and longer while each login brings one that is still unhandled. In case the local
-// clock is wrong, erasure also waits until the relay has accepted the current card.
-// From then on, a stolen identity cannot decrypt messages sealed to the old card, unless
-// deleted data can be recovered from the storage device. Only the Store that has a card's keys
-// can open messages sealed to it, so use the same Store with an identity where you can. A Client
-// that finds another's card at the relay replaces it, so that it can open new mail.
+// The Client's own card is valid for 90 days and renewed after 45, so it stays valid during an absence of up to 45
+// days. With Config.Store, its private keys are random and are erased 15 days after it expires. If the Client has
+// been offline, it keeps the keys for 14 days after its return, to open the letters that have waited at the relay. It
+// keeps them longer as long as each login brings an unhandled letter that needs them. In case the local clock is
+// wrong, erasure also waits until the relay has accepted the current card. From then on, a stolen identity cannot
+// decrypt messages sealed to the old card, unless deleted data can be recovered from the storage device. Only the
+// Store that has a card's keys can open messages sealed to it, so use the same Store with an identity where you can.
+// A Client that finds another's card at the relay replaces it, so that it can open new mail.
 //
 // Without a Store, random keys would be lost with the Client, and the messages in its inbox
 // with them. The keys are then derived from the identity, and there is no forward secrecy.
@@ -71,13 +67,14 @@
 // A Read receipt carries a token from the letter or the recipient's signature, which
 // is verified; all other receipts are unverified claims of the relay.
 //
-// The relay stores each letter before it delivers it. If it is not durable, [Client.Send] returns while the message is still
-// pending. If a message is refused or expires after its result, Trace.Revoked is called. A queued letter that the relay refuses
-// because its store fails or the inbox is full is sent again, in order; see [NoWait].
+// The relay stores each letter before it delivers it. If the relay is not durable, [Client.Send] returns while the message is
+// still pending. If a message is refused or expires after its success was reported, Trace.Revoked is called. If the relay refuses
+// a queued letter because its store fails or the inbox is full, the Client sends the letter again, in order; see [NoWait].
 //
-// An unsealed message may go to a legacy session, which neither acknowledges nor drops duplicates. Unless the recipient
-// is known to do both, the Client stops resending one that is still only Handed after 15 s on one connection, or whose
-// recipient the relay knows as a legacy client. A legacy recipient may get it twice only if a relay in memory restarts.
+// An unsealed message may go to a legacy session, which neither acknowledges messages nor drops duplicates. Unless
+// the recipient is known to do both, the Client therefore stops resending an unsealed message in two cases: if its
+// status is still Handed after 15 s on one connection, or if the relay knows the recipient as a legacy client. A
+// legacy recipient can get the message twice only if a relay that keeps its inbox in memory restarts.
 //
 // The relay keeps an incoming letter until the application has consumed it (see
 // [Client.Messages] and [Client.Handle]). The Client then remembers its ID (see
@@ -87,19 +84,19 @@
 // all. Letters that are unconsumed when the connection or the Client ends are delivered again
 // after the next login, in order.
 //
-// As long as both Clients run, nothing is lost and nothing reaches the application twice, even
-// if connections are cut and relays are killed. With [Config].Store this also holds for a
-// program that is killed and restarted with the same Store, with two exceptions. A letter whose Send had not returned may
-// be lost. Letters whose handlers were running are delivered again, which is one letter, or several with [Concurrently] or
-// concurrent loops.
+// As long as both Clients run, nothing is lost and nothing reaches the application twice, even if connections are cut and
+// relays are killed. With [Config].Store this also holds for a program that is killed and restarted with the same Store,
+// with two exceptions. A letter whose Send had not returned may be lost. Letters whose handlers were running are
+// delivered again. Normally this is at most one letter, but it can be several with [Concurrently] or concurrent loops.
 //
-// To achieve this, Send writes a message to the Store unless a durable relay confirms it first, and a consumed
-// letter is recorded there before it is acknowledged and before the next is handled. That
-// costs one write each; letters that are handled concurrently can share one, and so can those of
-// [Client.SendBatch] and [MayRepeat]. Settled messages leave the Store within 0.1 s, or a second for
-// a part of a batch; after a crash in that time they are sent again. Without a Store,
-// pending messages are lost with the Client, and the next Client gets a letter again if its
-// acknowledgement did not reach the relay.
+// To achieve this, Send writes a message to the Store, unless a durable relay confirms the message first. Likewise, a
+// consumed letter is recorded in the Store before it is acknowledged and before the next letter is handled. Each
+// costs one write. Letters that are handled concurrently can share a write, and so can letters that are sent with
+// [Client.SendBatch] or handled with [MayRepeat].
+//
+// Settled messages leave the Store within 0.1 s, or within a second if they are part of a batch. After a crash during
+// that time, they are sent again. Without a Store, pending messages are lost with the Client, and the next Client
+// gets a letter again if its acknowledgement did not reach the relay.
 //
 // These guarantees do not cover ephemeral messages, messages without an ID, or legacy
 // sessions. The relay forgets such a message once it has written it, so those in transit or

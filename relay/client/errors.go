@@ -34,17 +34,18 @@ var (
 	// sealed or ephemeral messages, publications or requests. Nothing was sent.
 	ErrLegacySession = errors.New("client: not possible with a relay that speaks handshake v1")
 
-	// ErrLegacyRecipient means that the recipient uses MERK-BREP, and so would never get a sealed message. Nothing was sent.
-	// This is the unverified word of the relays; see [Client.IsLegacy]. It is not believed of a contact known to have a card.
+	// ErrLegacyRecipient means that the recipient uses MERK-BREP, and so would never get a sealed message. Nothing
+	// was sent. The information comes from the relays and cannot be verified; see [Client.IsLegacy]. The Client
+	// ignores it for a contact that is known to have a card.
 	ErrLegacyRecipient = e2ee.ErrLegacyRecipient
 
-	// ErrExpired means that the message was still pending after 7 days, for example because the relay was unreachable or had
-	// no room for it. It may have arrived, and is not sent again.
+	// ErrExpired means that the message was still pending after 7 days, for example because the relay was unreachable
+	// or had no room for it. The message may nevertheless have arrived. It is not sent again.
 	ErrExpired = outbox.ErrExpired
 
-	// ErrDeadline means that the [Deadline] of a letter has passed, so that it is not handled from now on. The sender, the
-	// relay or the recipient may have dropped it. If the letter had been sent, a handler may have begun in time. A recipient
-	// that gets a late letter sees the error in Trace.Dropped.
+	// ErrDeadline means that the [Deadline] of a letter has passed, so no handler will start for it any more. The
+	// letter may have been dropped by the sender, the relay or the recipient. If the letter had been sent, a handler
+	// may have begun in time. A recipient that gets a late letter sees the error in Trace.Dropped.
 	ErrDeadline = outbox.ErrDeadline
 
 	// ErrUnread means that the message expired in the recipient's inbox at the relay. A recipient that had already
@@ -60,17 +61,17 @@ var (
 	ErrEphemeral = errors.New("client: an ephemeral message is neither stored nor acknowledged")
 )
 
-// ErrOutcomeUnknown accompanies the error of a log entry, a publication, a message to a room, a change of a group's
-// members or a request to join that may have taken effect all the same, as when the relay's confirmation was lost. The
-// error also matches its cause. It does not apply to letters; docs/reference/delivery.md says after which errors a letter
-// may have arrived.
+// ErrOutcomeUnknown means that an operation has failed, but may nevertheless have taken effect, for example because the
+// relay's confirmation was lost. It applies to log entries, publications, messages to a room, changes of a group's
+// members and requests to join. An error that matches ErrOutcomeUnknown also matches the cause of the failure.
+//
+// ErrOutcomeUnknown does not apply to letters. docs/reference/delivery.md says after which errors a letter may have arrived.
 var ErrOutcomeUnknown = cause.ErrOutcomeUnknown
 
-// ErrUnreadable means that the recipient of an authentic message cannot open it, usually because
-// it was sealed to a card whose keys are in a Store that was lost or is on another machine, or because
-// a device of release 0536fc56 has taken over from a newer one. The message stays at the relay
-// for a Client that has the keys. The recipient sees the error in
-// Trace.Dropped. The sender's Client seals the message again if it still has the content;
+// ErrUnreadable means that the recipient of an authentic message cannot open it, usually because it was sealed to a
+// card whose keys are in a Store that was lost or is on another machine, or because a device of release 0536fc56 has
+// taken over from a device of a newer release. The message stays at the relay for a Client that has the keys. The
+// recipient sees the error in Trace.Dropped. The sender's Client seals the message again if it still has the content;
 // otherwise Send, Trace.Settled or Trace.Revoked reports the error.
 var ErrUnreadable = e2ee.ErrUnreadable
 
@@ -91,18 +92,17 @@ func (e *UnreadableError) Unwrap() error { return e.err }
 // The Client remembers the letter like a consumed one, and discards its repeats too.
 var ErrDiscarded = errors.New("client: the recipient discarded the message")
 
-// ErrNotSealed is what Trace.Dropped gets for a letter that is not handed over because it is not sealed. The letter stays
-// at the relay for a Client that admits it, unless it is ephemeral or Config.SealedOnly is set. The Client logs the
-// first one that it skips.
+// ErrNotSealed is passed to Trace.Dropped for a letter that the application does not get because it is not sealed.
+// The letter stays at the relay for a Client that admits it, unless the letter is ephemeral or Config.SealedOnly is
+// set. The Client logs the first unsealed letter that it skips.
 var ErrNotSealed = errors.New("client: the letter is not sealed, so a relay could have forged or repeated it; " +
 	"Config.AcceptUnsealed admits such letters")
 
-// ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without
-// acknowledging it. The relay keeps it in the inbox, where it holds up nothing, and delivers it again after the
-// next login. It counts against the quota, although a single relay gives the inbox more room while this Client
-// stays connected (spec inbox.md, "Skipped letters"). A skipped letter that the relay does
-// not keep (see the package comment) is lost. [FilePolicy].Accept can return ErrLater too.
-// To get the letter again without a login, return [RetryAfter].
+// ErrLater can be returned by the function passed to [Client.Handle] to skip a letter without acknowledging it. The relay
+// keeps it in the inbox, where it holds up nothing, and delivers it again after the next login. The letter still counts
+// against the quota, although a single relay (one that is not a cluster) gives the inbox more room while this Client stays
+// connected (spec inbox.md, "Skipped letters"). A skipped letter that the relay does not keep (see the package comment) is
+// lost. [FilePolicy].Accept can return ErrLater too. To get the letter again without a login, return [RetryAfter].
 var ErrLater = transfer.ErrLater
 
 // A RefusedError reports that the relay refused one message or request. The Client remains
@@ -133,8 +133,8 @@ var (
 	// overloaded, shutting down or limiting the rate. A queued message fails with it only after Config.RetryTimeout.
 	ErrTemporary = cause.ErrTemporary
 
-	// ErrQuota means that a quota is used up, or that an inbox or the relay's storage is full. Somebody must make room.
-	// A queued letter waits for that instead of failing; see [Client.Send], [Client.Flush] and Config.RetryTimeout.
+	// ErrQuota means that a quota is used up, or that an inbox or the relay's storage is full. Somebody must make room. A
+	// queued letter waits for room instead of failing; see [Client.Send], [Client.Flush] and Config.RetryTimeout.
 	ErrQuota = cause.ErrQuota
 
 	// ErrDenied means that the relay does not allow this. Trying again does not help.

@@ -87,9 +87,9 @@ func ExampleConcurrently() {
 	// Output: enough
 }
 
-// A program that notes a message while there is no network and ends, and is started
-// again. The store would be that of state.Open(directory) (package relay/client/state).
-// It needs a connection for its first letter to a contact, whose card the store then keeps.
+// A program queues a message while there is no network, ends, and is started again. A real program would get its
+// store from state.Open(directory), in package relay/client/state. The first letter to a contact needs a connection,
+// to fetch the contact's card. The store then keeps the card.
 func ExampleConfig_store() {
 	ctx := context.Background()
 	dial, me, friend := startRelay(), newIdentity(), newIdentity()

@@ -65,7 +65,7 @@ func newRelayList(cfg *Config) *relayList {
 	return l
 }
 
-// further returns the destination of a relay other than that of Config.Dial.
+// further returns the destination of a relay other than the one that Config.Dial reaches.
 func (l *relayList) further(r Relay) *destination {
 	d := &destination{Relay: r}
 	if l.cfg.ShareToken {

@@ -28,7 +28,8 @@ type SaveLimits struct {
 // SaveTo returns a function for [FilePolicy].Accept that accepts files within the limits into
 // dir. It creates dir with mode 0700 if necessary.
 //
-// If dir has 100 files or more, what others add to it may go unnoticed for 10 seconds, in which at most 16 MiB are accepted.
+// If dir has 100 files or more, it is not scanned for every offer. Files that other programs add to it may then go
+// unnoticed for 10 seconds. At most 16 MiB are accepted during that time.
 func SaveTo(dir string, l SaveLimits) func(context.Context, FileOffer) (string, error) {
 	orDefault(&l.Size, 1<<30)
 	orDefault(&l.Total, 8<<30)
@@ -51,7 +52,8 @@ func SaveTo(dir string, l SaveLimits) func(context.Context, FileOffer) (string, 
 	}
 }
 
-// A scan of a directory with at least manyFiles serves later offers too, up to a time and a number of accepted bytes.
+// If a directory has at least manyFiles files, its scan is reused for later offers, until rescanAfter has passed or
+// rescanBytes have been accepted.
 const (
 	manyFiles   = 100
 	rescanAfter = 10 * time.Second
@@ -65,12 +67,12 @@ type folderRoom struct {
 
 	mu      sync.Mutex
 	scanned time.Time // zero if the scan is not to be reused
-	files   int       // found by the scan, or accepted since
-	used    int64     // bytes that the scan has found, or that were under way then
-	added   int64     // bytes accepted since
+	files   int       // files that the scan found, plus those accepted since
+	used    int64     // bytes that the scan found, plus those being received at the time
+	added   int64     // bytes accepted since the scan
 }
 
-// take counts an offer, or returns ErrFileLimit. It refuses only after a scan, since files may have been removed.
+// take counts an offer, or returns ErrFileLimit. It refuses an offer only after a fresh scan, since files may have been removed.
 func (r *folderRoom) take(o FileOffer) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,7 +98,7 @@ func (r *folderRoom) take(o FileOffer) error {
 	return nil
 }
 
-// allow reports whether an offer fits into a directory that has so many files and bytes.
+// allow reports whether an offer fits into a directory that already has the given number of files and bytes.
 func (l SaveLimits) allow(o FileOffer, files int, used int64) bool {
 	free := l.Total - used
 	return o.Size <= free && o.Underway <= free-o.Size && files < l.Files

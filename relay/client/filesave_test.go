@@ -59,7 +59,7 @@ func TestSaveTo(t *testing.T) {
 	require.Equal(t, ErrFileLimit, err)
 }
 
-// Whether a scan has happened shows in whether a file of another program is noticed.
+// The test detects a scan by whether SaveTo notices a file that another program has added.
 func TestSaveToScansALargeDirectoryRarely(t *testing.T) {
 	dir := t.TempDir()
 	for i := range manyFiles {

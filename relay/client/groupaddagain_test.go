@@ -19,8 +19,9 @@ func TestAddingAMemberAgainChangesNothing(t *testing.T) {
 				} else if name == "admin" {
 					backend = owner.inviteAdmin(t, 2)
 				}
-				require.NoError(t, owner.Remove(t.Context(), absentKeys(1)...)) // they have joined in an earlier epoch
-				if name == "not hosted" {                                       // which needs one roster in each epoch
+				// This starts a new epoch, so that the members have joined in an earlier one.
+				require.NoError(t, owner.Remove(t.Context(), absentKeys(1)...))
+				if name == "not hosted" { // such a group needs one new roster in each epoch
 					require.NoError(t, owner.Add(t.Context(), agent.key))
 				}
 				quiesce()

@@ -238,7 +238,8 @@ func TestNewSessionOfOwnerSendsNoLetters(t *testing.T) {
 	})
 }
 
-// An admin outruns the phone until that would overrule it. The laptop's removal comes between its next fetch and its roster.
+// An admin keeps changing the roster before the phone can, until the phone is about to overrule the admin. The laptop
+// then removes a member, between the phone's next fetch and its submission of a roster.
 func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 	withRosters(t, func(t *testing.T, r *rig, laptop *teammate) {
 		bob, carol, dave := laptop.inviteAdmin(t, 2), laptop.inviteAdmin(t, 3), laptop.invite(t, 4)
@@ -260,7 +261,7 @@ func TestOwnerDoesNotOverruleItsOtherDevice(t *testing.T) {
 	})
 }
 
-// Each removal starts an epoch, in which members may post. Only the roster that follows it passes its key on.
+// Each removal starts an epoch, in which members may post. Only the next roster passes that epoch's key on.
 func TestOwnerKeepsTheKeysOfAnAdminWhoComesFirst(t *testing.T) {
 	for name, c := range map[string]struct {
 		removals  int

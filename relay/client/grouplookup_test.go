@@ -27,7 +27,7 @@ func (s cardState) Get(ctx context.Context, bucket, key string) ([]byte, bool, e
 	return s.State.Get(ctx, bucket, key)
 }
 
-// A flakyState fails to read what it has about one key, so many times.
+// A flakyState fails a given number of reads about one key.
 type flakyState struct {
 	inbox.State
 	key      crypto.PublicKey

@@ -30,8 +30,8 @@ func (e *MovedError) Unwrap() error { return ErrGroupElsewhere }
 // From then on, appends, snapshots and changes fail there with a [*MovedError], and readers get one after the last
 // entry. Only authors and the owner can still delete entries there. Moving the group back ends this.
 //
-// AnnounceMove then repeats the removals that were made at the former relay and that the move has missed, and returns
-// those members, even with an error. It can be called again, also to correct the URL.
+// If members were removed at the former relay and the move missed their removal, AnnounceMove then removes them at the new
+// relay too. It returns the members that it has removed, even with an error. It can be called again, also to correct the URL.
 //
 // Those who have joined at the new relay are spared only if Move was called with this Config.Store, or on this Client.
 func (g *Group) AnnounceMove(ctx context.Context, former *Client, url string) (removed []crypto.PublicKey, err error) {

@@ -61,7 +61,8 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	}
 	appends := extension.PartsOf(c).Appends
 	cfg.Barred = func(n groupdriver.Name) {
-		// A log that is open fails its entries itself. The others would be sent after a promotion or a new invitation.
+		// An open log fails its own entries. The entries of other logs must be dropped here, or they would be sent
+		// after the client is promoted or invited again.
 		if dropped := appends.Drop(n.Address()); dropped > 0 {
 			app.Logger.Warn("client: entries that were queued before the restart have failed, because the client may no longer "+
 				"write in their group; the relay may have stored some of them earlier", "owner", n.Owner, "group", n.ID, "entries", dropped)
@@ -129,7 +130,7 @@ func (p *groupParts) handle(a *inbound.Arrival, failures int) {
 	}
 }
 
-// leave answers a job about a group that another client would skip.
+// leave handles a job that is a letter about a group, in the cases where a client outside a pool would skip the letter.
 func (p *groupParts) leave(a *inbound.Arrival) {
 	if roster.IsDispensable(a.Frame.ID) {
 		a.Discard()

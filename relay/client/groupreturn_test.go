@@ -95,7 +95,7 @@ func TestReturnIsReportedAfterAMissedRemoval(t *testing.T) {
 	})
 }
 
-// The phone accepts an outdated invitation, so the laptop looks for the group while the relay does not list them.
+// The phone accepts an outdated invitation, so the laptop looks for the group while the relay does not list their identity.
 func TestReturnReachesADeviceThatHasLookedInVain(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		decided := make(chan struct{})

@@ -172,8 +172,8 @@ func (g *Group) Err() error {
 	return cmp.Or(v.Moved, v.Err)
 }
 
-// Members returns the members other than the owner. Only the owner knows them until the roster has
-// arrived, or if the group has over 256 members.
+// Members returns the members other than the owner. A client other than the owner knows them only once the roster has
+// arrived, and not at all if the group has over 256 members.
 func (g *Group) Members() []crypto.PublicKey {
 	s := g.parts.table.Get(g.name).State
 	if s == nil {
@@ -196,8 +196,8 @@ func (g *Group) SetAdmins(ctx context.Context, admins ...crypto.PublicKey) error
 	return g.change(ctx, groups.SetAdmins, admins...)
 }
 
-// Add adds members and sends them the current key, which opens the group's logs but not publications of
-// earlier epochs. The owner and the admins may call it. Adding a member that may have left starts a new epoch.
+// Add adds members and sends them the current key, which opens the group's logs but not publications of earlier
+// epochs. The owner and the admins may call it. Adding a member that may have left the group starts a new epoch.
 // Adding any other member again only repeats its invitation.
 //
 // It returns ErrNotOwner, ErrNoGroupKey (see [Group.AcceptingLoss]), an error for an invalid key, or an error of Config.Store.
@@ -225,9 +225,10 @@ func (g *Group) call(op groups.Op, keys []crypto.PublicKey) groups.Call {
 	return groups.Call{Op: op, Keys: keys, AcceptsLoss: g.acceptsLoss}
 }
 
-// AcceptingLoss returns a handle for the same group whose changes go ahead although the Client lacks the current
-// key, as a new device does if the roster has no key for its lasting card, and no other member is online. Such a
-// change starts a new epoch, and the entries whose keys the Client lacks are lost to it and to all later members, for good.
+// AcceptingLoss returns a handle for the same group whose changes go ahead even if the Client lacks the current key.
+// A new device lacks the key if the roster has no copy for the device's lasting card and no other member is online. A
+// change without the key starts a new epoch. The entries whose keys the Client lacks then become permanently
+// unreadable for the Client and for all later members.
 //
 // On any other handle, a change of a hosted group waits 10 s for another member to supply the key, and then fails
 // with an error that wraps [ErrNoGroupKey]. A secondary Client cannot be given the key, and fails at once.
@@ -275,12 +276,13 @@ func (g *Group) Move(ctx context.Context) error {
 // All devices of the identity leave a hosted group together, and none is asked about it until the key is added again.
 func (g *Group) Leave(ctx context.Context) error { return g.change(ctx, groups.Leave) }
 
-// reading makes a subscription or room open only what is sealed for the group. A room also seals what it sends.
+// reading returns an option that makes a subscription or room accept only what is sealed for the group. A room then
+// also seals what it sends.
 func (g *Group) reading(n Names) SubscribeOption {
 	return func(o *subscribeOptions) { o.sealer = g.sealer(n) }
 }
 
-// writing seals a publication for the group.
+// writing returns an option that seals a publication for the group.
 func (g *Group) writing(n Names) SendOption {
 	return func(o *sendOptions) { o.sealer = g.sealer(n) }
 }

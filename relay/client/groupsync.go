@@ -44,11 +44,13 @@ func (c *Client) SyncGroups(ctx context.Context) error {
 	return nil
 }
 
-// SyncInbox waits until all that was waiting in the relay's inbox has arrived, and the Client has finished with the files, the
-// notices and the letters about groups among it. Stats().Letters then includes the other letters. Those must be
-// consumed meanwhile, since the relay sends only so many at once. Mail may still be on its way from other relays of a mesh.
+// SyncInbox waits until every message that was waiting in the relay's inbox has arrived, and the Client has processed
+// the files, notices and letters about groups among them. Stats().Letters then includes the remaining letters, which
+// are for the application. The application must keep consuming letters during the call, because the relay sends only
+// a limited number at once. In a mesh, mail may still be on its way from other relays when SyncInbox returns.
 //
-// It works by sending a message to this identity, so it is for the primary Client, and fails if the relay refuses that message.
+// SyncInbox works by sending a message to the Client's own identity. It is therefore meant for the primary Client,
+// and fails if the relay refuses the message.
 func (c *Client) SyncInbox(ctx context.Context) error {
 	receipt, err := c.sender.passInbox(ctx)
 	if err != nil {
@@ -62,7 +64,8 @@ func (c *Client) SyncInbox(ctx context.Context) error {
 
 var errInboxNotPassed = errors.New("client: the relay has not delivered the whole inbox yet; try again")
 
-// passNotices reports whether the notices that have arrived so far are handled. Each may take two turns in the worker's queue.
+// passNotices waits until the notices that have arrived so far are handled, and reports whether it succeeded. A
+// notice may go through the worker's queue twice.
 func (c *Client) passNotices(ctx context.Context) bool {
 	for range 2 {
 		passed := make(chan struct{})

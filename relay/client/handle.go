@@ -48,12 +48,14 @@ func (c *Client) Messages(ctx context.Context) iter.Seq2[*Letter, error] {
 // continues with another letter.
 //
 // With Config.Standby or SharedIdentity, the context of f is cancelled when the Client loses the primary role or its
-// connection, since another Client may then get the letter. An error of f then leaves the letter to the relay, and Handle goes on.
-// If f returns nil, the letter still counts as consumed. A link that goes silent is noticed only by its heartbeat.
+// connection, since another Client may then get the letter. If f then returns an error, the letter stays at the
+// relay, and Handle continues. If f returns nil, the letter still counts as consumed. If a connection goes silent,
+// the Client notices the loss only when its heartbeat fails.
 //
-// With Config.Pool, an error or a panic of f is a failed attempt, and does not end Handle. The job goes to any worker again after
-// 1 s, 4 s, 16 s and so on up to an hour, until it has had [MaxAttempts]. Only the end of the connection or of ctx cancels the
-// context of f, and an error after that does not count.
+// With Config.Pool, an error or a panic of f counts as a failed attempt, and does not end Handle. The job is
+// delivered again, to any worker, after 1 s, 4 s, 16 s and so on up to an hour, until it has used up its attempts
+// (see [MaxAttempts]). The context of f is cancelled only when the connection or ctx ends. An error that f returns
+// after the cancellation does not count as a failed attempt.
 //
 // Since Handle often runs on a goroutine of its own, it also logs its error, unless ctx is done or the Client was closed.
 func (c *Client) Handle(ctx context.Context, f func(context.Context, *Letter) error, options ...HandleOption) error {
@@ -125,24 +127,25 @@ type handleOptions struct {
 	attempts         *int
 }
 
-// Concurrently makes Handle call its function for up to n letters at once. Letters from the
-// same sender are still handled one at a time, in order. After an error, Handle starts no more
-// calls, and returns the error when the running ones have finished. A panic in the function
-// terminates the program. With Config.Pool, any n jobs run at once, up to 256 or 8 MiB of them.
+// Concurrently makes Handle call its function for up to n letters at once. Letters from the same sender are still
+// handled one at a time, in order. After an error, Handle starts no more calls, and returns the error when the
+// running ones have finished. A panic in the function terminates the program. With Config.Pool, n jobs run at once
+// even if they have the same sender, but at most 256 jobs or 8 MiB.
 func Concurrently(n int) HandleOption { return func(o *handleOptions) { o.workers = n } }
 
 // MayRepeat accepts that up to n letters are handled again after a crash, including those whose handlers were running.
 // In return, their IDs share a write to the Store, within 100 ms. No letter is acknowledged before it has been handled.
 // By default, and if n is no more than the argument of [Concurrently], only the running ones can repeat.
 //
-// With Config.Pool, the worker holds up to n jobs, which saves a round trip for each. Other workers cannot take those, so use
-// it only for short jobs.
+// With Config.Pool, the worker holds up to n jobs, which saves a round trip for each. Other workers cannot take the
+// jobs that it holds, so use MayRepeat only for short jobs.
 func MayRepeat(n int) HandleOption { return func(o *handleOptions) { o.repeats = n } }
 
-// RetryAfter returns an error with which the function passed to [Client.Handle] asks to get the same letter again after
-// a delay, with a higher Letter.Attempt. Later letters of that sender wait behind it, and those of others go on. All stay
-// unacknowledged at the relay, so after a restart they come at once. The wait ends early at the letter's deadline.
-// With Config.Pool, the relay keeps the delay, no other job waits, and the attempt counts towards [MaxAttempts].
+// RetryAfter returns an error with which the function passed to [Client.Handle] asks to get the same letter again
+// after a delay, with a higher Letter.Attempt. Later letters from the same sender wait behind it, while letters from
+// other senders are handled. All the waiting letters stay unacknowledged at the relay, so after a restart they are
+// delivered without the delay. The wait ends early at the letter's deadline. With Config.Pool, the relay enforces the
+// delay, no other job waits, and the attempt counts towards [MaxAttempts].
 //
 // If the delay is negative or exceeds 7 days, RetryAfter returns an ordinary error, which ends Handle.
 func RetryAfter(delay time.Duration) error {
@@ -229,7 +232,9 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 	}()
 	if a.Late {
 		c.count.drop(a.Frame.Sender, ErrDeadline)
-		c.worker.setAside(a) // or late jobs would go more slowly than others, and a backlog of them might never end
+		// A late job must not occupy a place in the window. Otherwise late jobs would be processed more slowly than
+		// others, and a backlog of them might never end.
+		c.worker.setAside(a)
 		finish = func(a *inbound.Arrival) {
 			c.in.Discard(a, inbound.WindowLetters) // after a crash it would be late again
 			c.notices.discard(a, notice{id: a.Frame.ID, late: true})

@@ -35,7 +35,7 @@ func TestKeyedIDs(t *testing.T) {
 
 func TestDiscardIsReportedWhateverTheID(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
-		const key = "8s4jk" // found by search
+		const key = "8s4jk" // found by search, so that the derived ID begins with a group marker
 		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
 		derived := alice.LetterID(bob.Public(), key)
 		require.Equal(t, "grup", string(derived[:4]))

@@ -15,16 +15,16 @@ func withHandlers(ctx context.Context, waiting *atomic.Int32) context.Context {
 	return context.WithValue(ctx, handlersKey{}, waiting)
 }
 
-// callHandler is the frame by which inHandler recognizes a handler's goroutine.
+// callHandler calls f. Its stack frame is how inHandler recognizes a handler's goroutine.
 //
 //go:noinline
 func callHandler(f letterFunc, l *Letter, tenure context.Context) error { return f(l, tenure) }
 
 var callHandlerEntry = reflect.ValueOf(callHandler).Pointer()
 
-// inHandler reports whether a letter stays unacknowledged until the caller returns: because ctx belongs
-// to a handler that is running, or because this goroutine is inside callHandler. The stack is searched
-// too, since the body of a Messages loop gets no context, and a handler need not use the one that it gets.
+// inHandler reports whether a letter stays unacknowledged until the caller returns. This is the case if ctx belongs
+// to a running handler, or if this goroutine is inside callHandler. The stack is searched too, since the body of a
+// Messages loop gets no context, and a handler need not use the context that it gets.
 func inHandler(ctx context.Context) bool {
 	if waiting, ok := ctx.Value(handlersKey{}).(*atomic.Int32); ok && waiting.Load() > 0 {
 		return true

@@ -16,8 +16,9 @@ import (
 
 const defaultMaxAttempts = 10
 
-// MaxAttempts sets how often the workers of a pool try a job, instead of ten times. The job is then dead: its sender gets
-// [ErrDiscarded], and it stays at the relay until [Client.Revive] or [Client.DeleteDead]. The option requires Config.Pool.
+// MaxAttempts sets how often the workers of a pool try a job. The default is ten times. After its last failed
+// attempt, the job is dead: its sender gets [ErrDiscarded], and the job stays at the relay until [Client.Revive] or
+// [Client.DeleteDead] is called. The option requires Config.Pool.
 func MaxAttempts(n int) HandleOption { return func(o *handleOptions) { o.attempts = &n } }
 
 // recovering returns a handler that turns the panics of f into errors.
@@ -32,7 +33,8 @@ func recovering(f func(context.Context, *Letter) error) func(context.Context, *L
 	}
 }
 
-// fail reports a failed attempt, or buries the job if that was the last. The handler has asked for a retry, or returned err.
+// fail reports a failed attempt to the relay, or buries the job if this was its last attempt. err is the handler's
+// error, which may be a request for a retry.
 func (c *consumer) fail(a *inbound.Arrival, err error) {
 	c.in.Forget(a)
 	if a.Attempt >= c.maxAttempts {

@@ -27,16 +27,16 @@ type Letter struct {
 	Protection Protection
 	Suite      crypto.Suite // zero unless sealed; only crypto.SuiteXWing is post-quantum
 
-	// Time is when the relay accepted the letter, if it has waited there, and otherwise when it
-	// arrived. It is never later than the arrival. The relay's time is its unverified word.
+	// Time is when the relay accepted the letter, if the letter has waited at the relay. Otherwise it is when the
+	// letter arrived. It is never later than the arrival. A time from the relay cannot be verified.
 	Time time.Time
 
 	// Deadline is that of the sender's option [Deadline], or zero. It had not passed when the letter was handed over.
 	Deadline time.Time
 
-	// Attempt counts from 1 how often this Client has handed the letter over; see [RetryAfter]. The count is in memory, and
-	// outlasts connections. It begins again after [ErrLater]. Attempts may share the bytes of Data.
-	// In a pool, the relay counts the attempts of all workers.
+	// Attempt is how often this Client has passed the letter to the application, starting at 1; see [RetryAfter]. The
+	// count is kept in memory, survives reconnects, and starts again after [ErrLater]. In a pool, the relay counts
+	// the attempts of all workers. The attempts at one letter may share the bytes of Data.
 	Attempt int
 
 	// Cause says why a letter of [Client.DeadLetters] is dead: [ErrAttempts], [ErrUnreadable], [ErrNotSealed] or
@@ -121,8 +121,8 @@ func isLetter(t frame.Type) bool {
 	return false
 }
 
-// openLetter returns the letter in a frame for which isLetter holds, and its token if it has one. It shares no memory with the
-// frame.
+// openLetter returns the letter in a frame for which isLetter holds, and the letter's receipt token if it has one.
+// The letter shares no memory with the frame.
 func openLetter(keys *e2ee.Keyring, f *frame.Brep, sent time.Time) (*Letter, crypto.ReceiptToken, error) {
 	opened, err := keys.Open(f, sent)
 	c := opened.Content
@@ -157,7 +157,7 @@ func (c *Config) admits(l *Letter, inLegacySession bool) bool {
 		return false
 	case c.AcceptUnsealed, inLegacySession:
 		return true
-	case l.Protection <= ProtectionUnsigned: // From is only the relay's word
+	case l.Protection <= ProtectionUnsigned: // From is not authenticated
 		return false
 	}
 	_, isContact := c.Contacts(l.From)

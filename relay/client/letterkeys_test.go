@@ -17,7 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A keyLog names the key exchanges of the letters that a client gets with a, b, c and so on.
+// A keyLog labels the distinct key exchanges in the letters that a client gets as a, b, c and so on.
 type keyLog struct {
 	distinct []string
 	names    strings.Builder

@@ -63,14 +63,14 @@ func TestLeavingWithdrawsARequestInTheInbox(t *testing.T) {
 	}
 }
 
-// Without a departure to wait for, the request would be decided at once.
+// The request must not be decided until the rest of the inbox has arrived, which includes the applicant's later departure.
 func TestRequestWaitsForTheRestOfTheInbox(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		admin := owner.inviteAdmin(t, 2)
 		link, admins := owner.newLink(t, LinkOptions{}), admin.newLink(t, LinkOptions{})
 		require.NoError(t, owner.Close())
 		bob := owner.ask(t, 3, link)
-		for range windowLetters + 1 { // the relay sends the leave when these have been skipped
+		for range windowLetters + 1 { // the relay sends the "leave" signal only after these are skipped
 			send(t, admin.Client, owner.id, "unread", Clear())
 		}
 		bob.join(t, admins)
@@ -132,7 +132,7 @@ func TestRepeatedLeaveWithdrawsNoRequest(t *testing.T) {
 		require.NoError(t, owner.Close())
 		require.NoError(t, bob.Leave(t.Context()))
 		bob.join(t, link)
-		bob.start() // which repeats the leave
+		bob.start() // the new client repeats the "leave" signal
 		owner.start()
 		require.NoError(t, bob.outcome(t))
 		requireTeam(t, owner, bob)
@@ -314,7 +314,8 @@ func TestLateInvitationEndsNoRequest(t *testing.T) {
 	})
 }
 
-// A secondary session leaves the request in the Store, and no comparison outlasts its connection.
+// A secondary session leaves the request in the Store, and a comparison of rosters is valid only for its connection.
+// The request must succeed even after that connection has ended.
 func TestAdmissionOutlastsTheConnection(t *testing.T) {
 	withHost(t, func(t *testing.T, owner *teammate) {
 		var isOff atomic.Bool

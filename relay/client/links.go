@@ -139,9 +139,9 @@ func (g *Group) JoinRequests(ctx context.Context) ([]JoinRequest, error) {
 	return joinRequestsOf(waiting), err
 }
 
-// Approve adds a key whose request waits. If the link has ended or is used up by now, or the group is full, it
-// refuses the request instead, and returns that reason. Other errors are those of [Group.Add]. A key that has
-// left the group since it asked no longer waits.
+// Approve adds a key whose request to join is waiting for approval. If the link has ended or is used up by now, or
+// the group is full, Approve refuses the request instead, and returns the reason. Other errors are those of
+// [Group.Add]. A request no longer waits if its key has left the group since it asked.
 func (g *Group) Approve(ctx context.Context, key crypto.PublicKey) error {
 	return g.parts.links.Approve(ctx, g.name, key)
 }

@@ -27,7 +27,7 @@ type notice struct {
 	card *crypto.Card // the recipient's current one; nil if the message was discarded
 	late bool         // it was discarded because of its deadline
 
-	buries   bool // the message is a job that is dead, and must not be deleted
+	buries   bool // the message is a dead job, which must not be deleted
 	refusals int  // how often the relay has refused it
 	again    bool // it answers a repeat, so it must not pass for a duplicate of the first notice, which may have been read
 }
@@ -85,8 +85,8 @@ type noticeWorker struct {
 	work chan struct{} // with a capacity of one; signaled when the queue has jobs
 
 	// These gates are never closed.
-	discarding drain.Gate // the calls of discard, whose notices may arrive before their jobs are posted
-	reporting  drain.Gate // an incoming notice of a discard, from its report until its acknowledgement
+	discarding drain.Gate // entered by discard, whose notice may arrive before discard has posted its work
+	reporting  drain.Gate // entered from reporting an incoming discard notice until acknowledging it
 
 	mu    sync.Mutex
 	queue []func(context.Context)
@@ -105,7 +105,7 @@ func (w *noticeWorker) post(job func(context.Context)) bool {
 	return true
 }
 
-// flush waits for what has been posted or is being discarded, or until ctx is done.
+// flush waits until the posted work and the running calls of discard have finished, or until ctx is done.
 func (w *noticeWorker) flush(ctx context.Context) {
 	_ = w.discarding.Wait(ctx)
 	ctx, cancel := context.WithCancel(ctx)
@@ -118,8 +118,8 @@ func (w *noticeWorker) flush(ctx context.Context) {
 // reportPatience limits the wait of awaitReport, since a report calls the application's hooks.
 const reportPatience = 100 * time.Millisecond
 
-// awaitReport waits until a notice that is being reported has been acknowledged. Otherwise the next Client would get it too, and
-// take it for the result of a repeat.
+// awaitReport waits until a notice that is being reported has been acknowledged. Otherwise the next Client would get
+// the notice too. If that Client had sent the same letter again, it would mistake the notice for the new result.
 func (w *noticeWorker) awaitReport() {
 	ctx, cancel := context.WithTimeout(w.life, reportPatience)
 	defer cancel()
@@ -182,7 +182,7 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		case w.life.Reason() != nil:
 			a.Skip()
 		case errors.Is(err, ErrTemporary):
-			if !a.IsJob() { // which another worker would run again
+			if !a.IsJob() { // a skipped job would be run again by another worker
 				a.Skip()
 			}
 			w.discardLater(a, n)
@@ -190,7 +190,9 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 			a.Answer(poolwire.Bury, uint32(poolwire.Exhausted))
 		case a.IsJob():
 			a.Answer(poolwire.Discard, 0)
-		default: // also if the sender has no room: one that never reads its mail would fill this inbox with skipped letters
+		default:
+			// The letter is also discarded if its sender's inbox has no room for the notice. Otherwise a sender that
+			// never reads its mail would fill this inbox with skipped letters.
 			a.Discard()
 		}
 		close(done)
@@ -217,7 +219,8 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 // noticeBackoff spaces the attempts to send a notice after an outage of the relay.
 var noticeBackoff = retry.Backoff{Min: 10 * time.Second, Max: 10 * time.Minute, Jitter: retry.HalfJitter}
 
-// discardLater repeats discard after a while, unless the connection ends, since the next one brings the letter again.
+// discardLater calls discard again after a pause. It does nothing if the connection has ended by then, since the next
+// connection delivers the letter again.
 func (w *noticeWorker) discardLater(a *inbound.Arrival, n notice) {
 	link := w.links.Current()
 	if link == nil {
@@ -315,9 +318,11 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 		switch o := w.out.OriginalOf(from, n.id); {
 		case o == nil:
 			if card != nil && w.out.IsResealedTo(from, n.id, card) {
-				return true // by an earlier Client with this Store, or after an earlier copy of this notice
+				// The letter was resealed by an earlier Client with this Store, or after an earlier copy of this notice.
+				return true
 			}
-		case card != nil && (card.Serial() > o.Serial || o.KeyID == n.card.LetterKeyID()): // the device knows no letter keys
+		case card != nil && (card.Serial() > o.Serial || o.KeyID == n.card.LetterKeyID()):
+			// The recipient has a newer card, or its device cannot open letter keys.
 			if w.sender.reseal(ctx, o, card) == nil {
 				return true
 			}

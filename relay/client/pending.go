@@ -16,12 +16,12 @@ type Pending struct {
 	Size   int              // of the frame, in bytes
 	Status Status           // the highest receipt so far, or Queued
 
-	// RecipientOnline is the relay's word, in the first receipt, that the recipient was connected. A message that is
-	// Stored may then be on its way already.
+	// RecipientOnline reports that the recipient was connected, according to the relay's first receipt. It cannot be
+	// verified. If it is set, a message that is Stored may already be on its way to the recipient.
 	RecipientOnline bool
 
-	// Refusal is not nil while the Client retries a message to the same destination, which may be this one.
-	// It is the relay's answer to the latest attempt.
+	// Refusal is not nil while the Client is retrying this message, or another message to the same destination. It is
+	// the relay's answer to the latest attempt.
 	Refusal error
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// withDefaultQueue is withJobQueue for a producer without any setting.
+// withDefaultQueue is like withJobQueue, for a producer without any setting.
 func withDefaultQueue(t *testing.T, test func(*jobQueue), set ...func(*Config)) {
 	t.Helper()
 	hasNoStore := func(c *Config) {
@@ -208,7 +208,7 @@ func TestLegacyRecipientIsNotAwaitedToRead(t *testing.T) {
 	})
 }
 
-// legacySeed is that of testenv.NumberedIdentity(2).
+// legacySeed is the seed of testenv.NumberedIdentity(2).
 var legacySeed = bytes.Repeat([]byte{2}, 32)
 
 // countLegacyLetters logs in with handshake v1, and counts the frames that arrive.

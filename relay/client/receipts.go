@@ -81,7 +81,8 @@ func logFailures(logger *slog.Logger, message string) func(crypto.PublicKey, Rec
 	}
 }
 
-// logWaits returns the hook for letters that begin to wait. Like logFailures, it warns each time that their number has doubled.
+// logWaits returns the hook that is called when a recipient's letters begin to wait. Like logFailures, the hook logs
+// a warning each time that the number of its calls has doubled.
 func logWaits(logger *slog.Logger) func(crypto.PublicKey, error) {
 	var waits atomic.Uint64
 	return func(to crypto.PublicKey, refusal error) {
@@ -143,7 +144,7 @@ func (h *receiptHandler) handleRefusal(id [16]byte, flags uint8, err *RefusedErr
 	}
 }
 
-// handleRead handles a receipt that must have the letter's token or the recipient's signature.
+// handleRead handles a receipt with the status Read, which is valid only with the letter's token or the recipient's signature.
 func (h *receiptHandler) handleRead(r *frame.Receipt) {
 	h.out.NoteConsumed(r.Recipient, r.ID) // unverified, since it only sets the pace
 	to, ok := h.out.Recipient(r.ID)

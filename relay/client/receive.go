@@ -47,7 +47,7 @@ func (r *receiver) connect(s *brepclient.Client) {
 func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	var job poolwire.Job
 	if r.cfg.Pool {
-		r.isSecondary = f.Flags&frame.FlagEphemeral != 0 // a worker gets jobs and replies in either role
+		r.isSecondary = f.Flags&frame.FlagEphemeral != 0 // a worker gets both jobs and replies, whatever its role
 		if !r.isSecondary {
 			job = r.announced.take(f)
 		}
@@ -89,7 +89,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	}
 	if l.Protection == ProtectionSealed {
 		r.contacts.HeardFrom(l.From)
-		r.unreadable.remove(k) // it may have been sealed again
+		r.unreadable.remove(k) // this may be a resealed copy of an unreadable letter
 	}
 	a := inbound.NewArrival(s, f, k)
 	a.Letter = l
@@ -123,7 +123,8 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	r.worker.returnUnwanted()
 }
 
-// skipUnsealed leaves a letter at the relay. It is not remembered, so that a Client that admits it can still get it.
+// skipUnsealed leaves an unsealed letter at the relay. The letter is not recorded as consumed, so that a Client that
+// admits it can still get it.
 func (r *receiver) skipUnsealed(s *brepclient.Client, f *frame.Brep) {
 	inbound.NewArrival(s, f, store.LetterKey{}).Leave(poolwire.NotSealed)
 	if !r.warned {

@@ -22,7 +22,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// byHand is a brepclient.Client, and the relay's rig has it cut by nobody.
+// byHand returns a bare brepclient.Client, whose connection the rig never cuts.
 func (r *rig) byHand(id *crypto.Identity) *brepclient.Client {
 	conn, err := r.dial(r.t.Context())
 	require.NoError(r.t, err)

@@ -31,7 +31,7 @@ func (c *Client) ClaimPrimary(ctx context.Context) error {
 		return errors.New("client: a secondary Client cannot become the primary one; set Config.Standby instead")
 	}
 	_, err := c.requests.Do(ctx, claimRequest())
-	if errors.Is(err, ErrLegacySession) { // such a session is always the primary one
+	if errors.Is(err, ErrLegacySession) { // a legacy session is always primary
 		return nil
 	}
 	return err

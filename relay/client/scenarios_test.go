@@ -138,7 +138,7 @@ func (s *scene) start() {
 	require.NoError(s.t, err)
 	ctx, cancel := context.WithCancel(s.t.Context())
 	go func() {
-		// The handler goes on when it has lost the role, as one does that ignores its context.
+		// The handler continues after the client has lost the primary role, like a handler that ignores its context.
 		handle := func(_ context.Context, l *client.Letter) error { return s.handle(ctx, l) }
 		for errors.Is(worker.Handle(ctx, handle), errSceneHandler) {
 		}

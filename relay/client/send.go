@@ -13,8 +13,8 @@ import (
 // A Receipt reports the delivery status of a message. Read is proven by the recipient; Handed
 // and Stored are unverified claims of the relay.
 //
-// The recipient's proof covers the sender and the ID, but not the content. For a message that
-// is not sealed, a malicious relay can obtain it by substituting its own message under the same ID.
+// The recipient's proof covers the sender and the ID, but not the content. For a message that is not sealed, a
+// malicious relay can obtain the proof by substituting its own message under the same ID.
 type Receipt struct {
 	ID     [16]byte // the message's ID, which the recipient sees as Letter.ID
 	Status Status
@@ -28,7 +28,7 @@ const (
 	Written               // passed to the connection of a legacy session, which has no receipts
 	Handed                // queued by the relay for the recipient's connection
 	Stored                // in the recipient's inbox at the relay
-	Read                  // consumed by the recipient's application, and proven by it
+	Read                  // consumed by the recipient's application, as proven by the recipient
 )
 
 // String returns "queued", "written", "handed", "stored" or "read".
@@ -96,8 +96,8 @@ func Clear() SendOption {
 	return func(o *sendOptions) { o.frameType = frame.TypeData }
 }
 
-// Ephemeral tells the relay never to store the message. If the recipient is offline, or still
-// reading what has waited for its login, it is refused with frame.CodeNotHere. It may overtake stored letters.
+// Ephemeral tells the relay never to store the message. If the recipient is offline, or is still reading the letters that were
+// waiting when it logged in, the message is refused with frame.CodeNotHere. An ephemeral message may overtake stored letters.
 func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true } }
 
 // Quiet tells the relay not to send a push notification for the message. The mark is part of its ID.
@@ -118,21 +118,24 @@ func IdempotencyKey(key string) SendOption {
 	}
 }
 
-// NoWait makes Send return with Queued as soon as the message is in the outbox, and in the
-// Store if there is one. Send still blocks while the outbox is full or the recipient is
-// behind. Afterwards the context has no effect, and the result goes to Trace.Settled. Messages
-// that one goroutine sends to one recipient arrive in order. While the relay fails or the
-// recipient's inbox is full, they are sent again (see Config.RetryTimeout). One that fails for good
-// is dropped while later ones go on, so leave NoWait out if a gap would matter.
+// NoWait makes Send return with Queued as soon as the message is in the outbox, and in the Store if there is one.
+// Send still blocks while the outbox is full or the recipient is behind. Afterwards the context has no effect, and
+// the result goes to Trace.Settled. Messages that one goroutine sends to one recipient arrive in order. While the
+// relay fails or the recipient's inbox is full, the messages are sent again (see Config.RetryTimeout). A message that
+// fails permanently is dropped, but later messages are still sent, so leave NoWait out if a gap would matter.
 func NoWait() SendOption { return func(o *sendOptions) { o.noWait = true } }
 
 // Until makes Send, or Trace.Settled with NoWait, wait for at least the given Status. By default they wait for the first
 // receipt, which is Stored, since the relay stores a letter before it delivers it. So only Until(Read) makes a difference.
 //
-// A lower Status is reported if no better one can be expected. In a legacy session that is Written, and for a recipient that
-// uses MERK-BREP it is at most Stored. It is Handed instead of Stored if the relay has no inbox, has passed the letter
-// to a relay whose inbox is in memory, or is in memory itself and the letter is not sealed. It is Handed instead of Read if
-// there is no further receipt for 15 s, and the letter is evicted as described at Config.KeptMessages.
+// A lower Status is reported if no better one can be expected. In a legacy session, the Status is Written. For a
+// recipient that uses MERK-BREP, it is at most Stored.
+//
+// The Status is Handed instead of Stored in three cases: the relay has no inbox; the relay has passed the letter to
+// another relay whose inbox is in memory; or the relay's own inbox is in memory and the letter is not sealed.
+//
+// The Status is Handed instead of Read if no further receipt arrives for 15 s, and the Client then forgets the letter
+// as described at Config.KeptMessages.
 func Until(s Status) SendOption { return func(o *sendOptions) { o.until = s } }
 
 // maxPayload is what relays accept by default (spec brep.md, "Frame").
@@ -143,14 +146,15 @@ const maxPayload = store.MaxPayload
 // [*RefusedError]. While offline, Send waits for a connection. After it returns, the content
 // may be modified, although the message may still be pending (see [Client.Pending]).
 //
-// If ctx is done first, Send returns ctx.Err(), wrapped together with the refusal if the message was waiting for room. It is
-// not sent again. After this or any other error that occurs once the message is queued, it may or may not have arrived,
-// so sending the same content again can create a duplicate. If the Client ends, Send returns
-// the reason; with a Store, the message remains there and the next Client sends it.
+// If ctx is done first, Send returns ctx.Err(), and the message is not sent again. If the message was waiting for
+// room, the error wraps both ctx.Err() and the relay's refusal. After this or any other error that occurs once the
+// message is queued, it may or may not have arrived, so sending the same content again can create a duplicate. If the
+// Client ends, Send returns the reason; with a Store, the message remains there and the next Client sends it.
 //
-// While connected to a durable relay, a Send that waits for Stored writes its letter to the Store only if that takes 100 ms,
-// the connection ends, or a later letter to the recipient is written. Without Stored or Read, it returns nil or ErrClosed only
-// after that write. A crash during Send may therefore lose the letter; repeat it with an [IdempotencyKey].
+// While the Client is connected to a durable relay, a Send that waits for Stored usually does not write its letter to the
+// Store. It writes the letter only if the receipt takes more than 100 ms, if the connection ends, or if a later letter to
+// the same recipient is written. Unless the letter is Stored or Read, Send returns nil or ErrClosed only after that
+// write. A crash during Send may therefore lose the letter. To repeat the call safely, use an [IdempotencyKey].
 //
 // Messages to one recipient are sent in the order in which Send queued them. While that recipient
 // is connected but falling behind, Send waits before it queues more, which delays no other

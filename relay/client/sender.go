@@ -112,7 +112,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 		return nil, err
 	}
 	if m.Until == outbox.Read && m.Frame.Type != frame.TypeSealed && s.directory.isKnownLegacy(ctx, to) {
-		m.Until = outbox.Stored // it would never be confirmed as read
+		m.Until = outbox.Stored // a legacy recipient never confirms that it has read a message
 	}
 	return m, nil
 }
@@ -171,7 +171,8 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 			return err
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadlineCause(ctx, m.Deadline, ErrDeadline) // the lookup of a card waits for a connection
+		// Looking up a card waits for a connection, and must not outlast the deadline.
+		ctx, cancel = context.WithDeadlineCause(ctx, m.Deadline, ErrDeadline)
 		defer cancel()
 	}
 	serial, err := s.sealer.Protect(ctx, &m.Frame, m.To, content, !m.AboutGroup)
@@ -188,7 +189,7 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 			content.Data = bytes.Clone(content.Data)
 		}
 		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Deadline: m.Deadline, Content: content, Serial: serial}
-		head, _ := frame.DecodeSealed(m.Frame.Payload) // it has just been sealed
+		head, _ := frame.DecodeSealed(m.Frame.Payload) // cannot fail, since the frame has just been sealed
 		m.Original.KeyID = head.KeyID
 	}
 	return nil
@@ -248,7 +249,8 @@ func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte,
 		return nil, err
 	}
 	m := &outbox.Message{To: to.Key, Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: true, Transient: true}
-	m.StoreFirst = s.cfg.Pool && !to.Secondary // a worker need not have a Store from which to send it again
+	// A worker may have no Store from which to send the message again, so the relay is asked to store it first.
+	m.StoreFirst = s.cfg.Pool && !to.Secondary
 	if err := s.out.Enqueue(ctx, m); err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ type session struct {
 	renewAt   time.Time     // when to renew the token of the login; zero means never
 	askLimit  bool          // see payloadLimit
 	skewed    chan struct{} // signaled when the local clock is found to be wrong
-	isTooOld  bool          // the relay is, by its capabilities; owned by the goroutine that reads
+	isTooOld  bool          // the relay's capabilities show that it is too old; owned by the reading goroutine
 }
 
 // run uses the connection until it ends or life is done, and returns why. It calls started as soon
@@ -141,8 +141,9 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 
 func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.FeatureStandby != 0 }
 
-// firstRequest also asks for notices of rosters (spec logs.md, "Notices") and for the order of messages (spec native.md,
-// "Refusals"), and names the device whose pushes the session holds back (spec push.md, "Devices").
+// firstRequest returns the request for the relay's capabilities. The request also asks for notices of rosters (spec
+// logs.md, "Notices") and for messages to be kept in order (spec native.md, "Refusals"). It names the device whose
+// pushes the session holds back (spec push.md, "Devices").
 func (s *session) firstRequest() []byte {
 	request := []byte(`{"t":"capabilities","notices":true,"ordered":true`)
 	if id := s.device.Sender().Device; id != nil && s.cfg.readsLetters() {
@@ -292,7 +293,7 @@ func (s *session) writeMessages(ctx context.Context) {
 			continue
 		}
 		current, _ := s.role.get()
-		if s.cfg.Pool { // any worker may get the stored answer to its letter
+		if s.cfg.Pool { // a stored answer to this letter could go to any of the workers
 			current = roleSecondary
 		}
 		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
@@ -339,7 +340,7 @@ func (s *session) read(ctx context.Context) error {
 			return err
 		case f.IsChannel():
 			s.channels.Deliver(&f)
-			inbound.AckUnread(s.conn, &f) // if a relay has stored it, it takes a place in the window
+			inbound.AckUnread(s.conn, &f) // if a relay has stored the frame, it takes a place in the window
 		case isLetter(f.Type):
 			s.receiver.receive(s.conn, &f, since)
 		case f.Type == frame.TypeWaited && len(f.Payload) == 8:

@@ -14,8 +14,8 @@ var errShutdownInHandler = errors.New("client: Shutdown would wait for the handl
 // call, including letters from the Store. While offline, it waits for a connection. If ctx is done first, it returns
 // ctx.Err(), and the messages stay queued.
 //
-// After two minutes without progress at a full inbox, Flush no longer waits for the letters to it, unless Config.Durable is set.
-// They stay queued, and the error counts them and matches [ErrQuota].
+// If a full inbox makes no progress for two minutes, Flush stops waiting for the letters to that inbox, unless
+// Config.Durable is set. The letters stay queued. Flush then returns an error that counts them and matches [ErrQuota].
 //
 // If messages for which no call was waiting have failed instead, since the previous Flush, the error wraps that of
 // the latest. Trace.Settled reports each letter and publication. Flush may be called in a handler.
@@ -38,7 +38,7 @@ func (c *Client) Flush(ctx context.Context) error {
 	return errors.Join(failed, stalled)
 }
 
-// awaitQueue waits for the queued messages. stalled is about those that it has not waited for.
+// awaitQueue waits for the queued messages. If it stops waiting for messages to a full inbox, stalled reports them.
 func (c *Client) awaitQueue(ctx context.Context) (stalled, err error) {
 	left, err := c.work.Queue.Wait(ctx)
 	if left.Count > 0 {
@@ -47,7 +47,8 @@ func (c *Client) awaitQueue(ctx context.Context) (stalled, err error) {
 	return stalled, err
 }
 
-// A stalledError wraps a refusal, but leaves out its text, which would advise sending the letters again.
+// A stalledError reports letters that are still queued for a full inbox. It wraps the relay's refusal, but leaves out
+// the refusal's text, which would advise sending the letters again.
 type stalledError struct {
 	count   uint64
 	refusal error

@@ -204,7 +204,7 @@ func TestRoleReturnsDuringAHandler(t *testing.T) {
 		send(t, s.device(testenv.NumberedIdentity(2)), alice, "keep me")
 		failed := errors.New("failed")
 		require.Equal(t, failed, phone.Handle(t.Context(), func(_ context.Context, l *Letter) error {
-			if l.Attempt == 1 { // whose error leaves the letter to the relay
+			if l.Attempt == 1 { // the first attempt loses the role, so its error leaves the letter at the relay
 				require.NoError(t, laptop.ClaimPrimary(t.Context()))
 				require.NoError(t, phone.ClaimPrimary(t.Context()))
 				time.Sleep(time.Second)

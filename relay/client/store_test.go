@@ -247,8 +247,8 @@ func TestJournalDamage(t *testing.T) {
 	})
 }
 
-// TestSeenStore: a letter that was taken does not come again to the next program, however
-// late, nor do more stay recorded than Remembered.
+// TestSeenStore checks that a consumed letter is not delivered to the next program, however late that starts, and
+// that no more than Remembered letters stay recorded.
 func TestSeenStore(t *testing.T) {
 	alice, self := testenv.NumberedIdentity(2), testenv.NumberedIdentity(1)
 	synctest.Test(t, func(t *testing.T) {

@@ -134,7 +134,7 @@ func TestSlowRoomMemberGetsGap(t *testing.T) {
 	})
 }
 
-// A notice that precedes the confirmation of a second subscription or room cannot stand for what that one loses.
+// A notice of a gap that precedes the confirmation of a second subscription or room does not cover what the second one loses.
 func TestLaterFeedGetsItsOwnGap(t *testing.T) {
 	for _, key := range []subscription.Key{topicKey("a"), roomKey("a")} {
 		bubble(t, func(t *testing.T, r *rig) {
@@ -254,7 +254,8 @@ func TestResendAfterRestartKeepsNewerValue(t *testing.T) {
 		"over a cleared one": {[]string{"old"}, "", "nothing"},
 		"a clearing":         {[]string{""}, "new", "a: new retained"},
 		"15 values":          {strings.Split("abcdefghijklmno", ""), "new", "a: new retained"},
-		// The relay cannot tell these from new values, but must not end with one from the middle.
+		// The history is too short to recognize these resends. The relay applies them, but must not end with a value
+		// from the middle.
 		"20 values": {strings.Split("abcdefghijklmnopqrst", ""), "new", "a: t retained"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -303,7 +304,7 @@ func TestSilentSearcherIsNotMatched(t *testing.T) {
 	})
 }
 
-// When a searcher answers late, the one who has arrived meanwhile may have gone silent too.
+// When a player answers its ping late, the opponent who has arrived meanwhile may have gone silent too.
 func TestLateAnswerPingsTheOpponent(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, bob, carol := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2), testenv.NumberedIdentity(3)

@@ -42,9 +42,8 @@ func subscribeOptionsOf(options []SubscribeOption) subscribeOptions {
 // Subscribe waits for a connection and for the relay's confirmation. [Subscription.Messages]
 // then yields each topic's retained value, if any, before its live publications.
 //
-// A publication is delivered once to each matching Subscription. Retained values are delivered
-// again after a reconnect. A retained value that a slow subscriber has lost follows the gap, once
-// the subscriber has caught up.
+// A publication is delivered once to each matching Subscription. Retained values are delivered again after a
+// reconnect. If a slow subscriber has lost a retained value, it gets the value after the gap, once it has caught up.
 //
 // The error is a [*RefusedError], for example for an invalid filter or too many subscriptions,
 // [ErrLegacySession], ctx.Err(), or the error of [Client.Err].
@@ -60,10 +59,9 @@ func (c *Client) Subscribe(ctx context.Context, filter string, options ...Subscr
 // sent them. A later call continues where the last one stopped. If several loops run at once,
 // each publication goes to one of them.
 //
-// Publications are not stored for offline or slow subscribers. A [Publication] with Gap set
-// marks where some may be missing. After a lost connection it appears when the subscription
-// has been restored, before the retained and new publications. If the relay has dropped some,
-// the gap can follow newer publications that were already queued there.
+// Publications are not stored for offline or slow subscribers. A [Publication] with Gap set marks where some may be missing.
+// After a lost connection, the gap appears when the subscription has been restored, before the retained and new publications.
+// If the relay has dropped publications, the gap can follow newer publications that were already queued at the relay.
 //
 // The final pair has a nil publication and an error: ctx.Err(), ErrClosed after Close, the
 // error of [Client.Err], or a [*RefusedError] if the relay refused to restore the
@@ -96,11 +94,10 @@ var (
 // Relays can replay or withhold a publication, and can read it unless it is sealed for a
 // group.
 //
-// Publications are queued and resent like the messages of [Client.Send], and in order with
-// them, but are never written to Config.Store. The relay drops duplicates. If it has
-// restarted, or the resend comes more than 10 minutes later, a publication may arrive twice.
-// With [Retain], that happens only if the topic's value has been changed 16 times since.
-// After a temporary failure (see Config.RetryTimeout), only the order within each topic is kept.
+// Publications are queued and resent like the messages of [Client.Send], and in order with them, but are never written to
+// Config.Store. The relay drops duplicates. If it has restarted, or the resend comes more than 10 minutes later, a
+// publication may arrive twice. With [Retain], it arrives twice only if the topic's value has changed 16 times since it
+// was first published. After a temporary failure (see Config.RetryTimeout), only the order within each topic is kept.
 func (c *Client) Publish(ctx context.Context, topic string, data []byte, options ...SendOption) (Receipt, error) {
 	return c.publisher.publish(ctx, topicKey(topic), data, sendOptionsOf(options))
 }

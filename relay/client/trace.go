@@ -25,8 +25,8 @@ type Trace struct {
 	// connection.
 	Primary func(primary bool)
 
-	// PoolWaits is called when a worker gets no jobs until an ordinary Client of its identity has ended.
-	// If it is nil, that is logged.
+	// PoolWaits is called when a worker has to wait for jobs because an ordinary Client of its identity is logged in.
+	// The worker gets jobs once that Client has ended. If PoolWaits is nil, the Client logs the wait.
 	PoolWaits func()
 
 	// FirstContact is called with a relay's authenticated key if no key was pinned or known
@@ -37,13 +37,12 @@ type Trace struct {
 	// Config.Encrypted).
 	Unencrypted func(net.Addr)
 
-	// Dropped is called for an incoming message or publication that is discarded. If it failed
-	// to verify, decrypt or parse, why usually wraps an error of package crypto. If it
-	// exceeded the read limit, why is transport.ErrTooLarge and from is zero. Other causes
-	// include ErrDeadline, ErrNotSealed, a full queue and a group key that is missing, refused or could not be stored.
-	// The sender is not authenticated. If why wraps [ErrUnreadable], the sender is authenticated
-	// and the message stays at the relay. For [ErrNotSealed] it stays too, unless Config.SealedOnly is set.
-	// A message that stays is reported again after each login.
+	// Dropped is called for an incoming message or publication that is discarded. If it failed to verify, decrypt or
+	// parse, why usually wraps an error of package crypto. If it exceeded the read limit, why is
+	// transport.ErrTooLarge and from is zero. Other causes include ErrDeadline, ErrNotSealed, a full queue and a
+	// group key that is missing, refused or could not be stored. The sender is not authenticated. If why wraps
+	// [ErrUnreadable], the sender is authenticated and the message stays at the relay. With [ErrNotSealed] the
+	// message stays too, unless Config.SealedOnly is set. A message that stays is reported again after each login.
 	Dropped func(from crypto.PublicKey, why error)
 
 	// ClockSkew is called after a login at which the local clock is found to differ from the

@@ -13,8 +13,8 @@ import (
 // ForgetRelay deletes the key that config.Store has for the relay at address, so that the next Client of config.Identity
 // trusts the first key that it sees there. Call it only after the relay's operator has confirmed that the key has changed.
 //
-// address is config.Address, or that of an entry in config.Relays or config.Others. dial.Config returns the
-// configuration for a URL. It is no error if there is no such key. Config.Trust and running Clients are not affected.
+// address is config.Address, or the address of an entry in config.Relays or config.Others. To get the config for a URL, call
+// dial.Config. It is not an error if the Store has no key for the address. Config.Trust and running Clients are not affected.
 func ForgetRelay(ctx context.Context, config *Config, address string) error {
 	if config.Identity == nil || config.Store == nil || address == "" {
 		return errors.New("client: ForgetRelay requires Config.Identity, Config.Store and the relay's address")
@@ -23,8 +23,8 @@ func ForgetRelay(ctx context.Context, config *Config, address string) error {
 	return s.ForgetRelay(ctx, address)
 }
 
-// openTrust gives cfg a Trust if it has none, which starts with the keys in the Store. It returns where to store
-// further keys, or nil.
+// openTrust sets cfg.Trust if it is nil, to a trust store in memory that starts with the keys in the Store. It
+// returns the part of the Store that receives further keys, or nil if keys are not to be stored.
 func openTrust(ctx context.Context, cfg *Config, s *store.Store) (*store.Relays, error) {
 	if cfg.Trust != nil {
 		return nil, nil
@@ -39,7 +39,7 @@ func openTrust(ctx context.Context, cfg *Config, s *store.Store) (*store.Relays,
 // expectedKey returns the key that a relay must have, or nil at first contact.
 func (c *connector) expectedKey(to *destination) (*crypto.PublicKey, error) {
 	key, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
-	if key == nil && err == nil && c.hasStoredKey(to) { // damage must not make this a first contact
+	if key == nil && err == nil && c.hasStoredKey(to) { // a damaged record must not turn this into a first contact
 		return nil, fmt.Errorf("%w; set Config.Relay to the key, or call client.ForgetRelay", store.ErrRecord)
 	}
 	return key, err
@@ -50,7 +50,7 @@ func (c *connector) hasStoredKey(to *destination) bool {
 	return c.stored != nil && to.Key == nil && c.stored.Has(to.Address)
 }
 
-// explainOtherKey adds the remedy to the error of a login, if the relay lacks the key that the Store has for it.
+// explainOtherKey adds the remedy to a login error, if the relay has not proved the key that the Store has for it.
 func (c *connector) explainOtherKey(to *destination, err error) error {
 	isOther := errors.As(err, new(*handshake.KeyMismatchError)) || errors.Is(err, handshake.ErrLegacyRelay)
 	if !isOther || !c.hasStoredKey(to) {
@@ -59,8 +59,9 @@ func (c *connector) explainOtherKey(to *destination, err error) error {
 	return fmt.Errorf("%w; if the relay's operator confirms the change, call client.ForgetRelay", err)
 }
 
-// storeKey keeps the key that a relay has just proved, for later Clients. A relay that is not durable often has a new key after
-// each restart, and anybody in an open mesh could fill the Store with discovered ones.
+// storeKey writes the key that a relay has just proved to the Store, for later Clients. It skips relays that are not
+// durable, because they often have a new key after each restart. It also skips discovered relays, because anybody in
+// an open mesh could fill the Store with them.
 func (c *connector) storeKey(to *destination, r handshake.Relay) {
 	isLasting := r.Features&handshake.FeatureDurable != 0 && !to.discovered && !to.unnamed
 	if c.stored != nil && to.Key == nil && isLasting {

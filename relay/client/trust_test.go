@@ -62,7 +62,7 @@ func TestStoreKeepsTheRelaysKey(t *testing.T) {
 			require.NoError(t, visit(t, config), name)
 			require.NoError(t, visit(t, config), name)
 			r.dialect.Identity = otherRelay
-			r.dialect.Durable = false // which must not get an impostor in
+			r.dialect.Durable = false // this must not let an impostor in
 			c.after(config)
 			if c.refuses {
 				err := visit(t, config)
@@ -107,7 +107,7 @@ func TestUnknownRecordOfARelayIsNoFirstContact(t *testing.T) {
 		require.Equal(t, append([]byte{1}, key[:]...), value)
 
 		require.NoError(t, config.Store.Put(t.Context(), bucket, keptAddress, append([]byte{2}, key[:]...)))
-		for range 2 { // it is kept
+		for range 2 { // the record is kept, so the second attempt fails too
 			err = visit(t, config)
 			require.ErrorIs(t, err, store.ErrRecord)
 			require.ErrorContains(t, err, "client.ForgetRelay")

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxUnreadable bounds the memory that a relay can take with letters that cannot be opened.
+	// maxUnreadable bounds the memory that a relay can make the Client use by sending letters that cannot be opened.
 	maxUnreadable = 1 << 16
 
 	// unreadablePause is how long the count must have stopped growing before it is logged.
@@ -59,8 +59,8 @@ func (u *unreadableLetters) count() int {
 	return len(u.waiting)
 }
 
-// warnSoon schedules the warning, unless that has been done before. It is not logged at once, because the
-// first letter of an inbox does not tell how many follow.
+// warnSoon schedules the warning, unless it was scheduled before. The warning is delayed because it includes the
+// number of unreadable letters, which is not known when the first one arrives.
 func (u *unreadableLetters) warnSoon(logger *slog.Logger, from crypto.PublicKey, why error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

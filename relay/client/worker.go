@@ -11,15 +11,15 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// A poolWorker asks the relay for as many jobs as the running calls of Handle and Messages want (spec pools.md, "Frames"). It is
-// safe for concurrent use. A Client without Config.Pool has a nil one, whose methods do nothing.
+// A poolWorker asks the relay for as many jobs as the running calls of Handle and Messages want (spec pools.md,
+// "Frames"). It is safe for concurrent use. A Client without Config.Pool has a nil *poolWorker, whose methods do nothing.
 type poolWorker struct {
 	in *inbound.Queue
 
 	mu      sync.Mutex
 	conn    *brepclient.Client // the latest, or nil
 	wanted  int
-	aside   int // letters of conn that no handler gets, and that have not been answered
+	aside   int // unanswered letters from conn that no handler gets; see setAside
 	stopped bool
 }
 
@@ -31,14 +31,15 @@ func (w *poolWorker) connect(conn *brepclient.Client) {
 	})
 }
 
-// want asks for n more jobs at a time until end is called, which may be more than once.
+// want asks for n more jobs at a time until end is called. It is safe to call end more than once.
 func (w *poolWorker) want(n int) (end func()) {
 	w.update(func() { w.wanted += n })
 	return sync.OnceFunc(func() { w.update(func() { w.wanted -= n }) })
 }
 
-// setAside asks for one more job until a letter that no handler gets has been answered. That can take long: a stranger can
-// cause it, and a late job waits for its notice.
+// setAside is for a job that no handler gets. It widens the window by one until the job has been answered, so that
+// the job does not keep a handler idle. The answer can take long: a stranger can cause a delay, and a late job is
+// answered only after its notice has been sent.
 func (w *poolWorker) setAside(a *inbound.Arrival) {
 	if !a.IsJob() {
 		return
@@ -54,10 +55,10 @@ func (w *poolWorker) setAside(a *inbound.Arrival) {
 	})
 }
 
-// stop asks for no more jobs, for good.
+// stop permanently stops asking for jobs.
 func (w *poolWorker) stop() { w.update(func() { w.stopped = true }) }
 
-// leave tells the relay that the worker is closing. It must have had a connection.
+// leave tells the relay that the worker is closing. The worker must have had a connection.
 func (w *poolWorker) leave() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +78,7 @@ func (w *poolWorker) update(change func()) {
 	w.returnUnwanted()
 }
 
-// window requires mu.
+// window returns how many jobs to ask for. The caller holds mu.
 func (w *poolWorker) window() int {
 	if w.stopped || w.wanted == 0 {
 		return 0

@@ -90,7 +90,7 @@ func TestLetterThatHasWaitedForAYearOpensAndIsHandledOnce(t *testing.T) {
 		r.skip(cardRenew)
 		sender := r.client(testenv.NumberedIdentity(1), nil)
 		send(t, sender, yearsRecipient, "first")
-		r.read(r.device, "first") // and renew the card, which the sender does not notice yet
+		r.read(r.device, "first") // this also renews the card, which the sender does not notice yet
 		send(t, sender, yearsRecipient, "second")
 		require.NoError(t, sender.Close())
 		r.skip(year)

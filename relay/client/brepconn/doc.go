@@ -1,3 +1,4 @@
-// Package brepconn has what users of package client need to know of a single connection in the binary dialect: the
-// [RelayError] with which a relay ends it, and its [Framing] on a stream. It does not link the server.
+// Package brepconn describes a single connection in the binary dialect, as far as users of package client need it.
+// [RelayError] is the error with which a relay ends a connection, and [Framing] splits a stream into frames. The
+// package does not link the server.
 package brepconn

@@ -11,8 +11,8 @@ import (
 // The errors of this package, which may be wrapped. Using something that was closed yields
 // net.ErrClosed. Once the client has ended, the error is that of client.Client.Err.
 var (
-	// ErrUnsupported means that the relay offers the session no channels, as with handshake v1 or an
-	// invitation's pass.
+	// ErrUnsupported means that the relay offers the session no channels, for example because the session uses
+	// handshake v1 or was admitted by an invitation's pass.
 	ErrUnsupported = endpoint.ErrUnsupported
 
 	// ErrNotHere means that, according to the relay, the peer is offline or not listening for the

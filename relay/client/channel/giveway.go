@@ -11,7 +11,7 @@ import (
 
 // This file makes idle channels for calls give way to new ones (spec channel.md, "Giving way").
 
-// surplus returns how many of count channels should give way, so that a sixteenth of the places is free for new ones.
+// surplus returns how many of count channels should give way, so that a sixteenth of MaxChannels stays free for new channels.
 func (o *Options) surplus(count int) int { return count - (o.MaxChannels - o.MaxChannels/16) }
 
 // An idler is a channel without calls.
@@ -28,21 +28,21 @@ func dismiss(idlers []idler, n int) {
 	}
 }
 
-// makeRoom aborts idle channels if another would be too many. The caller holds mu.
+// makeRoom aborts idle channels if one more channel would cause a surplus. The caller holds mu.
 func (c *caller) makeRoom() {
-	count := max(c.table.count(), len(c.current)) // the table lacks those that have only begun to dial
+	count := max(c.table.count(), len(c.current)) // the table lacks channels whose dial has only just begun
 	surplus := c.table.options.surplus(count + 1)
 	if surplus <= 0 {
 		return
 	}
 	var idlers []idler
 	for _, s := range c.current {
-		if s.users > 0 || s.err != nil { // one without users has been dialed
+		if s.users > 0 || s.err != nil { // a channel without users has finished dialing
 			continue
 		}
 		idlers = append(idlers, idler{since: s.lastUsed, giveWay: func() {
 			c.retire(s)
-			s.calls.channel.Abort() // so that its place is free before the next one is dialed
+			s.calls.channel.Abort() // frees the place before the next channel is dialed
 		}})
 	}
 	dismiss(idlers, surplus)
@@ -51,7 +51,7 @@ func (c *caller) makeRoom() {
 // A serverSet holds the running callServers of a Mux.
 type serverSet struct {
 	mu      sync.Mutex
-	servers map[*callServer]func() // with the function that makes each give way
+	servers map[*callServer]func() // each with the function that makes it give way
 }
 
 // add returns a channel that is closed when s is to give way. s is removed when ctx is done.
@@ -68,7 +68,8 @@ func (set *serverSet) add(ctx context.Context, s *callServer) <-chan struct{} {
 	return dismissed
 }
 
-// idlers includes the channels that are already giving way, so that they count towards the next surplus too.
+// idlers returns the idle channels. It includes channels that are already giving way, so that they count towards the
+// next surplus too.
 func (set *serverSet) idlers() []idler {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -81,7 +82,7 @@ func (set *serverSet) idlers() []idler {
 	return idlers
 }
 
-// makeRoom asks idle channels to end if another would be too many. It reports whether any is going to.
+// makeRoom asks idle channels to end if one more channel would cause a surplus. It reports whether any channel is going to end.
 func (a *acceptor) makeRoom() bool {
 	a.mu.Lock()
 	count := a.table.count() + a.handshakes.Len()
@@ -95,8 +96,8 @@ func (a *acceptor) makeRoom() bool {
 	return len(idlers) > 0
 }
 
-// giveWay asks the caller to end the channel, and answers the requests that still come. If the caller does not react,
-// it aborts the channel once that is idle. ctx is done when the channel has ended.
+// giveWay asks the caller to end the channel, while requests that still arrive are answered. If the caller does not
+// react, giveWay aborts the channel once it has been idle for callerGrace. ctx is done when the channel has ended.
 func (s *callServer) giveWay(ctx context.Context) {
 	s.channel.awaitDelivery(ctx)
 	s.announceEnd(ctx)

@@ -171,7 +171,7 @@ func (l *Listener) answerOpens() {
 		case !l.acceptor.full(w.id.peer):
 			l.acceptor.accept(l, w, open)
 			continue
-		case isMakingRoom: // the dialer sends OPEN again
+		case isMakingRoom: // no answer, so that the dialer sends OPEN again
 			continue
 		default:
 			reason = protocol.RejectBusy

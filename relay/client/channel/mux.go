@@ -20,10 +20,9 @@ type Options struct {
 	// The default is 2 minutes.
 	Timeout time.Duration
 
-	// MaxChannels and MaxChannelsPerPeer limit the channels that we have dialed. The same limits apply,
-	// separately, to those that others have dialed, and to their unfinished handshakes. Each channel
-	// buffers up to 2 MiB in each direction. The defaults are 512 and 128. Near MaxChannels, idle channels
-	// for calls give way to new ones.
+	// MaxChannels and MaxChannelsPerPeer limit the channels that we have dialed. The same limits apply, separately, to the
+	// channels that others have dialed, and to the unfinished handshakes of those channels. Each channel buffers up to 2 MiB
+	// in each direction. The defaults are 512 and 128. Near MaxChannels, idle channels for calls give way to new ones.
 	MaxChannels, MaxChannelsPerPeer int
 
 	// DialWait, if positive, makes Dial and Call wait instead of failing at once: for this long while the

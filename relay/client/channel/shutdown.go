@@ -31,8 +31,8 @@ func (e expectedCaller) arrived() {
 	}
 }
 
-// endAtShutdown ends the channel when its caller has all answers.
-// ctx is done when the channel has ended, which a current caller does by itself once it has been told.
+// endAtShutdown ends the channel when its caller has all answers. ctx is done when the channel has ended, which a
+// caller of the current version brings about as soon as it is told of the shutdown.
 func (s *callServer) endAtShutdown(ctx context.Context) {
 	_, isIdle := s.idleSince()
 	owesAnswers := !isIdle || !s.channel.isDelivered()

@@ -19,7 +19,7 @@ import (
 
 // This file implements spec chat.md, "Deleting".
 
-// ErrFileKept means that a message is deleted, but its file stays at the relay.
+// ErrFileKept means that a message was deleted, but its file is still at the relay.
 var ErrFileKept = errors.New("chat: the message is deleted, but its file is not erased")
 
 // A Deletion says what has become of the files of a deleted entry.
@@ -73,7 +73,7 @@ func (c *Chat) Erase(ctx context.Context) ([]KeptFile, error) {
 	if !c.isOwner() {
 		return nil, client.ErrNotOwner
 	}
-	kept, err := c.eraseFiles(ctx) // first, because the log holds their tokens
+	kept, err := c.eraseFiles(ctx) // files come first, because the log holds their tokens
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (c *Chat) deleteTexts(ctx context.Context, entries [][]Message) (deleted []
 // lookupsAtOnce is how many entries are looked up together, so that their round trips overlap.
 const lookupsAtOnce = 8
 
-// entriesOf is entryOf for each message.
+// entriesOf calls entryOf for each of targets, and returns the results in the same order.
 func (c *Chat) entriesOf(ctx context.Context, targets []Message) (all [][]Message, _ error) {
 	for some := range slices.Chunk(targets, lookupsAtOnce) {
 		entries := make([][]Message, len(some))

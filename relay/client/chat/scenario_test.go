@@ -64,7 +64,7 @@ type step struct {
 	Name, Title, Text, Whom string
 	Label                   string // names an entry for later steps
 	Lazy, Remembers         bool
-	Tokenless, Copied       bool // the files are posted without a token; a copy without one precedes each
+	Tokenless, Copied       bool // Tokenless posts the files without a token; Copied first posts such a copy of each
 	Items, Files            []string
 	Count                   int
 }

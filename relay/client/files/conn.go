@@ -117,7 +117,7 @@ func (c *conn) ask(ctx context.Context, r *fileframe.Request) (result []byte, er
 	return result, err
 }
 
-// read makes a READ when the window allows, and calls sent before it waits for the reply.
+// read sends a READ as soon as the window allows. It calls sent after sending, and then waits for the reply.
 func (c *conn) read(ctx context.Context, r *fileframe.Request, sent func()) ([]byte, error) {
 	err := c.readTurn.do(ctx, func() error {
 		return c.down.await(ctx, func(w *window) bool {

@@ -159,8 +159,8 @@ func (f *File) nextChunk() ([]byte, error) {
 	return chunk, nil
 }
 
-// request starts fetching up to n more chunks. The READs are sent in the file's order, because a later chunk is of no
-// use before the earlier ones, and is lost if the download is interrupted.
+// request starts fetching up to n more chunks. The READs are sent in the file's order, because a chunk that arrives
+// before earlier chunks cannot be used yet, and is lost if the download is interrupted.
 func (f *File) request(n int64) {
 	first, b := f.requested, new(batch)
 	n = min(n, f.source.chunks()-first, fileframe.SegmentChunks-first%fileframe.SegmentChunks)
@@ -185,7 +185,7 @@ type batch struct {
 
 // A sealedReader gets parts of a sealed file from its relay, in a session or by HTTP.
 type sealedReader interface {
-	// read calls sent when no later read can overtake it. It may call it again.
+	// read calls sent as soon as no later read can overtake this one. It may call sent more than once.
 	read(ctx context.Context, r *fileframe.Request, sent func()) ([]byte, error)
 	readChunks() int // how many the next read should ask for
 }

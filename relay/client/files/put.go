@@ -28,9 +28,9 @@ type Options struct {
 	// reader is an io.Seeker, a file that the relay has no room for is refused before it is sent.
 	Size int64
 
-	// TTL is how long the relay keeps the file, from the end of the upload. If it is zero or too long, the
-	// relay's limit applies, which is 100 years by default, but 90 days for a public link or in memory.
-	// [Ref.Expires] has the result.
+	// TTL is how long the relay keeps the file, from the end of the upload. If it is zero or too long, the relay's
+	// limit applies. By default the limit is 100 years, but it is 90 days for a public link, or if the relay keeps
+	// files in memory. [Ref.Expires] reports the resulting time.
 	TTL time.Duration
 
 	// Link marks the file as a link, if the relay lists the feature "public-file-links". Whoever has its reference

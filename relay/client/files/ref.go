@@ -71,7 +71,8 @@ func (r Ref) Relay() crypto.PublicKey { return r.ref.Relay }
 // Size returns the size of the content in bytes.
 func (r Ref) Size() int64 { return r.ref.Size }
 
-// Expires returns when the relay was to delete the file. An upgrade of the relay may have postponed that.
+// Expires returns the time at which the relay deletes the file, as the relay announced it at the upload. A later
+// upgrade of the relay may have extended the file's lifetime.
 func (r Ref) Expires() time.Time { return time.Unix(r.ref.Expires, 0) }
 
 // Token returns what erases the file. It is zero unless r comes from Put, or from the text of StringWithToken.

@@ -36,8 +36,9 @@ var (
 // is withdrawn at once, its Wait fails with [context.Canceled], and readers get nothing. Call Delete again if it was
 // interrupted. If the relay or its store cannot delete, the error matches [errors.ErrUnsupported], and says why.
 //
-// The relay finds most entries directly. Delete has to read the log back to entries without a trailer, or of members who
-// left before this client joined, and all of it for one that is gone, so pass many IDs in one call.
+// The relay finds most entries directly. Delete has to read the log backwards to find an entry that has no trailer,
+// or whose author left before this client joined. For an entry that is gone, it reads the whole log. Pass many IDs in
+// one call, so that they share this search.
 func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	if l.id.Kind() != logs.KindFeed {
 		return errNotFeed

@@ -139,9 +139,9 @@ func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
 // writer's entries in the order of the calls. The items may have a little under 4 MiB together; more is
 // client.ErrTooLarge.
 //
-// If ctx is done first, the entry is withdrawn, unless it is already on its way. If the client or the
-// program ends first, the entry waits in the client's Store, and the next Open of this log sends it. Either
-// way, readers get it at most once. Whenever they may get it in spite of an error, the error matches [client.ErrOutcomeUnknown].
+// If ctx is done first, the entry is withdrawn, unless it is already on its way. If the client or the program ends
+// first, the entry waits in the client's Store, and the next Open of this log sends it. Either way, readers get it at
+// most once. If Append fails but readers may still get the entry, the error matches [client.ErrOutcomeUnknown].
 func (l *Log) Append(ctx context.Context, items ...[]byte) error {
 	p, err := l.writer.post(ctx, items, nil, 0, true)
 	if err != nil {
@@ -177,8 +177,8 @@ type Pending struct {
 	entry *pending
 }
 
-// Wait returns nil when the relay has stored the entry, or else the error of Append or of ctx.
-// The entry stays queued when ctx is done, so that error also matches [client.ErrOutcomeUnknown].
+// Wait returns nil when the relay has stored the entry, or else the error that Append would return, or the error of
+// ctx. The entry stays queued when ctx is done, so the error then also matches [client.ErrOutcomeUnknown].
 func (p *Pending) Wait(ctx context.Context) error { return p.entry.wait(ctx) }
 
 // Snapshot replaces the entries of a document up to a cursor with state, which must have all that was read

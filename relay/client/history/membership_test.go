@@ -430,7 +430,8 @@ func TestRemovalHoldsWhenAdminRemoves(t *testing.T) {
 	})
 }
 
-// An admin that got the first of several lost rosters could repair the relay from it, without the later members.
+// If lost rosters were sent again, an admin that got only the first of them could repair the relay from it, without
+// the later members.
 func TestLostRosterLetterIsNotSentAgain(t *testing.T) {
 	inWatchedWorld(t, func(w *watchedWorld) {
 		sealedForBob := func() (ids [][16]byte) {

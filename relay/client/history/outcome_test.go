@@ -11,7 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
-// deafened returns a log of Bob, whose entries reach the relay from now on, but whose confirmations are lost.
+// deafened returns a log of Bob. From now on, its entries reach the relay, but their confirmations are lost.
 func (w *world) deafened() *Log {
 	log := w.bob.open(nil)
 	w.write(log, "first")

@@ -11,9 +11,9 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 )
 
-// Peek yields those of the last n entries of a group's feed that have up to 4 KiB, the latest first. Whatever the members have
-// stored, each of the n costs one round trip and at most 4 KiB. Peek does not look
-// for gaps or repeats, and the entries have no cursors. It waits and fails as [Open] and [Log.Latest] do.
+// Peek yields the last n entries of a group's feed, the latest first, and leaves out entries of more than 4 KiB.
+// However large the entries are, each of the n costs one round trip and at most 4 KiB. Peek does not look for gaps or
+// repeats, and the entries have no cursors. It waits and fails as [Open] and [Log.Latest] do.
 func Peek(ctx context.Context, group *client.Group, name string, n int) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		l, err := newLog(group, name, logs.KindFeed)

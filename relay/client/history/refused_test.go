@@ -12,7 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// Bob's next client learns that he may not write, but opens the log only when he may again.
+// Bob's next client learns that he may not write, but opens the log only after he has regained that right.
 func TestAStoredEntryDoesNotOutlastTheRightToWrite(t *testing.T) {
 	for name, c := range map[string]struct{ take, give func(*world) }{
 		"dismissed": {

@@ -74,7 +74,8 @@ type pending struct {
 	done chan struct{}
 	err  error // set before done is closed
 
-	isGone func(context.Context) bool // see store.Appends.Discard; may be nil, and is set before done is closed
+	// isGone is the result of store.Appends.Discard, or nil. It is set before done is closed.
+	isGone func(context.Context) bool
 }
 
 // flagNotice marks the body of a pending entry in which the target of a deletion takes the place of items. It is never sent.
@@ -117,7 +118,8 @@ func (p *pending) wait(ctx context.Context) error {
 	}
 }
 
-// result returns the error of an entry that has ended, once it has left the Store. Until then, a crash would have it sent again.
+// result returns the error of an entry that has ended. It first waits until the entry has left the Store, because the next client
+// would send an entry that is still there. If the entry may have stayed in the Store, the error says that the outcome is unknown.
 func (p *pending) result(ctx context.Context) error {
 	if p.isGone == nil || p.isGone(ctx) || errors.Is(p.err, client.ErrOutcomeUnknown) {
 		return p.err
@@ -245,9 +247,9 @@ func (w *writer) record(p *pending) bool {
 	return isWritten
 }
 
-// withdraw removes the items of an entry that was never sent. The entry itself stays, because readers would
-// take a missing number for a gap.
-// If result is not nil, the entry ends with that at once. It reports whether the items have also left the Store.
+// withdraw removes the items of an entry that was never sent. The entry itself stays, because readers would take a
+// missing number for a gap. If result is not nil, the entry ends at once with result as its error. withdraw reports
+// whether the items were removed, also from the Store.
 func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 	w.update(func() {
 		unsent = p.recorded && !p.sent && p.link == nil && slices.Contains(w.queue, p)

@@ -52,9 +52,12 @@ type Subscription struct {
 // Subscribe replaces the subscription of this device, which lasts until 90 days after its last login. It waits
 // while the client is offline. A [*client.RefusedError] with frame.CodeExpired means that the program needs a new endpoint.
 //
-// A device is a Config.Store, and eight of an identity can subscribe. They share Logs and Muted: what a call adds or drops,
-// compared with this device's previous call, is added or dropped for all. Without a Store, a Client with Config.Standby
-// is a new device each time, and one without names no device.
+// Each Config.Store counts as one device, and up to eight devices of an identity can subscribe. The devices share
+// Logs and Muted. Each call is compared with this device's previous call, and the entries that it adds or drops are
+// added or dropped for all devices.
+//
+// A Client without a Store counts as a new device each time if it has Config.Standby. Without Config.Standby, it uses
+// the identity's one subscription that names no device.
 func Subscribe(ctx context.Context, c *client.Client, s Subscription) error {
 	parts := extension.PartsOf(c)
 	put := pushwire.Put{Endpoint: s.Endpoint, P256DH: s.P256DH, Auth: s.Auth}
@@ -91,7 +94,8 @@ func encodePut(put pushwire.Put) []byte {
 }
 
 // Unsubscribe removes this device's subscription, if there is one. If the device has never subscribed under its own
-// name, it removes the subscription that names no device, except with Config.Standby, where that may be another's.
+// name, Unsubscribe removes the subscription that names no device instead. A Client with Config.Standby does nothing
+// in this case, because that subscription may belong to another device.
 func Unsubscribe(ctx context.Context, c *client.Client) error {
 	parts := extension.PartsOf(c)
 	sender := parts.Device.Sender()

@@ -8,7 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
 
-// An answer is the request of a call to the process that has asked (spec services.md, "Answers"):
+// An answer travels as the request of a channel call, to the process that sent the request letter (spec services.md, "Answers"):
 //
 //	kind u8 ‖ request id 16 ‖ body or text
 const (
@@ -19,11 +19,11 @@ const (
 	maxErrorText = 1024
 )
 
-// MaxAnswer is the size of the largest answer, just under 1 MiB.
+// MaxAnswer is the maximum size of an answer in bytes, just under 1 MiB.
 const MaxAnswer = channel.MaxCallBody - answerHead
 
-// A RemoteError says that the handler of a request has returned an error or an answer over [MaxAnswer], or that the
-// recipient has no handler for the subject.
+// A RemoteError reports that the handler of a request returned an error, that its answer was larger than [MaxAnswer],
+// or that the recipient has no handler for the subject.
 type RemoteError struct {
 	Message string // at most 1,024 bytes, chosen by the recipient
 }

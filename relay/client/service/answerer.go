@@ -20,8 +20,8 @@ const (
 	maxPause   = 64 * firstPause
 )
 
-// patience is for how long an answer may hold up a shutdown, or keep other requests from starting. A process that has
-// ended looks like one that is reconnecting.
+// patience is how long an undelivered answer may delay a shutdown, or keep other requests from starting. A limit is
+// needed because a requester that has exited looks the same as a requester that is reconnecting.
 const patience = 2 * time.Minute
 
 // A destination is the process that waits for an answer.
@@ -53,7 +53,8 @@ func newAnswerer(c *client.Client, mux *channel.Mux) *answerer {
 	}
 }
 
-// send must be called in the handler of the request, so that Shutdown waits for the answer.
+// send delivers an answer in the background. It must be called in the handler of the request, so that Shutdown waits
+// for the answer.
 func (a *answerer) send(to destination, answer []byte) {
 	a.room.add(to, answer, 1)
 	a.work.Callers.Enter()
@@ -66,7 +67,7 @@ func (a *answerer) send(to destination, answer []byte) {
 	}()
 }
 
-// reportLoss also makes the next Flush or Shutdown fail, as a lost letter does.
+// reportLoss logs an answer that could not be delivered, and makes the next Flush or Shutdown fail, as a lost letter does.
 func (a *answerer) reportLoss(key crypto.PublicKey, err error) {
 	a.logger.Warn("service: dropping an answer that cannot be delivered", "to", key, "err", err)
 	item := new(drain.Item)
@@ -81,7 +82,8 @@ func (a *answerer) deliver(to destination, answer []byte) error {
 	begun := time.Now()
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		_, err := a.mux.Call(ctx, to.key, serviceName(to.address.process), answer)
-		// A first attempt may share the fate of a dial that is older than the request.
+		// A refusal of the first attempt proves nothing: the attempt may have joined a dial that began before the
+		// request was sent.
 		hasStoppedWaiting := errors.Is(err, channel.ErrRefused) && pause > firstPause
 		switch {
 		case err == nil, ctx.Err() != nil, hasStoppedWaiting, hasEnded(err):
@@ -89,7 +91,7 @@ func (a *answerer) deliver(to destination, answer []byte) error {
 		case a.isHopeless(to, err, time.Since(begun)):
 			return err
 		}
-		// All answers wake at multiples of their pause, so that those for one process share a dial.
+		// Each answer wakes at a multiple of its pause, so that the answers for one process wake together and share a dial.
 		select {
 		case <-time.After(pause - time.Since(a.started)%pause):
 		case <-ctx.Done():
@@ -100,7 +102,7 @@ func (a *answerer) deliver(to destination, answer []byte) error {
 	}
 }
 
-// hasEnded reports whether the asking process has closed the channel, which it does only when its client ends.
+// hasEnded reports whether err shows that the requester has closed the channel, which it does only when its client ends.
 func hasEnded(err error) bool {
 	return errors.Is(err, channel.ErrPeerClosed) || errors.Is(err, channel.ErrAborted) && !errors.Is(err, channel.ErrRestarted)
 }

@@ -16,7 +16,7 @@ type awaitedAnswers struct {
 
 	mu    sync.Mutex
 	start *listenerStart                                 // nil before the first request, and after a failure
-	byKey map[crypto.PublicKey]map[[16]byte]func(result) // by the key that was asked, and the id of the request
+	byKey map[crypto.PublicKey]map[[16]byte]func(result) // by the recipient's key, then by the request's ID
 }
 
 func newAwaitedAnswers(mux *channel.Mux) *awaitedAnswers {
@@ -32,7 +32,8 @@ func randomID() (id [16]byte) {
 	return id
 }
 
-// A listenerStart is an attempt to start the listener. It outlasts the request that began it, whose time may be too short.
+// A listenerStart is an attempt to start the listener. It continues after the request that began it has ended,
+// because the request's deadline may be too short for it.
 type listenerStart struct {
 	done chan struct{} // closed when err is set
 	err  error
@@ -65,11 +66,11 @@ func (w *awaitedAnswers) serve(start *listenerStart) {
 	start.err = err
 	close(start.done)
 	if err == nil {
-		_ = l.Serve(w.receive) // which ends with the client
+		_ = l.Serve(w.receive) // Serve returns when the client ends
 	}
 }
 
-// add has the first answer that key gives to a request passed to f, until remove is called.
+// add registers f to be called with the first answer from key to the given request, unless remove is called first.
 func (w *awaitedAnswers) add(key crypto.PublicKey, request [16]byte, f func(result)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,7 +80,7 @@ func (w *awaitedAnswers) add(key crypto.PublicKey, request [16]byte, f func(resu
 	w.byKey[key][request] = f
 }
 
-// remove returns the function of add, or nil if it has been removed before.
+// remove unregisters the function that was passed to add, and returns it. It returns nil if the function was already removed.
 func (w *awaitedAnswers) remove(key crypto.PublicKey, request [16]byte) func(result) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -97,7 +98,8 @@ func (w *awaitedAnswers) isAsked(key crypto.PublicKey) bool {
 	return w.byKey[key] != nil
 }
 
-// receive confirms every answer, since sending one again would not change its fate.
+// receive passes an answer to the request that waits for it. It confirms even malformed and unexpected answers, since
+// sending them again would not help.
 func (w *awaitedAnswers) receive(_ context.Context, from crypto.PublicKey, answer []byte) ([]byte, error) {
 	request, r, ok := decodeAnswer(answer)
 	if !ok {

@@ -70,7 +70,7 @@ func checkSubject(subject string) error {
 	return nil
 }
 
-// headerName matches a token of HTTP.
+// headerName matches a valid HTTP field name.
 var headerName = regexp.MustCompile("^[0-9A-Za-z!#$%&'*+.^_`|~-]+$")
 
 func (h *head) check() error {
@@ -102,7 +102,7 @@ func encodeEnvelope(h head, body []byte) ([]byte, error) {
 	return slices.Concat(start, text, body), nil
 }
 
-// decodeEnvelope returns a head whose header is not nil, and has canonical names.
+// decodeEnvelope splits an envelope into its head and body. The head's Header is never nil, and its names are canonical.
 func decodeEnvelope(data []byte) (h head, body []byte, err error) {
 	rest, ok := bytes.CutPrefix(data, []byte(envelopeMarker))
 	switch {
@@ -125,7 +125,7 @@ func decodeEnvelope(data []byte) (h head, body []byte, err error) {
 	return h, rest[length:], nil
 }
 
-// decodeHead takes the fields from a map, since encoding/json would ignore the case of their names in a struct.
+// decodeHead decodes a head by way of a map, because encoding/json matches the fields of a struct case-insensitively.
 func decodeHead(text []byte) (h head, ok bool) {
 	var fields map[string]json.RawMessage
 	if !utf8.Valid(text) || json.Unmarshal(text, &fields) != nil {
@@ -148,7 +148,8 @@ func decodeHead(text []byte) (h head, ok bool) {
 	return h, h.check() == nil
 }
 
-// Parse returns the request or job in a letter, such as one of [client.Client.DeadLetters]. Its Body is a part of l.Data.
+// Parse returns the request or job that a letter contains, for example a letter from [client.Client.DeadLetters]. The
+// result's Body shares memory with l.Data.
 func Parse(l *client.Letter) (*Request, error) {
 	r, _, err := parse(l)
 	return r, err

@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// JSON returns a [Handler] that decodes the body for f, and encodes its answer, with encoding/json. A body that cannot be
-// decoded is an error of the handler.
+// JSON returns a [Handler] that uses encoding/json to decode the body for f and to encode f's answer. If the body
+// cannot be decoded, the Handler returns an error without calling f.
 func JSON[In, Out any](f func(ctx context.Context, r *Request, in In) (Out, error)) Handler {
 	return func(ctx context.Context, r *Request) ([]byte, error) {
 		var in In
@@ -24,7 +24,8 @@ func JSON[In, Out any](f func(ctx context.Context, r *Request, in In) (Out, erro
 	}
 }
 
-// RequestJSON is [Service.Request] with a body and an answer in JSON. An answer that cannot be decoded is a [*RemoteError].
+// RequestJSON is like [Service.Request], but encodes the body and decodes the answer as JSON. If the answer cannot be
+// decoded, the error is a [*RemoteError].
 func RequestJSON[Out any](
 	ctx context.Context, s *Service, to crypto.PublicKey, subject string, in any, options ...Option,
 ) (Out, error) {
@@ -43,7 +44,7 @@ func RequestJSON[Out any](
 	return out, nil
 }
 
-// SubmitJSON is [Service.Submit] with a body in JSON.
+// SubmitJSON is like [Service.Submit], but encodes the body as JSON.
 func SubmitJSON(ctx context.Context, s *Service, to crypto.PublicKey, subject string, in any, options ...Option) error {
 	body, err := json.Marshal(in)
 	if err != nil {

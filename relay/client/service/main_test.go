@@ -76,7 +76,7 @@ func (p *process) ask(to *crypto.Identity, body string, timeout time.Duration) (
 	return string(answer), err
 }
 
-// expectEcho can be called from any goroutine.
+// expectEcho checks that a request is answered with its own body. It can be called from any goroutine.
 func (p *process) expectEcho(t *testing.T, to *crypto.Identity, body string, timeout time.Duration) {
 	answer, err := p.ask(to, body, timeout)
 	if err != nil || answer != body {

@@ -23,14 +23,14 @@ import (
 
 const (
 	troubleTime = 2 * time.Minute
-	patientTime = 3 * time.Hour // a deadline that no fault explains
+	patientTime = 3 * time.Hour // a deadline so long that no fault can explain missing it
 )
 
 // A task is a request or a job, and what became of it.
 type task struct {
 	agent    *simulatedAgent
 	isJob    bool
-	fails    bool // a request always, and a job at its first attempt
+	fails    bool // a request then always fails, and a job fails at its first attempt
 	size     int
 	start    time.Duration
 	timeout  time.Duration

@@ -8,20 +8,22 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 )
 
-// minAnswerCost is how much a small answer counts.
+// minAnswerCost is the size, in bytes, at which smaller answers are counted.
 const minAnswerCost = 8 << 10
 
-// stallTime is how long a request waits for room while no answer is delivered. It holds up other keys' requests meanwhile.
+// stallTime is how long a request waits for room while no answer is delivered. The waiting request delays the
+// requests of other keys.
 const stallTime = 5 * time.Second
 
-// An account is a bound on some of the answers that have not been delivered.
+// An account limits the size of the undelivered answers to one process, to one key, or to everybody.
 type account struct {
-	key     crypto.PublicKey // zero for all
-	process [16]byte         // zero for all
+	key     crypto.PublicKey // zero for all keys
+	process [16]byte         // zero for all processes
 	limit   int              // in bytes
 }
 
-// accountsOf returns the accounts of an answer. A process that has crashed leaves room for the other replicas of its key.
+// accountsOf returns the accounts that an answer counts against. The limit for a process is below the limit for its
+// key, so that a crashed process leaves room for the other replicas with that key.
 func accountsOf(to destination) [3]account {
 	return [3]account{
 		{key: to.key, process: to.address.process, limit: 16 << 20},
@@ -30,7 +32,7 @@ func accountsOf(to destination) [3]account {
 	}
 }
 
-// A load is the size of the answers of an account.
+// A load is the total size of the undelivered answers in an account.
 type load struct {
 	bytes   int
 	changed time.Time
@@ -43,7 +45,7 @@ type room struct {
 	wake  chan struct{} // closed at the next change; nil if nobody waits
 }
 
-// add counts an answer, or with a sign of -1 subtracts it.
+// add adds an answer to its accounts if sign is 1, and subtracts it if sign is -1.
 func (r *room) add(to destination, answer []byte, sign int) {
 	bytes, now := sign*max(len(answer), minAnswerCost), time.Now()
 	r.mu.Lock()
@@ -61,7 +63,7 @@ func (r *room) add(to destination, answer []byte, sign int) {
 }
 
 // obstacle returns the load that keeps a request from starting, and a channel that is closed at the next change. The
-// channel is nil if it may start.
+// channel is nil if the request may start.
 func (r *room) obstacle(to destination) (full load, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,7 +84,8 @@ func (r *room) isFull(to destination) bool {
 	return changed != nil
 }
 
-// await reports whether a request may start. It waits for as long as the answers in its way make progress.
+// await waits until a request may start, and reports whether it may. It gives up when ctx is done, or when the full
+// account has not changed for stallTime.
 func (r *room) await(ctx context.Context, to destination) bool {
 	for ctx.Err() == nil {
 		full, changed := r.obstacle(to)

@@ -11,7 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// Unless it is a [*RemoteError], an error of [Service.Request] wraps one of these, and also its cause.
+// Every error of [Service.Request] other than a [*RemoteError] wraps one of these errors, and also the cause of the failure.
 var (
 	// ErrNotDelivered means that the handler has not run and never will, so it is safe to ask again.
 	ErrNotDelivered = errors.New("service: the request was not delivered")
@@ -26,7 +26,8 @@ var (
 	errOnlyForJob = errors.New("WithSendOptions is only for Submit")
 	errFoundLate  = errors.New("the recipient found it late although it was not; check both clocks")
 
-	// It does not wrap client.ErrDiscarded, or a handler that returns the error of Request would discard its own job.
+	// errDiscarded does not wrap client.ErrDiscarded. If it did, a handler that returns the error of Request would
+	// discard its own job.
 	errDiscarded = errors.New("its recipient does not allow this key, or has discarded it or given it up; see the recipient's log")
 )
 
@@ -45,18 +46,18 @@ func sendOptionsOf(options []Option) (o sendOptions) {
 	return o
 }
 
-// WithHeader sends h along, for example with the context of a trace. As in HTTP, names are tokens whose case does not
-// matter, and values have no line breaks. All of them may take up to 64 KiB.
+// WithHeader attaches h to the request or job, for example to carry a trace context. As in HTTP, names are
+// case-insensitive tokens, and values must not contain line breaks. The headers can take up to 64 KiB in total.
 func WithHeader(h http.Header) Option { return func(o *sendOptions) { o.header = h } }
 
-// WithSendOptions passes options such as [client.IdempotencyKey], [client.Deadline] and [client.NoWait] to the letter of
-// [Service.Submit]. A request takes none.
+// WithSendOptions passes options such as [client.IdempotencyKey], [client.Deadline] and [client.NoWait] to the letter
+// of [Service.Submit]. [Service.Request] fails if it is given any of them.
 func WithSendOptions(options ...client.SendOption) Option {
 	return func(o *sendOptions) { o.letter = append(o.letter, options...) }
 }
 
-// Submit sends a job, which has no answer. Like [client.Client.Send], whose errors it has, it returns once the relay has
-// stored the job. The body may have 4 MB.
+// Submit sends a job, which has no answer. Like [client.Client.Send], it returns once the relay has stored the job,
+// and it returns the same errors. The body can be up to 4 MB.
 func (s *Service) Submit(ctx context.Context, to crypto.PublicKey, subject string, body []byte, opts ...Option) error {
 	o := sendOptionsOf(opts)
 	envelope, err := encodeEnvelope(head{Subject: subject, Header: o.header}, body)
@@ -67,13 +68,13 @@ func (s *Service) Submit(ctx context.Context, to crypto.PublicKey, subject strin
 	return err
 }
 
-// Request sends a request, and waits for the answer of the key that it has asked. The body may have 4 MB.
+// Request sends a request to the given key, and waits for that key's answer. The body can be up to 4 MB.
 //
-// ctx must have a deadline. Until then the request waits at the relay for a recipient that is offline, and after that no
-// handler begins. Cancelling ctx earlier ends only the wait: a request that the relay has may still run.
+// ctx must have a deadline. If the recipient is offline, the request waits at the relay until the deadline. No handler starts
+// after the deadline. Cancelling ctx earlier ends only the wait: a request that has reached the relay may still run.
 //
-// If the handler fails, the error is a [*RemoteError]. Any other wraps [ErrNotDelivered] or [ErrOutcomeUnknown]. A crash
-// of the recipient can make the handler run twice, or lose its answer.
+// If the handler fails, the error is a [*RemoteError]. Any other error wraps [ErrNotDelivered] or
+// [ErrOutcomeUnknown]. A crash of the recipient can make the handler run twice, or lose its answer.
 func (s *Service) Request(ctx context.Context, to crypto.PublicKey, subject string, body []byte, opts ...Option) ([]byte, error) {
 	o := sendOptionsOf(opts)
 	if _, ok := ctx.Deadline(); !ok {
@@ -110,7 +111,8 @@ func (s *Service) Request(ctx context.Context, to crypto.PublicKey, subject stri
 	return r.body, r.err
 }
 
-// ask sends a request, and waits until it has failed or ctx is done. It returns what to report if there is no answer.
+// ask sends a request, and waits until it has failed or ctx is done. It returns the error that Request reports if no
+// answer has arrived.
 func (s *Service) ask(ctx context.Context, to crypto.PublicKey, envelope []byte) error {
 	deadline, _ := ctx.Deadline()
 	mayHaveArrived, err := s.parts.Ask(ctx, to, envelope, deadline)
@@ -119,7 +121,8 @@ func (s *Service) ask(ctx context.Context, to crypto.PublicKey, envelope []byte)
 		err = fmt.Errorf("its recipient has handled it, but no answer has come: %w", s.awaitEnd(ctx))
 	case errors.Is(err, client.ErrDiscarded):
 		err = errDiscarded
-	case errors.Is(err, client.ErrDeadline) && time.Until(deadline) > time.Millisecond: // letters round their deadlines down
+	case errors.Is(err, client.ErrDeadline) && time.Until(deadline) > time.Millisecond:
+		// A letter's deadline is rounded down to a millisecond, so it can pass slightly before the deadline of ctx.
 		err = errFoundLate
 	case errors.Is(err, client.ErrDeadline):
 		err = context.DeadlineExceeded

@@ -1,15 +1,15 @@
-// Package service sends requests and jobs to a key, and routes them to its handlers by subject.
+// Package service sends requests and jobs to a key. At the recipient, it routes them to handlers by subject.
 //
-// Both are letters, so they wait at the relay while their recipient is offline, and the workers of a pool share them
-// (see client.Config.Pool). The subject, the headers and the body are all sealed. The answer to a request is not stored:
-// it returns over a channel to the process that has asked, even if several processes use that key.
+// Requests and jobs are letters, so they wait at the relay while their recipient is offline, and the workers of a pool
+// share them (see client.Config.Pool). The subject, the headers and the body are all sealed. The answer to a request is
+// not stored: it returns over a channel to the process that sent the request, even if several processes use the same key.
 //
 // [New] returns the [Service] of a client. One side calls [Service.Handle] and [Service.Run]. The other calls
-// [Service.Request] to get an answer, or [Service.Submit] for a job that has none. [JSON], [RequestJSON] and [SubmitJSON]
-// do the same with Go values.
+// [Service.Request] to get an answer, or [Service.Submit] to send a job, which has no answer. [JSON], [RequestJSON]
+// and [SubmitJSON] do the same with Go values.
 //
-// To stop without losing work, call client.Client.Shutdown. It waits for the running handlers, for their answers and for
-// the calls of Request.
+// To stop without losing work, call client.Client.Shutdown. It waits until the running handlers have finished, their
+// answers are delivered, and the running calls of Request have returned.
 //
 // docs/services.md is the guide, and docs/spec/services.md has the formats.
 package service
@@ -37,29 +37,30 @@ type Request struct {
 	Header  http.Header // never nil
 	Body    []byte
 
-	// ID and Attempt are those of the [client.Letter].
+	// ID and Attempt are copied from the [client.Letter] that carried the request or job.
 	ID      [16]byte
 	Attempt int
 }
 
 // A Handler runs the requests and jobs of one subject.
 //
-// For a request, ctx ends at the caller's deadline. The caller gets the answer, or the text of the error as a
-// [*RemoteError]. For a job, the answer is ignored, and an error is a failed attempt: the job comes again after 1 s, 4 s,
-// 16 s and so on up to an hour. Only a pool gives it up; elsewhere its sender's later letters wait behind it.
+// For a request, ctx ends at the caller's deadline. The caller gets the answer, or the text of the error as a [*RemoteError].
 //
-// In both cases, [client.RetryAfter], [client.ErrLater], [client.ErrDiscarded] and a panic have the same effect as in
-// [client.Client.Handle].
+// For a job, the answer is ignored, and an error counts as a failed attempt: the job is tried again after 1 s, 4 s, 16 s and so
+// on up to an hour. Only a pool ever gives a job up. Outside a pool, later letters from the same sender wait behind the job.
+//
+// For both requests and jobs, [client.RetryAfter], [client.ErrLater], [client.ErrDiscarded] and a panic have the same
+// effect as in [client.Client.Handle].
 type Handler func(ctx context.Context, r *Request) (answer []byte, err error)
 
 // Options configures a [Service].
 type Options struct {
-	// Other, if not nil, handles the letters of allowed keys that are neither requests nor jobs of this package, like
-	// the function of [client.Client.Handle]. Otherwise they are skipped, as by [client.ErrLater].
+	// Other handles the letters from allowed keys that are neither requests nor jobs of this package. It is called like the
+	// function passed to [client.Client.Handle]. If Other is nil, these letters are skipped, as with [client.ErrLater].
 	Other func(context.Context, *client.Letter) error
 }
 
-// A Service sends and handles the requests and jobs of one client, and ends with it. It is safe for concurrent use.
+// A Service sends and handles the requests and jobs of one client, and ends when the client does. It is safe for concurrent use.
 type Service struct {
 	client   *client.Client
 	parts    *extension.Parts
@@ -74,10 +75,10 @@ type Service struct {
 	handlers map[string]Handler
 }
 
-// New returns a Service for c. One is enough for any number of peers and subjects. o may be nil.
+// New returns a Service for c. One Service is enough for any number of peers and subjects. o may be nil.
 //
-// allow says which keys it serves; see [channel.Allow] and [channel.AllowAll]. It is called for each letter, possibly
-// concurrently, and the letters of other keys are discarded. It may be nil if the Service only sends.
+// allow decides which keys the Service serves; see [channel.Allow] and [channel.AllowAll]. It is called for each letter,
+// possibly concurrently. Letters from keys that it rejects are discarded. allow may be nil if the Service only sends.
 func New(c *client.Client, allow func(crypto.PublicKey) bool, o *Options) *Service {
 	var muxOptions channel.Options
 	extension.IgnoreShutdown(&muxOptions) // answers belong to work that has already been accepted
@@ -110,14 +111,14 @@ func (s *Service) Handle(subject string, h Handler) {
 	s.handlers[subject] = h
 }
 
-// Run takes the client's letters and passes them to the handlers. It has the options of [client.Client.Handle], which it
-// replaces, and returns when that does. Outside a pool, the requests and jobs of one key run one at a time, in order.
+// Run receives the client's letters and passes them to the handlers. Call it instead of [client.Client.Handle]: it takes the same
+// options, and returns in the same cases. Outside a pool, the requests and jobs from one key run one at a time, in order.
 //
 // Run is not needed for sending, or for getting answers.
 func (s *Service) Run(ctx context.Context, options ...client.HandleOption) error {
 	if s.allow == nil {
 		err := errors.New("service: Run needs to know which keys to serve; pass channel.Allow(key) or channel.AllowAll to New")
-		s.parts.Logger.Warn(err.Error()) // Run often has a goroutine of its own
+		s.parts.Logger.Warn(err.Error()) // Run often runs on its own goroutine, where the error may go unseen
 		return err
 	}
 	return s.client.Handle(ctx, s.handleLetter, options...)
@@ -174,7 +175,8 @@ func (s *Service) runRequest(ctx context.Context, r *Request, to destination) er
 	return nil
 }
 
-// postponement returns the verdict for a request that cannot start yet, and must not die of that.
+// postponement returns the handler's result for a request that cannot start yet. The result must not use up an
+// attempt in a pool, or the request could become a dead job just by waiting.
 func (s *Service) postponement() error {
 	if s.parts.Pool {
 		return client.ErrLater

@@ -28,7 +28,8 @@ func (p *process) askSteadily(r *rig, count int, pause, timeout time.Duration) e
 	return err
 }
 
-// None of them has the time to start the listener and to look up the card, and each takes its turn shortly before its deadline.
+// No single request has enough time both to start the listener and to look up the card, and each request gets its
+// turn only shortly before its deadline.
 func TestOverlappingRequestsShareTheirPreparation(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.start(r.agent).serve(echo)
@@ -69,7 +70,7 @@ func TestJobsThatFinishOutOfOrderDoNotSlowTheirSender(t *testing.T) {
 	})
 }
 
-// The worker can do 6.7 requests a second. It must get rid of the late ones at least as fast.
+// The worker can do 6.7 requests a second. It must get rid of late requests at least as fast.
 func TestWorkerCatchesUpWithLateRequests(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		worker := r.start(r.agent, asWorker)
