@@ -16,7 +16,7 @@ type Queue struct {
 	changed  event // an item has ended, or a Block has changed
 }
 
-// A Kind says who waits for a message, and what becomes of it if the client ends first.
+// A Kind says whether a call waits for a message, and what happens to the message if the client ends first.
 type Kind struct {
 	Stored   bool   // the next client with the same Store will send it
 	Awaited  bool   // a call is waiting for its result, and reports a failure
@@ -25,10 +25,10 @@ type Kind struct {
 	Block    *Block // may be nil
 }
 
-// A Block says whether the messages that share it lack room at the relay. It is guarded by the lock of their Queue.
+// A Block records whether the relay lacks room for the messages that share the Block. It is guarded by the lock of their Queue.
 type Block struct {
-	refusal error // nil if they do not
-	stalled bool  // it has lasted so long that nobody waits for them
+	refusal error // the relay's refusal; nil if there is room
+	stalled bool  // the lack of room has lasted so long that Wait no longer waits for the messages
 }
 
 // An Item stands for a message in a Queue, whose lock guards it.
@@ -44,7 +44,7 @@ func (item *Item) block() Block {
 	return *item.kind.Block
 }
 
-// Failures counts items, and has the error of the latest.
+// Failures holds a number of failed items, and the error of the latest one.
 type Failures struct {
 	Count  uint64
 	Latest error
@@ -81,7 +81,8 @@ func (q *Queue) Done(item *Item, err error) {
 	q.changed.fire()
 }
 
-// SetBlock records why some messages lack room, or with a nil error that they no longer do.
+// SetBlock records the refusal because of which the messages that share b are waiting. A nil refusal means that there
+// is room again.
 func (q *Queue) SetBlock(b *Block, refusal error, stalled bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -89,8 +90,8 @@ func (q *Queue) SetBlock(b *Block, refusal error, stalled bool) {
 	q.changed.fire()
 }
 
-// Wait waits until the items that were added before it have ended or stalled, and returns the latter. It does not wait for
-// harmless ones that lack room. The error is ctx.Err().
+// Wait waits until the items that were added before the call have ended or stalled, and reports the stalled items. It
+// does not wait for harmless items that lack room. The error is ctx.Err().
 func (q *Queue) Wait(ctx context.Context) (stalled Failures, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -106,8 +107,8 @@ func (q *Queue) Wait(ctx context.Context) (stalled Failures, err error) {
 	return stalled, err
 }
 
-// WaitForUnstored waits for those items that were added before it, that the end of the client would drop, and that the relay
-// can be expected to accept soon.
+// WaitForUnstored waits for the items that would be dropped if the client ended now. It waits only for items that
+// were added before the call, and that the relay can be expected to accept soon.
 func (q *Queue) WaitForUnstored(ctx context.Context) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -117,7 +118,8 @@ func (q *Queue) WaitForUnstored(ctx context.Context) {
 	})
 }
 
-// waitWhile waits until isWorthWaiting holds for none of the present items that are left, and returns those. The caller holds mu.
+// waitWhile considers the items that are in the Queue at the time of the call. It waits until each has ended or is no
+// longer worth waiting for, and returns the items that have not ended. The caller holds mu.
 func (q *Queue) waitWhile(ctx context.Context, isWorthWaiting func(*Item) bool) ([]*Item, error) {
 	var items []*Item
 	for e := q.items.Front(); e != nil; e = e.Next() {

@@ -46,7 +46,7 @@ func IsCardError(err error) bool {
 // ErrNoCard is returned by a Directory that has no card for a contact, or supports none.
 var ErrNoCard = errors.New("client: the relay has no card")
 
-// ErrLegacyRecipient is the ErrNoCard of a contact that uses only handshake v1.
+// ErrLegacyRecipient is the form of ErrNoCard that is returned for a contact that uses only handshake v1.
 var ErrLegacyRecipient = fmt.Errorf("%w for the recipient, and reports that it uses MERK-BREP, "+
 	"which cannot read sealed messages; "+
 	"give its X25519 key in Config.Contacts, or send with the option Signed, which does not encrypt", ErrNoCard)
@@ -95,10 +95,11 @@ type Contacts struct {
 
 type contact struct {
 	users int         // callers that hold or wait for lock; guarded by Contacts.mu
-	heard atomic.Bool // one of its letters has arrived since cardFor last looked
+	heard atomic.Bool // a letter from the contact has arrived since cardFor last looked
 
-	checkKey       func() error                // of the contact's public key, which it checks only once
-	withLetterKeys atomic.Pointer[crypto.Card] // the card, if the directory has said that letter keys may be used with it
+	checkKey func() error // checks the contact's public key, and caches the result
+	// withLetterKeys is the contact's card if the directory has said that letter keys may be used with that card.
+	withLetterKeys atomic.Pointer[crypto.Card]
 
 	lock chan struct{} // guards the rest, and is held during lookups
 	store.Contact
@@ -149,8 +150,9 @@ func (cs *Contacts) Expire(ctx context.Context, who crypto.PublicKey) {
 	}
 }
 
-// HeardFrom makes the next message to a contact without a card look for one again, since a client publishes its
-// card when it comes online. Unlike Expire, it does not wait for a lookup, so the goroutine that reads may call it.
+// HeardFrom records that a letter from a contact has arrived. If the contact has no known card, the next message to
+// it looks for a card again, since a client publishes its card when it comes online. Unlike Expire, HeardFrom does
+// not wait for a lookup, so the goroutine that reads the connection may call it.
 func (cs *Contacts) HeardFrom(who crypto.PublicKey) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -159,7 +161,7 @@ func (cs *Contacts) HeardFrom(who crypto.PublicKey) {
 	}
 }
 
-// CheckKey is like who.Check, but takes no time for a recent contact.
+// CheckKey is like who.Check, but caches the result for recent contacts.
 func (cs *Contacts) CheckKey(who crypto.PublicKey) error {
 	c := cs.pin(who)
 	defer cs.unpin(c)
@@ -225,7 +227,7 @@ func (cs *Contacts) HasNoCard(ctx context.Context, who crypto.PublicKey) (bool, 
 // cardFor returns the card to seal to (spec native.md, "Choice"), or nil if the contact has never
 // had one.
 //
-// Only the directory's answer shows that there is no card, so without a usable one, cardFor waits for that
+// Only the directory's answer shows that there is no card, so without a usable card, cardFor waits for the answer
 // however long it takes. A usable card stays in use while offline, or if its lookup stalls.
 func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.Card, error) {
 	c, err := cs.acquire(ctx, who)

@@ -27,8 +27,8 @@ const (
 	// still being retried or wait in an inbox.
 	KeyRetention = 14*24*time.Hour + clockSkew
 
-	// backlogTime is how long a relay gets to begin with the letters that have waited, after it has accepted a card.
-	// They show which keys are still needed.
+	// backlogTime is how long a relay is given, after it has accepted a card, to begin delivering the letters that
+	// have waited. These letters show which keys are still needed.
 	backlogTime = time.Second
 
 	// maxCards bounds the cards that are issued because another client has published a newer one.
@@ -49,9 +49,11 @@ func newOwnCard(card *crypto.Card, keys *crypto.CardKeys) (ownCard, error) {
 	return ownCard{card, open}, err
 }
 
-// isObsolete reports whether no message sealed to a card can arrive any more. later are the cards that were issued after it.
-// The time also counts from the first of those that was issued around the card's end or after it. After a long absence
-// that is the return, until which a relay has kept the messages.
+// isObsolete reports whether no message sealed to the card can arrive any more. later are the cards that were issued after it.
+//
+// KeyRetention must have passed since the card expired. If there are later cards, it must also have passed since one
+// was issued around or after that expiry. After a long absence, such a card is issued when the client returns, and
+// the relay has kept the messages until then.
 func (o ownCard) isObsolete(now time.Time, later []ownCard) bool {
 	hasPassed := func(t time.Time) bool { return now.After(t.Add(KeyRetention)) }
 	isSettled := func(successor ownCard) bool {
@@ -98,8 +100,8 @@ type Keyring struct {
 	renewed   chan struct{} // closed when the current card changes
 	published *crypto.Card  // the latest card that the relay has accepted, or nil
 
-	// neededAt says when a letter that had waited for a day or more last came for a card in random. The application may
-	// not have handled it.
+	// neededAt records, for each card in random, when a letter last arrived for it after waiting at the relay for a
+	// day or more. The application may not have handled that letter yet.
 	neededAt map[crypto.KeyID]time.Time
 }
 
@@ -284,8 +286,8 @@ func (r *Keyring) maintain(ctx context.Context) error {
 	return nil
 }
 
-// noteLetter postpones the erasure of a card's keys if the letter that they have opened has waited. As long as the
-// application leaves it at the relay, it comes again after each login.
+// noteLetter postpones the erasure of a card's keys if they have just opened a letter that had waited at the relay. As long
+// as the application leaves the letter at the relay, it arrives again after each login, and postpones the erasure again.
 func (r *Keyring) noteLetter(id crypto.KeyID, sent time.Time) {
 	if sent.IsZero() || time.Since(sent) < clockSkew {
 		return

@@ -35,15 +35,15 @@ var (
 	ErrRecipient = errors.New("client: the message is addressed to another recipient")
 )
 
-// Opened is what a frame holds.
+// Opened is the verified and decrypted content of a frame.
 type Opened struct {
 	crypto.Content
 	Protection Protection
 	Token      crypto.ReceiptToken // zero unless the frame has a letter key
 }
 
-// Open verifies and decrypts a frame of type DATA, SIGNED_DATA, ENCRYPTED_DATA or SEALED. The content shares no memory
-// with the frame. sent is when the relay accepted it, or zero if that is unknown.
+// Open verifies and decrypts a frame of type DATA, SIGNED_DATA, ENCRYPTED_DATA or SEALED. The content shares no
+// memory with the frame. sent is when the relay accepted the frame, or zero if that is unknown.
 func (r *Keyring) Open(f *frame.Brep, sent time.Time) (Opened, error) {
 	switch f.Type {
 	case frame.TypeSealed:

@@ -29,7 +29,7 @@ type Sealer struct {
 // the strongest encryption that the recipient supports and sets the type, which may need a lookup
 // in the Directory. It returns the serial of the card that it sealed to, or zero.
 //
-// With useLetterKey, the frame has a letter key if the recipient opens that.
+// If useLetterKey is set, the frame is sealed with a letter key, provided that the recipient can open such frames.
 func (s *Sealer) Protect(
 	ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content, useLetterKey bool,
 ) (serial uint64, err error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
 
-// How long Await waits between its questions: usually, and after a refusal.
+// Await repeats its request every askInterval, or after refusedInterval if the relay has refused it.
 const askInterval, refusedInterval = 5 * time.Second, 5 * time.Minute
 
 // Blocks tells direct paths, which the relay cannot stop, when their peers are blocked. It is safe for

@@ -108,11 +108,12 @@ func (t *Table) Unbind(endpoint [16]byte) {
 	}
 }
 
-// AwaitRelay waits until the relay has read the frames that were sent, if there is a connection. A relay that fails to write
-// to a closed connection may not read the rest of it.
+// AwaitRelay waits until the relay has read the frames that were sent so far. It does nothing without a connection. Closing
+// the connection earlier could lose frames: once a write to a closed connection fails, the relay may stop reading from it.
 func (t *Table) AwaitRelay(ctx context.Context) {
 	if t.Connected() {
-		_, _ = t.requests.Do(ctx, body("unbind", [16]byte{})) // any request would do
+		// The response to any request shows that the earlier frames were read.
+		_, _ = t.requests.Do(ctx, body("unbind", [16]byte{}))
 	}
 }
 

@@ -33,7 +33,7 @@ type Parts struct {
 	Work      *drain.Work
 	Logger    *slog.Logger
 
-	// Retry is for temporary failures of the relay, and RetryQueued for those of queued log entries.
+	// Retry is the policy for temporary failures of the relay. RetryQueued replaces it for queued log entries.
 	Retry, RetryQueued retry.Policy
 
 	// Standby is Config.Standby, which suggests that the identity has other devices.
@@ -48,11 +48,12 @@ type Parts struct {
 	// Request sends a REQUEST, and waits for its response.
 	Request func(ctx context.Context, body []byte) (*frame.Response, error)
 
-	// Ask sends raw data in a letter that no later client sends again, and waits until its recipient has read it.
-	// The caller has entered Work.Sends.
+	// Ask sends raw data in a letter that is not written to the Store, and waits until the recipient has read the
+	// letter. The caller has entered Work.Sends.
 	Ask func(ctx context.Context, to crypto.PublicKey, data []byte, deadline time.Time) (mayHaveArrived bool, err error)
 
-	// IsFailure reports whether the result of a letter's handler is an error, and not one of the verdicts that Handle knows.
+	// IsFailure reports whether the result of a letter's handler is an ordinary error, as opposed to nil or one of
+	// the special results of Handle, such as ErrLater.
 	IsFailure func(error) bool
 
 	// Drop counts and reports something invalid that was discarded.

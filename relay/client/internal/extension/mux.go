@@ -6,8 +6,8 @@ type MuxOptions struct{ ignoresShutdown bool }
 
 func (o *MuxOptions) getMuxOptions() *MuxOptions { return o }
 
-// IgnoreShutdown changes a *channel.Options, so that its Mux takes and makes calls until the client has ended. Shutdown
-// does not wait for those calls.
+// IgnoreShutdown changes a *channel.Options, so that its Mux accepts and makes calls until the client has ended.
+// Shutdown does not wait for those calls.
 func IgnoreShutdown(o interface{ getMuxOptions() *MuxOptions }) {
 	o.getMuxOptions().ignoresShutdown = true
 }

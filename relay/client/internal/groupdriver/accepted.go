@@ -32,7 +32,7 @@ type Accepted struct {
 	records *records.Table
 	needed  chan struct{} // closed when the identity may have hosted groups
 	need    func()
-	atStart acceptedRecord // a login may replace it before run begins
+	atStart acceptedRecord // the record as it was at the start, since a login may replace it before run begins
 
 	mu      sync.Mutex
 	data    []byte         // the latest copy of the record
@@ -80,11 +80,11 @@ func (a *Accepted) hasEnded(n Name) bool { return a.current()[n].wasJoined() && 
 // IsRequested reports whether one of the identity's devices has asked to join a group, and still waits.
 func (a *Accepted) IsRequested(n Name) bool { return a.current()[n].isRequested() }
 
-// WasHosted reports whether any device has recorded a membership of a group, which it does only for a hosted one.
+// WasHosted reports whether any device has recorded a membership of the group. Devices record only memberships of hosted groups.
 func (a *Accepted) WasHosted(n Name) bool { return a.current()[n].wasJoined() }
 
-// WasRequested reports whether any device has ever asked to join a group. The end of one request does not show that no
-// other waits.
+// WasRequested reports whether any device has ever asked to join a group. Even if one request has ended, another may
+// still be waiting.
 func (a *Accepted) WasRequested(n Name) bool { return a.current()[n].requests > 0 }
 
 func (a *Accepted) hasRequests() bool {
@@ -193,7 +193,8 @@ func (a *Accepted) addOwn(r acceptedRecord, add func(Name, acceptedGroup)) (foun
 	for _, n := range a.openGroups(r) {
 		old, view := r[n], a.driver.Table.Get(n)
 		g, merged := old, old.Merge(a.own(n))
-		hasReturned := merged.IsActive() && merged.Since > old.Since // another device may have found the earlier membership over
+		// The client has left and returned. Another device may have recorded the end of the earlier membership.
+		hasReturned := merged.IsActive() && merged.Since > old.Since
 		if old.wasJoined() && (merged.IsActive() != old.IsActive() || hasReturned) || !old.wasJoined() && view.IsHosted() {
 			g.Membership = merged
 			if view.HasEnded() && n.Owner == a.driver.Table.Self { // a full record drops the lowest, and its epoch may be 1

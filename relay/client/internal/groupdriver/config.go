@@ -52,8 +52,8 @@ type Config struct {
 	// Accepts is the application's Config.AcceptGroup, and may be nil.
 	Accepts func(n Name, inviter crypto.PublicKey) bool
 
-	// Barred is called when the client has lost the right to write to a group's logs, or starts without it.
-	// The call comes before anybody else can see that.
+	// Barred is called when the client has lost the right to write to a group's logs, or starts without that right.
+	// It is called before the loss becomes visible to other goroutines.
 	Barred func(n Name)
 
 	// Drop counts and reports a message that is discarded.
@@ -79,8 +79,8 @@ type Client interface {
 	// Send queues a letter that is sealed to its recipient's card.
 	Send(context.Context, Outgoing) error
 
-	// SendToIdentity queues a letter that holds no key, and so needs no card. flush waits briefly for the relay
-	// to have it. If a letter with the same ID is pending, that stands for it.
+	// SendToIdentity queues a letter that holds no key, and so needs no card. flush waits briefly until the relay has
+	// the letter. If a letter with the same ID is already pending, no second letter is queued.
 	SendToIdentity(context.Context, Outgoing) (flush func(), err error)
 
 	// AwaitCard waits briefly for the relay to have the client's own card.
@@ -126,7 +126,7 @@ type Outgoing struct {
 	IDPrefix string // the rest of its ID is random
 	Quiet    bool   // it causes no push
 
-	// Expendable letters are not sent again when a relay in memory has lost them. SendToIdentity ignores this.
+	// Expendable letters are not sent again if a relay without a durable inbox loses them. SendToIdentity ignores this.
 	Expendable bool
 }
 

@@ -42,8 +42,8 @@ func (l *lastingCards) known(ctx context.Context, keys []crypto.PublicKey) cardS
 	return found
 }
 
-// find is known, but asks the relay for the missing cards, and stores them. After an error, it returns the cards that it has
-// found so far. link may be nil.
+// find is like known, but also asks the relay for the missing cards, and stores them. After an error, it returns the
+// cards that it has found so far. link may be nil.
 func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []crypto.PublicKey) (cardSet, error) {
 	found := l.known(ctx, keys)
 	if link == nil || !link.Supported {
@@ -71,7 +71,7 @@ func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []cry
 // fetch returns the valid cards that the relay has of some keys.
 func (l *lastingCards) fetch(link *exchange.Link, keys []crypto.PublicKey) ([]*crypto.LastingCard, error) {
 	answer, err := l.cfg.Requests.Do(link.Context, logs.GetLastingRequest(keys))
-	if l.cfg.IsRefused(err, frame.CodeUnknownVerb) { // it keeps none
+	if l.cfg.IsRefused(err, frame.CodeUnknownVerb) { // the relay keeps no lasting cards
 		return nil, nil
 	}
 	if err != nil {

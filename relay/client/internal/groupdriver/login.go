@@ -100,7 +100,8 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 	}
 }
 
-// lookForReturns compares the groups that did not list a secondary client, which may have been added again while it was offline.
+// lookForReturns is for a secondary client. It compares the rosters of the groups in which the relay did not list the
+// client, since the client may have been added again while it was offline.
 func (l Login) lookForReturns() {
 	names, _ := l.driver.Table.Names()
 	for _, n := range names {
@@ -214,7 +215,7 @@ func (l Login) list(link *exchange.Link) error {
 			break
 		}
 	}
-	// A short session must not always leave out the same invitations of a rank.
+	// Shuffle within each rank, so that short sessions do not always miss the same invitations.
 	rand.Shuffle(len(invitations), func(i, j int) { invitations[i], invitations[j] = invitations[j], invitations[i] })
 	slices.SortStableFunc(invitations, func(a, b logs.GroupRow) int { return cmp.Compare(a.Rank, b.Rank) })
 	for _, row := range invitations {

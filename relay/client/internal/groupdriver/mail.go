@@ -73,7 +73,9 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 		}
 	case groups.RosterLetter:
 		out.Content = roster.Content(l.Key, l.Roster)
-		out.Expendable = isHosted // an admin might repair an emptied relay from an outdated roster, and lose later members
+		// The letter must not be resent to a relay that has lost its data. An admin might repair that relay from the
+		// outdated roster, and lose the members who were added later.
+		out.Expendable = isHosted
 	case groups.Supply:
 		m.cfg.Sealer.Contacts.Expire(ctx, l.Peer) // it has probably lost the keys of its last card
 		out.Content = roster.Supply(l.Key, n.Owner)
@@ -99,8 +101,9 @@ func (m *Mailer) sendOne(ctx context.Context, n Name, isHosted bool, l groups.Le
 	return client.Send(ctx, out)
 }
 
-// mergingID returns the part of an ID that is the same in all quiet "changed" signals of a group to one member. An outbox and an
-// inbox thus hold only one of them, which is enough, since the member then fetches the latest roster.
+// mergingID returns the part of an ID that is the same in all quiet "changed" signals from one group to one member.
+// Because they share an ID, an outbox or inbox holds only one of these signals. One is enough, since it makes the
+// member fetch the latest roster.
 func mergingID(n Name, member crypto.PublicKey) string {
 	address := n.Address()
 	sum := sha256.Sum256(slices.Concat(address[:], member[:]))

@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
 )
 
-// submit gives the relay a roster. Unless the relay refuses it, a later failure of its call says that the outcome is unknown.
-// The caller holds the lock.
+// submit sends a roster to the relay. If the call that made the roster fails later, its error says that the outcome
+// is unknown, unless the relay has refused the roster. The caller holds the lock.
 func (d *Driver) submit(g *runningGroup, link *exchange.Link, e groups.Submit) {
 	token := g.Changing()
 	finish := g.pending[token]
@@ -35,7 +35,8 @@ func isRefusal(err error) bool {
 	return err != nil && !errors.Is(err, exchange.ErrDisconnected) && !errors.Is(err, cause.ErrTemporary)
 }
 
-// interrupted returns the error of a call that has stopped waiting for the machine, which may go on with it.
+// interrupted returns the error for a call that has stopped waiting for the machine. The machine may still carry the
+// call out, so the outcome of a change is unknown.
 func interrupted(op groups.Op, err error) error {
 	if op.IsChange() || op == groups.Leave {
 		return withUnknownOutcome(err)

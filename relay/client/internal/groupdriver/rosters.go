@@ -33,8 +33,8 @@ type RosterService struct {
 	cards *lastingCards
 	slots Lock // one for each fetch
 
-	// needsFrame is called with a new roster of a group that the client uses, if its frame there is not sealed to its
-	// lasting card.
+	// needsFrame is called with a new roster of a group that the client uses, if the client's frame in the roster's
+	// key block is not sealed to the client's lasting card.
 	needsFrame func(*roster.Roster)
 }
 
@@ -108,8 +108,8 @@ func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys [
 	return nil, fmt.Errorf("client: asking the relay whether a member has left: %w", failures[0].Err)
 }
 
-// whoHasFrame returns those of some keys whose frame in the key block of r their identity is enough to open. The keys of an
-// ordinary card may have been lost.
+// whoHasFrame returns those of keys that can open their frame in r's key block with their identity alone. A frame
+// that is sealed to an ordinary card does not count, since the card's keys may have been lost.
 func whoHasFrame(r *roster.Roster, keys []crypto.PublicKey) []crypto.PublicKey {
 	if len(keys) == 0 {
 		return nil
@@ -292,8 +292,8 @@ func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.
 	return signed
 }
 
-// sealBlock returns the key block of r, and the members that have no frame in it because they have no usable card. It fails if
-// a lookup does, or if the client lacks a frame itself, since a crash could then lose the key.
+// sealBlock returns the key block of r, and the members that have no frame in it because they have no usable card. It
+// fails if a lookup fails. It also fails if the client itself gets no frame, since a crash could then lose the key.
 func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (
 	_ []byte, unsealed []groups.Failure, fatal error,
 ) {
@@ -352,8 +352,8 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 	return block.Encode(), unsealed, fatal
 }
 
-// lacksCard reports whether sealing has failed with err because the member has nothing to seal to. Any other error says
-// nothing about the member.
+// lacksCard reports whether err, an error from sealing, means that the member has no key to seal to. Any other error
+// says nothing about the member.
 func lacksCard(member crypto.PublicKey, err error) bool {
 	return e2ee.IsCardError(err) || errors.Is(err, e2ee.ErrNoCard) || member.Check() != nil
 }

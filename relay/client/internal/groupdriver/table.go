@@ -36,19 +36,20 @@ type View struct {
 	synced     *exchange.Link  // on which the relay has the same roster; may be nil
 	ListedIn   uint32          // the last epoch in which the relay has listed the client, or zero
 	Membership int             // counts the times that the client has joined or returned
-	absence    absence         // from the relay's roster, during which the client has kept its keys
+	absence    absence         // a time in which the relay's roster lacked the client, but the client kept its keys
 	ended      chan struct{}   // closed when the latest membership ends; may be nil
 	prompted   *sync.Map       // the keys of Driver.Prompt, in this epoch and pause
 }
 
-// An absence lasts from a comparison in which the relay did not list the client until one in which it does. A device that gets no
-// letters learns of a removal and a return only in this way.
+// An absence begins when a comparison of rosters shows that the relay does not list the client, and ends when a comparison
+// shows that it does. For a device that gets no letters, this is the only way to learn that it was removed and added again.
 type absence struct {
 	isRemoval bool   // the application may have seen ErrRemoved
-	since     uint32 // the client's epoch of joining before it, or zero if there is no absence
+	since     uint32 // the epoch in which the client had joined before the absence; zero if there is no absence
 }
 
-// followAbsence counts a return as a new membership. A relay that had only lost the roster lists the client as before.
+// followAbsence tracks the client's absence from the relay's roster, and counts a return as a new membership. If the
+// relay had only lost the roster, it lists the client with the same epoch as before, and the membership continues.
 func (v *View) followAbsence(self crypto.PublicKey, why error) {
 	since := max(1, v.State.Membership(self).Since)
 	switch {
@@ -147,7 +148,8 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 	if v.prompted == nil || s.Epoch() != old.Epoch() || v.Holding != old.Holding {
 		v.prompted = new(sync.Map)
 	}
-	isLoaded := old.State == nil && s != nil && (s.HasEnded() || s.Roster != nil) // the last client may have stopped too early
+	// A group that has just been loaded counts too, since the previous client may have stopped before it called barred.
+	isLoaded := old.State == nil && s != nil && (s.HasEnded() || s.Roster != nil)
 	if (isLoaded || t.canWrite(n, old)) && !t.canWrite(n, v) {
 		t.barred(n)
 	}

@@ -26,7 +26,7 @@ const (
 	// lookupPause is the least time between two requests to the relay that strangers' letters can cause.
 	lookupPause = time.Second
 
-	// maxLetters is how many letters wait to be handled. Further ones stay at the relay until the next login.
+	// maxLetters is how many letters can wait to be handled. Further letters stay at the relay until the next login.
 	maxLetters = 4096
 )
 
@@ -55,7 +55,7 @@ type Desk struct {
 
 	unsettled unsettled
 	arrivals  atomic.Uint64 // counts the letters
-	passed    inboxPass     // the latest; only run uses it
+	passed    inboxPass     // the latest pass; used only by run
 }
 
 // IsIdle reports whether no letter is being handled or sent.
@@ -66,12 +66,12 @@ type deskLetter struct {
 	invite.Letter
 	applicant applicant
 
-	// A "leave" signal has these in place of a Letter.
+	// For a "leave" signal, these fields are set instead of Letter.
 	isLeave bool
 	leftIn  uint32
 	voided  []invite.Letter // the requests that it has made void
 
-	// These are set at its arrival.
+	// These fields are set when the letter arrives.
 	lookups uint64         // Desk.lookups
 	number  uint64         // Desk.arrivals
 	link    *exchange.Link // may be nil
@@ -119,7 +119,7 @@ func (d *Desk) accept(l *deskLetter) {
 	}
 	open := d.open.Add(1)
 	if int(open) > d.cfg.Window/4 && d.cfg.PassInbox != nil {
-		l.in.Skip() // it is handled all the same, but must not keep the rest of the inbox from arriving
+		l.in.Skip() // the letter is still handled, but must not keep the rest of the inbox from arriving
 	}
 	d.queue(l)
 }
@@ -136,8 +136,8 @@ func (d *Desk) queue(l *deskLetter) {
 // SyncPasses tells a relay that admits guests which links have ended, unless it knows.
 func (d *Desk) SyncPasses(ctx context.Context) error { return d.passes.sync(ctx) }
 
-// keepRelayCurrent shares the links after each login and then keeps their passes up to date, until the client ends. That also
-// moves the links that only the Store has into the record.
+// keepRelayCurrent shares the links after each login and then keeps their passes up to date, until the client ends.
+// Sharing also moves the links that are only in the Store into the identity's record.
 func (d *Desk) keepRelayCurrent() {
 	for {
 		link, err := d.cfg.Connections.Link(d.cfg.Life)
@@ -269,7 +269,8 @@ func (d *Desk) answer(ctx context.Context, n groupdriver.Name, l *deskLetter) er
 	if err != nil {
 		return err
 	}
-	if o.IsAheadOf(s) && !s.IsJoined() && d.namesThisRelay(o) && d.driver.Accepted.WasHosted(n) { // the maker is no member any more
+	// The link's maker is no longer a member.
+	if o.IsAheadOf(s) && !s.IsJoined() && d.namesThisRelay(o) && d.driver.Accepted.WasHosted(n) {
 		return d.refuse(ctx, o, l.in.From, invite.Applicant{Nonce: l.Nonce}, invite.Revoked)
 	}
 	if o.IsAheadOf(s) {
@@ -331,10 +332,12 @@ func (d *Desk) carryOut(ctx context.Context, o *invite.Offer, s *groups.State, d
 		if !a.Waiting {
 			d.cfg.Requested(requestOf(o, key, a), false)
 		}
-		if s.Has(key) && !s.IsHosted() { // a member needs no approval, and its device has no other source of the key
+		// A member needs no approval. In a group without a host, its device has no other source of the key.
+		if s.Has(key) && !s.IsHosted() {
 			return d.driver.Call(ctx, NameOf(&o.Link), groups.Call{Op: groups.Add, Keys: []crypto.PublicKey{key}, Epoch: o.LastEpoch()})
 		}
-	case v.IsRefusal() && !(s.Has(key) && o.Applicants[key].WasAddedUnder(a.Nonce)): // that could overtake the invitation
+	case v.IsRefusal() && !(s.Has(key) && o.Applicants[key].WasAddedUnder(a.Nonce)):
+		// A key that was already added for this request is not refused, because the refusal could overtake its invitation.
 		return d.refuse(ctx, o, key, a, v)
 	}
 	return nil

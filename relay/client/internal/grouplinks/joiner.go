@@ -68,8 +68,9 @@ func (j *Joiner) isMember(s *groups.State) bool {
 	return s.IsJoined() && !s.IsUnproven() && !j.isApplicant()
 }
 
-// hasJoined reports whether the client is a member, and may use the relay. r is its request, or nil. An earlier membership does
-// not count. A late letter can bring one back, so the link's relay has to confirm a roster that it hosts.
+// hasJoined reports whether the client is a member, and may use the relay. r is the client's request to join, or nil.
+// An earlier membership does not count. A late letter can revive an earlier membership, so if the link's relay hosts
+// the roster, the relay must have confirmed the membership.
 func (j *Joiner) hasJoined(v *groupdriver.View, r *invite.Join) bool {
 	switch {
 	case !j.isMember(v.State):
@@ -82,7 +83,7 @@ func (j *Joiner) hasJoined(v *groupdriver.View, r *invite.Join) bool {
 	return v.Epoch() > r.Left
 }
 
-// isIn is hasJoined, once the client also has the group's key.
+// isIn is like hasJoined, but also requires that the client has the group's key.
 func (j *Joiner) isIn(v *groupdriver.View, r *invite.Join) bool {
 	return v.HasKey() && j.hasJoined(v, r)
 }
@@ -98,7 +99,8 @@ func (j *Joiner) Refusal(r *invite.Join) error {
 	return refusals[j.verdictOn(r)]
 }
 
-// verdictOn returns why a request has failed, or zero. Its refusal may have gone to another device.
+// verdictOn returns why a request has failed, or zero. It also looks in the identity's record, since the refusal may
+// have gone to another device.
 func (j *Joiner) verdictOn(r *invite.Join) invite.Verdict {
 	v := cmp.Or(r.Refusal, r.RefusalIn(j.cfg.Records.Cached(invite.RefusalsName)))
 	if v == 0 && r.Link.IsForgotten(j.cfg.Driver.Clock.Now()) {
@@ -107,8 +109,8 @@ func (j *Joiner) verdictOn(r *invite.Join) invite.Verdict {
 	return v
 }
 
-// look joins a group if the identity has been added already. No further invitation need come then, and an earlier one may
-// still be waiting for the application's decision, on any device.
+// look joins a group if the identity has already been added to it. In that case there may be no further invitation,
+// and an earlier invitation may still be waiting for the application's decision on one of the devices.
 func (j *Joiner) look(ctx context.Context, n groupdriver.Name) error {
 	if j.isApplicant() || j.cfg.Driver.Table.Get(n).IsJoined() {
 		return nil
@@ -117,7 +119,8 @@ func (j *Joiner) look(ctx context.Context, n groupdriver.Name) error {
 	return err
 }
 
-// catchUp does with a repeat what may have failed for the first request. The next repeat tries again.
+// catchUp runs when a request is repeated. It redoes the steps that may have failed for the first request. If they
+// fail again, the next repeat retries them.
 func (j *Joiner) catchUp(ctx context.Context, n groupdriver.Name) {
 	if !j.cfg.Driver.Accepted.WasRequested(n) { // otherwise no other device passes the refusal on
 		j.cfg.Driver.Accepted.SetRequested(ctx, n, true)
@@ -125,8 +128,8 @@ func (j *Joiner) catchUp(ctx context.Context, n groupdriver.Name) {
 	_ = j.look(ctx, n)
 }
 
-// checkMembership finds out whether the client is a member already. A group that it has is compared with the relay's, since the
-// client may have been removed while it was away, or while the invitation was open.
+// checkMembership finds out whether the client is a member already. If the client has the group, its roster is compared
+// with the relay's, since the client may have been removed while it was away, or while the invitation was open.
 func (j *Joiner) checkMembership(ctx context.Context, r *invite.Join) error {
 	n := NameOf(&r.Link)
 	err := j.cfg.Driver.Find(ctx, n, false)
@@ -247,7 +250,7 @@ func (j *Joiner) refused(ctx context.Context, from crypto.PublicKey, l invite.Le
 	if r == nil || !r.IsRefusedBy(from, l) {
 		return j.passOn(ctx, from, l)
 	}
-	_ = j.look(ctx, NameOf(&r.Link)) // a member needs no link; the group's state shows the result
+	_ = j.look(ctx, NameOf(&r.Link)) // the client may be a member already, and then needs no link; the state shows the result
 	return j.change(ctx, func() error {
 		r, err := j.stored.Join(ctx, l.Owner, l.Group)
 		if r == nil || !r.IsRefusedBy(from, l) {
@@ -258,8 +261,8 @@ func (j *Joiner) refused(ctx context.Context, from crypto.PublicKey, l invite.Le
 	})
 }
 
-// passOn shows a refusal to the identity's other devices, if one of them has asked to join that group. Only that one can
-// verify it.
+// passOn shares a refusal with the identity's other devices, if one of them has asked to join that group. Only the
+// device that asked can verify the refusal.
 func (j *Joiner) passOn(ctx context.Context, from crypto.PublicKey, l invite.Letter) error {
 	err := j.cfg.Records.Refresh(ctx)
 	if err == nil && j.cfg.Driver.Accepted.WasRequested(groupdriver.Name{Owner: l.Owner, ID: l.Group}) {
@@ -393,7 +396,7 @@ func (j *Joiner) review(repeated map[invite.Nonce]time.Time) time.Duration {
 			if link := j.cfg.Connections.Current(); link != nil {
 				j.cfg.Driver.Tasks.Start(func() { j.catchUp(link.Context, NameOf(&r.Link)) })
 			}
-			// A failure is made up for by the next repeat.
+			// If this fails, the next repeat tries again.
 			_, _ = j.cfg.Client.SendToIdentity(j.cfg.Life, groupdriver.Outgoing{
 				To: r.Link.Maker, Content: r.Request().Content(), IDPrefix: invite.Marker + string(r.Nonce[:5]), Quiet: true,
 			})

@@ -47,8 +47,8 @@ type Config struct {
 	Invitations *store.Invitations
 	Window      int // how many letters the relay delivers without an acknowledgement
 
-	// PassInbox returns when the letters that wait at the relay have arrived. It fails with ErrNotPrimary if they go to another
-	// session. It is nil for a client that never has the inbox to itself.
+	// PassInbox returns when the letters that wait at the relay have arrived. It fails with ErrNotPrimary if the
+	// letters go to another session. PassInbox is nil for a client that never has the inbox to itself.
 	PassInbox func(context.Context) error
 
 	// Requested is called when a key has been added, or has begun to wait for approval.

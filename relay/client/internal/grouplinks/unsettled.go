@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-// maxLettersOfKey is how many unsettled letters are remembered of one key about one group. An inbox holds a request and
-// one repeat.
+// maxLettersOfKey is how many unsettled letters from one key about one group are remembered. An inbox holds only a
+// request and one repeat of it.
 const maxLettersOfKey = 4
 
 // An applicant is a key that has written about a group.
@@ -18,28 +18,31 @@ type applicant struct {
 	group logs.Group
 }
 
-// unsettled holds the requests and "leave" signals that the Desk has not acknowledged, also those that it has left at the relay.
-// Each of them voids the earlier ones of the other kind from its sender. It is safe for concurrent use.
+// unsettled holds the requests and "leave" signals that the Desk has not acknowledged, including those that it has
+// left at the relay. A request voids its sender's earlier "leave" signals, and a "leave" signal voids its sender's
+// earlier requests. It is safe for concurrent use.
 type unsettled struct {
 	mu     sync.Mutex
 	trails map[applicant]*trail // at most maxLetters
 }
 
-// A trail is what one key has written about one group.
+// A trail holds the letters from one key about one group.
 type trail struct {
 	letters []*deskLetter // oldest first
 
-	// The first signal of the key's latest leaving. A former member repeats that signal, also after it has asked to return.
+	// These fields identify the first "leave" signal of the key's latest departure. A former member repeats the
+	// signal, even after it has asked to join again.
 	leftIn  uint32
 	leaveID [16]byte
 }
 
-// add records a request or a leaving. It returns false for a letter that is void already, or only repeats a leaving.
+// add records a request or a "leave" signal. It returns false for a letter that is already void, or that only repeats
+// an earlier "leave" signal.
 func (u *unsettled) add(l *deskLetter) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	t := u.trailOf(l.applicant)
-	if l.in.IsRetry { // which is not in the order of the inbox
+	if l.in.IsRetry { // a retry arrives out of the inbox's order
 		i := slices.IndexFunc(t.letters, func(first *deskLetter) bool { return first.in.ID == l.in.ID })
 		if i < 0 {
 			return true
@@ -98,7 +101,7 @@ func (u *unsettled) remove(l *deskLetter) {
 	}
 }
 
-// isLeaving reports whether a key's leaving has arrived, and has not been handled yet.
+// isLeaving reports whether a "leave" signal from the key has arrived, and has not been handled yet.
 func (u *unsettled) isLeaving(a applicant) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

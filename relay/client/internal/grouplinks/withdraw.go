@@ -13,8 +13,8 @@ import (
 
 // This file lets a key withdraw its requests by leaving the group (spec invitations.md, "Withdrawn requests").
 
-// Observe shows the Desk a letter that is for the driver. If that is a "leave" signal, it is acknowledged only when both have
-// handled it.
+// Observe shows the Desk a letter that is for the driver. A "leave" signal is acknowledged only when both the Desk
+// and the driver have handled it.
 func (d *Desk) Observe(in *groupdriver.Incoming) {
 	signal, isSignal := roster.ParseSignal(in.ID, in.Content)
 	if !isSignal || signal.Kind != roster.Leave || !in.Kept || d.cfg.Secondary {
@@ -30,7 +30,7 @@ func (d *Desk) Observe(in *groupdriver.Incoming) {
 	d.accept(&deskLetter{in: in, applicant: applicant{in.From, signal.Group}, isLeave: true, leftIn: signal.Epoch})
 }
 
-// withdraw records the end of the requests that a leaving has made void, and of those that wait for approval.
+// withdraw ends the requests that a "leave" signal has made void, and the sender's requests that wait for approval.
 func (d *Desk) withdraw(ctx context.Context, leave *deskLetter) error {
 	who := leave.applicant
 	err := d.cfg.Records.Refresh(ctx)
@@ -68,13 +68,15 @@ func (d *Desk) withdraw(ctx context.Context, leave *deskLetter) error {
 	return nil
 }
 
-// An inboxPass says that all letters have arrived which were in the inbox, on a connection, behind the first so many.
+// An inboxPass records that the inbox was read to its end on a connection. arrivals is how many letters the Desk had
+// received by then. All letters that were waiting behind those letters have arrived too.
 type inboxPass struct {
 	link     *exchange.Link
 	arrivals uint64
 }
 
-// compareAfterInbox is compareHere, once the letters have arrived that were waiting behind a request.
+// compareAfterInbox is like compareHere, but makes sure that the letters which were waiting in the inbox behind the
+// request l have arrived. One of them may withdraw the request.
 func (d *Desk) compareAfterInbox(ctx context.Context, n groupdriver.Name, l *deskLetter) (*groups.State, error) {
 	for {
 		s, err := d.cfg.compareHere(ctx, n)

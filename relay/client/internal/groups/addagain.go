@@ -12,7 +12,8 @@ func (m *Machine) changesNothing(c *call, ch change) bool {
 	switch {
 	case len(c.keys) == 0 || ch.rekey || s.Roster == nil || s.Err() != nil || s.needsRepair():
 		return false
-	case !ch.hosted: // only a later epoch of joining outweighs a leaving that is on its way
+	case !ch.hosted:
+		// The key may have sent a "leave" signal that is still on its way. Only joining in a later epoch overrides the signal.
 		return !slices.ContainsFunc(c.keys, func(k crypto.PublicKey) bool { return s.joinedIn(k) != s.Epoch() })
 	case c.epoch != 0: // a key that asks by a link may have left without telling the relay
 		return false
@@ -20,8 +21,9 @@ func (m *Machine) changesNothing(c *call, ch change) bool {
 	return m.sync.verdict == same && len(without(c.keys, m.sync.framed)) == 0
 }
 
-// inviteAgain ends an Add that changes nothing. It tells only the keys of the call, which may have ignored their invitation.
-// Without a host, no relay has said that they have not left, so the owner waits for their acknowledgement.
+// inviteAgain ends an Add that changes nothing. It notifies only the keys of the call, since they may have ignored
+// their earlier invitation. In a group without a host, no relay has confirmed that the keys are still members, so the
+// owner waits for their acknowledgement.
 func (m *Machine) inviteAgain(c *call) {
 	for _, k := range without(c.keys, []crypto.PublicKey{m.Owner, m.Self}) {
 		if m.State.IsHosted() {

@@ -14,7 +14,7 @@ const (
 	maxRepairAttempts = 2
 )
 
-// patientAttempts is how often the owner lets admins come first before it overrules them.
+// patientAttempts is how often the owner retries after an admin has changed the roster first, before it overrules the admin.
 const patientAttempts = 8
 
 // A call is a change that the application or a letter has asked for.
@@ -146,9 +146,9 @@ func (m *Machine) serveCall() bool {
 	return true
 }
 
-// mayHaveLeft reports whether a listed key may have left, and so returns only if it joins in a later epoch. The relay
-// knows that, if the key's client could tell it. An admin also acts on a member's signal
-// before it adds the key, but not on that of another admin.
+// mayHaveLeft reports whether a listed key may have left the group. Such a key becomes a member again only if it
+// joins in a later epoch. The relay knows of a departure if the key's client could tell it. An admin also processes
+// an ordinary member's "leave" signal before it adds the key, but not the signal of another admin.
 func (m *Machine) mayHaveLeft(k crypto.PublicKey) bool {
 	return slices.Contains(m.sync.left, k) || !m.owns() && k != m.Self && slices.Contains(m.State.Admins(), k)
 }
@@ -286,8 +286,9 @@ func (m *Machine) submission(j *job) Submit {
 	if m.sync.verdict == behind || m.State.IsHosted() && m.sync.verdict != same {
 		return Submit{Roster: r, Repair: true}
 	}
-	// A dismissal need not follow the relay's roster, so no admin can outrun it. That is the last resort, since the roster that
-	// it replaces may have the only copy of a key under which members have posted. The owner's other devices are never overruled.
+	// A roster that dismisses an admin need not follow the relay's roster, so the admin cannot block it by changing
+	// the roster first. Overruling is the last resort, since the replaced roster may have the only copy of a key
+	// under which members have posted. The owner's other devices are never overruled.
 	overrules := j.call.attempts >= patientAttempts && base != nil && base.Signer != m.Owner &&
 		len(without(base.Admins.Keys, r.Admins.Keys)) > 0
 	if overrules {

@@ -102,7 +102,7 @@ type (
 		Complete bool               // LogKeys includes the earlier ones
 		Withheld bool               // the whole key block gives the key to nobody but its signer
 		Left     []crypto.PublicKey // those of Fetch.Adding that Roster lists although they have left
-		Framed   []crypto.PublicKey // those of Fetch.Adding whose frame in the key block their identity is enough to open
+		Framed   []crypto.PublicKey // those of Fetch.Adding that can open their frame in the key block with their identity alone
 		Forward  *Forward           // nil unless the relay has a move
 		Err      error
 

@@ -84,8 +84,8 @@ func (m *Machine) receive(e Received) {
 	case l.Kind == LeaveSignal:
 		m.queueLeaver(e)
 	case l.Kind == KeyLetter && l.Peer == m.Owner && (s.IsHosted() || s.HasEnded() && l.Hosted && l.Key.Epoch() > s.Ended):
-		// Only a roster shows who else has a key, and whether a former member was added again.
-		// So this one is merely tried on the key block.
+		// Only a roster shows who else has a key, and whether a former member was added again. So the key in this
+		// letter is only tried on the key block.
 		if l.Marked {
 			m.mail.add(Letter{Kind: AskSignal, Peer: m.Owner, Epoch: max(s.Epoch(), l.Key.Epoch())})
 		}
@@ -181,7 +181,7 @@ func (m *Machine) takeRosterLetter(e Received) {
 	switch s := m.State; {
 	case s.accepts(r):
 		logKeys := e.LogKeys
-		if key.Epoch() != r.Epoch { // a stored letter may have such a key
+		if key.Epoch() != r.Epoch { // a stored letter may hold a key of another epoch
 			key, logKeys = nil, nil
 		}
 		if r.IsHosted() && !s.IsHosted() { // the letter may be old

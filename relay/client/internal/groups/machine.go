@@ -136,8 +136,8 @@ func (m *Machine) Err() error {
 // InSync reports whether the relay had the client's roster when they were last compared on this connection.
 func (m *Machine) InSync() bool { return m.sync.verdict == same && !m.sync.isStale() }
 
-// Absence returns why the relay did not list the client when the rosters were last compared on this connection, or nil. It is
-// ErrRemoved, or ErrNotHosted if the relay may as well have lost the roster.
+// Absence returns why the relay did not list the client when the rosters were last compared on this connection, or
+// nil. It is ErrRemoved, or ErrNotHosted if the cause may also be that the relay has lost the roster.
 func (m *Machine) Absence() error {
 	if !m.State.IsJoined() || !m.State.IsHosted() || !m.sync.isUnlisted && m.sync.verdict != missing {
 		return nil

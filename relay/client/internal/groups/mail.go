@@ -116,8 +116,8 @@ func (m *Machine) isToAnnounce(before *State, r *roster.Roster) bool {
 	return before.Roster != nil && (r.Signer != m.Self || r.Serial == before.SignedSerial)
 }
 
-// announce notes who must be told of the difference from an earlier state. That is the duty of whoever has
-// signed the roster, and of the owner, from whom alone members take key letters.
+// announce notes who must be told of the difference from an earlier state. The roster's signer has to tell them. So
+// does the owner, because members accept key letters only from the owner.
 func (m *Machine) announce(before *State) {
 	s := m.State
 	isNew := idOf(s.Roster) != idOf(before.Roster)

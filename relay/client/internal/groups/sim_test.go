@@ -243,8 +243,8 @@ func (s *scenario) reseal(c *client) {
 	s.world.call(c, Call{Op: Reseal, Roster: idOf(rosterOf(c.stored))}, func(Done) {})
 }
 
-// changeAdminsAtOnce has one of the owner's devices remove an admin, who outruns the patient attempts. Another of them makes
-// changes during the next.
+// changeAdminsAtOnce has one of the owner's devices remove an admin, who changes the roster first during all of the
+// patient attempts. Another device of the owner makes changes during the next attempt.
 func (s *scenario) changeAdminsAtOnce(other *client) {
 	phone, laptop, admin := s.owner(), s.anyDevice(s.owner()), s.clients[1]
 	runAlone := func(c *client, isDone func() bool) {
@@ -616,7 +616,7 @@ func (s *scenario) mayBeLost(add *madeCall, final *signedRoster) bool {
 		case c.op == Remove && slices.Contains(c.keys, k) && c.result != nil && !c.result.IsHosted() && !add.result.descendsFrom(c.result):
 			return true // the owner did not know that the relay had accepted its first roster, and a removal outweighs a fork
 		case c.op == Leave && c.by.key == k && isEarlier && add.knowsLeaving && !o.lostRosters:
-		case c.op == Leave && c.by.key == k && add.wasNeedless: // its leaving had not reached the relay
+		case c.op == Leave && c.by.key == k && add.wasNeedless: // its departure had not reached the relay
 			return true
 		case c.op == Leave && c.by.key == k && !isEarlier && !add.isCalm: // its signal was still on the way
 			return true

@@ -183,7 +183,7 @@ func (s *Sealer) Open(p *subscription.Publication) error {
 		p.Data = c.Data
 		return nil
 	}
-	// The client may have skipped that epoch, or joined after it.
+	// The client lacks the key, because it may have skipped the publication's epoch, or joined after it.
 	if err == groups.ErrNoKey && id == s.group.ID && !p.Retained && v.Has(p.From) {
 		return fmt.Errorf("%w (%w)", subscription.ErrMissed, err)
 	}

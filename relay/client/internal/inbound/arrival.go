@@ -27,13 +27,13 @@ type Arrival struct {
 	Key     store.LetterKey    // zero if its repeats cannot be recognized
 	Kept    bool               // the relay has it until it is acknowledged
 
-	// JobAttempt is zero unless it is the job of a pool, and otherwise the attempt that the relay has announced.
+	// JobAttempt is the attempt that the relay has announced for a pool's job. It is zero for other letters.
 	JobAttempt int
 
 	BeforeAnswer func() // may be nil
 
 	// These are set by Take.
-	Attempt int  // how often it has been taken, or else JobAttempt
+	Attempt int  // JobAttempt for a job, and otherwise how often the letter has been taken
 	Late    bool // its deadline has passed
 
 	// Tenure is done once the relay has taken the letter back. It is shared by all letters until then, and nil unless Kept.
@@ -82,7 +82,7 @@ func (a *Arrival) Answer(op poolwire.Op, value uint32) {
 	a.Session.Work(a.Frame.ID, poolwire.Work{Sender: a.Frame.Sender, Op: op, Value: value})
 }
 
-// Leave is Skip for a letter that this client will never take. A worker buries it instead.
+// Leave is like Skip, for a letter that this client will never accept. If the letter is a job, Leave buries it instead.
 func (a *Arrival) Leave(reason poolwire.Reason) {
 	if a.IsJob() {
 		a.Answer(poolwire.Bury, uint32(reason))

@@ -87,7 +87,7 @@ func (q *Queue) passLetters() {
 // relayCanStore reports whether the sender's quota has room for a and a whole window more. Otherwise the relay could
 // refuse letters that are handled all the same.
 func (q *Queue) relayCanStore(a *Arrival) bool {
-	if a.Frame.Flags&frame.FlagStore != 0 { // it has done so
+	if a.Frame.Flags&frame.FlagStore != 0 { // the relay has stored it already
 		return true
 	}
 	passed := a.line.passed

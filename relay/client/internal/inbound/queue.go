@@ -268,7 +268,7 @@ func (q *Queue) Forget(a *Arrival) {
 	q.remove(a)
 }
 
-// ForgetWaiting is Forget for all jobs that are not being handled, and returns them.
+// ForgetWaiting calls Forget for all jobs that are not being handled, and returns them.
 func (q *Queue) ForgetWaiting() (jobs []*Arrival) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -15,7 +15,7 @@ const (
 	refusalSize     = 32 + 1 + 32 + 16 + 8 + 1 // the sender and the letter
 )
 
-// refusalsIn returns the entries of the record. One that has another format has none.
+// refusalsIn returns the entries of the record. A record in an unknown format has no entries.
 func refusalsIn(record []byte) [][]byte {
 	if len(record) == 0 || record[0] != refusalsVersion || (len(record)-1)%refusalSize != 0 {
 		return nil

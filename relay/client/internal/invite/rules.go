@@ -163,7 +163,8 @@ func (o *Offer) Apply(v Verdict, s *groups.State, key crypto.PublicKey, a Applic
 	o.Put(key, a)
 }
 
-// Withdraw ends a key's request, and remembers it if there is room: a device that has missed the key's leaving will repeat it.
+// Withdraw ends a key's request. It remembers the request if there is room, because a device of that key that has
+// missed the departure will repeat the request.
 func (o *Offer) Withdraw(key crypto.PublicKey, nonce Nonce, now time.Time) {
 	a, isKnown := o.Applicants[key]
 	if !isKnown && o.count(Applicant.isUncounted) >= maxUncounted {

@@ -6,9 +6,9 @@ import (
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
-// Receipts set the pace: they widen the lanes' windows and the share, and keep the backlogs right. That includes the receipt of a
-// message that has reached its deadline on the way, or whose caller has given up. Otherwise a queue of such messages would keep
-// the pace slow, and so would never end.
+// Receipts set the pace: they widen the lanes' windows and the share, and keep the backlogs right. A receipt counts
+// even if its message was abandoned in flight, because the deadline passed or the caller gave up. Otherwise the pace
+// would stay slow, so that further queued messages would be abandoned too, and the queue would never drain.
 
 const maxAbandoned = 256
 

@@ -14,7 +14,8 @@ const maxHeldAboutGroups = 64
 // ErrDuplicate is the error for a message that is not Keyed, and has the ID of a pending one.
 var ErrDuplicate = errors.New("client: a message with this ID is already pending")
 
-// Enqueue waits for room, adds a message, and waits until it is in the journal if it has to be there before it is sent.
+// Enqueue waits for room and adds a message. If the message must be in the journal before it is sent, Enqueue also
+// waits for that write.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 	m.outcome = newOutcome()
 	isRecorded := m.ready // by EnqueueBatch
@@ -40,13 +41,13 @@ func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 type admission struct {
 	m         *Message
 	inHandler bool     // a letter's handler is waiting for the call
-	joins     *Message // the message with the same ID that it waits for
+	joins     *Message // the pending message with the same ID that the call waits for
 
-	isAdded bool // false if another message stands for it
+	isAdded bool // false if a pending message with the same ID takes the place of m
 	onTrial bool // see Message
 }
 
-// tryAdd adds a message, or returns what is in its way.
+// tryAdd adds a message, or returns the obstacle that it has to wait for.
 func (o *Outbox) tryAdd(a *admission) (blocked *obstacle, err error) {
 	o.update(func() {
 		err = context.Cause(o.life)
@@ -102,7 +103,7 @@ func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
 		return nil, nil
 	}
 
-	// Beyond the limit, letters go one at a time, so that a refused one has none behind it.
+	// Beyond the limit, letters are sent one at a time, so that no letter is in flight behind a letter that gets refused.
 	unread := Load{l.backlog.load.Messages + l.open.Messages, l.backlog.load.Bytes + l.open.Bytes}
 	limit := o.quota
 	switch until := l.backlog.readingUntil(); {
@@ -131,11 +132,12 @@ func (l *lane) heldAboutGroups() (count int) {
 	return count
 }
 
-// makeRoomToKeep reports whether m fits within MaxKept, after releasing the oldest messages that have their result and that the
-// relay has stored or is quiet about. A handler cannot wait for the others, so for its sake those with a result go too.
+// makeRoomToKeep reports whether m fits within MaxKept. To make room, it releases the oldest messages that are stored
+// and have had their result reported, or that the relay has been quiet about. A handler cannot wait for room, so if
+// inHandler is set, any message whose result has been reported is released.
 func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 	awaitsRead, now := false, time.Now()
-	unseen := o.kept.Messages // they are mostly the oldest, and a long queue may follow them
+	unseen := o.kept.Messages // ends the loop early: kept messages are mostly the oldest, and a long queue may follow
 	for e := o.all.Front(); unseen > 0 && !o.kept.fits(m, o.cfg.MaxKept); {
 		old := e.Value.(*Message)
 		e = e.Next()
@@ -160,8 +162,8 @@ func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 	return fits
 }
 
-// admit appends a new message. If that belongs in the journal, it gets a number. It is then held back until it is recorded,
-// unless it may be sent first.
+// admit appends a new message. If the message belongs in the journal, it gets a number, and is held back until it is
+// recorded, unless it may be sent first.
 func (o *Outbox) admit(m *Message) {
 	if o.belongsInJournal(m) && !m.ready {
 		m.number = o.journal.Next()

@@ -27,24 +27,26 @@ var (
 	relayWindow = Load{Messages: 256, Bytes: 8 << 20}
 )
 
-// A backlog estimates which letters a recipient has not read, so that their senders wait before the relay would refuse them
-// (spec native.md, "Flow control"). Receipts can be lost, so it only sets the pace. It is guarded by Outbox.mu.
+// A backlog estimates which letters a recipient has not read, so that senders can wait before the relay would refuse
+// their letters (spec native.md, "Flow control"). Receipts can be lost, so the estimate is used only to set the pace.
+// It is guarded by Outbox.mu.
 type backlog struct {
 	unread  []unreadLetter // oldest first
 	load    Load           // of unread
-	addedAt time.Time      // of the newest
-	handed  bool           // the newest is in a relay's queue, which holds less than an inbox
+	addedAt time.Time      // when the newest letter was added
+	handed  bool           // the newest letter is in a relay's send queue, which holds less than an inbox
 
-	// passed has the latest letters that a later one has overtaken, as is usual in a pool. They no longer count as unread.
+	// passed holds the most recent letters that a later letter has overtaken, as is usual in a pool. They no longer
+	// count as unread.
 	passed []unreadLetter
 
-	// uncounted says that the inbox has more than the estimate, from an earlier run or other senders. That lasts until the
-	// recipient has nearly caught up.
+	// uncounted says that the inbox holds more letters than the estimate, from an earlier run or from other senders.
+	// It stays set until the recipient has nearly caught up.
 	uncounted bool
 
-	readAt       time.Time // when the recipient was last reading, or first connected; zero if it was not on this connection
-	hasRead      bool      // it has been reading
-	acknowledges bool      // it is known to be no legacy client
+	readAt       time.Time // when the recipient last read, or was first seen online; zero if neither on this connection
+	hasRead      bool      // the recipient has been seen reading
+	acknowledges bool      // the recipient is known not to be a legacy client
 }
 
 type unreadLetter struct {
@@ -54,14 +56,14 @@ type unreadLetter struct {
 
 // add counts a letter that the relay has accepted.
 func (b *backlog) add(t transmission, s Status, quota Load) {
-	if !b.load.fitsSize(t.size, quota) { // so the estimate was too high
+	if !b.load.fitsSize(t.size, quota) { // the relay has accepted it anyway, so the estimate was too high
 		b.drop(len(b.unread))
 	}
 	b.unread = append(b.unread, unreadLetter{t.id, t.size})
 	b.load.Add(t.size, 1)
 	b.addedAt = time.Now()
 	b.handed = s == Handed
-	if b.handed && t.isSealed { // only a connected recipient that acknowledges is handed such a letter
+	if b.handed && t.isSealed { // a sealed letter is handed only to a connected recipient that acknowledges
 		b.notePresence(false)
 	}
 }
@@ -74,9 +76,11 @@ func (b *backlog) drop(n int) {
 	b.unread = b.unread[n:]
 }
 
-// read records that a letter was consumed. The recipient has then passed the earlier ones too, whose receipts may have been
-// lost. It returns what is no longer unread. isPending says that the letter is still in the Outbox, so it is no sign of
-// uncounted ones even if this receipt has overtaken the relay's.
+// read records that a letter was consumed, and returns the load that no longer counts as unread. The recipient has
+// then passed the earlier letters too, whose receipts may have been lost.
+//
+// A letter that the backlog does not know normally shows that there are uncounted letters. It does not if isPending
+// is set: the letter is then still in the Outbox, and the recipient's receipt has merely overtaken the relay's.
 func (b *backlog) read(id [16]byte, isPending bool, quota Load) Load {
 	before := b.load
 	hasID := func(u unreadLetter) bool { return u.id == id }
@@ -95,7 +99,8 @@ func (b *backlog) read(id [16]byte, isPending bool, quota Load) Load {
 	return Load{before.Messages - b.load.Messages, before.Bytes - b.load.Bytes}
 }
 
-// notePresence records that the recipient is connected. It gets the time to read its first letter, but only once.
+// notePresence records that the recipient is connected. A recipient that is not reading yet is given readingTime for
+// its first letter, but only once.
 func (b *backlog) notePresence(isReading bool) {
 	b.acknowledges = true
 	b.hasRead = b.hasRead || isReading
@@ -104,10 +109,11 @@ func (b *backlog) notePresence(isReading bool) {
 	}
 }
 
-// readingUntil returns until when the recipient can be expected to make room.
+// readingUntil returns the time until which the recipient can be expected to make room.
 func (b *backlog) readingUntil() time.Time { return b.readAt.Add(readingTime) }
 
-// isCrowded reports whether room may run out unexpectedly, and also come back at any moment.
+// isCrowded reports whether the recipient is reading an inbox that has uncounted letters. Room may then run out
+// unexpectedly, and come back at any moment.
 func (b *backlog) isCrowded() bool { return b.uncounted && time.Now().Before(b.readingUntil()) }
 
 // unreserved returns the quota less the reserve for handlers' letters. Without a reserve, two handlers that answer each other
@@ -116,8 +122,9 @@ func unreserved(quota Load) Load {
 	return Load{Messages: quota.Messages - 1 - quota.Messages/64, Bytes: quota.Bytes - quota.Bytes/8}
 }
 
-// limits returns up to which load the letters to a reading recipient are sent without waiting for each other, and at all. The
-// first is lower because a relay reports a letter as read before it deletes it.
+// limits returns two limits for the unread letters of a recipient that is reading. Up to together, letters are sent
+// without waiting for each other. Up to singly, they are sent one at a time, and beyond it they wait. together is
+// lower because a relay reports a letter as read before it deletes the letter.
 func (b *backlog) limits(quota Load) (together, singly Load) {
 	together = Load{
 		Messages: quota.Messages - min(quota.Messages/4, relayWindow.Messages),
@@ -140,7 +147,8 @@ func (o *Outbox) SetQuota(q Load) {
 	}
 }
 
-// NoteConnected records the relay's word that the recipient of a message is connected, and whether it is acknowledging messages.
+// NoteConnected records the relay's report that the recipient of a message is connected, and whether it is
+// acknowledging messages.
 func (o *Outbox) NoteConnected(id [16]byte, isReading bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -68,7 +68,8 @@ func (o *Outbox) handlerTime(to crypto.PublicKey) time.Duration {
 	return o.budget.left(to, time.Now())
 }
 
-// chargeHandler records that the caller has waited for a recipient since the given time, if a handler has too.
+// chargeHandler charges the time since the given instant to the handlers' budget for a recipient, if a handler was
+// waiting for the caller.
 func (o *Outbox) chargeHandler(ctx context.Context, to crypto.PublicKey, since time.Time) {
 	if !o.cfg.InHandler(ctx) {
 		return

@@ -113,8 +113,8 @@ func (o *Outbox) erase(m *Message) {
 	}
 }
 
-// awaitErasure waits until a message that has failed is no longer in the journal, or else the next client would send it after a
-// crash, although its caller was told that it has failed. It does not require the lock.
+// awaitErasure waits until a message that has failed is no longer in the journal. Otherwise the next client would
+// send the message after a crash, although its caller was told that it had failed. The caller must not hold the lock.
 func (o *Outbox) awaitErasure(ctx context.Context, m *Message) {
 	if m.late != nil {
 		_ = m.late.wait(ctx)
@@ -139,8 +139,8 @@ func (o *Outbox) CloseJournal() {
 	}
 }
 
-// record writes messages to the journal. The next client must not send them without the earlier letters to their recipients, so
-// those that were sent first are written too.
+// record writes messages to the journal. The next client must not send them without the earlier letters to their
+// recipients, so record also writes the earlier letters that were sent without being written.
 func (o *Outbox) record(ctx context.Context, messages ...*Message) error {
 	earlier := o.writeEarlier(messages)
 	if err := o.put(ctx, messages...); err != nil {
@@ -156,7 +156,7 @@ func (o *Outbox) record(ctx context.Context, messages ...*Message) error {
 	return nil
 }
 
-// put writes messages as one record. It gives up store.Timeout after Close.
+// put writes messages as one record. After Close, it waits for at most store.Timeout.
 func (o *Outbox) put(ctx context.Context, messages ...*Message) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -13,20 +13,21 @@ const (
 	minSweep  = 1024    // lanes
 )
 
-// A class tells apart the messages to one destination that must not wait for each other.
+// A class separates messages that go to the same destination, but must not wait for each other.
 type class uint8
 
 const (
-	letters   class = iota
-	resealed        // each has its own lane, since replacing an unreadable copy may make the room that others wait for
-	transient       // publications, controls, and the parts of files, which have their own flow control
-	ephemeral       // letters that are of no use later
+	letters class = iota
+	// Each resealed letter has its own lane, since replacing the unreadable copy may make the room that other letters wait for.
+	resealed
+	transient // publications, controls, and the parts of files, which have their own flow control
+	ephemeral // letters that are of no use later
 )
 
-// A laneKey names the messages that stay in order when one of them is sent again.
+// A laneKey identifies a lane. The messages with the same laneKey stay in order when one of them is sent again.
 type laneKey struct {
 	to    crypto.PublicKey
-	topic string // or the ID of a resealed letter
+	topic string // the topic, or the ID of a resealed letter
 	class class
 }
 
@@ -37,13 +38,13 @@ type lane struct {
 	places uint64 // given out so far
 
 	open     Load      // the messages that have no receipt on this connection
-	inFlight int       // those of them that were passed to the connection
-	window   int       // the limit of inFlight: one after a refusal, and one more with each receipt
+	inFlight int       // how many of the open messages were passed to the connection
+	window   int       // limits inFlight; it drops to one at a refusal, and grows by one with each receipt
 	held     list.List // of *Message, oldest first
 	isDue    bool      // it is in Outbox.due
 
-	// The messages up to this place have waited through a whole outage, and get only one attempt of their own. A policy may be
-	// refusing some of them on purpose.
+	// The messages up to this place have waited through a whole outage, so they are not retried. Each still gets one
+	// attempt, because a policy may be refusing only some of them, on purpose.
 	lastChance uint64
 
 	unwritten list.List // of *Message, oldest first; see latewrite.go
@@ -59,8 +60,9 @@ type lane struct {
 // mustHold reports whether a queued message has to wait in the lane.
 func (l *lane) mustHold(m *Message) bool { return l.held.Len() > 0 || !l.maySend(m) }
 
-// maySend reports whether the lane's oldest unsent message may be sent. One that was refused before goes alone, since a relay
-// keeps a message from overtaking only once. So do those to a crowded inbox, since not every store and mesh does that at all.
+// maySend reports whether m, the lane's oldest unsent message, may be sent. A message that was refused before is sent
+// alone, since a relay stops a message from overtaking only once. Messages to a crowded inbox are sent alone too,
+// since some stores and meshes do not prevent overtaking at all.
 func (l *lane) maySend(m *Message) bool {
 	if l.setback.pause != nil {
 		return false
@@ -72,7 +74,8 @@ func (l *lane) mayResend() bool { return l.held.Len() > 0 && l.maySend(l.firstHe
 
 func (l *lane) firstHeld() *Message { return l.held.Front().Value.(*Message) }
 
-// addHeld passes only the messages that were in flight together with m: a queued one goes last, and a refused one near the front.
+// addHeld inserts m into held, in the order of places. The search is short: a queued message goes last, and a refused
+// message goes near the front, behind only the messages that were in flight together with it.
 func (l *lane) addHeld(m *Message) {
 	if last := l.held.Back(); last == nil || last.Value.(*Message).place < m.place {
 		m.heldAt = l.held.PushBack(m)
@@ -107,7 +110,8 @@ func (o *Outbox) leaveLane(l *lane) {
 	o.review(l)
 }
 
-// review is called whenever a lane has changed. It wakes those who may now go on, and forgets a lane that has nothing to tell.
+// review is called whenever a lane has changed. It wakes the goroutines that may now proceed, and deletes the lane if
+// it has no users and no backlog.
 func (o *Outbox) review(l *lane) {
 	if l.open.Messages == 0 {
 		o.endSetback(l)
@@ -136,7 +140,8 @@ func (o *Outbox) nextHeld() *Message {
 	return nil
 }
 
-// sweepLanes forgets the backlogs of recipients that have had no letter for a while, each time that the lanes have doubled.
+// sweepLanes deletes the unused lanes, with their backlogs, of recipients that have had no letter for a while. It
+// does so each time that the number of lanes has doubled.
 func (o *Outbox) sweepLanes() {
 	if len(o.lanes) < max(o.sweepAt, minSweep) {
 		return

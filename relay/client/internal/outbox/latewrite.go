@@ -8,15 +8,17 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// A letter whose caller waits for Stored from a durable relay is sent before it is in the journal, and usually never gets there.
-// It has its number from the start, so it keeps its place if it is written after all: after writeDelay, after a receipt that does
-// not make it safe, when the connection or the Outbox ends, or together with a later letter to its recipient. Unless it is safe,
-// its caller is told of neither a success nor the end of the Outbox before that write.
+// If a letter's caller waits for Stored from a durable relay, the letter is sent before it is written to the journal. Usually
+// the receipt arrives quickly, and the letter is never written. It is written after all in these cases: writeDelay has
+// passed; a receipt has arrived that does not make the letter safe; the connection or the Outbox ends; or a later letter to
+// the same recipient is written. The letter has its journal number from the start, so it keeps its place in the order.
+//
+// Unless the letter is safe, its caller is told of a success, or of the end of the Outbox, only after the write.
 
 // writeDelay is how long a letter waits for Stored before it is written to the journal.
 const writeDelay = 100 * time.Millisecond
 
-// A lateWrite is the write of a letter that is sent first. It is guarded by Outbox.mu.
+// A lateWrite is the write of a letter that is sent before it is in the journal. It is guarded by Outbox.mu.
 type lateWrite struct {
 	timer     *time.Timer
 	element   *list.Element // in lane.unwritten; nil once the write has ended or is no longer needed
@@ -41,7 +43,7 @@ func (w *lateWrite) wait(ctx context.Context) error {
 	}
 }
 
-// isUnwritten reports whether m was sent first, and is not in the journal yet.
+// isUnwritten reports whether m has a late write that has not finished.
 func (m *Message) isUnwritten() bool { return m.late != nil && m.late.element != nil }
 
 // maySendFirst reports whether a new letter need not wait for the journal.
@@ -60,12 +62,13 @@ func (o *Outbox) postponeWrite(m *Message) {
 	})
 }
 
-// startWrites begins to write a lane's unwritten letters up to last, which may be nil. Each gets its own record, since a shared
-// one would have the place of its first letter. The writes are concurrent, so that they can share a sync.
+// startWrites begins to write a lane's unwritten letters up to last, which may be nil. Each letter gets its own
+// record, since in a shared record all letters would have the first letter's place in the journal. The writes are
+// concurrent, so that they can share a sync.
 func (o *Outbox) startWrites(last *list.Element) {
 	for e := last; e != nil; e = e.Prev() {
 		m := e.Value.(*Message)
-		if m.late.isRunning { // and so are all before it
+		if m.late.isRunning { // then all earlier writes are running too
 			return
 		}
 		m.late.isRunning = true
@@ -80,7 +83,8 @@ func (o *Outbox) startAllWrites() {
 	}
 }
 
-// writeLate runs without the lock. If the Store fails, so does the letter, as if it had been written first.
+// writeLate writes m to the journal, and runs without the lock. If the Store fails, the letter fails too, as it would
+// have if it had been written before it was sent.
 func (o *Outbox) writeLate(m *Message) {
 	ctx, cancel := context.WithTimeout(context.Background(), store.Timeout)
 	defer cancel()
@@ -101,7 +105,7 @@ func (o *Outbox) writeLate(m *Message) {
 			o.report(m, nil)
 		}
 		m.changed.fire()
-		o.room.fire() // with its result, it can be released
+		o.room.fire() // now that m has its result, it can be released to make room
 	})
 }
 
@@ -112,7 +116,8 @@ func (m *Message) leaveUnwritten() {
 	}
 }
 
-// dropWrite is called when an unwritten letter ends. A write that has begun is erased afterwards, so that it is not overtaken.
+// dropWrite is called when an unwritten letter ends. If the write has already begun, the record is erased only after
+// the write has finished, so that the erasure cannot overtake the write.
 func (m *Message) dropWrite() {
 	m.leaveUnwritten()
 	m.late.isErased = true
@@ -141,8 +146,9 @@ func (o *Outbox) writeEarlier(messages []*Message) (writes []*lateWrite) {
 	return writes
 }
 
-// awaitWriteIfClosed returns err, the result of a call about m, which may be nil. The error of Close tells the caller that the
-// next client sends the letter, so it waits for the write, and gives way to its failure. It does not require the lock.
+// awaitWriteIfClosed returns err, the result of a call about m. m may be nil. If err is the error of Close, it
+// promises the caller that the next client will send the letter. awaitWriteIfClosed therefore first waits for the
+// letter's late write, and returns the write's error if it fails. The caller must not hold the lock.
 func (o *Outbox) awaitWriteIfClosed(ctx context.Context, m *Message, err error) error {
 	if err == nil || err != context.Cause(o.life) || m == nil || m.late == nil {
 		return err

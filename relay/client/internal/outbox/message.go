@@ -40,9 +40,9 @@ type Message struct {
 	Deadline   time.Time // from which it is not sent, or zero
 	Keyed      bool      // another message may have the same ID; see join.go
 	Transient  bool      // a control or a part of a file, whose sender does not outlive the client
-	StoreFirst bool      // although it is Transient
+	StoreFirst bool      // the relay is asked to store it, although it is Transient
 	AboutGroup bool      // the client sends it by itself, and must not wait for one member
-	Expendable bool      // even a relay in memory is trusted with it
+	Expendable bool      // Stored is final for it, even from a relay that is not durable
 	MemoryOnly bool      // it is of no use once the client has ended, so the journal does not get it
 	Original   *Original // nil if it cannot be sealed again
 
@@ -61,18 +61,18 @@ type outcome struct {
 
 func newOutcome() outcome { return outcome{item: new(drain.Item), settled: make(chan struct{})} }
 
-// progress is how far a message has come. It is guarded by Outbox.mu.
+// progress records how far a message has come. It is guarded by Outbox.mu.
 type progress struct {
 	number uint64     // in the journal, or zero
 	ready  bool       // it may be sent: the journal has it, or does not need it first
-	late   *lateWrite // nil unless it is sent first; it does not change once the message is added
+	late   *lateWrite // nil unless it is sent before it is written; constant once the message is added
 
 	erased <-chan struct{} // see Journal.Erase; nil until that is called
 
 	// A message is on trial if the lanes were too full to hold it. Enqueue then waits for its first receipt.
 	onTrial bool
 
-	// It was sealed again while the earlier frame was in flight, so its first receipt may be about that frame.
+	// The message was sealed again while its earlier frame was in flight, so its first receipt may refer to that frame.
 	followsOwnCopy bool
 
 	lane          *lane
@@ -81,7 +81,7 @@ type progress struct {
 	heldAt        *list.Element // in lane.held
 	refusal       refusal
 	sentAt        time.Time // when it was last passed to a connection
-	transmissions int       // how often it may have arrived, also from an earlier client
+	transmissions int       // how many transmissions may have arrived, including an earlier client's
 
 	best      Status    // the highest receipt
 	online    bool      // a receipt has said that the recipient is connected
@@ -89,7 +89,7 @@ type progress struct {
 	quietAt   time.Time // when to stop expecting more than Handed; zero means never
 	reported  bool      // there is a result
 	rejection error     // why its recipient has not read it, according to a notice; may be nil
-	changed   event     // it was recorded or held, has had a receipt, or has ended
+	changed   event     // fires when the message is recorded, is held, gets a receipt or ends
 }
 
 // Settled returns a channel that is closed when an enqueued message has a result.
@@ -106,13 +106,14 @@ func (m *Message) isResealed() bool { return m.Frame.Flags&frame.FlagStore != 0 
 
 func (m *Message) isSealed() bool { return m.Frame.Type == frame.TypeSealed }
 
-// isLetter reports whether m is worth keeping for days.
+// isLetter reports whether m is worth keeping for days, which means that it is neither ephemeral nor transient.
 func (m *Message) isLetter() bool { return !m.IsEphemeral() && !m.Transient }
 
 func (m *Message) isPublication() bool { return m.Topic != "" }
 
-// AsksToStore reports whether m is sent with frame.FlagStore to a relay that is durable, or is not. What a relay stores only in
-// memory is sent again until it is read. The recipient of an unsealed message may be a legacy client, which would never say so.
+// AsksToStore reports whether m is sent with frame.FlagStore. durable says whether the relay is durable. A message
+// that a relay stores only in memory is sent again until it is read. An unsealed message may go to a legacy client,
+// which never reports a read, so only a durable relay is asked to store it.
 func (m *Message) AsksToStore(durable bool) bool {
 	return (m.isLetter() || m.StoreFirst) && (m.isSealed() || durable)
 }

@@ -6,13 +6,14 @@
 // recipient. Only setStage moves a message from one stage to another.
 //
 // A sender that is ahead of its recipient waits before its letter is queued, not after (admit.go). A letter from a
-// handler therefore never stands behind thousands of others, and can use room that they may not (spec
+// handler therefore never stands behind thousands of others, and can use room that is closed to other letters (spec
 // native.md, "Flow control"). A handler's wait is limited, because it delays the letters of other senders.
 //
 // A letter is in the journal before it is sent, unless its caller waits for a durable relay to store it (latewrite.go).
 //
-// A batch of letters is one record of the Store, so it needs one write with any inbox.State. The flag that makes the relay
-// store a letter is set at each transmission, because in the journal it marks a resealed letter.
+// A batch of letters is one record of the Store, so it needs one write with any inbox.State. frame.FlagStore, which
+// makes the relay store a letter, is added at each transmission and not saved with the letter, because in the journal
+// that flag marks a resealed letter.
 package outbox
 
 import (
@@ -38,13 +39,14 @@ var (
 
 // A Config holds the limits and hooks of an Outbox. No hook may be nil.
 type Config struct {
-	// MaxPending limits the messages without a receipt. MaxKept limits those with one, and separately those that lanes hold.
+	// MaxPending limits the messages without a receipt. MaxKept limits the messages with a receipt and, separately,
+	// the messages that lanes hold.
 	MaxPending, MaxKept Load
 
-	// LetterRetry is for how long a refused letter is sent again, and OtherRetry the same for other messages.
+	// LetterRetry is how long a refused letter is retried. OtherRetry is the same for other messages.
 	LetterRetry, OtherRetry time.Duration
 
-	// WaitsForRoom exempts the Outbox from stallTime.
+	// WaitsForRoom makes the Outbox wait for a full inbox without the limit of stallTime.
 	WaitsForRoom bool
 
 	// Shared reports whether channels use the connection too. It is called with the lock.
@@ -58,7 +60,8 @@ type Config struct {
 	// Queue is kept up to date with the messages that the relay has not accepted.
 	Queue *drain.Queue
 
-	// IsHarmless selects the failures that Queue does not count. With a nil error, it stands for any.
+	// IsHarmless selects the failures that Queue does not count. If err is nil, it reports whether every failure of
+	// the message is harmless.
 	IsHarmless func(id [16]byte, err error) bool
 
 	// Settled gets the result of a message that is not Awaited, and Revoked a failure that follows
@@ -68,8 +71,8 @@ type Config struct {
 	// Waiting is called without the lock when a recipient's queued letters begin to wait because of a refusal.
 	Waiting func(to crypto.PublicKey, refusal error)
 
-	// KeptFull is called without the lock when a sender has to wait at MaxKept for stored letters to be read.
-	// Forgets is called likewise when one that a relay has only in memory is no longer kept.
+	// KeptFull is called without the lock when a sender has to wait at MaxKept for stored letters to be read. Forgets
+	// is called without the lock when the Outbox forgets a letter that a relay has stored only in memory.
 	KeptFull, Forgets func()
 }
 
@@ -90,11 +93,11 @@ type Outbox struct {
 	byID   map[[16]byte]*list.Element
 	unsent *list.Element // the oldest queued message, or nil
 
-	pending, inFlight, held, kept Load  // the first counts the queued messages and those in flight
-	room                          event // one of these has shrunk
+	pending, inFlight, held, kept Load  // pending counts both the queued messages and those in flight
+	room                          event // fires when one of these loads has shrunk
 
 	lanes   map[laneKey]*lane
-	due     []*lane // those that may have a held message to send
+	due     []*lane // the lanes that may have a held message to send
 	sweepAt int     // the number of lanes at which idle ones are forgotten
 
 	// These are about the current connection.
@@ -186,8 +189,9 @@ func (o *Outbox) Recipient(id [16]byte) (to crypto.PublicKey, ok bool) {
 	return m.To, true
 }
 
-// Close fails all current and later messages with err. Those in the journal stay there, and get a
-// result only if a call is waiting for it. With revoke, the others fail even if a relay has them, unless that is durable.
+// Close fails all current and later messages with err. Messages in the journal stay there, and get a result only if a
+// call is waiting for it. If revoke is set, letters that are not in the journal fail even if a relay has accepted
+// them, unless the relay is durable.
 func (o *Outbox) Close(err error, revoke bool) {
 	o.update(func() {
 		o.end(err)
@@ -212,7 +216,7 @@ func (o *Outbox) Close(err error, revoke bool) {
 type Report struct {
 	Best            Status
 	RecipientOnline bool
-	Refusal         error // of its lane, while that has a setback
+	Refusal         error // the latest refusal in the message's lane, while the lane has a setback
 }
 
 // Each calls f for each message, oldest first. f must not use the Outbox.
@@ -229,7 +233,7 @@ func (o *Outbox) Each(f func(*Message, Report)) {
 // release ends a message with the receipt that it has.
 func (o *Outbox) release(m *Message) {
 	if m.best == Read {
-		o.unread.remove(m.Frame.ID) // an earlier send of the same letter
+		o.unread.remove(m.Frame.ID) // removes the entry from an earlier send of the same letter
 	} else if m.Original != nil {
 		o.unread.add(m.Original, o.cfg.MaxKept)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
-// newOutbox is New, with the hooks that cfg lacks.
+// newOutbox is like New, but fills in the hooks that cfg lacks.
 func newOutbox(cfg Config) *Outbox {
 	cfg.Queue = cmp.Or(cfg.Queue, new(drain.Queue))
 	cfg.Shared = func() bool { return false }

@@ -44,7 +44,7 @@ func (o *Outbox) confirm(m *Message, s Status) {
 		o.release(m)
 		return
 	}
-	if m.isUnwritten() { // its result waits only for the write now
+	if m.isUnwritten() { // only the write now delays the result
 		o.startWrites(m.late.element)
 	}
 	if o.hasReached(m, m.Until) {
@@ -54,11 +54,11 @@ func (o *Outbox) confirm(m *Message, s Status) {
 		m.quietAt = time.Now().Add(QuietTime)
 		o.expireAt(m.quietAt)
 	}
-	o.room.fire() // it may be possible to release it now
+	o.room.fire() // m may now be released to make room
 }
 
-// hasReached reports whether m has had the receipt that a sender wants. If a relay hands a letter over although it was asked to
-// store it, it has no durable inbox for it, and that is the result.
+// hasReached reports whether m has had the receipt that a sender wants. If a relay reports Handed for a letter that
+// it was asked to store, it has no durable inbox for the letter. Handed then counts as the result.
 func (o *Outbox) hasReached(m *Message, wanted Status) bool {
 	if m.isUnwritten() && !m.safe { // a crash could still lose it
 		return false
@@ -83,7 +83,8 @@ func (o *Outbox) Fail(id [16]byte, err error) {
 	o.failIf(id, func(*Message) bool { return true }, err)
 }
 
-// NoteExpired is like Fail for a message that has expired at the relay. If it is late, the error is ErrDeadline.
+// NoteExpired is like Fail for a message that has expired at the relay. If the message's deadline has passed, the
+// error is ErrDeadline.
 func (o *Outbox) NoteExpired(id [16]byte, err error) {
 	o.update(func() {
 		switch m := o.find(id); {

@@ -9,10 +9,10 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 )
 
-// There is one rule for a message that the relay refuses (spec native.md, "Refusals"): its lane holds it and the later ones, and
-// sends it again after growing pauses, until the time that giveUpAt returns.
+// There is one rule for a message that the relay refuses (spec native.md, "Refusals"): its lane holds the message and
+// all later messages. The refused message is sent again after growing pauses, until the time that giveUpAt returns.
 
-// stallTime is for how long a full inbox without progress holds up new letters, Flush and Shutdown.
+// stallTime is how long new letters, Flush and Shutdown wait for a full inbox that makes no progress.
 const stallTime = 2 * time.Minute
 
 // A refusal says how a message was last refused.
@@ -30,7 +30,7 @@ type setback struct {
 	since    time.Time   // of the first refusal, or of the latest progress or reconnect
 	attempts int         // since then
 	pause    *time.Timer // nil unless the lane waits for its next attempt
-	stalled  bool        // it has lacked room for stallTime
+	stalled  bool        // the lane has lacked room for stallTime
 }
 
 func lacksRoom(err error) bool { return errors.Is(err, cause.ErrQuota) }
@@ -44,8 +44,8 @@ func (s *setback) endPause() {
 	}
 }
 
-// giveUpAt returns from when a refusal with err is the result of m, if its lane's setback began at the given time. The zero
-// time stands for at once. Expire ends a message in any case.
+// giveUpAt returns the time from which a refusal with err is final for m. since is when the lane's setback began. The
+// zero time means that the refusal is final at once. Independently of this, Expire ends a message when its time is up.
 func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
 	class := m.lane.key.class
 	if lacksRoom(err) {
@@ -64,7 +64,7 @@ func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
 	switch {
 	case !errors.Is(err, cause.ErrTemporary), class == ephemeral, m.hasCaller():
 		return time.Time{}
-	case class == transient && m.reported: // nobody would repeat it
+	case class == transient && m.reported: // its result is reported, so no caller would send it again; retry it like a letter
 	case m.place <= m.lane.lastChance:
 		return time.Time{}
 	case class == transient:
@@ -117,7 +117,7 @@ func (o *Outbox) refuse(m *Message, err error) {
 	o.watchStall(l)
 }
 
-// Defer handles the refusal of a message that would have overtaken a refused one. That does not count as an attempt.
+// Defer handles the refusal of a message that would have overtaken a refused message. This refusal does not count as an attempt.
 func (o *Outbox) Defer(id [16]byte, err error) {
 	o.update(func() {
 		switch m := o.find(id); {
@@ -160,7 +160,8 @@ func (o *Outbox) endSetback(l *lane) {
 	l.setback = setback{}
 }
 
-// pauseLane sets the time of the next attempt. There is one when a message is about to be given up, or the lane to stall.
+// pauseLane schedules the lane's next attempt. The pause ends no later than giveUp, or than the time at which the
+// lane would stall, so that there is an attempt just before either.
 func (o *Outbox) pauseLane(l *lane, giveUp time.Time) {
 	s := &l.setback
 	if s.pause != nil { // several messages were on their way together
@@ -183,7 +184,8 @@ func (o *Outbox) pauseLane(l *lane, giveUp time.Time) {
 	s.pause = timer
 }
 
-// watchStall stops all waiting for a lane that has lacked room for stallTime. The letters that it has accepted stay.
+// watchStall marks a lane as stalled if it has lacked room for stallTime, and ends all waiting for it. Letters whose
+// callers are still waiting fail. The other queued letters stay.
 func (o *Outbox) watchStall(l *lane) {
 	s := &l.setback
 	if o.cfg.WaitsForRoom || !s.lacksRoom() || time.Since(s.since) < stallTime {
@@ -215,7 +217,8 @@ func (o *Outbox) noteProgress(l *lane) {
 	}
 }
 
-// qualify adds to the failure of a letter or a publication that an earlier transmission may have arrived.
+// qualify returns err, the failure of a letter or a publication. If an earlier transmission may have arrived, it adds
+// this fact to the error.
 func (m *Message) qualify(err error) error {
 	switch {
 	case m.transmissions == 0 || err == ErrCancelled:

@@ -191,7 +191,7 @@ func (c countingContext) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// TestRandomOutages checks that no letter fails or overtakes another, at a relay that refuses those that are out of turn once.
+// TestRandomOutages checks that no letter fails or overtakes another, at a relay that refuses each out-of-turn letter once.
 func TestRandomOutages(t *testing.T) {
 	random := testenv.Rand(t)
 	for range 50 {

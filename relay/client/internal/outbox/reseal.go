@@ -19,7 +19,7 @@ type Original struct {
 	Deadline time.Time
 	Content  crypto.Content
 	Serial   uint64       // of the card that it was last sealed to; zero for the derived key
-	KeyID    crypto.KeyID // by which the last frame names that card
+	KeyID    crypto.KeyID // the ID by which the latest frame names that card's key
 	Resealed bool
 }
 
@@ -60,7 +60,7 @@ func (s *originals) remove(id [16]byte) bool {
 	return e != nil
 }
 
-// IsResealedTo reports whether a message has been sealed again to a card and is pending, or has lately been read.
+// IsResealedTo reports whether a message is pending and has been sealed again to the given card, or has recently been read.
 func (o *Outbox) IsResealedTo(to crypto.PublicKey, id [16]byte, card *crypto.Card) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -135,7 +135,7 @@ func (o *Outbox) swap(m *Message) bool {
 		m.best = old.best
 		m.followsOwnCopy = old.stage == inFlight || old.followsOwnCopy
 		m.item, old.item = old.item, m.item // so that Flush goes on waiting
-		old.onTrial = false                 // it has arrived
+		old.onTrial = false                 // the old copy has reached its recipient
 		o.remove(old)
 	case o.unread.remove(m.Frame.ID):
 		m.Until = Stored

@@ -68,7 +68,7 @@ func (o *Outbox) nextQueued() *Message {
 	return nil
 }
 
-// MaySend reports whether a message from Next is still to be sent, after a wait for the relay's rate.
+// MaySend reports whether a message from Next should still be sent. It is called after the wait for the relay's rate limit.
 func (o *Outbox) MaySend(m *Message) (ok bool) {
 	o.update(func() {
 		switch l := m.lane; {
@@ -86,8 +86,8 @@ func (o *Outbox) MaySend(m *Message) (ok bool) {
 	return ok
 }
 
-// MayBeDuplicate reports whether a relay in memory has stored m before, and the recipient may be a legacy client, which would
-// not notice that.
+// MayBeDuplicate reports whether sending m again could deliver it twice. This is so if a relay without a durable
+// inbox has stored m before, and the recipient may be a legacy client, which does not drop duplicates.
 func (o *Outbox) MayBeDuplicate(m *Message) bool {
 	if m.isSealed() || !m.isLetter() {
 		return false
@@ -107,15 +107,16 @@ func (o *Outbox) Rewind(durable bool) {
 		m := e.Value.(*Message)
 		m.quietAt = time.Time{}
 		m.refusal = min(m.refusal, refused)
-		// A relay that does not keep letters in order may repeat a refusal that it remembers, and accept the next letter.
-		// Rosters are sent together all the same, since an admin who gets only the first of them may act on it.
+		// A relay that does not keep letters in order may repeat a refusal that it remembers, and yet accept the next
+		// letter. So letters that were sent before start again one at a time. Rosters are the exception, and are sent
+		// together, since an admin who gets only the first of several rosters may act on it.
 		if m.isLetter() && m.transmissions > 0 && !o.cfg.IsHarmless(m.Frame.ID, nil) {
 			m.lane.window = 1
 		}
 		o.setStage(m, queued)
 	}
 	for _, l := range o.lanes {
-		l.backlog.readAt = time.Time{} // receipts may have been lost, and the next letter brings news
+		l.backlog.readAt = time.Time{} // receipts may have been lost; the next letter's receipt updates this
 		l.setback.since = time.Now()   // time offline does not count
 		l.changed.fire()
 	}

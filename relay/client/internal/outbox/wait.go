@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// An event wakes those who wait for a change. It is guarded by Outbox.mu.
+// An event wakes the goroutines that wait for a change. It is guarded by Outbox.mu.
 type event struct{ waiting chan struct{} }
 
 // wait returns a channel that the next call of fire closes.
@@ -27,9 +27,9 @@ func (e *event) fire() {
 // An obstacle is what a sender has to wait for.
 type obstacle struct {
 	changed <-chan struct{}
-	until   time.Time // when it ends by itself, or zero
-	noRoom  error     // the refusal, if the recipient has to make room; a handler's wait for that is limited
-	turns   int       // how many of its waiter's turns it takes to watch it
+	until   time.Time // when the obstacle goes away by itself, or zero
+	noRoom  error     // the refusal, if the recipient has to make room; handlers wait only a limited time for room
+	turns   int       // how many of the waiter's turns a sender must hold to watch the obstacle
 }
 
 // The values of obstacle.turns.
@@ -38,15 +38,15 @@ const (
 	laneAndOutbox = 2
 )
 
-// A waiter is a call that waits for obstacles. Of the senders that wait for one lane or for the limits of the Outbox, only the
-// one that has the turn there is woken by a change. The others stand in line for the turn.
+// A waiter is a call that waits for obstacles to go away. Each lane has a turn, and so does the Outbox for its
+// limits. A change wakes only the sender that holds the turn. The other senders queue for the turn.
 type waiter struct {
 	outbox *Outbox
 	ctx    context.Context
 	m      *Message
 	late   <-chan time.Time // may be nil
 
-	turns [laneAndOutbox]chan struct{} // each with a capacity of one, and full while somebody has it
+	turns [laneAndOutbox]chan struct{} // each has a capacity of one, and is full while a sender holds the turn
 	taken int
 }
 
@@ -64,7 +64,7 @@ func (o *Outbox) waitToAdd(ctx context.Context, a *admission) error {
 		if blocked == nil {
 			return err
 		}
-		if a.inHandler || a.m.AboutGroup { // they may go on when those in line cannot
+		if a.inHandler || a.m.AboutGroup { // these may be able to proceed while the senders in the queue cannot
 			blocked.turns = 0
 		}
 		w.keepTurns(blocked.turns)
@@ -80,7 +80,7 @@ func (o *Outbox) waitToAdd(ctx context.Context, a *admission) error {
 	}
 }
 
-// enterLane keeps the lane of the message, and so its turn, until leave is called.
+// enterLane keeps the message's lane, and with it the lane's turn, from being deleted until leave is called.
 func (w *waiter) enterLane() (leave func()) {
 	o := w.outbox
 	o.mu.Lock()
@@ -98,7 +98,7 @@ func (w *waiter) enterLane() (leave func()) {
 	}
 }
 
-// keepTurns passes on all turns but the first n.
+// keepTurns releases all turns that the waiter holds, except the first n.
 func (w *waiter) keepTurns(n int) {
 	for w.taken > n {
 		w.taken--
@@ -118,7 +118,8 @@ func (w *waiter) takeTurn() error {
 	}
 }
 
-// sleep waits until an obstacle may have gone. It fails if that is a full inbox, and a handler has no time left for it.
+// sleep waits until an obstacle may have gone. It fails if the obstacle is a full inbox, and a handler has used up
+// its time for that recipient.
 func (w *waiter) sleep(blocked *obstacle, inHandler bool) error {
 	o := w.outbox
 	var timeout <-chan time.Time
@@ -167,8 +168,8 @@ func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
 	return Receipt{m.Frame.ID, m.status}, nil
 }
 
-// withdraw fails a message whose caller has stopped waiting, unless it has its result. If the relay has had no room for it, the
-// error says so too.
+// withdraw fails a message whose caller has stopped waiting, unless the message already has its result. If the relay
+// has had no room for the message, the error says so too.
 func (o *Outbox) withdraw(id [16]byte, err error) {
 	m := o.find(id)
 	if m == nil || m.reported {
@@ -198,7 +199,7 @@ func (o *Outbox) awaitTrial(ctx context.Context, m *Message) (err error) {
 // awaitReceipt returns nil when a message has had a receipt or has ended.
 func (o *Outbox) awaitReceipt(ctx context.Context, m *Message) error {
 	w := &waiter{outbox: o, ctx: ctx, m: m}
-	inHandler := false // that takes time to find out, and matters only while the message is held
+	inHandler := false // InHandler is expensive, and matters only while the message is held
 	for {
 		blocked, isHeld := o.obstacleOf(m, inHandler)
 		if blocked == nil {

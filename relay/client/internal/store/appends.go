@@ -66,7 +66,8 @@ func (a *Appends) Take(log logs.ID) []Append {
 	return a.found[log]
 }
 
-// Drop deletes what an earlier client has left for a group's logs, unless it has been taken, and returns the number of entries.
+// Drop deletes the entries that an earlier client has left for a group's logs, and returns their number. It spares
+// the entries that an open log has already taken.
 func (a *Appends) Drop(group logs.Group) (n int) {
 	if a == nil {
 		return 0
@@ -97,8 +98,8 @@ func (a *Appends) Next() uint64 {
 // Keeps reports whether the entries of Put are left for the next client.
 func (a *Appends) Keeps() bool { return a != nil && a.keeps }
 
-// Put writes an entry, or reports the error. After Close it does nothing.
-// It returns false if the Store may have an earlier version.
+// Put writes an entry, or reports the error. After Close it does nothing. It returns false if the Store may still
+// have an earlier version of the entry.
 func (a *Appends) Put(log logs.ID, e Append) bool {
 	return !a.Keeps() || !a.closed.Load() && putAppend(a.bucket, log, e)
 }
@@ -119,8 +120,8 @@ func (a *Appends) Erase(number uint64) {
 	}
 }
 
-// Discard deletes an entry that has failed, without delay. The result waits until that has been tried, and reports whether
-// the next client cannot find the entry.
+// Discard deletes an entry that has failed, without delay. isGone waits until the deletion has been attempted, and
+// reports whether the entry is gone, so that the next client cannot find it.
 func (a *Appends) Discard(number uint64) (isGone func(context.Context) bool) {
 	if !a.Keeps() {
 		a.Erase(number)

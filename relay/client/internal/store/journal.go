@@ -25,9 +25,9 @@ type Journal struct {
 	ctx    context.Context // of the eraser
 	cancel context.CancelFunc
 	eraser sync.WaitGroup
-	hurry  chan struct{} // with a capacity of one; Erase was called since the eraser took its batch
+	hurry  chan struct{} // has a capacity of one; signaled if Erase was called since the eraser took its batch
 
-	open       context.Context // until Close is called
+	open       context.Context // cancelled by Close
 	markClosed context.CancelFunc
 
 	beforeErase func() // if not nil, the eraser calls it before each batch
@@ -35,7 +35,7 @@ type Journal struct {
 	mu       sync.Mutex
 	stale    []string      // keys to delete
 	erasing  bool          // the eraser is running
-	tried    chan struct{} // the result of Erase until the eraser has taken all stale keys, or nil
+	tried    chan struct{} // what Erase returns until the eraser has taken all stale keys; may be nil
 	deferred []string      // keys that wait for others before they become stale
 	timer    *time.Timer   // ends that wait
 
@@ -256,7 +256,7 @@ func (j *Journal) eraseStale() {
 	}
 }
 
-// takeWaiters returns a function that closes the results of Erase so far. The caller holds mu.
+// takeWaiters returns a function that closes the channel that the calls of Erase have returned so far. The caller holds mu.
 func (j *Journal) takeWaiters() (release func()) {
 	tried := j.tried
 	j.tried = nil
@@ -267,8 +267,8 @@ func (j *Journal) takeWaiters() (release func()) {
 	}
 }
 
-// retryAfter gives the eraser's failed work back to it, since the next client would send a letter that has failed or was
-// cancelled. Erase ends the pause. So does Close, which allows one more attempt.
+// retryAfter waits for pause, and then gives the failed work back to the eraser. Without a retry, the next client would send
+// a letter that has failed or was cancelled. Erase ends the pause early. So does Close, which allows one more attempt.
 func (j *Journal) retryAfter(pause time.Duration, keys []string, unwritten []*sharedRecord) {
 	if j.open.Err() != nil {
 		return
@@ -286,7 +286,8 @@ func (j *Journal) retryAfter(pause time.Duration, keys []string, unwritten []*sh
 	}
 }
 
-// writeRest runs on the eraser, so it cannot overtake the deletion of the record. It returns false if the Store has failed.
+// writeRest rewrites a shared record with its remaining entries. It runs on the eraser's goroutine, so it cannot
+// overtake the deletion of the record. It returns false if the Store has failed.
 func (j *Journal) writeRest(r *sharedRecord) bool {
 	j.mu.Lock()
 	entries := slices.Clone(r.entries)

@@ -29,7 +29,7 @@ func (s *busyState) Delete(context.Context, string, string) error {
 	return nil
 }
 
-// After a crash, the next client would send a letter whose failure has been reported.
+// If Erase waited, then after a crash the next client would send a letter whose failure has been reported.
 func TestEraseDoesNotWaitForThePauseAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := new(busyState)

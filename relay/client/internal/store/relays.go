@@ -8,8 +8,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// RelaysBucket has a record for each relay whose key was trusted on first use. Its key is the relay's address in canonical
-// form, and its value is 01 ‖ the public key 32.
+// RelaysBucket has a record for each relay whose key was trusted on first use. A record's key is the relay's address
+// in canonical form, and its value is 01 ‖ the public key 32.
 const RelaysBucket = "client/relays/"
 
 const relayVersion = 1
@@ -20,7 +20,8 @@ type Relays struct {
 	recorded map[string]bool // the keys of all records, including those that cannot be decoded
 }
 
-// OpenRelays passes each relay's key to use. It reports the records that it cannot decode, and the errors of use.
+// OpenRelays calls the function use with each relay's key. It reports the records that it cannot decode, and the
+// errors that use returns.
 func (s *Store) OpenRelays(ctx context.Context, use func(address string, key crypto.PublicKey) error) (*Relays, error) {
 	r := &Relays{bucket: s.bucket(RelaysBucket), recorded: make(map[string]bool)}
 	err := r.bucket.load(ctx, func(item inbox.Item) error {
@@ -36,7 +37,7 @@ func (s *Store) OpenRelays(ctx context.Context, use func(address string, key cry
 // Has reports whether a relay has a record, even one that cannot be decoded.
 func (r *Relays) Has(address string) bool { return r.recorded[input.CanonicalURL(address)] }
 
-// Add writes a relay's key, unless it has a record. After an error, which is reported, the next call tries again.
+// Add writes a relay's key, unless the relay already has a record. After an error, which is reported, the next call tries again.
 func (r *Relays) Add(address string, key crypto.PublicKey) {
 	name := input.CanonicalURL(address)
 	if !r.recorded[name] {

@@ -24,8 +24,8 @@ type LetterKey struct {
 	ID     [16]byte
 }
 
-// Seen remembers the most recently consumed letters. It forgets by count alone, since a relay keeps a letter whose ACK
-// was lost until the client returns.
+// Seen remembers the most recently consumed letters. It forgets letters by count, never by age, because if an ACK is
+// lost, the relay keeps the letter until the client returns, however long that takes.
 type Seen struct {
 	bucket  *bucket       // nil if nothing is persisted
 	writing chan struct{} // lock held during a write; taken before mu
@@ -65,7 +65,7 @@ func NewSeen(capacity int) *Seen {
 	return s
 }
 
-// OpenSeen returns a persistent Seen for up to capacity letters, and deletes the records of any others.
+// OpenSeen returns a persistent Seen for up to capacity letters, and deletes the records of the letters beyond that capacity.
 func (s *Store) OpenSeen(ctx context.Context, capacity int) (*Seen, error) {
 	seen := NewSeen(capacity)
 	seen.bucket = s.bucket(SeenBucket)

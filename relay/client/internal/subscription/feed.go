@@ -25,8 +25,8 @@ type Publication struct {
 	Retained bool
 }
 
-// ErrMissed is the error of an Opener for a publication that was meant for the application, but cannot be opened. A gap
-// takes its place.
+// ErrMissed is the error of an Opener for a publication that was meant for the application, but cannot be opened. The
+// application gets a gap instead of the publication.
 var ErrMissed = errors.New("client: a member has sealed the publication with a key of the group that this Client lacks")
 
 // An Opener reads publications whose content, and possibly name, is hidden from relays. It must be

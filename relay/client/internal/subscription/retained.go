@@ -10,25 +10,25 @@ import (
 const (
 	maxKnownValues = 1 << 17 // more than a relay retains by default
 
-	// requestPause limits the replays for a buffer that is smaller than the retained values of its filter.
+	// requestPause limits how often a replay is requested if a Feed's buffer is too small for the retained values of its filter.
 	requestPause = 250 * time.Millisecond
 )
 
 var valueSeed = maphash.MakeSeed()
 
-// knownValues tracks the retained values that a Feed has had since the relay last confirmed it (spec native.md,
-// "Retained values"). A replay does not say which subscription it is for, so each Feed takes what is new to it.
-// It is guarded by Feed.mu.
+// knownValues tracks the retained values that a Feed has had since the relay last confirmed its subscription (spec
+// native.md, "Retained values"). A replay does not say which subscription it is for, so each Feed takes the values
+// that it has not had. It is guarded by Feed.mu.
 type knownValues struct {
 	request func() // asks the relay for a replay
 
-	signatures map[uint64]uint64 // by topic; both are hashed
+	signatures map[uint64]uint64 // the hash of each value's signature, by the hash of its topic
 	dropped    bool              // the buffer has dropped a value since the last request
 	timer      *time.Timer       // of the last request; may be nil
 }
 
-// describeValue returns the hashes of a publication. ok is false unless it sets or clears a retained value.
-// The signature is zero if it clears one.
+// describeValue returns the hashes of a publication's topic and signature. ok is false unless the publication sets or
+// clears a retained value. signature is zero if the publication clears a value.
 func describeValue(b *frame.Brep) (topic, signature uint64, ok bool) {
 	if b.Flags&(frame.FlagRetain|frame.FlagRetains) == 0 {
 		return 0, 0, false
@@ -69,7 +69,7 @@ func (k *knownValues) drop(b *frame.Brep) {
 	}
 }
 
-// requestDropped is called when the buffer has drained.
+// requestDropped schedules a replay if the buffer has dropped a retained value. It is called when the buffer has drained.
 func (k *knownValues) requestDropped() {
 	if !k.dropped {
 		return

@@ -67,7 +67,7 @@ func (q *jobQueue) runNext() bool {
 	return true
 }
 
-// IsIdle reports whether no file is being received, once the messages that were taken so far are handled.
+// IsIdle waits until the messages that were taken so far are handled, and then reports whether no file is being received.
 func (m *Manager) IsIdle(ctx context.Context) bool {
 	idle := make(chan bool, 1)
 	m.in.jobs.post(0, func() { idle <- len(m.in.active) == 0 })

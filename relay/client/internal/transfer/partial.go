@@ -27,7 +27,8 @@ const (
 	// would be idle during the transfer and everybody would wait for it at the end.
 	syncEvery = 4 << 20
 
-	// abandonAfter is how long a partial file is kept after its last write. It only saves sending those bytes again.
+	// abandonAfter is how long a partial file is kept after its last write. Deleting the file loses nothing, except
+	// that its bytes must be sent again.
 	abandonAfter = 14 * 24 * time.Hour
 
 	// sweepEvery is the least time between two searches of one directory for abandoned files.
@@ -91,7 +92,7 @@ func (p *partial) resume(ctx context.Context, l layout) error {
 	return copyBytes(ctx, p.hash, p.file, p.size)
 }
 
-// A sweeper removes abandoned files without reading their directory for each offer. It is safe for concurrent use.
+// A sweeper removes abandoned partial files, and limits how often a directory is read for that. It is safe for concurrent use.
 type sweeper struct {
 	mu    sync.Mutex
 	since time.Time

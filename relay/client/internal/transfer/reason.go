@@ -10,8 +10,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
-// A reason tells the other side why a transfer is about to be cancelled (spec native.md, "Files").
-// It travels as a position of the transfer with the inverted ID (spec native.md, "Files").
+// A reason tells the other side why a transfer is about to be cancelled (spec native.md, "Files"). It is sent as the
+// index in a Have control, whose transfer ID is the real ID with its bits inverted.
 type reason uint32
 
 const (
